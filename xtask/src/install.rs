@@ -25,6 +25,8 @@ const NEEDS: &[(&str, &str)] = &[
     ("mfschunkserver", "moosefs-chunkserver"),
     ("mfsmount", "moosefs-client"),
     ("node", "nodejs"),
+    ("clamscan", "clamav"),
+    ("curl", "curl"),
 ];
 
 /// Installs the packages whose program is missing.

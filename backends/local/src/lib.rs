@@ -80,11 +80,27 @@ impl LocalBackend {
     pub fn new(network: Network, relays: bool) -> LocalBackend {
         LocalBackend { network, relays }
     }
+
+    /// Prepares the testbed, and lets `work` call [`run_nodes`]. The nodes run until it returns.
+    ///
+    /// # Errors
+    /// If the testbed cannot be made, and those of `work`.
+    pub fn with_nodes(
+        &self,
+        plan: &mut RunPlan,
+        journal: &mut Journal<'_>,
+        work: NodeWork<'_>,
+    ) -> Result<(), RunError> {
+        run::run(self, plan, &claim(journal)?, journal, work)
+    }
 }
+
+/// What is done with the nodes of a prepared testbed.
+pub type NodeWork<'a> = &'a dyn Fn(&dyn LocalNodes, &mut RunPlan, &mut Journal<'_>) -> Result<(), RunError>;
 
 impl Backend for LocalBackend {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        run::run(self, plan, &claim(journal)?, stop, journal)
+        self.with_nodes(plan, journal, &|nodes, plan, journal| run_nodes(nodes, plan, stop, journal))
     }
 }
 

@@ -70,6 +70,16 @@ pub trait LocalNodes: Sync {
         0
     }
 
+    /// The ids of a node's processes, if they can be seen.
+    fn process_ids(&self, _node: NodeId) -> Vec<u32> {
+        Vec::new()
+    }
+
+    /// A node's own network namespace, if the run has made one.
+    fn network(&self, _node: NodeId) -> Option<ClientNamespace> {
+        None
+    }
+
     /// The CPU time of a node since its first start, if it can be seen.
     fn cpu(&self, node: NodeId) -> Option<Duration>;
 

@@ -81,6 +81,14 @@ impl LocalNodes for DeployedSystem {
         if has_relays { self.traffic().values().map(|counters| counters.forwarded).sum() } else { 0 }
     }
 
+    fn process_ids(&self, node: NodeId) -> Vec<u32> {
+        self.testbed().map_or(Vec::new(), |mut testbed| testbed.nodes().process_ids(node))
+    }
+
+    fn network(&self, node: NodeId) -> Option<ClientNamespace> {
+        self.testbed()?.nodes().network(node)
+    }
+
     fn cpu(&self, node: NodeId) -> Option<Duration> {
         Some(self.testbed()?.cpu(node))
     }

@@ -23,14 +23,14 @@ use runner::{
 use sut::{RunError, System};
 use testbed::Guard;
 
-use crate::LocalBackend;
 use crate::cluster::LocalCluster;
 use crate::deploy::DeployedSystem;
 use crate::nodes::LocalNodes;
 use crate::stages::LocalStages;
 use crate::usage::UsageMeter;
+use crate::{LocalBackend, NodeWork};
 
-/// Runs a plan from the start of its nodes to the final reads.
+/// Prepares the testbed of a plan, lets `work` use it, and stops the nodes.
 ///
 /// # Errors
 /// If the nodes cannot be deployed or do not come up; if the load engine fails; if the user wants
@@ -39,8 +39,8 @@ pub(crate) fn run(
     backend: &LocalBackend,
     plan: &mut RunPlan,
     guard: &Guard,
-    stop: &Stop,
     journal: &mut Journal<'_>,
+    work: NodeWork<'_>,
 ) -> Result<(), RunError> {
     let deployed = DeployedSystem::prepare(backend, plan, guard, journal.folder())?;
     for folder in plan.system.driver.temporary_folders(&plan.system.servers(&deployed.site)) {
@@ -48,7 +48,7 @@ pub(crate) fn run(
     }
     journal.started(plan, deployed.name, &deployed.notes)?;
     journal.left_out(deployed.left_out.clone())?;
-    let done = run_nodes(&deployed, plan, stop, journal);
+    let done = work(&deployed, plan, journal);
     let noted = note_overruns(&deployed, journal);
     deployed.stop(&plan.system);
     done.and(noted)
@@ -348,10 +348,7 @@ impl LocalRun<'_> {
     }
 
     fn engine(&self, options: EngineOptions, recorders: Vec<Recorder>) -> Result<EngineTeam, RunError> {
-        let secured = self.system.driver.tls(&self.system.servers(self.deployed.site()));
-        let preamble = self.system.driver.tls_preamble();
-        let tls =
-            secured.map(|secured| runner::tls::handshake_after(preamble, &secured, &options.endpoints)).transpose()?;
+        let tls = runner::tls::handshake_as_driver(self.system, self.deployed.site(), &options.endpoints)?;
         let recorders = recorders.into_iter().map(Some).collect();
         Ok(EngineTeam::new(options, recorders, self.epoch, tls.as_ref())?)
     }

@@ -88,7 +88,7 @@ impl<'a> VirtualCluster<'a> {
     }
 
     /// Translates a path as programs see it into the real one.
-    fn real_path(&self, path: &Path) -> PathBuf {
+    pub(crate) fn real_path(&self, path: &Path) -> PathBuf {
         path.strip_prefix(tracer::HOME).map_or_else(|_| path.to_path_buf(), |inside| self.folder.join(inside))
     }
 

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use load::Tls;
 use runner::tls::{CONNECT_TIMEOUT, TRUST_HINT, authorities, connect_error};
 use runner::{Cluster as _, POLL_INTERVAL};
-use sut::{RunError, TlsSettings};
+use sut::{RunError, Site, TlsSettings};
 
 use crate::connections::{Connection, ConnectionOwner, ConnectionState};
 use crate::event_loop::VirtualRun;
@@ -15,8 +15,11 @@ use crate::event_loop::VirtualRun;
 /// Performs one handshake with each node, so that errors are reported before the load starts.
 pub(crate) fn handshake(run: &mut VirtualRun<'_, '_>, settings: &TlsSettings) -> Result<Tls, RunError> {
     let (system, site) = (run.nodes.system, run.nodes.site);
+    // Throwaway certificates are in the run folder, which programs see under another path.
+    let real_site = Site { folder: run.nodes.real_path(&site.folder), ..site.clone() };
+    let settings = &TlsSettings { ca: settings.ca.as_ref().map(|ca| run.nodes.real_path(ca)), ..settings.clone() };
     let tls = Tls::seeded(&settings.names, &authorities(settings), site.seed.derive("tls"))?;
-    let tls = tls.with_preamble(system.driver.tls_preamble());
+    let tls = runner::tls::for_driver(tls, system, &real_site)?;
     for (node, (address, name)) in system.deployment.endpoints(site).into_iter().zip(&settings.names).enumerate() {
         let shared = Rc::clone(&run.nodes.shared);
         let id = shared.borrow_mut().connect(address, ConnectionOwner::Probe, 0);

@@ -36,6 +36,10 @@ impl<'a> RunRequest<'a> {
     pub fn new(plan: RunPlan, runs: &'a Path, stop: &'a Stop) -> RunRequest<'a> {
         RunRequest { plan, runs, stop, command: std::env::args().collect(), backend: None }
     }
+
+    pub(crate) fn take_backend(&mut self, registry: &Registry) -> Result<Box<dyn Backend>, RunError> {
+        self.backend.take().map_or_else(|| registry.backend_for(&self.plan), Ok)
+    }
 }
 
 /// Runs a plan and analyzes it. Everything that was started is stopped when this returns.
@@ -44,11 +48,24 @@ impl<'a> RunRequest<'a> {
 /// If the run could not be carried out; a bad verdict is not an error.
 pub fn execute(
     registry: &Registry,
+    mut request: RunRequest<'_>,
+    emit: &mut dyn FnMut(&Event),
+) -> Result<RunResults, RunError> {
+    execute_on(&*request.take_backend(registry)?, registry, request, emit)
+}
+
+/// The same on a backend that the caller keeps.
+///
+/// # Errors
+/// As [`execute`].
+pub fn execute_on(
+    backend: &dyn Backend,
+    registry: &Registry,
     request: RunRequest<'_>,
     emit: &mut dyn FnMut(&Event),
 ) -> Result<RunResults, RunError> {
     let _names = request.plan.system.use_node_names();
-    let (mut journal, done) = run_backend(registry, request, emit)?;
+    let (mut journal, done) = run_backend(backend, request, emit)?;
     let folder = journal.folder().clone();
     let saved = journal.save(done.is_ok());
     folder.close();
@@ -69,12 +86,11 @@ pub fn execute(
 /// Creates the run folder and lets the backend run the plan. Returns the journal, and how the run
 /// ended.
 pub(crate) fn run_backend<'a>(
-    registry: &Registry,
+    backend: &dyn Backend,
     request: RunRequest<'_>,
     emit: &'a mut dyn FnMut(&Event),
 ) -> Result<(Journal<'a>, Result<(), RunError>), RunError> {
-    let RunRequest { mut plan, runs, stop, command, backend } = request;
-    let backend = backend.map_or_else(|| registry.backend_for(&plan), Ok)?;
+    let RunRequest { mut plan, runs, stop, command, .. } = request;
     if let Some(bin) = upgrade_binaries(&plan.faults).find(|bin| sut::find_program(bin).is_none()) {
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }

@@ -53,7 +53,7 @@ pub use commit::GitCommit;
 pub use end_record::EndRecord;
 pub use event::{Event, Tick};
 pub use evidence::load::TOO_FEW_CLIENTS;
-pub use execute::{RunRequest, execute};
+pub use execute::{RunRequest, execute, execute_on};
 pub use fault_support::{Unsupported, leave_out};
 pub use faults::{FaultScheduler, POLL_INTERVAL};
 pub use folder::Folder;

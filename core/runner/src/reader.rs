@@ -20,9 +20,12 @@ use crate::secrets::Redact;
 
 mod files;
 mod fixture;
+mod generated;
 mod paths;
 mod reference;
 mod workload_override;
+
+pub use generated::generated_secret;
 
 /// Applies `phases.until`. The schedule is that of the full load, without what would start later.
 fn end_early(phases: &mut PhaseSettings, table: &Table<'_>, faults: &mut Vec<Injection>, admin: &mut Vec<AdminStep>) {
@@ -52,7 +55,22 @@ impl Registry {
     /// # Errors
     /// Everything that is wrong with it.
     pub fn read_plan(&self, source: &PlanSource<'_>) -> Result<RunPlan, Diagnostics> {
+        self.read_edited_plan(source, &|_| Ok(()), &|security| security.give_up())
+    }
+
+    /// The same for `assize audit`, which changes the plan after the overrides, and reads the
+    /// section `[security]`. Other commands ignore that.
+    ///
+    /// # Errors
+    /// Everything that is wrong with it.
+    pub fn read_edited_plan(
+        &self,
+        source: &PlanSource<'_>,
+        edit: &dyn Fn(&mut Document) -> Result<(), Diagnostics>,
+        read_security: &dyn Fn(&Table<'_>),
+    ) -> Result<RunPlan, Diagnostics> {
         let attach = |document: &mut Document, name: &str| {
+            edit(document)?;
             crate::secrets::read_environment(document);
             paths::resolve(document, name, self.load_plan);
             if let Some(kind) = self.named_system(&document.root()) {
@@ -60,7 +78,7 @@ impl Registry {
             }
             files::attach(document, name)
         };
-        let plan = self.read_with(source, &attach).map_err(Redact::redacted)?;
+        let plan = self.read_with(source, &attach, read_security).map_err(Redact::redacted)?;
         if plan::variables(&plan.effective).next().is_some() {
             // The run is checked by its stored plan, in which variables have no values.
             self.read_stored_plan(&plan.effective)?;
@@ -75,7 +93,16 @@ impl Registry {
     /// Everything that is wrong with it.
     pub fn read_stored_plan(&self, text: &str) -> Result<RunPlan, Diagnostics> {
         let text = &files::without_trace(text)?;
-        self.read_with(&PlanSource { name: "plan.toml", text, ..PlanSource::default() }, &|_, _| Ok(Vec::new()))
+        let source = PlanSource { name: "plan.toml", text, ..PlanSource::default() };
+        self.read_with(&source, &|_, _| Ok(Vec::new()), &|security| security.give_up())
+    }
+
+    /// The name and text of a file that the plan `from` names, such as the plan that it extends.
+    ///
+    /// # Errors
+    /// Why it cannot be read.
+    pub fn load_file(&self, from: &str, name: &str) -> Result<(String, String), String> {
+        (self.load_plan)(from, name)
     }
 
     /// The reference of every section below the top level, in the order of the flow.
@@ -92,7 +119,12 @@ impl Registry {
         sections
     }
 
-    fn read_with(&self, source: &PlanSource<'_>, attach: Attach<'_>) -> Result<RunPlan, Diagnostics> {
+    fn read_with(
+        &self,
+        source: &PlanSource<'_>,
+        attach: Attach<'_>,
+        read_security: &dyn Fn(&Table<'_>),
+    ) -> Result<RunPlan, Diagnostics> {
         let mut document = Document::parse_with(source.name, source.text, &self.load_plan)?;
         let kind = source.set.iter().rev().find(|(key, _)| key.trim() == "workload.kind");
         let left_out =
@@ -104,8 +136,11 @@ impl Registry {
             document.set("seed", &seed.to_string())?;
         }
         let files = attach(&mut document, source.name)?;
-        let plan = self.read_sections(&document);
+        let with_secrets = generated::fill(&mut document);
+        let plan = self.read_run_sections(&document);
+        read_security(&document.root().section("security"));
         crate::secrets::register(&mut document);
+        generated::restore(&mut document, with_secrets);
         document.finish()?;
         let warnings = document.warnings().redacted();
         for (setting, file) in files {
@@ -156,6 +191,11 @@ impl Registry {
 
     /// Reads every section, also after an error. Errors are collected in the document.
     pub fn read_sections(&self, document: &Document) -> Option<RunPlan> {
+        document.root().section("security").give_up();
+        self.read_run_sections(document)
+    }
+
+    fn read_run_sections(&self, document: &Document) -> Option<RunPlan> {
         let root = document.root();
         document.depends("faults", &["system", "phases"]);
         document.depends("regions", &["system"]);

@@ -9,12 +9,13 @@ use serde_json::Value;
 use sut::{MessageRecord, RunError};
 
 use crate::end_record::EndRecord;
+pub use crate::reader::generated_secret;
 use crate::record::{Metrics, RunRecord};
 
 /// Reads the variables of a plan. They are not for settings that decide how a run is checked: that
 /// must work again later, without them.
 pub(crate) fn read_environment(document: &mut Document) {
-    let mut paths = vec!["system", "client", "fixture", "workload.file", "workload.data"];
+    let mut paths = vec!["system", "client", "fixture", "security", "workload.file", "workload.data"];
     // A data file of this name has the placeholders `{env.COLUMN}` for itself.
     if !document.has("workload.data.env") {
         paths.extend(["workload.scenario", "workload.audit"]);

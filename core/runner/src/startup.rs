@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -185,6 +186,11 @@ pub fn write_files(folder: &Path, files: &[(PathBuf, String)]) -> io::Result<Vec
         let file = folder.join(name);
         let done = std::fs::create_dir_all(file.parent().unwrap_or(folder)).and_then(|()| std::fs::write(&file, text));
         done.map_err(|error| base::io_error::at(&file, error))?;
+        // PostgreSQL and others refuse a private key that anybody else can read.
+        if text.starts_with("-----BEGIN") && text.contains("PRIVATE KEY-----") {
+            let private = std::fs::Permissions::from_mode(0o600);
+            std::fs::set_permissions(&file, private).map_err(|error| base::io_error::at(&file, error))?;
+        }
         written.extend(file.ancestors().take_while(|path| *path != folder).map(Path::to_path_buf));
     }
     Ok(written)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::io_error::explain;
 use load::{Authorities, Tls};
-use sut::{RunError, TlsSettings};
+use sut::{RunError, Site, System, TlsSettings};
 
 /// The timeout of the first connection or handshake with a node.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,7 +40,32 @@ pub fn handshake_after(
     settings: &TlsSettings,
     endpoints: &[SocketAddr],
 ) -> Result<Tls, RunError> {
-    let tls = Tls::new(&settings.names, &authorities(settings))?.with_preamble(preamble);
+    try_out(Tls::new(&settings.names, &authorities(settings))?.with_preamble(preamble), settings, endpoints)
+}
+
+/// Adds the preamble and the client certificate of a system's driver.
+///
+/// # Errors
+/// If the certificate cannot be read.
+pub fn for_driver(tls: Tls, system: &System, site: &Site) -> io::Result<Tls> {
+    let tls = tls.with_preamble(system.driver.tls_preamble());
+    match system.driver.client_certificate(&system.servers(site)) {
+        Some(files) => tls.with_certificate(&files.cert, &files.key),
+        None => Ok(tls),
+    }
+}
+
+/// As [`handshake`], with all the settings of a system's driver. `None` if that uses no TLS.
+///
+/// # Errors
+/// As [`handshake_after`] and [`for_driver`].
+pub fn handshake_as_driver(system: &System, site: &Site, endpoints: &[SocketAddr]) -> Result<Option<Tls>, RunError> {
+    let Some(settings) = system.driver.tls(&system.servers(site)) else { return Ok(None) };
+    let tls = for_driver(Tls::new(&settings.names, &authorities(&settings))?, system, site)?;
+    try_out(tls, &settings, endpoints).map(Some)
+}
+
+fn try_out(tls: Tls, settings: &TlsSettings, endpoints: &[SocketAddr]) -> Result<Tls, RunError> {
     for (node, (address, name)) in endpoints.iter().zip(&settings.names).enumerate() {
         tls.try_out(node, *address, CONNECT_TIMEOUT).map_err(|error| connect_error(name, &error, TRUST_HINT))?;
     }

@@ -38,7 +38,7 @@ pub fn execute(
     (plan.faults, plan.admin, plan.tap) = (Vec::new(), Vec::new(), Some(tap.clone()));
     (plan.client.processes, plan.client.threads, plan.check.online, plan.check.stop) = (1, 1, false, false);
     let _names = plan.system.use_node_names();
-    let (journal, done) = run_backend(registry, request, emit)?;
+    let (journal, done) = run_backend(&*request.take_backend(registry)?, request, emit)?;
     journal.folder().close();
     done.map_err(Redact::redacted)?;
     let problems = journal.metrics.clone().redacted().problems;

@@ -118,6 +118,11 @@ pub trait Driver: Send + Sync {
         None
     }
 
+    /// The certificate with which clients identify themselves, if they have one.
+    fn client_certificate(&self, _servers: &Servers<'_>) -> Option<ClientCertificate> {
+        None
+    }
+
     /// If the protocol negotiates TLS in plain text: the client's request, and the byte with which
     /// a server agrees.
     fn tls_preamble(&self) -> Option<(&'static [u8], u8)> {
@@ -221,4 +226,21 @@ pub struct TlsSettings {
     pub ca: Option<PathBuf>,
     /// Accept any certificate.
     pub insecure: bool,
+}
+
+/// The PEM files with which a client identifies itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClientCertificate {
+    /// The certificate, and after it any intermediate ones.
+    pub cert: PathBuf,
+    /// The private key.
+    pub key: PathBuf,
+}
+
+impl ClientCertificate {
+    /// A certificate and its key, which may be in one file.
+    pub fn new(cert: PathBuf, key: PathBuf) -> ClientCertificate {
+        ClientCertificate { cert, key }
+    }
 }

@@ -26,7 +26,7 @@ mod system;
 mod template;
 
 pub use deployment::{CLIENT_PORT, Deployment, DeploymentInfo, Launch, MissingDependency, Role, Site, find_program};
-pub use driver::{Driver, MakeProgram, Servers, TlsSettings, WorkloadNeeds};
+pub use driver::{ClientCertificate, Driver, MakeProgram, Servers, TlsSettings, WorkloadNeeds};
 pub use error::RunError;
 pub use fixture::Fixture;
 pub use layout::{Layout, NodeAddress, PortSpec};
@@ -36,4 +36,4 @@ pub use probe::{LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeStatus, Probe, ProbeErr
 pub use requirement::{REQUIREMENT_FIELDS, Requirement};
 pub use router::{LogSettings, MessageRecord, MessageRouter, MessageTrace, SentOperation, StdioProtocol};
 pub use system::{DriverKind, System, SystemKind, Transport};
-pub use template::{NodeTemplates, TemplateError};
+pub use template::{NodeTemplates, TemplateError, tls_file};

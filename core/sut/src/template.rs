@@ -2,7 +2,8 @@
 //!
 //! A template is expanded in three steps:
 //!
-//! 1. `{vars.NAME}` is replaced by its text, which is a template itself.
+//! 1. `{vars.NAME}` is replaced by its text, which is a template itself. `{tls.NAME}` becomes a
+//!    path in the node's data folder.
 //! 2. `{for all}...{end}` is unrolled. In each copy, `{ip}` becomes `{n1.ip}`, `{n2.ip}` and so on.
 //! 3. The remaining placeholders get their values, which are quoted in commands.
 
@@ -123,10 +124,18 @@ fn port_names(info: &DeploymentInfo) -> impl Iterator<Item = &str> + Clone {
     ports.iter().map(|port| port.name.as_str())
 }
 
+/// The file in a node's data folder that a placeholder of this name stands for: `tls.ca`, `tls.cert`,
+/// `tls.key`, and a client's `tls.NAME.cert` and `tls.NAME.key`.
+pub fn tls_file(placeholder: &str) -> Option<String> {
+    let name = placeholder.strip_prefix("tls.")?;
+    let is_known = name == "ca" || matches!(name.split_once('.').map_or(name, |(_, part)| part), "cert" | "key");
+    is_known.then(|| format!("tls/{name}.pem"))
+}
+
 /// Replaces variables and unrolls loops.
 fn expand(template: &str, info: &DeploymentInfo, node: NodeId) -> Result<String, TemplateError> {
     let variable = |found: Placeholder<'_>| info.role_of(node)?.vars.get(found.name().strip_prefix("vars.")?).cloned();
-    let text = replace(template, variable);
+    let text = replace(&replace(template, variable), |found| Some(format!("{{self.dir}}/{}", tls_file(found.name())?)));
     let (mut out, mut rest) = (String::new(), text.as_str());
     while let Some((before, header, after)) = find_loop(rest) {
         let body = after.split_once("{end}").filter(|(body, _)| find_loop(body).is_none());
@@ -192,6 +201,7 @@ fn check_placeholder(name: &str, info: &DeploymentInfo) -> Result<(), TemplateEr
     let number = head.strip_prefix('n').and_then(|number| number.parse::<usize>().ok());
     match head {
         "vars" => Err(unknown("variable", field, info.roles.iter().flat_map(|role| role.vars.keys()).map(|it| &**it))),
+        "tls" => Err(unknown("TLS file", field, ["ca", "cert", "key", "client.cert", "client.key"].into_iter())),
         "port" | "addr" if !port_names(info).any(|port| port == field) => Err(unknown("port", field, port_names(info))),
         _ if number.is_some_and(|number| !(1..=info.nodes).contains(&number)) => {
             Err(TemplateError::new(format!("there is no node `{head}`"), format!("the last one is `n{}`", info.nodes)))

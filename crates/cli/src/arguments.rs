@@ -70,6 +70,9 @@ pub enum Command {
         #[arg(long, value_name = "FOLDER", default_value = "runs")]
         runs: PathBuf,
     },
+    /// Test the security of the cluster that a plan starts
+    #[command(after_help = crate::audit::help())]
+    Audit(crate::audit::AuditOptions),
     /// Check recorded histories against a consistency model
     #[command(after_help = help::CHECK)]
     Check {

@@ -19,6 +19,7 @@ macro_rules! println {
 }
 
 mod arguments;
+mod audit;
 mod balance;
 mod bisect;
 mod capacity;
@@ -86,6 +87,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
         None => run::command(None, &arguments.run),
         Some(Command::Run { plan, options }) => run::command(plan.as_deref(), &options),
         Some(Command::Try { plan, set, runs }) => trial::command(&plan, &set, &runs),
+        Some(Command::Audit(options)) => audit::command(&options),
         Some(Command::Check { paths, options }) => check::command(&paths, &options),
         Some(Command::Sim(options)) => sim::command(&options),
         Some(Command::Suite(options)) => suite::command(&options),
@@ -121,13 +123,16 @@ fn dispatch(arguments: Arguments) -> CliResult {
 
 fn report(run: &Path, open: bool) -> CliResult {
     let folder = ::run::Folder::open(run).map_err(RunError::from)?;
-    let results = runner::analysis::write_reports(&::run::REGISTRY, &folder)?;
+    let exit_code = match ::audit::AuditReport::rewrite(&folder)? {
+        Some(audit) => audit.exit_code,
+        None => runner::analysis::write_reports(&::run::REGISTRY, &folder)?.exit_code,
+    };
     let file = folder.file("report.html");
     println!("{}", file.display());
     if open {
         open_in_browser(&file);
     }
-    Ok(exit_of(results.exit_code))
+    Ok(exit_of(exit_code))
 }
 
 fn open_in_browser(file: &Path) {

@@ -225,7 +225,7 @@ fn unknown_plan(name: &str) -> String {
 }
 
 /// The event stream, one JSON object a line.
-struct JsonView;
+pub struct JsonView;
 
 impl View for JsonView {
     fn show(&mut self, event: &Event) {
@@ -236,7 +236,7 @@ impl View for JsonView {
 }
 
 /// Nothing until the verdict.
-struct QuietView;
+pub struct QuietView;
 
 impl View for QuietView {
     fn show(&mut self, _event: &Event) {}

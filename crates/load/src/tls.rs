@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
 use self::preamble::Preamble;
@@ -108,6 +109,31 @@ impl Tls {
             preamble: preamble.map_or(Preamble::Done, |(request, consent)| Preamble::Unsent(request, consent)),
             ..self
         }
+    }
+
+    /// The same for a client that presents a certificate, given its PEM files.
+    ///
+    /// # Errors
+    /// If a file cannot be read, or the key is not that of the certificate.
+    pub fn with_certificate(mut self, cert: &Path, key: &Path) -> io::Result<Tls> {
+        let invalid = |file: &Path, what: &str, error: &dyn std::fmt::Display| {
+            io::Error::new(io::ErrorKind::InvalidInput, format!("`{}` is not {what}: {error}", file.display()))
+        };
+        let chain = CertificateDer::pem_file_iter(cert).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+        let chain = chain.map_err(|error| invalid(cert, "a certificate in PEM", &error))?;
+        let private = PrivateKeyDer::from_pem_file(key);
+        let private = private.map_err(|error| invalid(key, "an unencrypted private key in PEM", &error))?;
+        let signer = provider().key_provider.load_private_key(private);
+        let certified = CertifiedKey::new(chain, signer.map_err(|error| invalid(key, "a supported key", &error))?);
+        // Other errors mean that rustls cannot parse the certificate, such as one of version 1. The
+        // server may.
+        if let Err(error @ (rustls::Error::InconsistentKeys(_) | rustls::Error::NoCertificatesPresented)) =
+            certified.keys_match()
+        {
+            return Err(invalid(cert, &format!("the certificate of the key `{}`", key.display()), &error));
+        }
+        Arc::make_mut(&mut self.config).client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified));
+        Ok(self)
     }
 
     /// Performs one handshake with a node, to report errors before the load starts.

@@ -53,6 +53,12 @@ built_in! {
     "stress"
     "spike"
     "choice"
+    "security/etcd-open"
+    "security/etcd-hardened"
+    "security/redis-open"
+    "security/redis-hardened"
+    "security/postgres-open"
+    "security/postgres-hardened"
     "bench/raft-kv"
     "bench/etcd"
 }

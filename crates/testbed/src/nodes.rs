@@ -181,6 +181,16 @@ impl Nodes {
         }
     }
 
+    /// The ids of the node's living processes.
+    pub fn process_ids(&mut self, node: NodeId) -> Vec<u32> {
+        self.find(node).iter().map(|process| process.pid).collect()
+    }
+
+    /// The node's own network namespace, if it has one.
+    pub fn network(&self, node: NodeId) -> Option<crate::ClientNamespace> {
+        Some(crate::ClientNamespace { fd: Some(Arc::clone(&self.networks.get(&node)?.0)) })
+    }
+
     /// Processor time of all its processes so far.
     pub(crate) fn cpu(&mut self, node: NodeId) -> Duration {
         self.account(node);

@@ -6,27 +6,34 @@ use std::sync::Arc;
 use history::Function;
 use plan::Table;
 use proto::client::Client;
-use sut::{Driver, DriverKind, Servers, TlsSettings, WorkloadNeeds};
+use sut::{ClientCertificate, Driver, DriverKind, Servers, TlsSettings, WorkloadNeeds};
 
 use self::exchange::RoutingExchange;
+use self::headers::CommonHeaders;
 use crate::http_client::HttpClient;
 use crate::http_template::{TemplateExchange, Templates};
 use crate::steps::{self, StepExchange};
 
 mod exchange;
+mod headers;
 mod reference;
 mod tls;
 
 pub use reference::MATCH_FIELDS;
-pub use tls::TlsTrust;
+pub use tls::{CERT, KEY, TlsTrust};
 
 /// The registry entry.
 pub const DRIVER: DriverKind = DriverKind::new("http", reference::sections, |client, https| {
-    Some(Arc::new(HttpDriver { templates: Templates::from_plan(client), trust: TlsTrust::from_plan(client, https) }))
+    Some(Arc::new(HttpDriver {
+        templates: Templates::from_plan(client),
+        headers: CommonHeaders::from_plan(client),
+        trust: TlsTrust::from_plan(client, https),
+    }))
 });
 
 struct HttpDriver {
     templates: Templates,
+    headers: CommonHeaders,
     /// Set if clients use TLS.
     trust: Option<TlsTrust>,
 }
@@ -38,7 +45,11 @@ impl Driver for HttpDriver {
             TemplateExchange::new(self.templates.clone(), servers.hosts.clone(), servers.site.prefix.clone());
         Box::new(HttpClient::new(
             servers.hosts.len(),
-            RoutingExchange { templates: templates.of_process(group), steps },
+            RoutingExchange {
+                templates: templates.of_process(group),
+                steps,
+                headers: self.headers.for_client(&servers.site.prefix, group),
+            },
         ))
     }
 
@@ -71,6 +82,10 @@ impl Driver for HttpDriver {
     }
 
     fn tls(&self, servers: &Servers<'_>) -> Option<TlsSettings> {
-        Some(self.trust.as_ref()?.settings_for(servers.hosts.clone()))
+        Some(self.trust.as_ref()?.settings_at(servers.site, servers.hosts.clone()))
+    }
+
+    fn client_certificate(&self, servers: &Servers<'_>) -> Option<ClientCertificate> {
+        self.trust.as_ref()?.certificate(servers.site)
     }
 }

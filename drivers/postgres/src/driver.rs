@@ -7,7 +7,7 @@ use native_driver::{ConnectionSettings, DataType, RoutingClient, Templates};
 use plan::{Scalar, Table};
 use proto::Target;
 use proto::client::Client;
-use sut::{Driver, DriverKind, Servers, TlsSettings, WorkloadNeeds};
+use sut::{ClientCertificate, Driver, DriverKind, Servers, TlsSettings, WorkloadNeeds};
 
 use crate::protocol::Postgres;
 use crate::statement::{self, Statement};
@@ -122,7 +122,11 @@ impl Driver for PostgresDriver {
     }
 
     fn tls(&self, servers: &Servers<'_>) -> Option<TlsSettings> {
-        Some(self.0.connection.trust.as_ref()?.settings_for(servers.hosts.clone()))
+        Some(self.0.connection.trust.as_ref()?.settings_at(servers.site, servers.hosts.clone()))
+    }
+
+    fn client_certificate(&self, servers: &Servers<'_>) -> Option<ClientCertificate> {
+        self.0.connection.trust.as_ref()?.certificate(servers.site)
     }
 
     fn tls_preamble(&self) -> Option<(&'static [u8], u8)> {

@@ -9,7 +9,7 @@ use native_driver::{ConnectionSettings, DataType, RoutingClient, Templates};
 use plan::Table;
 use proto::Target;
 use proto::client::Client;
-use sut::{Driver, DriverKind, Servers, TlsSettings, WorkloadNeeds};
+use sut::{ClientCertificate, Driver, DriverKind, Servers, TlsSettings, WorkloadNeeds};
 
 use crate::command::{self, Command};
 use crate::protocol::Resp;
@@ -117,6 +117,10 @@ impl Driver for RespDriver {
 
     fn tls(&self, servers: &Servers<'_>) -> Option<TlsSettings> {
         let names = servers.hosts.iter().cloned().chain(self.sentinels(servers).into_iter().map(|(host, _)| host));
-        Some(self.0.connection.trust.as_ref()?.settings_for(names.collect()))
+        Some(self.0.connection.trust.as_ref()?.settings_at(servers.site, names.collect()))
+    }
+
+    fn client_certificate(&self, servers: &Servers<'_>) -> Option<ClientCertificate> {
+        self.0.connection.trust.as_ref()?.certificate(servers.site)
     }
 }

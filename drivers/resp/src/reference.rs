@@ -19,6 +19,8 @@ const CLIENT: Section = Section {
         TLS,
         CA,
         INSECURE,
+        http_driver::CERT,
+        http_driver::KEY,
         field(
             "sentinel",
             "a section",

@@ -27,6 +27,13 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         let help = "write `https://` before all of them, or before none";
         system.error("endpoints", "some endpoints use TLS and others do not", help);
     }
+    if let Some(client) = client.filter(|client| client.texts().iter().any(|text| text.starts_with("{tls."))) {
+        client.error(
+            "",
+            "only nodes that the run starts have throwaway certificates",
+            "name files instead of `{tls.*}`",
+        );
+    }
     let endpoints = endpoints?;
     let launch = Launch::Attached(endpoints.iter().map(Endpoint::address).collect());
     let mut info = DeploymentInfo::new("endpoints", endpoints.len(), launch);

@@ -14,6 +14,7 @@ use testbed::{User, is_root};
 
 use crate::roles::{self, NodeSettings};
 use crate::software::Software;
+use crate::tls::TlsFiles;
 
 struct CommandSystem {
     info: DeploymentInfo,
@@ -23,6 +24,7 @@ struct CommandSystem {
     roles: Vec<NodeSettings>,
     init: Option<String>,
     software: Software,
+    tls: Option<TlsFiles>,
 }
 
 /// Reads every setting before it gives up, so that all errors are reported at once.
@@ -39,7 +41,9 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     info.settle = system.or("settle", info.settle);
     info.starts_sequentially = system.choice("start_order", &[("parallel", false), ("sequential", true)]) == Some(true);
     let (init, software) = (system.unexpanded().get("init"), Software::from_plan(system));
-    let deployment = CommandSystem { info, bin, roles, init, software };
+    let files: Vec<&str> = roles.iter().flat_map(|role| &role.files).map(|(_, text)| text.as_str()).collect();
+    let tls = TlsFiles::from_plan(system, client, &files);
+    let deployment = CommandSystem { info, bin, roles, init, software, tls };
     deployment.check_bin(system);
     deployment.check_start(system, client);
     let driver = crate::read_driver(system, client, drivers, false);
@@ -208,6 +212,7 @@ impl Deployment for CommandSystem {
         let (settings, templates) = (self.settings(node), NodeTemplates::new(&Servers::new(self, site), node));
         let mut setup = NodeSetup::default();
         setup.files = settings.files.iter().map(|(path, text)| (path.into(), templates.text(text))).collect();
+        setup.files.extend(self.tls.iter().flat_map(|tls| tls.for_node(&node.to_string(), &templates.text("{ip}"))));
         // With `set -e`, a failure in any line fails the setup.
         let args = |command| vec!["-ec".to_string(), self.fill(command, node, site, None)];
         setup.command =

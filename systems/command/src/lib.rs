@@ -31,8 +31,10 @@ mod probes;
 mod reference;
 mod roles;
 mod software;
+mod tls;
 
 pub use probes::NodeProbes;
+pub use software::matching_paths;
 
 /// The registry entry of `kind = "command"`.
 pub const COMMAND: SystemKind = {

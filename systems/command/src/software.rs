@@ -60,7 +60,7 @@ impl Software {
 
 /// The existing paths that match a pattern with at most one `*` as a whole component. The highest
 /// version comes first.
-fn matching_paths(pattern: &str) -> Vec<PathBuf> {
+pub fn matching_paths(pattern: &str) -> Vec<PathBuf> {
     let Some((parent, rest)) = pattern.split_once("/*/") else {
         return Vec::from_iter(Some(PathBuf::from(pattern)).filter(|path| path.exists()));
     };

@@ -12,19 +12,21 @@
 //!   `ErrTooManyRequests`);
 //! - `request is too large`, and everything with gRPC code 3 (invalid argument): refused by checks
 //!   on entry;
-//! - `no leader` and `not capable`: refused by the interceptors before the handler runs.
+//! - `no leader` and `not capable`: refused by the interceptors before the handler runs;
+//! - gRPC codes 7 and 16 (permission denied, invalid token): the request is not applied.
 //!
 //! Every other error (`request timed out` in its four forms, `leader changed`, `server stopped`,
 //! ...) may follow a proposal that is still committed later, so it is `info`; Jepsen's etcd client
 //! (`jepsen-io/etcd`, `client.clj`) draws the same line. A read has no effect, so its errors are
 //! `fail`.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use base::NodeId;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use history::{Completion, ErrorKind, Function, NIL, Request};
+use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Request};
 use http_driver::http::{self, Response};
 use http_driver::http_client::{Exchange, fail_or_info};
 use http_driver::text;
@@ -39,12 +41,33 @@ pub struct Gateway {
     /// Whether reads use the node's local state. etcd documents that they may then be stale.
     serializable: bool,
     body: String,
+    login: Option<Login>,
 }
+
+/// A client logs in before its first request, and again when a member no longer knows its token.
+struct Login {
+    /// The body of the request to `/v3/auth/authenticate`.
+    request: String,
+    token: Option<String>,
+    /// Whether the token was issued during the current operation.
+    is_fresh: bool,
+}
+
+const JSON: &str = "Content-Type: application/json\r\n";
+const INVALID_ARGUMENT: u64 = 3;
+const PERMISSION_DENIED: u64 = 7;
+const UNAUTHENTICATED: u64 = 16;
 
 impl Gateway {
     /// A gateway client of the nodes at `hosts` (`host:port`).
     pub fn new(hosts: Vec<String>, prefix: String, serializable: bool) -> Self {
-        Gateway { hosts, prefix, serializable, body: String::new() }
+        Gateway { hosts, prefix, serializable, body: String::new(), login: None }
+    }
+
+    /// The same for a client with this user and password.
+    pub(crate) fn with_login(self, credentials: Option<&(String, String)>) -> Self {
+        let request = credentials.map(|(name, password)| serde_json::json!({ "name": name, "password": password }));
+        Gateway { login: request.map(|it| Login { request: it.to_string(), token: None, is_fresh: false }), ..self }
     }
 
     fn key(&self, key: u32) -> String {
@@ -54,6 +77,21 @@ impl Gateway {
 
 impl Exchange for Gateway {
     fn put_request(&mut self, node: NodeId, request: &Request, buffer: &mut Vec<u8>) {
+        let host = &self.hosts[node.index()];
+        let headers = match &self.login {
+            None => Cow::from(JSON),
+            Some(Login { token: Some(token), .. }) => format!("{JSON}Authorization: {token}\r\n").into(),
+            Some(login) => {
+                return http::put_request(
+                    buffer,
+                    "POST",
+                    "/v3/auth/authenticate",
+                    host,
+                    JSON,
+                    login.request.as_bytes(),
+                );
+            }
+        };
         let key = self.key(request.key);
         self.body.clear();
         let body = &mut self.body;
@@ -79,8 +117,30 @@ impl Exchange for Gateway {
                 "/v3/kv/txn"
             }
         };
-        let host = &self.hosts[node.index()];
-        http::put_request(buffer, "POST", path, host, "Content-Type: application/json\r\n", body.as_bytes());
+        http::put_request(buffer, "POST", path, host, &headers, body.as_bytes());
+    }
+
+    fn begin(&mut self, _invocation: &Invocation) {
+        self.login.iter_mut().for_each(|login| login.is_fresh = false);
+    }
+
+    fn answer(&mut self, invocation: &Invocation, _before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
+        let request = &invocation.request;
+        let Some(login) = self.login.as_mut().filter(|login| login.token.is_none() || response.status != 200) else {
+            return Some(self.completion(request, response).into());
+        };
+        let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        if login.token.is_none() {
+            let token = answer["token"].as_str().filter(|token| !token.contains(char::is_control));
+            (login.token, login.is_fresh) = (token.map(str::to_string), true);
+            return token.is_none().then(|| Completion::fail(refusal(request, &answer).error).into());
+        }
+        let is_outdated = answer["message"].as_str().is_some_and(|it| it.contains("revision of auth store is old"));
+        if is_outdated || answer["code"] == UNAUTHENTICATED {
+            login.token = None;
+            return login.is_fresh.then(|| Completion::fail(ErrorKind::Unavailable).into());
+        }
+        Some(self.completion(request, response).into())
     }
 
     fn completion(&self, request: &Request, response: &Response) -> Completion {
@@ -111,14 +171,15 @@ fn read_value(answer: &Value) -> Option<u64> {
 }
 
 fn refusal(request: &Request, answer: &Value) -> Completion {
-    const INVALID_ARGUMENT: u64 = 3;
     let message = answer.get("message").or(answer.get("error")).and_then(Value::as_str).unwrap_or_default();
     let code = answer.get("code").and_then(Value::as_u64);
     match message {
         _ if message.contains("too many requests") => Completion::fail(ErrorKind::Overloaded),
         _ if message.contains("no leader") => Completion::fail(ErrorKind::NoLeader),
         _ if message.contains("not capable") => Completion::fail(ErrorKind::Unavailable),
-        _ if message.contains("request is too large") || code == Some(INVALID_ARGUMENT) => {
+        _ if message.contains("request is too large")
+            || matches!(code, Some(INVALID_ARGUMENT | PERMISSION_DENIED | UNAUTHENTICATED)) =>
+        {
             Completion::fail(ErrorKind::Other)
         }
         _ if message.contains("timed out") => fail_or_info(request, ErrorKind::Timeout),

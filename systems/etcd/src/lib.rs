@@ -14,13 +14,14 @@ use std::time::Duration;
 
 use base::NodeId;
 use http_driver::http_client::HttpClient;
-use http_driver::probe;
+use http_driver::{TlsTrust, probe};
 use plan::Table;
 use plan::reference::{Field, Section, field};
 use proto::client::Client;
 use sut::{
-    CLIENT_PORT, Deployment, DeploymentInfo, Driver, DriverKind, Launch, LeaderProbe, MissingDependency, NodeSpec,
-    NodeStatus, PortSpec, ReadinessProbe, Servers, Site, System, SystemKind, find_program,
+    CLIENT_PORT, ClientCertificate, Deployment, DeploymentInfo, Driver, DriverKind, Launch, LeaderProbe,
+    MissingDependency, NodeSpec, NodeStatus, PortSpec, ReadinessProbe, Servers, Site, System, SystemKind, TlsSettings,
+    find_program,
 };
 
 mod client;
@@ -55,18 +56,29 @@ pub const DRIVER: DriverKind = DriverKind::new(
     "etcd",
     || vec![ETCD_CLIENT],
     |client, https| {
-        if https {
-            client.error("kind", "this client sends plain HTTP", "use `http://` endpoints");
+        let (user, password) = (client.get::<String>("user"), client.get::<String>("password"));
+        if user.is_some() != password.is_some() {
+            client.error("user", "etcd needs `client.user` and `client.password` together", "write both, or neither");
         }
-        Some(Arc::new(EtcdDriver { serializable: client.or("serializable_reads", false) }))
+        let (serializable, trust) = (client.or("serializable_reads", false), TlsTrust::from_plan(client, https));
+        Some(Arc::new(EtcdDriver { serializable, login: user.zip(password), trust }))
     },
 );
 
 const ETCD_CLIENT: Section = Section {
     path: "client",
     when: Some(("kind", "etcd")),
-    about: "Reads and writes registers through the JSON gateway of etcd 3.4 or newer, without TLS.",
-    fields: &[SERIALIZABLE_READS],
+    about: "Reads and writes registers through the JSON gateway of etcd 3.4 or newer.",
+    fields: &[
+        SERIALIZABLE_READS,
+        field("user", "text", "none", "who logs in, if authentication is enabled"),
+        field("password", "text", "none", "best as `{env.NAME}`; it is never stored or shown"),
+        field("tls", "`true` or `false`", "`true` with `ca` or `insecure`", "whether to use TLS"),
+        field("ca", "a file", "this machine's", "the certificates to trust (PEM)"),
+        field("insecure", "`true` or `false`", "`false`", "accepts any certificate"),
+        http_driver::CERT,
+        http_driver::KEY,
+    ],
 };
 
 const SERIALIZABLE_READS: Field = field(
@@ -103,7 +115,10 @@ impl Etcd {
             arguments: table.or("arguments", Vec::new()),
             bin: table.or("bin", PROGRAM.to_string()),
         });
-        System::new(etcd, Arc::new(EtcdDriver { serializable: table.or("serializable_reads", false) }))
+        System::new(
+            etcd,
+            Arc::new(EtcdDriver { serializable: table.or("serializable_reads", false), login: None, trust: None }),
+        )
     }
 
     fn peer_url(&self, node: NodeId, site: &Site) -> String {
@@ -187,12 +202,27 @@ impl Deployment for Etcd {
 
 struct EtcdDriver {
     serializable: bool,
+    /// User and password.
+    login: Option<(String, String)>,
+    trust: Option<TlsTrust>,
 }
 
 impl Driver for EtcdDriver {
     fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
         let gateway = Gateway::new(servers.hosts.clone(), servers.site.prefix.clone(), self.serializable);
-        Box::new(HttpClient::new(servers.hosts.len(), gateway))
+        Box::new(HttpClient::new(servers.hosts.len(), gateway.with_login(self.login.as_ref())))
+    }
+
+    fn uses_tls(&self) -> bool {
+        self.trust.is_some()
+    }
+
+    fn tls(&self, servers: &Servers<'_>) -> Option<TlsSettings> {
+        Some(self.trust.as_ref()?.settings_at(servers.site, servers.hosts.clone()))
+    }
+
+    fn client_certificate(&self, servers: &Servers<'_>) -> Option<ClientCertificate> {
+        self.trust.as_ref()?.certificate(servers.site)
     }
 }
 

@@ -11,7 +11,7 @@ pub(crate) const MAX_LISTED: usize = 300;
 pub(crate) fn is_page(path: &str) -> bool {
     matches!(
         path.split('/').collect::<Vec<_>>()[..],
-        [_, "report.html"] | ["suites", _, "report.html" | "coverage.html"]
+        [_, "report.html" | "run.html"] | ["suites", _, "report.html" | "coverage.html"]
     )
 }
 

@@ -58,7 +58,11 @@ pub(super) fn resolve(document: &mut Document, plan: &str, load: LoadPlan) {
             (_, None) => {}
         }
     });
-    attached.into_iter().for_each(|(setting, content)| document.attach(&setting, content));
+    for (setting, content) in attached {
+        let mut secrets = Vec::new();
+        document.attach(&setting, content.map(|text| super::generated::fill_text(&text, &mut secrets)));
+        secrets.iter().for_each(|secret| document.root().add_secret(secret));
+    }
 }
 
 /// The full path of a plan's folder; `None` for a plan that is no file.
@@ -76,14 +80,17 @@ fn kind_of(setting: &str) -> Option<SettingKind> {
         ["client", "script"] | ["system", "files", _, .., "template"] => SettingKind::Attached,
         ["system", "bin" | "path"] | ["system", "requires", "file"] | ["faults", _, "bin"] => SettingKind::Path,
         ["system", "file" | "input" | "folders"] => SettingKind::File,
-        ["client", "ca" | "python"] | ["client", "tls", "ca"] => SettingKind::Path,
+        ["client", "ca" | "cert" | "key" | "python"] | ["client", "tls", "ca"] => SettingKind::Path,
         ["system", "start", _] | ["system", "ready" | "leader", "command"] => SettingKind::Command,
         ["system", "mapper" | "combiner" | "reducer"] | ["client", "records"] => SettingKind::Command,
         ["system" | "client", key] if COMMANDS.contains(&key) => SettingKind::Command,
         ["fixture", "setup" | "teardown"] => SettingKind::Command,
         ["fixture", "snapshots"] => SettingKind::File,
         ["coverage", "binaries" | "module"] => SettingKind::Path,
-        ["system" | "client", ..] => SettingKind::Text,
+        ["security", "lock" | "advisories" | "signatures" | "programs"] => SettingKind::File,
+        ["security", "expired", _] | ["security", "malformed", "inputs"] => SettingKind::File,
+        ["security", "access", "create" | "grant" | "revoke" | "remove", ..] => SettingKind::Command,
+        ["system" | "client" | "security", ..] => SettingKind::Text,
         _ => return None,
     })
 }

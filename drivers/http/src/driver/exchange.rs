@@ -4,6 +4,7 @@
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, Function, Invocation, Request};
 
+use super::headers::CommonHeaders;
 use crate::http::Response;
 use crate::http_client::Exchange;
 use crate::http_template::TemplateExchange;
@@ -13,6 +14,7 @@ use crate::steps::{self, StepExchange};
 pub(super) struct RoutingExchange {
     pub templates: TemplateExchange,
     pub steps: StepExchange,
+    pub headers: CommonHeaders,
 }
 
 impl RoutingExchange {
@@ -27,11 +29,13 @@ impl RoutingExchange {
 
 impl Exchange for RoutingExchange {
     fn put_request(&mut self, node: NodeId, request: &Request, buffer: &mut Vec<u8>) {
-        self.for_function_mut(request.function).put_request(node, request, buffer);
+        self.put_invocation(node, &(*request).into(), buffer);
     }
 
     fn put_invocation(&mut self, node: NodeId, invocation: &Invocation, buffer: &mut Vec<u8>) {
+        let start = buffer.len();
         self.for_function_mut(invocation.request.function).put_invocation(node, invocation, buffer);
+        self.headers.apply(buffer, start);
     }
 
     fn completion(&self, request: &Request, response: &Response) -> Completion {

@@ -7,7 +7,7 @@ use plan::reference::{Field, Section, field};
 use crate::http_template;
 
 pub(super) fn sections() -> Vec<Section> {
-    vec![CLIENT, template(), CLASSIFY]
+    vec![CLIENT, SIGN, template(), CLASSIFY]
 }
 
 /// The keys of a [`ResponseMatch`](crate::ResponseMatch).
@@ -22,6 +22,14 @@ const CLIENT: Section = Section {
         field("tls", "`true` or `false`", "`true` with `https://` endpoints", "whether to use TLS"),
         field("ca", "a file", "this machine's", "the certificates to trust (PEM); a node's own certificate works too"),
         field("insecure", "`true` or `false`", "`false`", "accepts any certificate"),
+        super::CERT,
+        super::KEY,
+        field(
+            "headers",
+            "list of texts",
+            "none",
+            "header lines of every request, which replace its own; `Name:` only removes one; `{nonce}` differs in each request",
+        ),
         field(
             "get",
             "a section",
@@ -42,6 +50,18 @@ const CLIENT: Section = Section {
         field("commit", "a section", "none", "commits the offset of a consumer"),
         field("transfer", "a section", "none", "moves money between accounts"),
         field("generate", "a section", "none", "requests a new id"),
+    ],
+};
+
+const SIGN: Section = Section {
+    path: "client.sign",
+    when: None,
+    about: "Signs every HTTP request with HMAC-SHA256. `{nonce}` differs in each request, and `{timestamp}` is the Unix time of this machine in seconds.",
+    fields: &[
+        field("key", "text", "required", "the shared key, best as `{env.NAME}` or `{secret.NAME}`"),
+        field("text", "text", "`\"{method}\\n{path}\\n{nonce}\\n{body}\"`", "what is signed"),
+        field("headers", "list of texts", "required", "header lines with `{signature}`, `{nonce}` and `{timestamp}`"),
+        field("encoding", "`hex` or `base64`", "`\"hex\"`", "of the signature"),
     ],
 };
 

@@ -1,24 +1,34 @@
-//! Reads the TLS settings of a driver from `[client]`: `tls`, `ca` and `insecure`.
+//! Reads the TLS settings of a driver from `[client]`: `tls`, `ca`, `insecure`, `cert` and `key`.
 
 use std::path::{Path, PathBuf};
 
+use base::NodeId;
 use plan::Table;
-use sut::TlsSettings;
+use plan::reference::{Field, field};
+use sut::{ClientCertificate, Site, TlsSettings, tls_file};
 
-/// Which certificates clients trust.
+/// The reference of `client.cert`.
+pub const CERT: Field = field("cert", "a file", "none", "the client's certificate (PEM), or `{tls.client.cert}`");
+/// The reference of `client.key`.
+pub const KEY: Field = field("key", "a file", "`cert`", "its private key (PEM), or `{tls.client.key}`");
+
+/// Which certificates clients trust, and which one they present.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsTrust {
-    ca: Option<PathBuf>,
+    ca: Option<String>,
     insecure: bool,
+    cert: Option<String>,
+    key: Option<String>,
 }
 
 impl TlsTrust {
     /// Reads the settings; `None` if clients use no TLS. `secure`: the endpoints begin with
     /// `https://`.
     pub fn from_plan(client: &Table<'_>, secure: bool) -> Option<TlsTrust> {
-        let (enabled, ca) = (client.get::<bool>("tls"), client.get::<String>("ca"));
+        let (enabled, [ca, cert, key]) =
+            (client.get::<bool>("tls"), ["ca", "cert", "key"].map(|it| read_file(client, it)));
         let insecure = client.or("insecure", false);
-        let is_meant = secure || ca.is_some() || insecure;
+        let is_meant = secure || ca.is_some() || cert.is_some() || insecure;
         if enabled == Some(false) && is_meant {
             client.error(
                 "tls",
@@ -26,20 +36,42 @@ impl TlsTrust {
                 "take it out, or `https://`, `ca` and `insecure`",
             );
         }
-        if let Some(file) =
-            ca.as_ref().filter(|file| plan::variables(file).next().is_none() && !Path::new(file).is_file())
-        {
-            client.error(
-                "ca",
-                format!("there is no file `{file}`"),
-                "write its path as seen from where assize is started",
-            );
+        if key.is_some() && cert.is_none() {
+            client.error("key", "`client.key` has no certificate", "add `cert`");
         }
-        (enabled == Some(true) || is_meant).then(|| TlsTrust { ca: ca.map(PathBuf::from), insecure })
+        let key = key.or_else(|| Some(cert.as_ref()?.replace(".cert}", ".key}")));
+        (enabled == Some(true) || is_meant).then_some(TlsTrust { ca, insecure, cert, key })
     }
 
     /// The settings for servers with these names.
     pub fn settings_for(&self, names: Vec<String>) -> TlsSettings {
-        TlsSettings { names, ca: self.ca.clone(), insecure: self.insecure }
+        TlsSettings { names, ca: self.ca.as_ref().map(PathBuf::from), insecure: self.insecure }
     }
+
+    /// The same with the throwaway certificates of a run.
+    pub fn settings_at(&self, site: &Site, names: Vec<String>) -> TlsSettings {
+        TlsSettings { ca: self.ca.as_ref().map(|ca| locate(ca, site)), ..self.settings_for(names) }
+    }
+
+    /// The client's own certificate, if it has one.
+    pub fn certificate(&self, site: &Site) -> Option<ClientCertificate> {
+        Some(ClientCertificate::new(locate(self.cert.as_ref()?, site), locate(self.key.as_ref()?, site)))
+    }
+}
+
+fn read_file(client: &Table<'_>, key: &str) -> Option<String> {
+    let file: String = client.get(key)?;
+    if plan::variables(&file).next().is_none() && throwaway(&file).is_none() && !Path::new(&file).is_file() {
+        client.error(key, format!("there is no file `{file}`"), "write its path as seen from where assize is started");
+    }
+    Some(file)
+}
+
+fn throwaway(file: &str) -> Option<String> {
+    tls_file(file.strip_prefix('{')?.strip_suffix('}')?)
+}
+
+/// Every node has the throwaway certificates of the clients.
+fn locate(file: &str, site: &Site) -> PathBuf {
+    throwaway(file).map_or_else(|| file.into(), |name| site.node_folder(NodeId(0)).join("data").join(name))
 }

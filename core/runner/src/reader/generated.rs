@@ -1,0 +1,49 @@
+//! Fills in `{secret.NAME}`: a throwaway password, which is the same wherever the plan names it.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::LazyLock;
+
+use plan::Document;
+use plan::template::{DoubledBraces, Template};
+
+/// The value of `{secret.NAME}` in this process: 32 random hexadecimal digits.
+pub fn generated_secret(name: &str) -> String {
+    static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    format!("{:016x}{:016x}", KEY.hash_one((name, 0)), KEY.hash_one((name, 1)))
+}
+
+/// The text with the value of each `{secret.NAME}`. The values are added to `used`.
+pub(super) fn fill_text(text: &str, used: &mut Vec<String>) -> String {
+    let mut out = String::new();
+    Template::parse(text, DoubledBraces::Literal, |found| found.name().strip_prefix("secret.").map(generated_secret))
+        .render(&mut out, |out, value| {
+            out.push_str(value);
+            used.push(value.clone());
+        });
+    out
+}
+
+/// Fills in the secrets of a plan. Returns the settings that have any, as they were written.
+pub(super) fn fill(document: &mut Document) -> BTreeMap<String, String> {
+    let (mut written, mut used) = (BTreeMap::new(), Vec::new());
+    document.edit_strings(&mut |setting, _, text| {
+        if text.contains("{secret.")
+            && ["system.", "client.", "security.", "fixture."].iter().any(|it| setting.starts_with(it))
+        {
+            let filled = fill_text(text, &mut used);
+            written.insert(setting.to_string(), std::mem::replace(text, filled));
+        }
+    });
+    used.iter().for_each(|value| document.root().add_secret(value));
+    written
+}
+
+/// Puts the placeholders back, so that the plan can be stored.
+pub(super) fn restore(document: &mut Document, mut written: BTreeMap<String, String>) {
+    document.edit_strings(&mut |setting, _, text| {
+        if let Some(original) = written.remove(setting) {
+            *text = original;
+        }
+    });
+}

@@ -1,0 +1,148 @@
+//! Adds to every request the headers of `client.headers` and the signature of `[client.sign]`.
+
+use std::time::SystemTime;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use plan::Table;
+use plan::template::{DoubledBraces, Template, placeholders};
+use ring::hmac;
+
+const DEFAULT_TEXT: &str = "{method}\n{path}\n{nonce}\n{body}";
+const PLACEHOLDERS: [&str; 6] = ["method", "path", "body", "nonce", "timestamp", "signature"];
+
+/// The headers that all requests share.
+#[derive(Clone, Default)]
+pub(super) struct CommonHeaders {
+    /// Each replaces a request's own header of that name. An empty value only removes that one.
+    lines: Vec<String>,
+    signer: Option<Signer>,
+    /// Makes the nonces of one client differ from those of all others.
+    client: u64,
+    requests: u64,
+}
+
+#[derive(Clone)]
+struct Signer {
+    key: hmac::Key,
+    text: String,
+    is_base64: bool,
+}
+
+impl CommonHeaders {
+    pub fn from_plan(client: &Table<'_>) -> CommonHeaders {
+        let mut lines = read_lines(client);
+        let signer = client.table("sign").and_then(|sign| {
+            let signed = read_lines(&sign);
+            if !signed.iter().any(|line| line.contains("{signature}")) {
+                let help = "add `headers = [\"X-Nonce: {nonce}\", \"X-Signature: {signature}\"]`";
+                sign.error("headers", "no header has the `{signature}`", help);
+            }
+            lines.extend(signed);
+            let text = sign.or("text", DEFAULT_TEXT.to_string());
+            check_placeholders(&sign, "text", &text);
+            let is_base64 = sign.choice_or("encoding", &[("hex", false), ("base64", true)], "hex");
+            let key = hmac::Key::new(hmac::HMAC_SHA256, sign.need::<String>("key")?.as_bytes());
+            Some(Signer { key, text, is_base64 })
+        });
+        CommonHeaders { lines, signer, ..CommonHeaders::default() }
+    }
+
+    /// The same for one client of the run with this key prefix.
+    pub fn for_client(&self, prefix: &str, group: u32) -> CommonHeaders {
+        CommonHeaders { client: base::Fingerprint::of(&(prefix, group)), ..self.clone() }
+    }
+
+    /// Changes the request that begins at `start` and ends the buffer.
+    pub fn apply(&mut self, buffer: &mut Vec<u8>, start: usize) {
+        if self.lines.is_empty() {
+            return;
+        }
+        let Some(length) = buffer[start..].windows(4).position(|window| window == b"\r\n\r\n") else { return };
+        let request = buffer.split_off(start);
+        let (head, body) = (String::from_utf8_lossy(&request[..length]), &request[length + 4..]);
+        let added = self.render(&head, body);
+        let name = |line: &str| line.split(':').next().unwrap_or_default().to_ascii_lowercase();
+        let kept = head.split("\r\n").filter(|line| added.iter().all(|other| name(other) != name(line)));
+        for line in kept.chain(added.iter().map(String::as_str).filter(|line| !is_removal(line))).chain([""]) {
+            buffer.extend_from_slice(line.as_bytes());
+            buffer.extend_from_slice(b"\r\n");
+        }
+        buffer.extend_from_slice(body);
+    }
+
+    fn render(&mut self, head: &str, body: &[u8]) -> Vec<String> {
+        self.requests += 1;
+        let mut words = head.split(' ');
+        let seconds = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let mut values = vec![
+            ("method", words.next().unwrap_or_default().to_string()),
+            ("path", words.next().unwrap_or_default().to_string()),
+            ("body", String::from_utf8_lossy(body).into_owned()),
+            ("nonce", format!("{:016x}{:016x}", self.client, self.requests)),
+            ("timestamp", seconds.to_string()),
+        ];
+        if let Some(Signer { key, text, is_base64 }) = &self.signer {
+            let tag = hmac::sign(key, fill(text, &values).as_bytes());
+            let hex = || tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+            values.push(("signature", if *is_base64 { BASE64.encode(tag) } else { hex() }));
+        }
+        // A body may have line breaks.
+        values.retain(|(name, _)| *name != "body");
+        self.lines.iter().map(|line| fill(line, &values)).collect()
+    }
+}
+
+fn is_removal(line: &str) -> bool {
+    line.split_once(':').is_some_and(|(_, value)| value.is_empty())
+}
+
+fn read_lines(table: &Table<'_>) -> Vec<String> {
+    let lines: Vec<String> = table.get("headers").unwrap_or_default();
+    let written: Vec<String> = table.unexpanded().get("headers").unwrap_or_default();
+    for (line, written) in lines.iter().zip(&written) {
+        let name = line.split_once(':').map_or("", |(name, _)| name.trim()).to_ascii_lowercase();
+        if name.is_empty() || line.trim().contains(char::is_control) {
+            table.error("headers", format!("`{written}` is not a header"), "write it like `Accept: text/plain`");
+        } else if matches!(name.as_str(), "content-length" | "transfer-encoding") {
+            table.error("headers", format!("`{name}` is set by assize"), "leave it out");
+        }
+        check_placeholders(table, "headers", written);
+    }
+    lines.iter().map(|line| line.trim().to_string()).collect()
+}
+
+fn check_placeholders(table: &Table<'_>, key: &str, text: &str) {
+    let mut own = placeholders(text).filter(|found| found.variable().is_none());
+    if let Some(unknown) = own.find(|found| !PLACEHOLDERS.contains(&found.name())) {
+        let help = format!("known: {}", PLACEHOLDERS.join(", "));
+        table.error(key, format!("unknown placeholder `{}`", unknown.as_str()), help);
+    }
+}
+
+fn fill(template: &str, values: &[(&str, String)]) -> String {
+    let mut out = String::new();
+    Template::parse(template, DoubledBraces::Literal, |found| values.iter().find(|(name, _)| *name == found.name()))
+        .render(&mut out, |out, (_, value)| out.push_str(value));
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headers_are_replaced_removed_and_signed() {
+        let plan = "headers = ['Accept: a', 'X-Key:']\n\
+                    sign = { key = 'Jefe', text = '{body}', headers = ['X-Signature: {signature}'] }";
+        let document = plan::Document::parse("plan.toml", plan).unwrap();
+        let mut buffer =
+            b"PUT /a HTTP/1.1\r\naccept: b\r\nX-Key: k\r\nHost: h\r\n\r\nwhat do ya want for nothing?".to_vec();
+        CommonHeaders::from_plan(&document.root()).apply(&mut buffer, 0);
+        // The signature is that of test case 2 in RFC 4231.
+        let expected = "PUT /a HTTP/1.1\r\nHost: h\r\nAccept: a\r\n\
+                        X-Signature: 5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843\r\n\r\n\
+                        what do ya want for nothing?";
+        assert_eq!(String::from_utf8(buffer).unwrap(), expected);
+    }
+}

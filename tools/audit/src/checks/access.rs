@@ -1,0 +1,121 @@
+//! `access`: exercises the access matrix throughout the load, and revokes credentials meanwhile.
+//!
+//! - `accounts` creates, grants and revokes through the plan's commands.
+//! - `attempts` sends reads and writes with their credentials to each node.
+//! - `checker` decides from the recorded history alone; `explain` and `picture` present that.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use runner::record::FaultRecord;
+
+use self::accounts::{Account, Administrator};
+use self::checker::Operation;
+use super::{Check, CheckResult, Demand, LoadGate, Stage};
+use crate::operations::Keys;
+use crate::outcome::Outcome;
+use crate::settings::{AccessSettings, Action};
+use crate::target::Target;
+
+mod accounts;
+mod attempts;
+mod checker;
+mod explain;
+mod picture;
+
+pub const CHECK: Check = Check {
+    on_endpoints: true,
+    demand: |plan| Demand::required_if(plan.security.access.is_some(), "the plan has no `[security.access]`"),
+    ..Check::new(
+        "access",
+        "identities can do only what they were granted, and nothing once revoked",
+        Stage::DuringRun(run),
+    )
+};
+
+/// An action, and the index of a set of keys.
+type Right = (Action, usize);
+
+/// What the threads of the check share.
+struct Matrix<'a> {
+    target: &'a Target<'a>,
+    settings: &'a AccessSettings,
+    keys: Vec<Keys>,
+    /// Every right that the workload has an operation for.
+    rights: Vec<Right>,
+    /// Those of the matrix come first, one for each identity. The others are revoked in turn.
+    accounts: Mutex<Vec<Account>>,
+    history: Mutex<Vec<Operation>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn run(target: &Target<'_>, gate: LoadGate) -> CheckResult {
+    let settings = target.plan.security.access.as_ref().ok_or("there is no matrix")?;
+    target.wait_until(Target::is_ready)?;
+    let matrix = &Matrix::prepare(target, settings)?;
+    let mut administrator = Administrator::new(matrix);
+    let created = administrator.create_matrix();
+    drop(gate);
+    if created.is_ok() {
+        std::thread::scope(|scope| {
+            for node in target.servers() {
+                scope.spawn(move || attempts::exercise(matrix, node));
+            }
+            administrator.rotate();
+        });
+    }
+    let removed = administrator.remove_all();
+    created
+        .map_err(|error| [Some(error), removed.clone().err()].into_iter().flatten().collect::<Vec<_>>().join("; "))?;
+    Ok(matrix.conclude(administrator.last_error.as_deref())?.unless_missing(removed.err()))
+}
+
+impl<'a> Matrix<'a> {
+    /// Lets the plan's own client create every set of keys, with a value to read.
+    fn prepare(target: &'a Target<'a>, settings: &'a AccessSettings) -> Result<Matrix<'a>, String> {
+        let own = target.login(&[])?;
+        if !target.has_own_keys(&own) {
+            return Err("the requests have no `{key}` or `{table}`, so the audit has no keys of its own".into());
+        }
+        let keys: Vec<Keys> = settings.key_sets.iter().map(|name| target.keys(&format!("k{name}"))).collect();
+        for keys in &keys {
+            target.operation(Action::Read, keys)?;
+            target.create(&own, keys)?;
+            target.write(&own, keys)?;
+        }
+        let rights = (0..keys.len()).flat_map(|index| Action::ALL.map(|action| (action, index))).collect();
+        Ok(Matrix { target, settings, keys, rights, accounts: Mutex::default(), history: Mutex::default() })
+    }
+
+    /// The rights that the plan gives an identity.
+    fn rights_of(&self, identity: usize) -> Vec<Right> {
+        let granted = &self.settings.identities[identity].rights;
+        let is_granted = |(action, keys): &Right| granted.contains(&(*action, self.settings.key_sets[*keys].clone()));
+        self.rights.iter().copied().filter(is_granted).collect()
+    }
+
+    fn describe(&self, (action, keys): Right) -> String {
+        format!("{} {}", action.name(), self.settings.key_sets[keys])
+    }
+
+    /// Stores the history, and checks it.
+    fn conclude(&self, command_error: Option<&str>) -> Result<Outcome, String> {
+        let (mut history, accounts) = (std::mem::take(&mut *lock(&self.history)), lock(&self.accounts));
+        history.sort_by(|one, other| one.start.total_cmp(&other.start));
+        let names: Vec<&str> = accounts.iter().map(|account| account.name.as_str()).collect();
+        let stored = serde_json::json!({ "version": 1, "accounts": names, "keys": self.settings.key_sets, "operations": history });
+        self.target.folder.write("access.json", stored.to_string().as_bytes()).map_err(|error| error.to_string())?;
+        let violations = checker::violations(&history, self.settings.within.as_secs_f64());
+        let faults: Vec<FaultRecord> = self.target.folder.read_lines("faults.jsonl");
+        let analysis = explain::Analysis {
+            matrix: self,
+            accounts: &accounts,
+            history: &history,
+            violations: &violations,
+            faults: &faults,
+        };
+        Ok(Outcome { picture: picture::draw(&analysis), ..analysis.outcome(command_error) })
+    }
+}

@@ -1,0 +1,103 @@
+//! `advisories`: looks up the versions of the programs under test in a folder of OSV advisories.
+//! Nothing is downloaded.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use base::NodeId;
+
+use self::osv::{Advisory, Package};
+use super::{Check, CheckResult, Demand, Stage};
+use crate::outcome::{Finding, Outcome, count};
+use crate::programs::files_below;
+use crate::target::Target;
+
+mod cvss;
+mod osv;
+mod version;
+
+pub const CHECK: Check = Check {
+    demand: |plan| Demand::required_if(plan.security.advisories.is_some(), "the plan has no `security.advisories`"),
+    ..Check::new("advisories", "no advisory applies to the versions under test", Stage::AfterLoad(run))
+};
+
+fn run(target: &Target<'_>) -> CheckResult {
+    let folder = target.plan.security.advisories.as_ref().ok_or("there is no folder")?;
+    let mut files = files_below(folder).map_err(|error| base::io_error::at(folder, error).to_string())?;
+    files.retain(|file| file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")));
+    if files.is_empty() {
+        return Err(format!("{} has no `.json` file; unpack OSV's `all.zip` there", folder.display()));
+    }
+    let packages = packages(target)?;
+    let (mut findings, mut missing, mut mentions) = (Vec::new(), None, vec![0; packages.len()]);
+    for file in &files {
+        let advisory = match read(file) {
+            Ok(advisory) => advisory,
+            Err(error) => {
+                missing = Some(format!("{} is no OSV advisory: {error}", file.display()));
+                continue;
+            }
+        };
+        for (package, mentions) in packages.iter().zip(&mut mentions).filter(|(package, _)| advisory.names(package)) {
+            *mentions += 1;
+            findings.extend(advisory.finding(package).filter(|new: &Finding| !findings.contains(new)));
+        }
+    }
+    let names = Vec::from_iter(packages.iter().map(ToString::to_string)).join(", ");
+    if mentions.iter().all(|count| *count == 0) {
+        return Err(missing
+            .unwrap_or(format!("no advisory there is about {names}; name the package in `[[security.packages]]`")));
+    }
+    let rows = packages.iter().zip(&mentions).map(|(package, count)| vec![package.to_string(), count.to_string()]);
+    let summary = format!("{} read, {} about {names}", count(files.len(), "file"), mentions.iter().sum::<usize>());
+    Ok(Outcome::new(summary, findings).with_table(&["package", "advisories about it"], rows).unless_missing(missing))
+}
+
+fn read(file: &Path) -> Result<Advisory, Box<dyn std::error::Error>> {
+    Ok(serde_json::from_str(base::text::decode(std::fs::read(file)?)?.trim_start_matches('\u{feff}'))?)
+}
+
+fn packages(target: &Target<'_>) -> Result<Vec<Package>, String> {
+    let system = target
+        .system
+        .deployment
+        .versions()
+        .into_iter()
+        .find(|(_, version)| version.starts_with(|c: char| c.is_ascii_digit()));
+    let unknown =
+        || "the version is not known; set `system.version`, or `version` in `[[security.packages]]`".to_string();
+    let listed = target.plan.security.packages.iter().map(|package| {
+        let version = package.version.clone().or_else(|| Some(system.as_ref()?.1.clone())).ok_or_else(unknown)?;
+        Ok(Package { ecosystem: package.ecosystem.clone(), name: package.name.clone(), version })
+    });
+    let mut packages = listed.collect::<Result<Vec<_>, String>>()?;
+    if packages.is_empty() {
+        let pids = NodeId::all(target.system.nodes()).flat_map(|node| target.nodes.process_ids(node));
+        let programs: BTreeSet<PathBuf> =
+            pids.filter_map(|pid| std::fs::read_link(format!("/proc/{pid}/exe")).ok()).collect();
+        packages.extend(BTreeSet::from_iter(programs.iter().filter_map(|program| debian_package(program))));
+        // A distribution fixes a program without raising its upstream version.
+        let upstream = system.filter(|(_, version)| !packages.iter().any(|package| package.version.contains(version)));
+        packages.extend(upstream.map(|(name, version)| Package { ecosystem: None, name, version }));
+    }
+    if packages.is_empty() { Err(unknown()) } else { Ok(packages) }
+}
+
+/// The source package of a file, which is what the advisories of Debian and Ubuntu name.
+fn debian_package(program: &Path) -> Option<Package> {
+    let query = |arguments: &[&str]| {
+        let output = Command::new("dpkg-query").args(arguments).stdin(Stdio::null()).output().ok()?;
+        String::from_utf8(output.stdout).ok().filter(|_| output.status.success())
+    };
+    let owner = query(&["--search", program.to_str()?])?;
+    let source = query(&["--show", "--showformat=${source:Package} ${source:Version}", owner.split(": ").next()?])?;
+    let (release, (name, version)) = (std::fs::read_to_string("/etc/os-release").ok()?, source.split_once(' ')?);
+    let field = |name: &str| Some(release.lines().find_map(|line| line.strip_prefix(name))?.trim_matches('"'));
+    let distribution = if field("ID=")? == "ubuntu" { "Ubuntu" } else { "Debian" };
+    Some(Package {
+        ecosystem: Some(format!("{distribution}:{}", field("VERSION_ID=")?)),
+        name: name.into(),
+        version: version.into(),
+    })
+}

@@ -1,0 +1,28 @@
+//! `assize audit`: runs a plan, and checks that its cluster lets in only whom `[security]` says.
+//!
+//! - [`AuditPlan::read`] reads the plan and applies the scope rules (`scope`).
+//! - [`execute`] runs it with the [`CHECKS`] beside it, and returns an [`AuditReport`].
+//! - `target`: the running cluster as checks see it. `session`: one client's connection to a node.
+//! - `programs`: the files that a plan executes. `bytes`: searching and showing raw bytes.
+
+#![forbid(unsafe_code)]
+
+mod audit_plan;
+mod bytes;
+mod checks;
+mod execute;
+mod operations;
+mod outcome;
+mod programs;
+mod report;
+mod scope;
+mod session;
+mod settings;
+mod target;
+
+pub use self::report::AuditReport;
+pub use audit_plan::AuditPlan;
+pub use checks::{CHECKS, Check, write_lock};
+pub use execute::{AuditRequest, execute};
+pub use outcome::{Finding, Outcome, Severity, Status};
+pub use settings::SECTIONS;

@@ -1,0 +1,83 @@
+//! Chooses the operations that checks send. They are those of the plan's workload, on keys of their
+//! own.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use history::{Function, Invocation, Request};
+use runner::RunPlan;
+use sut::Site;
+use workload::{Access, Generator, PROBE_SPACING};
+
+use crate::settings::Action;
+
+/// How many of a workload's final reads are used to observe its state.
+const MAX_STATE_READS: usize = 32;
+
+/// A set of keys that only one check uses.
+pub struct Keys {
+    /// Its `prefix` is the set's own.
+    pub site: Site,
+    /// The one register. It is the set's own too, because the reference protocols know no prefix.
+    register: u32,
+}
+
+impl Keys {
+    pub fn new(site: &Site, prefix: String) -> Keys {
+        let register = (base::Fingerprint::of(&prefix) >> 34) as u32 | 1 << 24;
+        Keys { site: Site { prefix, ..site.clone() }, register }
+    }
+}
+
+/// A source of operations, for any thread.
+pub struct Operations {
+    /// The generator, and the index of its next operation.
+    generator: Mutex<(Box<dyn Generator>, u64)>,
+    pub is_of_registers: bool,
+    functions: Vec<Function>,
+    /// Written values count up from here: ten digits that fit into 31 bits.
+    first_value: u64,
+}
+
+impl Operations {
+    pub fn new(plan: RunPlan) -> Operations {
+        Operations {
+            is_of_registers: plan.workload.is_of_registers(),
+            functions: plan.system.driver.functions(),
+            first_value: plan.seed.derive("audit").rng().within(1_000_000_000..=2_000_000_000),
+            generator: Mutex::new((plan.generator, 0)),
+        }
+    }
+
+    /// A new operation; `None` if the workload has none of that kind.
+    pub fn next(&self, action: Action, keys: &Keys) -> Option<Invocation> {
+        let (generator, index) = &mut *self.lock();
+        if self.is_of_registers {
+            *index += 1;
+            let request = match action {
+                Action::Read => Request::read(keys.register),
+                Action::Write => Request::write(keys.register, self.first_value + *index),
+            };
+            return self.functions.contains(&request.function).then(|| request.into());
+        }
+        // Successive operations then differ also where a workload takes the index modulo a number.
+        *index += PROBE_SPACING + 1;
+        generator.probe(if action == Action::Read { Access::Read } else { Access::Write }, *index, 0)
+    }
+
+    /// The operations that come before all others.
+    pub fn first(&self) -> Vec<Invocation> {
+        self.lock().0.first()
+    }
+
+    /// The reads whose answers show whether a write has taken effect.
+    pub fn state_reads(&self, keys: &Keys) -> Vec<Invocation> {
+        if self.is_of_registers {
+            return self.next(Action::Read, keys).into_iter().collect();
+        }
+        self.lock().0.last().into_iter().take(MAX_STATE_READS).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (Box<dyn Generator>, u64)> {
+        self.generator.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
