@@ -12,6 +12,7 @@ use proto::client::Client;
 use crate::deployment::{Deployment, DeploymentInfo, MissingDependency, Site};
 use crate::driver::{Driver, MakeProgram, Servers};
 use crate::fixture::Fixture;
+use crate::node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
 
 /// A system under test.
 #[derive(Clone)]
@@ -52,6 +53,28 @@ impl System {
     /// Its nodes as the driver needs to know them.
     pub fn servers<'a>(&'a self, site: &'a Site) -> Servers<'a> {
         Servers::new(&*self.deployment, site)
+    }
+
+    /// How to prepare a node's empty data folder: as its deployment says, or from a snapshot.
+    pub fn node_setup(&self, node: NodeId, site: &Site) -> NodeSetup {
+        let mut setup = self.deployment.setup(node, site);
+        if let Some(snapshot) = &self.fixture.restore {
+            let folder = site.node_folder(node);
+            let paths = [snapshot.join(node.to_string()).join("data/."), folder.join("data")];
+            let arguments = ["-a".to_string()].into_iter().chain(paths.map(|path| path.display().to_string()));
+            setup.command = Some(NodeSpec::new("/bin/cp".into(), arguments.collect(), &folder));
+        }
+        setup
+    }
+
+    /// The programs of a node, with the fixture's variables.
+    pub fn node_programs(&self, node: NodeId, site: &Site, context: &StartContext) -> Vec<NodeProgram> {
+        let mut programs = self.deployment.programs(node, site, context);
+        for (name, path) in &self.fixture.path_variables {
+            let value = site.node_folder(node).join(path).display().to_string();
+            programs.iter_mut().for_each(|program| program.spec.env.push((name.clone(), value.clone())));
+        }
+        programs
     }
 
     /// The client of one connection group.

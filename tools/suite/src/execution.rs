@@ -5,6 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use report::LineCoverage;
+
 use crate::coverage::Coverage;
 use crate::error::SuiteError;
 use crate::file::Suite;
@@ -98,8 +100,17 @@ impl<'a> Execution<'a> {
         let ended =
             pool.run(Batch { jobs: self.jobs, records: &mut records, runs: &runs, scratch: &folder }, self, report);
         self.record.finished = ended.is_ok().then(record::now);
-        let saved = self.save(&records);
+        let saved = self.merge_line_coverage(&records).and_then(|()| self.save(&records));
         ended.and(saved.map_err(SuiteError::from))
+    }
+
+    /// Adds up the line coverage of the cases that have any.
+    fn merge_line_coverage(&mut self, records: &[CaseRecord]) -> io::Result<()> {
+        let mut lines = LineCoverage::default();
+        let files = records.iter().filter_map(|case| Some(self.runs.join(case.run.as_ref()?).join(LineCoverage::FILE)));
+        files.flat_map(std::fs::read_to_string).for_each(|text| lines.add_lcov(&text));
+        self.record.lines = Some(lines.totals()).filter(|(_, all)| *all > 0);
+        self.record.lines.map_or(Ok(()), |_| replace(&self.folder, LineCoverage::FILE, &lines.to_lcov()))
     }
 
     /// Its state.

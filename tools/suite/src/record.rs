@@ -34,6 +34,9 @@ pub struct SuiteRecord {
     pub seconds: f64,
     /// The cases, in the order in which they start.
     pub cases: Vec<CaseRecord>,
+    /// How many lines of the system ran and how many it has, if the cases collect line coverage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lines: Option<(usize, usize)>,
 }
 
 base::named_enum! {
@@ -150,6 +153,12 @@ pub(crate) fn is_repetition(id: &str, case: &str) -> bool {
 }
 
 impl SuiteRecord {
+    /// The line coverage in words.
+    pub(crate) fn describe_lines(&self) -> Option<String> {
+        let (hit, all) = self.lines?;
+        Some(format!("{hit} of {all} lines ran ({:.1} %)", 100.0 * hit as f64 / all as f64))
+    }
+
     /// How many cases have this status.
     pub fn count(&self, status: CaseStatus) -> usize {
         self.cases.iter().filter(|case| case.status == status).count()

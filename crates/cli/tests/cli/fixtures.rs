@@ -76,4 +76,10 @@ fn coverage_is_merged_and_says_what_a_kill_has_lost() {
         lcov.starts_with("SF:/") && lcov.contains("/a.go\nDA:1,5\nDA:2,5\n") && !lcov.contains("example"),
         "{lcov}"
     );
+
+    let set = format!("{:?}", [coverage, &start]);
+    bench.write("suite.toml", &format!("[[case]]\nid = 'a'\nplan = 'plan.toml'\ntimes = 2\nset = {set}"));
+    bench.assize(&["suite", "suite.toml"]).expect(0);
+    let read = |name: &str| fs::read_to_string(bench.path("runs/suites/latest").join(name)).expect("a file");
+    assert!(read("coverage.lcov").contains("DA:1,10\n") && read("summary.md").contains("2 of 2 lines ran"));
 }

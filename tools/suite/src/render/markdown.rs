@@ -25,6 +25,7 @@ pub(crate) fn summary(record: &SuiteRecord, coverage: &[Coverage<'_>]) -> String
     if notable.len() > MAX_ROWS {
         text += &format!("\n{} more are in the report.\n", notable.len() - MAX_ROWS);
     }
+    text.extend(record.describe_lines().map(|lines| format!("\n{lines}.\n")));
     for coverage in coverage {
         text += &format!("\nCoverage of {}.\n", escape(&coverage.summary()));
     }

@@ -19,10 +19,11 @@ pub(crate) fn page(record: &SuiteRecord, coverage: &[Coverage<'_>]) -> String {
     let facts = [record.name.as_str(), &record.started, &show_seconds(record.seconds)];
     let problems = record.cases.iter().filter(|case| case.status.is_bad() || case.is_flaky()).map(problem);
     let line = |coverage: &Coverage<'_>| markup!("<p><a href=\"coverage.html\">{}</a></p>\n", coverage.summary());
+    let lines = record.describe_lines().map(|lines| markup!("<p><a href=\"coverage.lcov\">{}</a></p>\n", lines));
     let rows = record.cases.iter().enumerate().map(row).collect();
     let body = html::header(class, "assize suite", &facts, headline, lead)
         + html::section("problems", "Problems", problems.collect())
-        + html::section("coverage", "Coverage", coverage.iter().map(line).collect())
+        + html::section("coverage", "Coverage", coverage.iter().map(line).chain(lines).collect())
         + html::section(
             "cases",
             "Cases",
