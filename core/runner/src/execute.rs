@@ -94,7 +94,7 @@ pub(crate) fn run_backend<'a>(
     if let Some(bin) = upgrade_binaries(&plan.faults).find(|bin| sut::find_program(bin).is_none()) {
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
-    plan.system.fixture.restore = crate::snapshot::find_or_make(&mut plan, &*backend, stop, emit)?;
+    plan.system.fixture.restore = crate::snapshot::find_or_make(&mut plan, backend, stop, emit)?;
     let mut journal = Journal::open(&plan, crate::run_files::create_folder(runs, &plan)?, command, emit)?;
     if let Some(snapshot) = &plan.system.fixture.restore {
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;

@@ -251,7 +251,7 @@ fn every_plan_of_the_repository_is_built_in_and_parses() {
         listed["plans"].as_array().unwrap().iter().filter_map(|it| it["name"].as_str()).collect();
     built_in.retain(|name| registry::products::find_plan(name).is_none());
     let mut files = Vec::new();
-    for (folder, prefix) in [("plans", ""), ("plans/bench", "bench/")] {
+    for (folder, prefix) in [("plans", ""), ("plans/bench", "bench/"), ("plans/security", "security/")] {
         for file in std::fs::read_dir(root().join(folder)).expect("the plans").flatten() {
             let name = file.file_name().into_string().expect("a name");
             files.extend(name.strip_suffix(".toml").map(|name| format!("{prefix}{name}")));

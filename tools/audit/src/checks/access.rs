@@ -62,6 +62,7 @@ fn run(target: &Target<'_>, gate: LoadGate) -> CheckResult {
         std::thread::scope(|scope| {
             for node in target.servers() {
                 scope.spawn(move || attempts::exercise(matrix, node));
+                scope.spawn(move || attempts::hold_sessions(matrix, node));
             }
             administrator.rotate();
         });

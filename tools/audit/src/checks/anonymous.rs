@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use base::NodeId;
 use history::ErrorKind;
+use plan::secret::is_secret_name;
 
 use super::{Check, CheckResult, Demand, LoadGate, Stage};
 use crate::operations::Keys;
@@ -48,7 +49,6 @@ fn forbidden(allowed: &[Action]) -> Vec<Action> {
 
 fn run(target: &Target<'_>, gate: LoadGate) -> CheckResult {
     let mut edits = target.plan.without_password();
-    let with_certificate = edits.clone();
     if target.system.driver.uses_tls() {
         // This client has nothing to protect, and the CA's file may not be written yet.
         edits.extend([("cert", None), ("key", None), ("ca", None), ("insecure", Some("true".into()))]);
@@ -77,17 +77,8 @@ fn run(target: &Target<'_>, gate: LoadGate) -> CheckResult {
     own?;
     attempts.extend(prober.sweep(&login));
     let mut findings = findings(&attempts);
-    let has_password = ["client.password", "client.sign.key"].iter().any(|it| target.plan.text(it).is_some())
-        || target.plan.credentials.values().any(|place| place.contains("headers["));
-    if findings.is_empty() && has_password && target.plan.text("client.cert").is_some() {
-        let served = prober.sweep(&target.login(&with_certificate)?).into_iter().filter(|it| it.is_served);
-        let title = "a client with a certificate needs no password";
-        findings.extend(Finding::if_any(
-            "password-not-needed",
-            Severity::High,
-            &title,
-            served.map(|it| it.describe()).collect(),
-        ));
+    if findings.is_empty() {
+        findings.extend(prober.with_certificate_only()?);
     }
     let never_answered = |action: &&Action| {
         !attempts.iter().any(|it| it.action == **action && (it.is_served || it.is_refused && !it.is_early))
@@ -126,6 +117,27 @@ impl Prober<'_> {
             self.target.pause(if answers { SERVING_INTERVAL } else { STARTING_INTERVAL });
         }
         attempts
+    }
+
+    /// Where clients need a certificate, its absence hides whether they need their password too.
+    fn with_certificate_only(&self) -> Result<Option<Finding>, String> {
+        let plan = self.target.plan;
+        let has_header = plan.texts.iter().any(|(setting, line)| {
+            setting.starts_with("client.")
+                && setting.contains("headers[")
+                && line.split(':').next().is_some_and(is_secret_name)
+        });
+        if plan.text("client.cert").is_none() || !has_header && plan.text("client.password").is_none() {
+            return Ok(None);
+        }
+        let attempts = self.sweep(&self.target.login(&plan.without_password())?);
+        let served = attempts.iter().filter(|it| it.is_served).map(Attempt::describe).collect();
+        Ok(Finding::if_any(
+            "password-not-needed",
+            Severity::High,
+            "a client with a certificate needs no password",
+            served,
+        ))
     }
 
     /// Every action once on every node.

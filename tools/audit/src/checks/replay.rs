@@ -29,6 +29,8 @@ pub const FORGERY: Check = Check {
 
 /// How long an effect may take to show.
 const EFFECT_WAIT: Duration = Duration::from_millis(300);
+/// How many writes are tried until one is of use.
+const MAX_DRAWS: usize = 10;
 const MAX_READS_UNTIL_STABLE: usize = 10;
 
 struct Experiment<'a> {
@@ -66,9 +68,7 @@ fn forgery(target: &Target<'_>) -> CheckResult {
     let mut evidence = Vec::new();
     for node in target.servers() {
         experiment.write_visibly()?;
-        // Neither is ever sent as it is, so its nonce is still good.
-        let ((signed, original), (other, altered)) = (experiment.unsent_write(node)?, experiment.unsent_write(node)?);
-        let forged = splice(&original, &altered).ok_or("two writes of the workload are the same request")?;
+        let (signed, other, forged) = experiment.forge(node)?;
         let effect = experiment.effect_of(&forged, &target.route(Some(&experiment.login), node))?;
         let what = format!("{node} got {} with the headers of {}", describe(&other), describe(&signed));
         evidence.extend(effect.map(|effect| format!("{what}: {effect}")));
@@ -120,13 +120,26 @@ impl<'a> Experiment<'a> {
     /// Does a write that the reads show. Without one, unchanged data would prove nothing.
     fn write_visibly(&mut self) -> Result<(), String> {
         let before = self.stable_state()?;
-        for _ in 0..3 {
+        for _ in 0..MAX_DRAWS {
             self.record_write()?;
             if self.changed_state(&before)?.is_some() {
                 return Ok(());
             }
         }
         Err("the workload's reads do not show the effect of a write".into())
+    }
+
+    /// Returns a write, another one, and the request of that with the headers of the first. Neither
+    /// is ever sent as it is, so the nonce is still good.
+    fn forge(&self, node: NodeId) -> Result<(Invocation, Invocation, Vec<u8>), String> {
+        let (signed, original) = self.unsent_write(node)?;
+        for _ in 0..MAX_DRAWS {
+            let (other, altered) = self.unsent_write(node)?;
+            if let Some(forged) = splice(&original, &altered) {
+                return Ok((signed, other, forged));
+            }
+        }
+        Err("all writes of the workload are the same request".into())
     }
 
     fn unsent_write(&self, node: NodeId) -> Result<(Invocation, Vec<u8>), String> {
