@@ -324,6 +324,7 @@ fn replay(file: &Path, options: &SimOptions) -> CliResult {
     if saved.format != CASE_FORMAT {
         return Err(bad(format!("written in format {}; this assize reads format {CASE_FORMAT}", saved.format)));
     }
+    saved.case.validate().map_err(bad)?;
     let info = find(&saved.protocol)?;
     let level = if options.full { Transcript::Full } else { Transcript::Kinds };
     let target = with_workload(info, saved.workload.as_deref(), None)?;

@@ -81,10 +81,14 @@ fn totals(lines: &BTreeMap<u32, u64>) -> (usize, usize) {
     (lines.values().filter(|count| **count > 0).count(), lines.len())
 }
 
+/// A longer block of a Go profile is damage, and could fill the memory.
+const MAX_BLOCK_LINES: u32 = 100_000;
+
 fn go_block(line: &str) -> Option<(&str, std::ops::RangeInclusive<u32>, u64)> {
     let (file, rest) = line.rsplit_once(':')?;
     let [first, _, last, _, _, count] = rest.split(['.', ',', ' ']).collect::<Vec<_>>()[..] else { return None };
-    Some((file, first.parse().ok()?..=last.parse().ok()?, count.parse().ok()?))
+    let (first, last): (u32, u32) = (first.parse().ok()?, last.parse().ok()?);
+    Some((file, first..=last, count.parse().ok()?)).filter(|_| last.saturating_sub(first) < MAX_BLOCK_LINES)
 }
 
 #[cfg(test)]
@@ -98,5 +102,12 @@ mod tests {
         let profile = "mode: count\nshop/a.go:1.5,2.10 2 4\nshop/a.go:2.10,3.2 1 0\n";
         coverage.add_go_profile(profile, &|file| file.replace("shop/", ""));
         assert_eq!(coverage.to_lcov(), "SF:a.go\nDA:1,6\nDA:2,4\nDA:3,0\nLH:2\nLF:3\nend_of_record\n");
+    }
+
+    #[test]
+    fn a_block_of_billions_of_lines_is_skipped() {
+        let mut coverage = LineCoverage::default();
+        coverage.add_go_profile("a.go:1.1,4000000000.1 1 1\na.go:1.1,2.1 1 0\n", &str::to_string);
+        assert_eq!(coverage.totals(), (0, 2));
     }
 }

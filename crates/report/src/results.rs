@@ -256,7 +256,7 @@ pub struct Operations {
 impl Operations {
     /// The number of operations that were due.
     pub fn asked(&self) -> u64 {
-        self.ok + self.fail + self.info
+        self.ok.saturating_add(self.fail).saturating_add(self.info)
     }
 }
 
@@ -765,5 +765,10 @@ mod tests {
         assert_eq!((silent.cpu_us_per_ok, silent.syncs_per_write), (None, None));
         let idle = Resources::new(vec![node(Some(1.0), Some(30))], 0.5, 0.7, 0, 0);
         assert_eq!((idle.cpu_us_per_ok, idle.syncs_per_write), (None, None));
+    }
+
+    #[test]
+    fn counts_of_a_damaged_file_do_not_overflow() {
+        assert_eq!(Operations { ok: 1, fail: u64::MAX, ..Default::default() }.asked(), u64::MAX);
     }
 }

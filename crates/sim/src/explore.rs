@@ -25,6 +25,7 @@ mod seed_search;
 mod shrink;
 mod steps;
 mod swarm;
+mod validate;
 
 #[doc(hidden)]
 pub use crate::compat::explore::*;

@@ -434,7 +434,7 @@ impl Links {
 
 #[inline]
 fn nanos(span: Duration) -> u64 {
-    span.as_secs() * 1_000_000_000 + u64::from(span.subsec_nanos())
+    span.as_secs().saturating_mul(1_000_000_000).saturating_add(span.subsec_nanos().into())
 }
 
 /// See [`Draws::between`].

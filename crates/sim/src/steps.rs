@@ -73,8 +73,8 @@ pub struct OperationSpec {
     key: u32,
     argument: u64,
     expected: u64,
-    size: u32,
-    aim: TargetSpec,
+    pub(crate) size: u32,
+    pub(crate) aim: TargetSpec,
 }
 
 /// A [`Target`] as plain data.

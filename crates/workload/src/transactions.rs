@@ -56,14 +56,16 @@ impl Transactions {
         }
         let keys = u64::from(keys?);
         // Half of the steps write, and a transaction has (1 + length) / 2 of them.
-        let life = (writes.max(1) * keys * 4 / (1 + length)).max(1);
+        let life = (writes.max(1).saturating_mul(keys * 4) / (1 + length)).max(1);
         Some(Transactions { seed: seed.derive("transactions").0, keys, length, life, write, generated: 0 })
     }
 
     /// The key in this slot at the time of transaction `index`. Slots retire their keys one after
     /// another.
     fn key(&self, place: u64, index: u64) -> i64 {
-        let generation = (index + place * self.life / self.keys) / self.life;
+        // place * life / keys, without overflow.
+        let head_start = place * (self.life / self.keys) + place * (self.life % self.keys) / self.keys;
+        let generation = (index + head_start) / self.life;
         (generation * self.keys + place) as i64
     }
 
@@ -97,5 +99,17 @@ impl Transactions {
             .collect();
         let reads = |keys: &[i64]| Datum::list(keys.iter().map(|key| ["r".into(), (*key).into(), Datum::Nil].into()));
         keys.chunks(4).map(|keys| Invocation::new("txn", Function::Txn, 0, reads(keys))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn with_endless_writes_per_key_no_key_is_retired() {
+        let document = plan::Document::parse("plan.toml", &format!("writes_per_key = {}", i64::MAX)).unwrap();
+        let transactions = Transactions::from_plan(&document.root(), Seed(1), "append").unwrap();
+        assert_eq!(transactions.key(9, 1 << 40), 9);
     }
 }

@@ -42,6 +42,13 @@ pub fn draft_plan(program: ComposeProgram, name: &str, file: &Path, folder: &Pat
     Ok(draft(name, project, &absolute(folder)?))
 }
 
+/// The same from what `docker compose config` has printed. For fuzzing, which starts no program.
+#[doc(hidden)]
+pub fn draft_from_config(config: &str) -> Result<String, String> {
+    let project = ComposeProject::from_config(ComposeSource::default(), &crate::yaml::parse(config)?)?;
+    Ok(draft("plan", project, Path::new("/")))
+}
+
 pub(crate) fn draft(name: &str, mut project: ComposeProject, folder: &Path) -> String {
     let files: Vec<String> =
         project.source.files.iter().map(|file| relative(file, folder).display().to_string()).collect();

@@ -26,7 +26,7 @@ mod source;
 mod system;
 mod yaml;
 
-pub use draft::draft_plan;
+pub use draft::{draft_from_config, draft_plan};
 pub use isolation::bound_folder;
 pub use program::ComposeProgram;
 pub use project::ComposeProject;

@@ -9,6 +9,8 @@ use serde_json::{Map, Value, json};
 use crate::service::{ComposeService, SHARED_NAMESPACES, items, texts};
 use crate::source::ComposeSource;
 
+const MAX_REPLICAS: u64 = 255;
+
 /// The services of Compose files, and the resources that they use.
 #[derive(Clone, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -38,7 +40,7 @@ impl ComposeProject {
         let project = config["name"].as_str().unwrap_or(&folder);
         let mut services = BTreeMap::new();
         for (name, spec) in written.iter().filter(|(name, spec)| is_active(spec) && !source.skip.contains(name)) {
-            for (replica, service) in replicas(project, name, spec) {
+            for (replica, service) in replicas(project, name, spec)? {
                 if (replica != *name && written.contains_key(&replica)) || replica.starts_with('.') {
                     return Err(format!("`{replica}` cannot name a replica of `{name}`; rename the service"));
                 }
@@ -120,8 +122,11 @@ impl ComposeProject {
 }
 
 /// One service for each container of a service in the file.
-fn replicas(project: &str, name: &str, spec: &Value) -> Vec<(String, ComposeService)> {
+fn replicas(project: &str, name: &str, spec: &Value) -> Result<Vec<(String, ComposeService)>, String> {
     let count = spec["scale"].as_u64().or(spec["deploy"]["replicas"].as_u64()).unwrap_or(1);
+    if count > MAX_REPLICAS {
+        return Err(format!("`{name}` has {count} replicas; a run starts at most {MAX_REPLICAS}"));
+    }
     let mut spec = spec.clone();
     if let Some(Value::Object(deploy)) = spec.get_mut("deploy") {
         deploy.remove("replicas");
@@ -142,7 +147,7 @@ fn replicas(project: &str, name: &str, spec: &Value) -> Vec<(String, ComposeServ
         let own = if count == 1 { name.to_string() } else { format!("{name}-{number}") };
         (own, ComposeService { written_as: name.to_string(), aliases, spec: spec.clone() })
     };
-    (1..=count).map(replica).collect()
+    Ok((1..=count).map(replica).collect())
 }
 
 fn used_resources(config: &Value, services: &BTreeMap<String, ComposeService>) -> Value {

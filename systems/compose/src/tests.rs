@@ -100,3 +100,9 @@ fn references_follow_replicas_and_container_names() {
     expect![[r#"{"depends_on":{"db-1":{},"db-2":{}},"links":["db-1:db"],"networks":{"default":null},"pid":"service:main","volumes_from":["main:ro"]}"#]].assert_eq(&project.services["app"].spec.to_string());
     assert_eq!(project.services["db-2"].aliases, ["shop-db-2", "shop_db_2"]);
 }
+
+#[test]
+fn too_many_replicas_are_refused() {
+    let refusal = crate::draft_from_config("services: {db: {scale: 4000000000}}").unwrap_err();
+    assert_eq!(refusal, "`db` has 4000000000 replicas; a run starts at most 255");
+}

@@ -209,6 +209,14 @@ fn who_leads_is_a_matter_of_the_protocols_own_word() {
 }
 
 #[test]
+fn a_latency_beyond_the_end_of_time_delivers_nothing() {
+    let script = "cluster nodes=1 latency=99999999999s\nwrite x 5\nrun 50ms";
+    let build = |cluster: &script::ClusterSpec| Ok(World::new(Store { hasty: false }, 1, cluster.options.clone()));
+    let transcript = script::run(script, build);
+    assert!(transcript.contains("invokes write") && !transcript.contains("ok write"), "{transcript}");
+}
+
+#[test]
 fn scripts() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata");
     testkit::script::check(folder, |text| {

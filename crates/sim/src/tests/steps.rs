@@ -111,3 +111,12 @@ fn a_find_is_cut_to_the_steps_that_matter() {
     let text = shrunk.run.story.iter().map(|line| line.text.as_str()).collect::<Vec<_>>().join("\n");
     assert!(text.contains("crashes") && text.contains("restarts"), "{text}");
 }
+
+#[test]
+fn a_case_from_a_file_names_only_what_it_has() {
+    let case = Case::draw(1, &scope(), &Toy { hasty: false });
+    assert_eq!(case.validate(), Ok(()));
+    assert!(Case { nodes: 0, ..case.clone() }.validate().is_err());
+    let crash = Case { faults: Faults::Script(vec![(0, SimFault::Crash(99))]), ..case };
+    assert_eq!(crash.validate().unwrap_err(), "step 1 has a node, client or size that is out of range");
+}
