@@ -45,7 +45,7 @@ const STEPS: &[Step] = &[
     },
     Step {
         name: "outside",
-        promise: "the fuzz target, the benches and the Rust examples outside the workspace compile",
+        promise: "the fuzz targets, the benches and the Rust examples outside the workspace compile",
         runs: 1,
         run: outside,
     },

@@ -1,48 +1,42 @@
-//! `cargo xtask fuzz [SECONDS]`: coverage-guided fuzzing of the importers with libFuzzer, on the
-//! stable compiler.
+//! `cargo xtask fuzz [SECONDS] [TARGET]`: coverage-guided fuzzing of our parsers with libFuzzer, on
+//! the stable compiler.
 //!
 //! `fuzz/` is a workspace of its own, compiled with the coverage hooks that libFuzzer asks for; it
-//! needs a C++ compiler. It begins with the small files of `corpus/histories` in every format; what
-//! it finds stays in `fuzz/corpus`, crashes in `fuzz/artifacts`.
+//! needs a C++ compiler. Its one binary holds all targets and writes their seeds. What it finds
+//! stays in `fuzz/corpus/TARGET`, crashes in `fuzz/artifacts`.
 
-use std::path::Path;
+use crate::{HOST, output, root, step};
 
-use crate::{HOST, root, step};
-
-const HOOKS: &str = "--cfg fuzzing -C passes=sancov-module -C codegen-units=1 \
+const HOOKS: &str = "--cfg fuzzing -C passes=sancov-module \
     -C llvm-args=-sanitizer-coverage-level=4 -C llvm-args=-sanitizer-coverage-inline-8bit-counters \
     -C llvm-args=-sanitizer-coverage-pc-table -C llvm-args=-sanitizer-coverage-trace-compares";
 
-/// Runs the target `import` for so many seconds.
-pub fn run(seconds: &str) -> Result<(), String> {
-    seconds.parse::<u32>().map_err(|_| format!("expected a number of seconds, not `{seconds}`"))?;
-    let folder = root().join("fuzz");
-    seed(&folder.join("corpus")).map_err(|error| format!("the corpus of `{}`: {error}", folder.display()))?;
-    std::fs::create_dir_all(folder.join("artifacts")).map_err(|error| error.to_string())?;
-    let time = format!("-max_total_time={seconds}");
-    let build = ["run", "--quiet", "--release", "--manifest-path", "fuzz/Cargo.toml", "--target", HOST, "--"];
-    let fuzz = ["fuzz/corpus", &time, "-max_len=4096", "-timeout=10", "-artifact_prefix=fuzz/artifacts/"];
-    step("cargo", &[&build[..], &fuzz[..]].concat(), &[("RUSTFLAGS", HOOKS)])
-}
-
-/// The small recorded histories, each for every format: the importer that refuses one learns from
-/// it too.
-fn seed(folder: &Path) -> std::io::Result<()> {
-    std::fs::create_dir_all(folder)?;
-    let mut folders = vec![root().join("corpus/histories")];
-    while let Some(inside) = folders.pop() {
-        for entry in std::fs::read_dir(inside)? {
-            let path = entry?.path();
-            if path.is_dir() {
-                folders.push(path);
-                continue;
-            }
-            let bytes = std::fs::read(&path)?;
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            for choice in (0..9u8).filter(|_| bytes.len() < 2_000) {
-                std::fs::write(folder.join(format!("seed-{choice}-{name}")), [&[choice][..], &bytes].concat())?;
-            }
-        }
+/// Runs one target or all, each for so many seconds. A failing target does not stop the others.
+pub fn run(arguments: &[String]) -> Result<(), String> {
+    let seconds = arguments.iter().find_map(|argument| argument.parse::<u32>().ok()).unwrap_or(10).max(1);
+    let chosen = arguments.iter().find(|argument| argument.parse::<u32>().is_err());
+    let build = ["build", "--manifest-path", "fuzz/Cargo.toml", "--target", HOST, "--target-dir", "fuzz/target"];
+    step("cargo", &build, &[("RUSTFLAGS", HOOKS)])?;
+    std::fs::create_dir_all(root().join("fuzz/artifacts")).map_err(|error| error.to_string())?;
+    let program = root().join(format!("fuzz/target/{HOST}/debug/assize-fuzz")).display().to_string();
+    let known = output(&program, &[], &root())?;
+    let targets: Vec<&str> = known.lines().filter(|name| chosen.is_none_or(|chosen| chosen == name)).collect();
+    if targets.is_empty() {
+        return Err(format!("there is no such target; known: {}", Vec::from_iter(known.lines()).join(", ")));
     }
-    Ok(())
+    let fails = |name: &&str| {
+        let options = format!(
+            "fuzz/corpus/{name} -max_total_time={seconds} -max_len=12000 -timeout=10 -verbosity=0 \
+             -print_final_stats=1 -artifact_prefix=fuzz/artifacts/{name}-"
+        );
+        step(&program, &Vec::from_iter(options.split(' ')), &[("ASSIZE_FUZZ_TARGET", name)]).is_err()
+    };
+    let failed: Vec<&str> = targets.into_iter().filter(fails).collect();
+    if failed.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "{} failed; repeat one with `ASSIZE_FUZZ_TARGET=TARGET {program} fuzz/artifacts/FILE`",
+        failed.join(", ")
+    ))
 }

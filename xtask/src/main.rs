@@ -25,7 +25,8 @@ usage: cargo xtask COMMAND
                        the long acceptance runs that CI has no time for: the suites of suites/accept (green, red, power, ...), and
                        api, outside, kill, truth, bench, speed, propose, build, fixes, protocols, load, choice, ...; without a name,
                        all of them; NAME/PART for a part of one; --times N runs of each kind
-  fuzz [SECONDS]       coverage-guided fuzzing of the importers, 60 seconds without a number
+  fuzz [SECONDS] [TARGET]
+                       coverage-guided fuzzing of our parsers: every target of fuzz/src/main.rs or one, 10 seconds each without a number
   pgo [WHAT]           builds what is named for speed, guided by the profile of a training run: assize, or one of the benchmarks
                        messages and propose, which are then run; needs `rustup component add llvm-tools`
   dist                 what is installed without Rust, in target/dist: an archive, a Debian package, a wheel
@@ -39,7 +40,7 @@ fn main() -> ExitCode {
         Some("test") => test::run(rest.iter().any(|argument| argument == "--install")),
         Some("search" | "hunt") => test::search(),
         Some("accept") => accept::run(rest),
-        Some("fuzz") => fuzz::run(rest.first().map_or("60", String::as_str)),
+        Some("fuzz") => fuzz::run(rest),
         Some("pgo") => pgo::run(rest.first().map_or("assize", String::as_str)),
         Some("dist") => dist::run(),
         Some("docs") => docs(rest.iter().any(|argument| argument == "--check")),

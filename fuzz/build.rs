@@ -1,0 +1,38 @@
+//! Copies parsers that are private to a module with I/O, so that they need not become public.
+
+use std::{env, fs};
+
+/// A file, and the beginnings of items in it.
+const ITEMS: &[(&str, &[&str])] = &[
+    ("backends/compose/src/networks.rs", &["fn host_addresses("]),
+    ("backends/virtual/src/environment.rs", &["const KEPT:", "fn inherited_variables("]),
+    ("crates/cli/src/check/table.rs", &["fn table<"]),
+    ("crates/cli/src/load.rs", &["struct LoadObjective ", "enum Metric ", "    fn parse("]),
+    ("crates/testbed/src/nodes/footprint.rs", &["fn field("]),
+    ("crates/testbed/src/process.rs", &["struct Process ", "fn parse_stat(", "fn parse_ticks("]),
+    ("crates/tracer/src/x86_64/machine.rs", &["fn replace_fields(", "fn zero_numbers("]),
+    ("tools/audit/src/checks/lock.rs", &["const HEADER:", "fn read_lock("]),
+    ("tools/audit/src/checks/plaintext.rs", &["fn parse_packet("]),
+    ("tools/audit/src/checks/replay.rs", &["fn splice("]),
+    ("tools/audit/src/checks/sockets.rs", &["fn parse_address("]),
+    ("tools/audit/src/programs.rs", &["fn simple_commands("]),
+];
+
+fn main() {
+    let mut copied = String::new();
+    for (file, beginnings) in ITEMS {
+        println!("cargo::rerun-if-changed=../{file}");
+        let source = fs::read_to_string(format!("../{file}")).unwrap_or_else(|error| panic!("{file}: {error}"));
+        for beginning in *beginnings {
+            let end = match beginning.split(' ').next() {
+                Some("const") => ";\n",
+                Some("") => "\n    }\n",
+                _ => "\n}\n",
+            };
+            let item = source.split_once(beginning).and_then(|(_, rest)| rest.split_once(end));
+            let (rest, _) = item.unwrap_or_else(|| panic!("{file} has no `{beginning}`"));
+            copied += &format!("{beginning}{rest}{end}");
+        }
+    }
+    fs::write(env::var("OUT_DIR").unwrap() + "/copied.rs", copied).unwrap();
+}

@@ -1,0 +1,64 @@
+//! Private modules of `assize audit`. Their callers need a running cluster, so they are compiled here.
+
+#![allow(dead_code)]
+
+use crate::input::{Target, parts, texts};
+
+#[path = "../../tools/audit/src/bytes.rs"]
+pub mod bytes;
+#[path = "../../tools/audit/src/checks/advisories/cvss.rs"]
+mod cvss;
+#[path = "../../tools/audit/src/checks/malformed/mutate.rs"]
+mod mutate;
+#[path = "../../tools/audit/src/checks/advisories/osv.rs"]
+mod osv;
+#[path = "../../tools/audit/src/outcome.rs"]
+pub mod outcome;
+#[path = "../../tools/audit/src/checks/advisories/version.rs"]
+mod version;
+
+/// An OSV advisory with its ranges and CVSS vector, then a version.
+pub const ADVISORY: Target = (advisory, || {
+    let seed = |ecosystem: &str| {
+        let advisory = serde_json::json!({
+            "id": "A", "severity": [{"score": "CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:C/C:H/I:L/A:N"}],
+            "affected": [{"package": {"ecosystem": ecosystem, "name": "a"}, "versions": ["v9"], "ranges":
+                [{"type": "ECOSYSTEM", "events": [{"introduced": "0"}, {"fixed": "1:3.4~rc1-2+b"}]}]}],
+        });
+        [advisory.to_string().as_bytes(), b"\xf51.2.0-rc.1"].concat()
+    };
+    vec![seed("Go"), seed("Debian:12")]
+});
+
+/// Requests, whose fields the audit finds to mutate them.
+pub const MUTATION: Target = (mutation, || {
+    texts(&[
+        "PUT /a HTTP/1.1\r\nContent-Length: 14\r\n\r\n{\"a\":[1,\"b\"]}\n",
+        "*2\r\n$3\r\nGET\r\n$1\r\na\r\n",
+        "Q\0\0\0\x0dselect 1\0",
+    ])
+});
+
+fn advisory(bytes: &[u8]) {
+    let mut parts = parts(bytes).map(String::from_utf8_lossy);
+    let (text, version) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    for ecosystem in ["Go", "Debian"] {
+        assert_eq!(
+            version::compare(ecosystem, &text, &version),
+            version::compare(ecosystem, &version, &text).reverse()
+        );
+    }
+    if let Ok(advisory) = serde_json::from_str::<osv::Advisory>(&text) {
+        for ecosystem in [None, Some("Debian:12".into())] {
+            advisory.finding(&osv::Package { ecosystem, name: "a".into(), version: version.to_string() });
+        }
+    }
+}
+
+fn mutation(bytes: &[u8]) {
+    let _ = (bytes::split_http(bytes), bytes::show(bytes));
+    // The audit mutates only requests that a client has sent, and none is empty.
+    for seed in (0..16).filter(|_| !bytes.is_empty()) {
+        mutate::mutate(bytes, 256, &mut base::Seed(seed).rng());
+    }
+}

@@ -1,0 +1,49 @@
+//! The small private parsers that `build.rs` copies from their modules.
+
+#![allow(dead_code)]
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::Path;
+
+use base::units::{parse_duration, parse_rate, parse_share};
+
+use crate::bytes;
+use crate::input::{Target, parts, scratch_file, texts, with_text};
+
+include!(concat!(env!("OUT_DIR"), "/copied.rs"));
+
+/// Files of /proc, as the audit, the testbed and the tracer read them.
+pub const PROC: Target = (
+    |input| with_text(input, proc),
+    || texts(&["0100007F:1F90", "1 (a) b) S 0 1 1 0 -1 4 5 6 7 8 9 10 11 12 20 0 1 0 33 4", "Rss: 1 kB\na=1 2.5\n"]),
+);
+
+/// Shell commands, subnets, objectives of `assize load`, tables of verdicts and lock files.
+pub const LINE: Target = (line, || {
+    let lock = format!("{HEADER}\n{}  a\n", "0".repeat(64));
+    texts(&["A=\"$A\" b '${C?}' >d; e\\ f | `g`", "10.0.0.0/24", "p99.9 <= 20ms", "file\tverdict\na\tvalid\n", &lock])
+});
+
+/// Captured packets, and two requests of which the audit forges a third.
+pub const PACKET: Target = (packet, || {
+    let packet = b"E\0\0\0\0\0\0\0\0\x06\0\0\x7f\0\0\x01\x7f\0\0\x01\0\x01\0\x02\0\0\0\0\0\0\0\0P\0\0\0\0\0\0\0a";
+    vec![packet.into(), b"PUT /a HTTP/1.1\r\nA: b\r\n\r\n\xf5PUT /b HTTP/1.1\r\nContent-Length: 1\r\n\r\n1".into()]
+});
+
+fn proc(text: &str) {
+    let _ = (parse_address(text), parse_stat(1, text), parse_ticks(text), field(text, "Rss:"));
+    let _ = (zero_numbers(text), replace_fields(text, ":", |name| Some(name.into())));
+}
+
+fn line(input: &[u8]) {
+    drop(read_lock(&scratch_file("lock", input)));
+    with_text(input, |text| {
+        let _ = (simple_commands(text), inherited_variables(text), host_addresses(text).map(|mut all| all.next()));
+        let _ = (parse(text), table(text, ["file", "verdict"]));
+    });
+}
+
+fn packet(input: &[u8]) {
+    let _ = (parse_packet(input), parts(input).zip(parts(input).skip(1)).map(|(one, other)| splice(one, other)).last());
+}

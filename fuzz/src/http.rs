@@ -1,0 +1,54 @@
+//! HTTP/1.x: heads, chunked bodies and content codings.
+
+use http_driver::http::{self, BodyReader, ResponseContext, ResponseHead};
+use http_driver::http_request::{RequestStart, read_request};
+
+use crate::input::{Target, files, texts};
+
+pub const RESPONSE: Target = (response, || {
+    let coded = |coding: &str, body: &[u8]| {
+        [format!("HTTP/1.0 200 OK\r\nContent-Encoding: {coding}\r\n\r\n").as_bytes(), body].concat()
+    };
+    let gzip = &files("crates/history/tests/files", ".gz")[0];
+    let mut seeds = texts(&[
+        "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n42",
+        "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;a=b\r\n42\r\n0\r\nA: b\r\n\r\n",
+    ]);
+    seeds.extend([coded("gzip", gzip), coded("deflate", b"\x78\x9c\x03\0\0\0\0\x01"), coded("br", b"\x0b\0\x80a\x03")]);
+    seeds
+});
+
+pub const REQUEST: Target = (request, || {
+    texts(&[
+        "PUT /a?b HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n42",
+        "POST / HTTP/1.1\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n42\r\n0\r\n\r\n",
+    ])
+});
+
+fn response(bytes: &[u8]) {
+    for (head, ended) in [(false, false), (false, true), (true, false)] {
+        if let Ok(Some((_, length))) = http::read_final_response(bytes, ResponseContext { head, ended }) {
+            assert!(length <= bytes.len());
+        }
+    }
+    let _ = (http::read_response(bytes), http::final_head(bytes));
+    if let Ok(Some(head)) = ResponseHead::read_final(bytes, false) {
+        body(head.body(), &bytes[head.length..]);
+    }
+}
+
+fn request(bytes: &[u8]) {
+    drop(read_request(bytes));
+    if let Ok(Some(start)) = RequestStart::read(bytes) {
+        body(start.body, &bytes[start.head.length..]);
+    }
+}
+
+/// Reads a body as it arrives, a byte at a time.
+fn body(mut reader: BodyReader, bytes: &[u8]) {
+    let mut start = 0;
+    for end in 1..=bytes.len() {
+        let Ok(taken) = reader.read(&bytes[start..end], |_| {}) else { return };
+        start += taken;
+    }
+}

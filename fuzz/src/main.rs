@@ -1,0 +1,86 @@
+//! A fuzz target for each of our parsers, all in one binary. No input may cause a panic, an
+//! overflow, a hang or a huge allocation.
+//!
+//! `ASSIZE_FUZZ_TARGET` names the target; without it, the binary lists them. `cargo xtask fuzz`
+//! builds and runs it.
+
+#![no_main]
+
+use std::sync::LazyLock;
+
+mod audit;
+mod clients;
+mod copied;
+mod histories;
+mod http;
+mod input;
+mod mutator;
+mod plans;
+mod protocols;
+mod runs;
+mod sandbox;
+mod simulator;
+mod tools;
+
+// The modules of the audit look for these two here.
+use self::audit::{bytes, outcome};
+use input::Target;
+
+const TARGETS: &[(&str, Target)] = &[
+    ("import", histories::IMPORT),
+    ("history-file", histories::FILE),
+    ("certificate", histories::CERTIFICATE),
+    ("plan", plans::PLAN),
+    ("setting", plans::SETTING),
+    ("data", plans::DATA),
+    ("template", plans::TEMPLATE),
+    ("unit", plans::UNIT),
+    ("http-response", http::RESPONSE),
+    ("http-request", http::REQUEST),
+    ("http-client", clients::HTTP),
+    ("resp", clients::RESP),
+    ("postgres", clients::POSTGRES),
+    ("stdio", clients::STDIO),
+    ("probe", clients::PROBE),
+    ("maelstrom", clients::MAELSTROM),
+    ("wire", protocols::WIRE),
+    ("message", protocols::MESSAGE),
+    ("state", protocols::STATE),
+    ("node-log", runs::NODE_LOG),
+    ("run-folder", runs::FOLDER),
+    ("results", runs::RESULTS),
+    ("checkpoints", runs::CHECKPOINTS),
+    ("case", simulator::CASE),
+    ("recording", simulator::RECORDING),
+    ("script", simulator::SCRIPT),
+    ("compose", tools::COMPOSE),
+    ("suite", tools::SUITE),
+    ("argument", tools::ARGUMENT),
+    ("log-text", tools::LOG_TEXT),
+    ("line-coverage", tools::LINE_COVERAGE),
+    ("advisory", audit::ADVISORY),
+    ("mutation", audit::MUTATION),
+    ("packet", copied::PACKET),
+    ("proc", copied::PROC),
+    ("line", copied::LINE),
+];
+
+static CHOSEN: LazyLock<&(&str, Target)> = LazyLock::new(|| {
+    let name = std::env::var("ASSIZE_FUZZ_TARGET").unwrap_or_default();
+    TARGETS.iter().find(|(known, _)| *known == name).unwrap_or_else(|| {
+        TARGETS.iter().for_each(|(name, _)| println!("{name}"));
+        std::process::exit(i32::from(!name.is_empty()))
+    })
+});
+
+libfuzzer_sys::fuzz_target!(
+    init: {
+        let (name, (_, seeds)) = *CHOSEN;
+        sandbox::forbid_sockets_and_programs();
+        input::write_corpus(name, &seeds());
+    },
+    |bytes: &[u8]| {
+        let (_, (run, _)) = *CHOSEN;
+        run(bytes);
+    }
+);

@@ -1,0 +1,79 @@
+//! Compose files, suites, arguments of commands, and what programs print.
+
+use crate::input::{Target, files, scratch_file, texts, with_text};
+
+#[allow(dead_code)]
+#[path = "../../tools/suite/src/condition.rs"]
+mod condition;
+#[allow(dead_code)]
+#[path = "../../crates/cli/src/over.rs"]
+mod over;
+
+/// What `docker compose config` prints, through to the draft of a plan.
+pub const COMPOSE: Target = (
+    |bytes| with_text(bytes, compose_system::draft_from_config),
+    || {
+        let config = "name: a\nvolumes: {v: {driver_opts: {o: bind, device: /d}}}\nservices:
+  db: {image: 'redis:7', deploy: {replicas: 2}, ports: ['80:6379/tcp', {target: 1}], volumes: ['v:/d:ro', './a:/b']}
+  web: {build: ., network_mode: 'service:db', depends_on: [db], links: ['db:x'], expose: ['80-81'], pid: host}";
+        [texts(&[config]), files("examples/compose", ".yaml")].concat()
+    },
+);
+
+pub const SUITE: Target = (
+    |bytes| drop(suite::Suite::read(&scratch_file("suite.toml", bytes)).map_err(|error| error.to_string())),
+    || files("suites", ".toml"),
+);
+
+/// URLs, comparison gates, conditions, series, shards and times.
+pub const ARGUMENT: Target = (
+    |bytes| with_text(bytes, argument),
+    || {
+        texts(&[
+            "https://a:b%20@127.0.0.1:8/c?token=d",
+            "p99 > +10%",
+            "a.*.b >= 1",
+            "a=1,[2,3],'4,'",
+            "1/4",
+            "7d",
+            "2026-01-31",
+        ])
+    },
+);
+
+/// The logs of nodes, and the signatures of error messages.
+pub const LOG_TEXT: Target = (
+    |bytes| with_text(bytes, log_text),
+    || {
+        texts(&[
+            "thread 'main' panicked at src/a.rs:1:2:\nn1 at 127.0.0.1:80 after 1.5 s: 0x1f \"/tmp/a\"\n",
+            "\x1b[31mFATAL\x1b[0m No space left on device\npanic: a\n\ngoroutine 1 [running]:\n",
+            "Traceback (most recent call last):\n  File \"a\"\nError: a\n{\"level\":\"fatal\",\"msg\":\"a\"}\n",
+            "attempt 1 | map 0 | 1 | n2 | first",
+        ])
+    },
+);
+
+/// lcov files and Go's profiles.
+pub const LINE_COVERAGE: Target = (
+    |bytes| with_text(bytes, line_coverage),
+    || texts(&["SF:/a/b.rs\nDA:1,2\nDA:3,0,x\nend_of_record\n", "mode: set\na/b.go:1.2,3.4 2 1\n"]),
+);
+
+fn argument(text: &str) {
+    let _ = (url_load::LoadTarget::parse(text), url_load::basic_authorization(text), url_load::redacted(text));
+    let _ = (report::compare::CompareGate::parse(text), over::Over::parse(text), text.parse::<suite::Shard>());
+    let results = serde_json::json!({"a": [{"b": 1}, {"b": "c"}, {"b": [null]}]});
+    let _ = (run_index::parse_time(text), condition::Condition::parse(text).map(|it| it.check(&results)));
+}
+
+fn log_text(text: &str) {
+    let _ = (testbed::scan_text(text), run_index::message_signature(text), mapreduce::AttemptEvent::parse(text));
+}
+
+fn line_coverage(text: &str) {
+    let mut coverage = report::LineCoverage::default();
+    coverage.add_lcov(text);
+    coverage.add_go_profile(text, &str::to_string);
+    let _ = (coverage.to_lcov(), coverage.to_table());
+}
