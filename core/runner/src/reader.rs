@@ -25,8 +25,6 @@ mod paths;
 mod reference;
 mod workload_override;
 
-pub use generated::generated_secret;
-
 /// Applies `phases.until`. The schedule is that of the full load, without what would start later.
 fn end_early(phases: &mut PhaseSettings, table: &Table<'_>, faults: &mut Vec<Injection>, admin: &mut Vec<AdminStep>) {
     if let Some(until) = table.get::<Duration>("until") {

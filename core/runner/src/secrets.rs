@@ -3,13 +3,15 @@
 //! The workload redacts requests, and its client redacts responses. This module redacts the rest:
 //! notes, errors, and the lines of node logs that a run quotes.
 
+use std::hash::{BuildHasher, RandomState};
+use std::sync::LazyLock;
+
 use plan::secret::redact;
 use plan::{Diagnostics, Document};
 use serde_json::Value;
 use sut::{MessageRecord, RunError};
 
 use crate::end_record::EndRecord;
-pub use crate::reader::generated_secret;
 use crate::record::{Metrics, RunRecord};
 
 /// Reads the variables of a plan. They are not for settings that decide how a run is checked: that
@@ -27,6 +29,12 @@ pub(crate) fn read_environment(document: &mut Document) {
 pub(crate) fn register(document: &mut Document) {
     document.hide_credentials();
     plan::secret::register(document.take_secrets());
+}
+
+/// The value of `{secret.NAME}` in this process: 32 random hexadecimal digits.
+pub fn generated_secret(name: &str) -> String {
+    static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    format!("{:016x}{:016x}", KEY.hash_one((name, 0)), KEY.hash_one((name, 1)))
 }
 
 /// The variables that a command line of the plan needs: `{env.NAME}` is `${NAME?}` in it. Programs

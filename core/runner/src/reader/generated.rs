@@ -1,17 +1,11 @@
 //! Fills in `{secret.NAME}`: a throwaway password, which is the same wherever the plan names it.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
-use std::sync::LazyLock;
 
 use plan::Document;
 use plan::template::{DoubledBraces, Template};
 
-/// The value of `{secret.NAME}` in this process: 32 random hexadecimal digits.
-pub fn generated_secret(name: &str) -> String {
-    static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-    format!("{:016x}{:016x}", KEY.hash_one((name, 0)), KEY.hash_one((name, 1)))
-}
+use crate::secrets::generated_secret;
 
 /// The text with the value of each `{secret.NAME}`. The values are added to `used`.
 pub(super) fn fill_text(text: &str, used: &mut Vec<String>) -> String {
