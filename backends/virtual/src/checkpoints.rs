@@ -99,7 +99,7 @@ impl Checkpoints {
         let (mut same_until, mut differ_by) = (Time::ZERO, None);
         for at in times {
             // A checkpoint is taken at the first opportunity after its time.
-            let by = Time(at.0 + step);
+            let by = Time(at.0.saturating_add(step));
             match (ours.get(&at), others.get(&at)) {
                 (Some(a), Some(b)) if a == b && differ_by.is_none() => same_until = at,
                 (Some(a), Some(b)) if a != b => {
@@ -186,5 +186,11 @@ mod tests {
         for text in ["", "0 n1\n", "x n1\n", "5 n1\n1 zz\n", "5 n1\n1 0a 0b\n", "5 n1\n99999999999999999999 0a\n"] {
             assert_eq!(Checkpoints::parse(text), None, "{text:?}");
         }
+    }
+
+    #[test]
+    fn the_longest_interval_does_not_overflow() {
+        let longest = parse(&format!("{} n1\n1 0a\n", u64::MAX));
+        assert!(longest.compare(&longest).same);
     }
 }

@@ -141,7 +141,7 @@ fn parse_stat(pid: u32, text: &str) -> Option<Process> {
 fn parse_ticks(text: &str) -> Option<u32> {
     let (_, rest) = text.rsplit_once(')')?;
     let mut fields = rest.split_whitespace().skip(11).map_while(|field| field.parse::<u32>().ok());
-    Some(fields.next()? + fields.next()?)
+    fields.next()?.checked_add(fields.next()?)
 }
 
 #[cfg(test)]
@@ -160,6 +160,7 @@ mod tests {
         let text = "7 (a) S (b) T 1 7 9 0 -1 4194560 1 0 0 0 30 12 5 6 20 0 1 0 4242 0 0";
         assert_eq!(parse_ticks(text), Some(42));
         assert_eq!(parse_ticks("7 (cut) R 1 2"), None);
+        assert_eq!(parse_ticks(&text.replace(" 30 ", " 4294967295 ")), None);
     }
 
     #[test]
