@@ -8,12 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use base::NodeId;
-use fault::{ClusterView, FaultAction};
+use fault::{ClusterView, FaultAction, Injection};
 use plan::Table;
 use report::{LineCoverage, Review};
 
 use crate::folder::Folder;
-use crate::plan::RunPlan;
 use crate::record::FaultRecord;
 
 /// `[coverage]`.
@@ -93,8 +92,8 @@ impl GoModule {
 }
 
 /// Creates each node's folder for profiles, which any `system.user` must be able to write.
-pub(crate) fn create_folders(plan: &RunPlan, run: &Folder) -> io::Result<()> {
-    for node in NodeId::all(plan.system.nodes()).filter(|_| plan.fixture.coverage.is_some()) {
+pub(crate) fn create_folders(nodes: usize, run: &Folder) -> io::Result<()> {
+    for node in NodeId::all(nodes) {
         fs::create_dir_all(folder(run, node))?;
         fs::set_permissions(folder(run, node), Permissions::from_mode(0o1777))?;
     }
@@ -103,14 +102,13 @@ pub(crate) fn create_folders(plan: &RunPlan, run: &Folder) -> io::Result<()> {
 
 /// Writes the merged coverage into the run folder, and adds its table and gaps to the review. A
 /// failure of the toolchain is a note, since it says nothing about the system.
-pub(crate) fn collect(plan: &RunPlan, run: &Folder) -> io::Result<()> {
-    let Some(settings) = &plan.fixture.coverage else { return Ok(()) };
+pub(crate) fn collect(settings: &CoverageSettings, nodes: usize, faults: &[Injection], run: &Folder) -> io::Result<()> {
     let mut review: Review = run.read_json(Review::FILE).unwrap_or_default();
     let mut all = Vec::new();
-    for node in NodeId::all(plan.system.nodes()) {
+    for node in NodeId::all(nodes) {
         let profiles = profiles(&folder(run, node))?;
         let survives_kills = matches!(settings.toolchain, Toolchain::Llvm { continuous: true, .. });
-        match if survives_kills { 0 } else { kills(plan, run, node) } {
+        match if survives_kills { 0 } else { kills(faults, nodes, run, node) } {
             _ if profiles.is_empty() => review.notes.push(format!(
                 "coverage lacks all of {node}: it wrote no profile; it must be instrumented, and exit normally on SIGTERM"
             )),
@@ -146,10 +144,10 @@ fn profiles(folder: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// How many faults have killed a node without warning.
-fn kills(plan: &RunPlan, run: &Folder, node: NodeId) -> usize {
-    let view = ClusterView::new(plan.system.nodes(), Some(NodeId(0)));
+fn kills(planned: &[Injection], nodes: usize, run: &Folder, node: NodeId) -> usize {
+    let view = ClusterView::new(nodes, Some(NodeId(0)));
     let killing =
-        plan.faults.iter().filter(|it| it.actions(&view).iter().any(|action| matches!(action, FaultAction::Kill(_))));
+        planned.iter().filter(|it| it.actions(&view).iter().any(|action| matches!(action, FaultAction::Kill(_))));
     let kinds: Vec<&str> = killing.map(|it| it.fault.kind.name).filter(|kind| *kind != "rolling-restart").collect();
     let faults: Vec<FaultRecord> = run.read_lines("faults.jsonl");
     faults.iter().filter(|fault| kinds.contains(&&*fault.kind) && fault.nodes.contains(&node.to_string())).count()

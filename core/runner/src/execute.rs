@@ -100,10 +100,16 @@ pub(crate) fn run_backend<'a>(
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
     let done = backend.run(&mut plan, stop, &mut journal).map_err(|error| with_client_log(error, journal.folder()));
-    let done = done.and_then(|()| Ok(plan.system.deployment.review(journal.folder().path())?));
-    let done = done.and_then(|()| Ok(plan.system.driver.review(journal.folder().path())?));
-    let done = done.and_then(|()| Ok(crate::coverage::collect(&plan, journal.folder())?));
+    let done = done.and_then(|()| Ok(review(&plan, journal.folder())?));
     Ok((journal, done))
+}
+
+/// Examines what nodes and clients have left in the run folder.
+fn review(plan: &RunPlan, folder: &Folder) -> std::io::Result<()> {
+    plan.system.deployment.review(folder.path())?;
+    plan.system.driver.review(folder.path())?;
+    let collect = |settings| crate::coverage::collect(settings, plan.system.nodes(), &plan.faults, folder);
+    plan.fixture.coverage.as_ref().map_or(Ok(()), collect)
 }
 
 /// Adds to an error what a client program has last printed, if any has.

@@ -5,8 +5,6 @@ use std::time::Duration;
 use base::NodeId;
 use sut::{NodeTemplates, RunError, Site, System};
 
-use crate::startup::NodeLauncher;
-
 /// Runs a shell command within a time, and says how it failed.
 pub type RunCommand<'a> = &'a mut dyn FnMut(&str, Duration) -> Result<(), String>;
 
@@ -23,9 +21,13 @@ pub fn run_here(line: &str, limit: Duration) -> Result<(), String> {
 }
 
 /// Runs `fixture.setup` up to its first failure, unless the nodes have started from a snapshot.
-pub(crate) fn set_up(system: &System, site: &Site, launcher: &mut dyn NodeLauncher) -> Result<(), RunError> {
+pub(crate) fn set_up(
+    system: &System,
+    site: &Site,
+    mut run: impl FnMut(&str, Duration) -> Result<Result<(), String>, RunError>,
+) -> Result<(), RunError> {
     for (number, step) in (1..).zip(&system.fixture.setup).filter(|_| system.fixture.restore.is_none()) {
-        let result = launcher.run_command(&command(step, system, site), system.fixture.timeout)?;
+        let result = run(&command(step, system, site), system.fixture.timeout)?;
         result
             .map_err(|failure| RunError::Unavailable(format!("step {number} of `fixture.setup` failed: {failure}")))?;
     }

@@ -34,6 +34,8 @@ pub(crate) fn create_folder(runs: &Path, plan: &RunPlan) -> io::Result<Folder> {
             write().map_err(|error| at(&path, error))?;
         }
     }
-    crate::coverage::create_folders(plan, &folder)?;
+    if plan.fixture.coverage.is_some() {
+        crate::coverage::create_folders(plan.system.nodes(), &folder)?;
+    }
     Ok(folder)
 }

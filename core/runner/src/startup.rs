@@ -109,7 +109,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
         startup.deadline = startup.launcher.now() + info.start_timeout;
         startup.run(command, "the setup of the clients", &|code| code == TRY_AGAIN)?;
     }
-    crate::fixture::set_up(system, site, startup.launcher)?;
+    crate::fixture::set_up(system, site, |line, limit| startup.launcher.run_command(line, limit))?;
     let has_setup = nodes.iter().any(|node| system.node_setup(*node, site).command.is_some());
     let has_setup = has_setup || !system.fixture.setup.is_empty();
     if has_setup || init.is_some() || client_setup.is_some() { startup.launcher.sync_disks() } else { Ok(()) }

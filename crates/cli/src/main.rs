@@ -18,6 +18,14 @@ macro_rules! println {
     }};
 }
 
+/// Shadows `eprintln!` in the same way.
+macro_rules! eprintln {
+    ($($part:tt)*) => {{
+        use std::io::Write as _;
+        let _ = writeln!(std::io::stderr(), $($part)*);
+    }};
+}
+
 mod arguments;
 mod audit;
 mod balance;
