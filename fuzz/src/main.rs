@@ -14,6 +14,7 @@ mod copied;
 mod histories;
 mod http;
 mod input;
+mod local;
 mod mutator;
 mod plans;
 mod protocols;
@@ -61,6 +62,9 @@ const TARGETS: &[(&str, Target)] = &[
     ("advisory", audit::ADVISORY),
     ("mutation", audit::MUTATION),
     ("packet", copied::PACKET),
+    ("frame", local::FRAME),
+    ("output", local::OUTPUT),
+    ("site-path", local::SITE_PATH),
     ("proc", copied::PROC),
     ("line", copied::LINE),
 ];

@@ -1,0 +1,56 @@
+//! What a run reads on its own machine: frames at the packet switch, outputs of jobs, files of the
+//! workload `files`, and the paths that `assize serve` is asked for.
+
+#![allow(dead_code)]
+
+use std::io::Read;
+
+use base::{Seed, Time};
+use run_index::RunsFolder;
+
+use crate::input::{Target, parts, scratch, scratch_file, texts, with_text};
+
+#[path = "../../crates/testbed/src/namespaces/forwarder.rs"]
+mod forwarder;
+#[path = "../../crates/testbed/src/namespaces/host.rs"]
+mod host;
+#[path = "../../drivers/job/src/records.rs"]
+mod records;
+#[path = "../../drivers/files/src/shared.rs"]
+mod shared;
+
+use host::Host;
+
+pub const FRAME: Target = (frames, || {
+    let frame = |to: [u8; 6], kind: [u8; 2]| [&to[..], &Host(1).mac(), &kind, &[0; 28]].concat();
+    vec![frame(Host(2).switched_mac(), [8, 0]), frame([0xff; 6], [8, 6])]
+});
+
+pub const OUTPUT: Target = (outputs, || vec![b"a,1\nb\t2\nb\t2\n\xf5a,2\nc 3".into(), vec![0; 16]]);
+
+pub const SITE_PATH: Target = (site_path, || texts(&["run/log", "run/../../outside", "run/link", "/run//./log"]));
+
+fn frames(input: &[u8]) {
+    let mut switch = forwarder::Forwarder::new(&[Host(1), Host(2), Host(3)], Seed(1).rng());
+    parts(input).for_each(|frame| switch.accept(Time::ZERO, frame.into()));
+    while switch.take_due(Time::MAX).is_some() {}
+}
+
+fn outputs(input: &[u8]) {
+    let (baseline, output) = (parts(input).next().unwrap_or_default(), parts(input).nth(1).unwrap_or_default());
+    drop(records::compare(&scratch_file("baseline", baseline), &scratch_file("output", output)));
+    drop(shared::read(&scratch(""), "baseline"));
+}
+
+/// No path may lead out of the runs folder.
+fn site_path(input: &[u8]) {
+    std::fs::create_dir_all(scratch("runs/run")).unwrap();
+    scratch_file("runs/run/log", b"inside");
+    let _ = std::os::unix::fs::symlink(scratch_file("outside", b"outside"), scratch("runs/run/link"));
+    with_text(input, |path| {
+        let Ok(mut file) = RunsFolder::open(&scratch("runs")).unwrap().open_file(path) else { return };
+        let mut text = String::new();
+        file.read_to_string(&mut text).unwrap();
+        assert_eq!(text, "inside");
+    });
+}
