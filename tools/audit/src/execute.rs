@@ -89,7 +89,8 @@ pub fn execute(request: &AuditRequest<'_>, emit: &mut dyn FnMut(&Event)) -> Resu
     };
     let run = RunRequest::new(run_plan, request.runs, request.stop);
     let results = runner::execute_on(&auditor, plan.registry, run, &mut on_event)?;
-    AuditReport::of_run(request, results, auditor.outcomes.into_inner().unwrap_or_else(PoisonError::into_inner))
+    let outcomes = auditor.outcomes.into_inner().unwrap_or_else(PoisonError::into_inner);
+    AuditReport::of_run(request, results, outcomes, auditor.progress.has_reply.into_inner())
 }
 
 /// The local backend, with checks beside and after the phases.

@@ -53,9 +53,10 @@ impl AuditReport {
         request: &AuditRequest<'_>,
         results: RunResults,
         mut checks: Vec<Outcome>,
+        has_reply: bool,
     ) -> Result<AuditReport, RunError> {
         let folder = Folder::open(Path::new(&results.folder))?;
-        checks.push(workload_outcome(&results));
+        checks.push(workload_outcome(&results, has_reply));
         let report = AuditReport::new(request, &results, checks);
         // The analysis reads these, so `assize check RUN` does not pass an audit that has failed.
         let mut review: Review = folder.read_json(Review::FILE).unwrap_or_default();
@@ -75,6 +76,7 @@ impl AuditReport {
         let mut results = RunResults::new(&plan.name, plan.seed.0);
         (results.run, results.folder) = (folder.id(), runner::folder::short_path(folder.path()));
         let started_unix = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        results.started = jiff::Timestamp::from_second(started_unix as i64).unwrap_or_default().to_string();
         let mut record = RunRecord::default();
         (record.format, record.run, record.plan, record.seed) =
             (runner::record::FORMAT, folder.id(), plan.name.clone(), plan.seed.0);
@@ -215,7 +217,9 @@ fn about(check: &str) -> &'static str {
     CHECKS.iter().find(|it| it.name == check).map_or(WORKLOAD.1, |it| it.about)
 }
 
-fn workload_outcome(results: &RunResults) -> Outcome {
+/// Without a load, only a reply to a check shows that the system is alive.
+fn workload_outcome(results: &RunResults, has_reply: bool) -> Outcome {
+    let is_idle = results.operations.asked() == 0 && results.rate.asked == 0.0;
     let summary = count(results.operations.asked() as usize, "operation");
     let outcome = match results.exit_code {
         1 => {
@@ -227,7 +231,8 @@ fn workload_outcome(results: &RunResults) -> Outcome {
             );
             Outcome { status: Status::Failed, ..Outcome::new(summary, [finding]) }
         }
-        _ if results.operations.asked() == 0 && results.rate.asked == 0.0 => Outcome::not_run("no load was sent"),
+        _ if is_idle => Outcome::not_run("no load was sent")
+            .unless_missing((!has_reply).then(|| "no check has had a reply, so the system may be dead".into())),
         0 => Outcome::new(summary, []),
         _ => Outcome::new(summary, []).unless_missing(Some(results.reasons.join("; "))),
     };

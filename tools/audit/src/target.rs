@@ -35,6 +35,8 @@ pub struct RunProgress {
     /// The phases are over, or the run has failed.
     pub is_over: AtomicBool,
     pub has_failed: AtomicBool,
+    /// A node has replied to a check.
+    pub has_reply: AtomicBool,
 }
 
 pub struct Target<'a> {
@@ -143,7 +145,13 @@ impl Target<'_> {
 
     /// Sends an operation on a new connection.
     pub fn call(&self, login: &Login, keys: &Keys, node: NodeId, invocation: &Invocation) -> Reply {
-        self.session(login, keys, node).call(invocation, self.timeout)
+        let reply = self.session(login, keys, node).call(invocation, self.timeout);
+        self.note_reply(&reply.received);
+        reply
+    }
+
+    pub fn note_reply(&self, received: &[u8]) {
+        self.progress.has_reply.fetch_or(!received.is_empty(), Ordering::Relaxed);
     }
 
     /// Tries one node after the other, from `first` on, until one has done an operation.

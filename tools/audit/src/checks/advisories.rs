@@ -90,7 +90,9 @@ fn debian_package(program: &Path) -> Option<Package> {
         let output = Command::new("dpkg-query").args(arguments).stdin(Stdio::null()).output().ok()?;
         String::from_utf8(output.stdout).ok().filter(|_| output.status.success())
     };
-    let owner = query(&["--search", program.to_str()?])?;
+    let (path, search) = (program.to_str()?, |path: &str| query(&["--search", path]));
+    // Where `/bin` is a link to `/usr/bin`, dpkg may still know a file by its old path.
+    let owner = search(path).or_else(|| search(path.strip_prefix("/usr")?))?;
     let source = query(&["--show", "--showformat=${source:Package} ${source:Version}", owner.split(": ").next()?])?;
     let (release, (name, version)) = (std::fs::read_to_string("/etc/os-release").ok()?, source.split_once(' ')?);
     let field = |name: &str| Some(release.lines().find_map(|line| line.strip_prefix(name))?.trim_matches('"'));

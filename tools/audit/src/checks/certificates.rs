@@ -5,6 +5,7 @@
 
 use certificates::{Authority, Issued};
 
+use self::x509::Certificate;
 use super::{Check, CheckResult, Demand, Stage};
 use crate::audit_plan::{AuditPlan, ClientEdit, to_toml};
 use crate::operations::Keys;
@@ -12,6 +13,8 @@ use crate::outcome::{Finding, Outcome, Severity, count};
 use crate::session::Reply;
 use crate::settings::Action;
 use crate::target::Target;
+
+mod x509;
 
 /// It sends the client's password in plain text, so it is not for systems that run already.
 pub const TLS_REQUIRED: Check = Check {
@@ -73,10 +76,23 @@ fn foreign(target: &Target<'_>) -> CheckResult {
 
 fn expired(target: &Target<'_>) -> CheckResult {
     let edits = match &target.plan.security.expired {
-        Some((cert, key)) => vec![("cert", Some(to_toml(cert))), ("key", Some(to_toml(key)))],
+        Some((cert, key)) => {
+            check_expired_file(target, cert).map_err(|reason| format!("`security.expired`: {cert} {reason}"))?;
+            vec![("cert", Some(to_toml(cert))), ("key", Some(to_toml(key)))]
+        }
         None => store(target, "expired", &Authority::shared().issue_expired(common_name(target)))?,
     };
     with_client(target, &edits, EXPIRED.name, "an expired certificate is accepted")
+}
+
+/// A valid certificate would give a false finding, and one of another CA is refused anyway.
+fn check_expired_file(target: &Target<'_>, file: &str) -> Result<(), &'static str> {
+    let given = Certificate::read(file).ok_or("cannot be read as a PEM certificate")?;
+    match target.plan.text("client.cert").and_then(Certificate::read) {
+        _ if !given.has_expired() => Err("has not expired"),
+        Some(own) if own.issuer != given.issuer => Err("has another issuer than `client.cert`"),
+        _ => Ok(()),
+    }
 }
 
 /// The name in the client's own certificate, as far as the plan shows it.

@@ -118,6 +118,10 @@ impl Campaign<'_> {
     fn explain(&mut self, node: NodeId, batch: &[Input], harm: &Harm) -> Finding {
         let (deadline, mut latest) = (Instant::now() + MINIMIZE_LIMIT, None);
         let mut harms = |inputs: &[Input]| {
+            // Otherwise what earlier trials have leaked would count against these inputs.
+            if harm.symptom == Symptom::Memory {
+                self.health.request_restart(node);
+            }
             if self.target.is_aborted() || self.health.restore().is_err() {
                 return false;
             }

@@ -125,6 +125,11 @@ impl<'a> Health<'a> {
         Ok(())
     }
 
+    /// Has the next `restore` restart a node.
+    pub fn request_restart(&mut self, node: NodeId) {
+        self.harmed.insert(node);
+    }
+
     fn start_watching(&mut self, node: NodeId) {
         for pid in self.target.nodes.process_ids(node) {
             // Resets the peak of its resident memory: see proc_pid_clear_refs(5).
@@ -213,7 +218,8 @@ impl<'a> Health<'a> {
         let is_survived = matches!(found.kind, FindingKind::Panic | FindingKind::Exception);
         let mut evidence = vec![format!("{node} logged: {}", found.text)];
         // A traceback names its exception after the indented lines.
-        let cause = text.lines().skip(found.line as usize).find(|line| !line.starts_with([' ', '\t']));
+        let is_cause = |line: &&str| !line.starts_with([' ', '\t']) && !line.starts_with("Traceback (");
+        let cause = text.lines().skip(found.line as usize).find(is_cause);
         evidence.extend(cause.map(|line| format!("| {}", draw::shorten(&plan::secret::redact(line), 200))));
         Some(Harm { symptom: if is_survived { Symptom::Logged } else { Symptom::Crash }, evidence })
     }

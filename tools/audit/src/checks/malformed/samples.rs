@@ -100,7 +100,7 @@ impl<'a> Samples<'a> {
         let Some(connection) = logged_in.or_else(connect) else { return false };
         let unmasked =
             self.masks.iter().fold(input.bytes.clone(), |bytes, (value, mask)| bytes::replace(&bytes, mask, value));
-        connection.send_last(&unmasked, Instant::now() + REPLY_WAIT);
+        target.note_reply(&connection.send_last(&unmasked, Instant::now() + REPLY_WAIT));
         true
     }
 
