@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -116,7 +117,10 @@ pub fn listeners(target: &Target<'_>, node: NodeId) -> BTreeSet<Listener> {
 fn read_tables(pid: u32) -> BTreeMap<String, (&'static str, SocketAddr)> {
     let mut sockets = BTreeMap::new();
     for (file, protocol, listening) in TABLES {
-        for line in fs::read_to_string(format!("/proc/{pid}/net/{file}")).unwrap_or_default().lines() {
+        let Ok(table) = fs::File::open(format!("/proc/{pid}/net/{file}")) else { continue };
+        // The kernel lists TCP listeners first. A busy machine has many thousands of connections after them.
+        let may_listen = |line: &String| protocol == "udp" || line.split_whitespace().nth(3) == Some(listening);
+        for line in BufReader::new(table).lines().map_while(Result::ok).skip(1).take_while(may_listen) {
             let mut fields = line.split_whitespace();
             if let (Some(local), Some(state)) = (fields.nth(1), fields.nth(1))
                 && state == listening
