@@ -53,7 +53,11 @@ impl Registry {
     /// # Errors
     /// Everything that is wrong with it.
     pub fn read_plan(&self, source: &PlanSource<'_>) -> Result<RunPlan, Diagnostics> {
-        self.read_edited_plan(source, &|_| Ok(()), &|security| security.give_up())
+        let redact = |document: &mut Document| {
+            crate::secrets::redact_identity_passwords(document);
+            Ok(())
+        };
+        self.read_edited_plan(source, &redact, &|security| security.give_up())
     }
 
     /// The same for `assize audit`, which changes the plan after the overrides, and reads the

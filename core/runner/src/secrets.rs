@@ -37,6 +37,16 @@ pub fn generated_secret(name: &str) -> String {
     format!("{:016x}{:016x}", KEY.hash_one((name, 0)), KEY.hash_one((name, 1)))
 }
 
+/// Takes the literal passwords out of `[security]`, because the plan is stored and shown in reports.
+pub fn redact_identity_passwords(document: &mut Document) {
+    document.edit_strings(&mut |setting, _, text| {
+        let is_password = setting.starts_with("security.access.identities.") && setting.ends_with(".password");
+        if is_password && plan::template::placeholders(text).next().is_none() {
+            *text = "[redacted]".into();
+        }
+    });
+}
+
 /// The variables that a command line of the plan needs: `{env.NAME}` is `${NAME?}` in it. Programs
 /// in virtual time do not inherit our environment.
 pub fn required_variables(args: &[String]) -> Vec<(String, String)> {

@@ -76,7 +76,7 @@ impl<'a> AuditPlan<'a> {
             scope::restrict_endpoints(document);
             // The first start is part of the audit, and throwaway passwords are new in each.
             document.remove("fixture.snapshots");
-            redact_identity_passwords(document);
+            runner::secrets::redact_identity_passwords(document);
             for (key, value) in edits {
                 document.remove(&format!("client.{key}"));
                 value.iter().try_for_each(|value| document.set(&format!("client.{key}"), value))?;
@@ -132,16 +132,6 @@ impl<'a> AuditPlan<'a> {
         let lines: Vec<String> = removed.chain(kept).chain(lines.iter().cloned()).collect();
         ("headers", Some(to_toml(&lines)))
     }
-}
-
-/// The plan that is run is stored and shown in reports.
-fn redact_identity_passwords(document: &mut Document) {
-    document.edit_strings(&mut |setting, _, text| {
-        let is_password = setting.starts_with("security.access.identities.") && setting.ends_with(".password");
-        if is_password && placeholders(text).next().is_none() {
-            *text = "[redacted]".into();
-        }
-    });
 }
 
 /// A text or a list of texts as TOML. JSON writes them alike.
