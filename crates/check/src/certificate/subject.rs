@@ -45,6 +45,9 @@ impl Subject {
                 let text = "there are no certificates of scenarios, whose parts are checked against several models";
                 return Err(CheckError::Unsupported(text.into()));
             }
+            name @ ("files" | "job") => {
+                return Err(CheckError::Unsupported(format!("there are no certificates of the workload `{name}`")));
+            }
             name => {
                 let mut objects = history::object::from_events(events)?;
                 if name == "comments" {

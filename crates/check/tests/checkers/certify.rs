@@ -206,7 +206,7 @@ fn recorded(file: &str, workload: &str, model: &str) -> Option<(Subject, Certifi
     let question = CheckRequest { model, options: options(), ..CheckRequest::default() };
     let report = workload.check(&import.events, &question).expect("the history can be judged");
     let subject = match Subject::from_events(&import.events, workload) {
-        Err(CheckError::Unsupported(_)) if workload.name == "scenario" => return None,
+        Err(CheckError::Unsupported(_)) if ["scenario", "files", "job"].contains(&workload.name) => return None,
         subject => subject.expect("the history can be read"),
     };
     let certificate = again(&of(&subject, workload.name, &report));
