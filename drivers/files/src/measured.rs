@@ -89,35 +89,40 @@ impl DataFile {
             (if is_sequential { request.seq_block } else { request.rand_block }, request.rand_block as usize);
         let (mut memory, mut expected) = (vec![0; block as usize + PAGE], vec![0; unit]);
         let start = memory.as_ptr().align_offset(PAGE);
-        let (buffer, mut corrupt) = (&mut memory[start..start + block as usize], None);
-        for offset in blocks(request, block, is_sequential).map(|index| index * block) {
-            let first = (offset / request.rand_block) as usize;
-            if is_write {
-                for (index, part) in (first..).zip(buffer.chunks_mut(unit)) {
+        let buffer = &mut memory[start..start + block as usize];
+        let offsets = || blocks(request, block, is_sequential).map(|index| index * block);
+        if is_write {
+            for offset in offsets() {
+                for (index, part) in (offset as usize / unit..).zip(buffer.chunks_mut(unit)) {
                     self.seeds[index] = request.seed as u32;
                     self.fill(part, index);
                 }
                 timings.time(pattern, block, || file.write_all_at(buffer, offset))?;
-                continue;
             }
-            match timings.time(pattern, block, || file.read_exact_at(buffer, offset)) {
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                    return Ok(Some(format!("the file ends before byte {} of {}", offset + block, request.size)));
-                }
-                result => result?,
+            return timings.add_wait(pattern, || file.sync_all()).map(|()| None);
+        }
+        // The kernel would read ahead while a block is checked, which is not timed. So a first pass is
+        // timed, and a second one checks what that has left in the page cache.
+        let mut unused = Timings::default();
+        let timings = if is_sequential && !request.direct {
+            offsets()
+                .try_for_each(|offset| timings.time(pattern, block, || read_block(&file, buffer, offset)).map(drop))?;
+            &mut unused
+        } else {
+            timings
+        };
+        for offset in offsets() {
+            if !timings.time(pattern, block, || read_block(&file, buffer, offset))? {
+                return Ok(Some(format!("the file ends before byte {} of {}", offset + block, request.size)));
             }
-            for (index, part) in (first..).zip(buffer.chunks(unit)) {
+            for (index, part) in (offset as usize / unit..).zip(buffer.chunks(unit)) {
                 self.fill(&mut expected, index);
                 if part != expected {
-                    corrupt
-                        .get_or_insert_with(|| format!("the block at byte {} is not what it last wrote", index * unit));
+                    return Ok(Some(format!("the block at byte {} is not what it last wrote", index * unit)));
                 }
             }
         }
-        if is_write {
-            timings.add_wait(pattern, || file.sync_all())?;
-        }
-        Ok(corrupt)
+        Ok(None)
     }
 
     fn fill(&self, block: &mut [u8], index: usize) {
@@ -126,6 +131,14 @@ impl DataFile {
 
     fn remove(&self) {
         let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Whether the file has the whole block.
+fn read_block(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<bool> {
+    match file.read_exact_at(buffer, offset) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+        result => result.map(|()| true),
     }
 }
 
