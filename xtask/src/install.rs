@@ -11,6 +11,9 @@ use crate::step;
 const NEEDS: &[(&str, &str)] = &[
     ("etcd", "etcd-server"),
     ("nft", "nftables"),
+    ("ip", "iproute2"),
+    ("ssh", "openssh-client"),
+    ("/usr/sbin/sshd", "openssh-server"),
     ("chromium", "chromium"),
     ("git", "git"),
     ("python3", "python3"),
