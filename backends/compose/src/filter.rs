@@ -7,14 +7,14 @@ use std::net::IpAddr;
 use base::NodeId;
 use fault::LinkRule;
 use runner::Unsupported;
-use serde_json::Value;
 use sut::LinkCounters;
+use testbed::nftables::{self, Ruleset};
 
 use crate::engine::ContainerState;
 use crate::shell::NetworkShell;
 use crate::tools::HostTools;
 
-const TABLE: &str = "inet assize";
+const TABLE: &str = "assize";
 
 /// The rules of one node, and what they have dropped, by sender.
 #[derive(Default)]
@@ -59,7 +59,7 @@ impl InboundFilter {
     /// All that was dropped so far.
     pub fn dropped(&mut self) -> BTreeMap<NodeId, LinkCounters> {
         let shell = self.shell.as_mut().filter(|_| self.is_stale);
-        if let Some(Ok(listing)) = shell.map(|shell| shell.nft(&format!("list counters table {TABLE}"))) {
+        if let Some(Ok(listing)) = shell.map(|shell| shell.nft(&format!("list counters table inet {TABLE}"))) {
             (self.current, self.is_stale) = (parse_counters(&listing), !self.rules.is_empty());
         }
         let mut total = self.earlier.clone();
@@ -81,33 +81,20 @@ pub(crate) fn unavailable(tools: &HostTools<'_>) -> Option<Unsupported> {
 }
 
 /// Packets are dropped on arrival, because a drop on output would return an error to the sender.
-/// Named counters survive a change of the rules.
 fn script(rules: &BTreeMap<NodeId, LinkRule>, addresses: &[Vec<IpAddr>]) -> String {
-    let mut script = format!("add table {TABLE}\n");
-    script +=
-        &format!("add chain {TABLE} in {{ type filter hook prerouting priority -300; }}\nflush chain {TABLE} in\n");
+    let mut ruleset = Ruleset::new(TABLE);
+    ruleset.chain("in", "prerouting", -300);
     for (from, rule) in rules {
-        let counter = format!("from_{}", from.index());
-        let chance = match (rule.loss * 1e6).round() as u32 {
-            millionths @ ..1_000_000 if !rule.cut => format!(" numgen random mod 1000000 < {millionths}"),
-            _ => String::new(),
-        };
-        script += &format!("add counter {TABLE} {counter}\n");
+        let (share, counter) = (if rule.cut { 1.0 } else { rule.loss }, format!("from_{}", from.index()));
         for address in &addresses[from.index()] {
             let family = if address.is_ipv4() { "ip" } else { "ip6" };
-            script += &format!("add rule {TABLE} in {family} saddr {address}{chance} counter name {counter} drop\n");
+            ruleset.drop("in", &format!("{family} saddr {address}"), share, &counter);
         }
     }
-    script
+    ruleset.to_string()
 }
 
 fn parse_counters(listing: &str) -> BTreeMap<NodeId, LinkCounters> {
-    let listing: Value = serde_json::from_str(listing).unwrap_or_default();
-    let parse = |counter: &Value| {
-        let from = NodeId(counter["name"].as_str()?.strip_prefix("from_")?.parse().ok()?);
-        let mut counted = LinkCounters::default();
-        (counted.dropped, counted.dropped_bytes) = (counter["packets"].as_u64()?, counter["bytes"].as_u64()?);
-        Some((from, counted))
-    };
-    listing["nftables"].as_array().into_iter().flatten().filter_map(|object| parse(&object["counter"])).collect()
+    let sender = |name: &str| Some(NodeId(name.strip_prefix("from_")?.parse().ok()?));
+    nftables::parse_counters(listing).into_iter().filter_map(|(name, count)| Some((sender(&name)?, count))).collect()
 }

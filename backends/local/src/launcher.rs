@@ -54,10 +54,10 @@ impl NodeLauncher for LocalLauncher<'_> {
         let mut testbed = self.deployed.testbed()?;
         let mut describe = |node: NodeId| {
             if let Some((name, exit)) = testbed.nodes().ended_program(node) {
-                return Some(format!("lost its program `{name}`, which ended with {exit}{}", hint(exit)));
+                return Some(format!("lost its program `{name}`, which ended with {exit}{}", exit_hint(exit)));
             }
             let exit = testbed.exit_status(node).filter(|_| node == awaited || !testbed.is_running(node))?;
-            Some(format!("ended with {exit}{}", hint(exit)))
+            Some(format!("ended with {exit}{}", exit_hint(exit)))
         };
         let mut nodes = std::iter::once(awaited).chain(NodeId::all(self.system.nodes()));
         nodes.find_map(|node| Some(self.start_error(node, &describe(node)?)))
@@ -109,7 +109,7 @@ pub fn not_ready(error: ProbeError) -> NotReady {
 }
 
 /// A hint for the exit codes that a shell gives a meaning.
-fn hint(exit: Exit) -> &'static str {
+pub fn exit_hint(exit: Exit) -> &'static str {
     match exit {
         Exit::Code(127) => " (the program of `system.start` was not found: is it installed, and on PATH?)",
         Exit::Code(126) => " (the program of `system.start` cannot be executed: is it `chmod +x`?)",

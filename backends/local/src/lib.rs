@@ -25,9 +25,10 @@ mod stages;
 mod support;
 mod usage;
 
-pub use launcher::not_ready;
+pub use launcher::{exit_hint, not_ready};
 pub use nodes::LocalNodes;
 pub use run::run_nodes;
+pub use sampler::folder_size;
 
 /// The registry entry of `testbed = "loopback"`.
 pub const LOOPBACK: BackendKind =

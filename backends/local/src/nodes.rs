@@ -86,6 +86,11 @@ pub trait LocalNodes: Sync {
     /// The resource usage of each node that runs.
     fn footprints(&self) -> Vec<Footprint>;
 
+    /// The size of a node's data folder. It is called after [`footprints`](Self::footprints).
+    fn disk_bytes(&self, node: NodeId) -> Option<u64> {
+        crate::folder_size(&self.site().node_folder(node).join("data"))
+    }
+
     /// The phases are over. After this, each node's log in the run folder is up to date.
     fn finish(&self);
 

@@ -47,21 +47,21 @@ fn sample(deployed: &dyn LocalNodes, epoch: Instant) -> Vec<ResourceSample> {
         memory: sampled.memory,
         files: sampled.files,
         threads: Some(sampled.threads),
-        disk: size(&deployed.site().node_folder(sampled.node).join("data")),
+        disk: deployed.disk_bytes(sampled.node),
         cpu_ns: Some(sampled.cpu.as_nanos() as u64),
     };
     sampled.into_iter().map(footprint).collect()
 }
 
 /// The bytes allocated to a folder, without the holes of sparse files. `None` if it cannot be read.
-fn size(folder: &Path) -> Option<u64> {
+pub fn folder_size(folder: &Path) -> Option<u64> {
     let mut total = 0;
     for entry in fs::read_dir(folder).ok()?.flatten() {
         // A file may be removed at any moment.
         let Ok(metadata) = entry.metadata() else { continue };
         total += metadata.blocks() * 512;
         if metadata.is_dir() {
-            total += size(&entry.path()).unwrap_or(0);
+            total += folder_size(&entry.path()).unwrap_or(0);
         }
     }
     Some(total)
@@ -78,8 +78,8 @@ mod tests {
         fs::write(folder.path().join("inner/data"), vec![1; 1 << 20]).expect("written");
         let sparse = fs::File::create(folder.path().join("sparse")).expect("made");
         sparse.set_len(1 << 30).expect("long and empty");
-        let size = size(folder.path()).expect("readable");
+        let size = folder_size(folder.path()).expect("readable");
         assert!((1 << 20..2 << 20).contains(&size), "{size}");
-        assert_eq!(super::size(&folder.path().join("none")), None);
+        assert_eq!(folder_size(&folder.path().join("none")), None);
     }
 }

@@ -104,6 +104,13 @@ impl<'a> Journal<'a> {
         self.virtual_now.unwrap_or_else(|| Time(self.epoch.elapsed().as_nanos() as u64))
     }
 
+    /// Replaces the system's versions, for a backend whose programs are not this machine's. Call it
+    /// before [`started`](Self::started).
+    pub fn set_versions(&mut self, versions: impl IntoIterator<Item = (String, String)>) {
+        self.record.versions.truncate(1);
+        self.record.versions.extend(std::collections::BTreeSet::from_iter(versions));
+    }
+
     /// Records the backend that the system will run on, with notes about it.
     pub fn started(&mut self, plan: &RunPlan, testbed: &str, notes: &[String]) -> Result<(), RunError> {
         self.record.testbed = testbed.to_string();

@@ -210,6 +210,12 @@ pub enum Command {
         /// Its arguments
         arguments: Vec<String>,
     },
+    /// Run the nodes of one host (started by the testbed `ssh`)
+    #[command(hide = true)]
+    Host {
+        /// After this many milliseconds without the controller, it cleans up
+        max_silence_ms: u64,
+    },
     /// Probe whether virtual time works here (started by `list`)
     #[command(hide = true)]
     TryVirtual {
@@ -239,6 +245,9 @@ pub struct RunOptions {
     /// Override a setting of the plan, like `load.rate=2k/s`; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     pub set: Vec<Setting>,
+    /// Run the nodes on these hosts through ssh, like `db1,db2,admin@db3`
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', conflicts_with = "spark")]
+    pub hosts: Vec<String>,
     /// Run it N times, with consecutive seeds, and say how often it was valid
     #[arg(long, value_name = "N", conflicts_with = "until_invalid", value_parser = clap::value_parser!(u32).range(1..))]
     pub times: Option<u32>,

@@ -124,6 +124,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
         }
         Some(Command::Node(options)) => node::command(options),
         Some(Command::Client { name, arguments }) => node::client(&name, &arguments),
+        Some(Command::Host { max_silence_ms }) => node::host(max_silence_ms),
         Some(Command::TryVirtual { folder }) => Ok(virtual_probe::command(&folder)),
         Some(Command::Reference { check, write: _, folder }) => reference::command(&folder, check),
     }

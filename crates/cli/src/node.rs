@@ -1,5 +1,5 @@
-//! The hidden subcommands that a run starts: `assize node`, one node of a reference protocol, and
-//! `assize client`, a built-in client program.
+//! The hidden subcommands that a run starts: `assize node`, one node of a reference protocol,
+//! `assize client`, a built-in client program, and `assize host`, which runs nodes on another host.
 
 use std::net::SocketAddr;
 
@@ -28,6 +28,12 @@ pub fn client(name: &str, arguments: &[String]) -> CliResult {
         return Err(Exit::Usage.error(format!("there is no client program `{name}`")));
     };
     let served = serve(arguments, &mut std::io::stdin().lock(), &mut std::io::stdout());
+    served.map(|()| Exit::Success).map_err(|error| Exit::Unavailable.error(error.to_string()))
+}
+
+/// Serves the controller of a run on the testbed `ssh`.
+pub fn host(max_silence_ms: u64) -> CliResult {
+    let served = ssh_backend::host::serve(registry::SYSTEMS, std::time::Duration::from_millis(max_silence_ms));
     served.map(|()| Exit::Success).map_err(|error| Exit::Unavailable.error(error.to_string()))
 }
 

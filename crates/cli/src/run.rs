@@ -32,7 +32,12 @@ pub fn command(plan: Option<&str>, options: &RunOptions) -> CliResult {
 
 /// Runs a plan whose text is already read.
 pub fn run_text(plan: &str, name: &str, text: &str, options: &RunOptions) -> CliResult {
-    let series = Series { plan, name, text, set: &options.set, options, stop: &stop_on_signals()? };
+    let mut set = options.set.clone();
+    if !options.hosts.is_empty() {
+        let hosts = plan::FromValue::literal(&options.hosts);
+        set.extend([("testbed".into(), ssh_backend::BACKEND.name.into()), ("ssh.hosts".into(), hosts)]);
+    }
+    let series = Series { plan, name, text, set: &set, options, stop: &stop_on_signals()? };
     Ok(if options.times.is_some() || options.until_invalid { series.many() } else { series.once(options.seed, true) })
 }
 

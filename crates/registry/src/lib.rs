@@ -71,6 +71,7 @@ static BACKENDS: &[BackendKind] = &[
     virtual_backend::BACKEND,
     virtual_backend::WALL_CLOCK,
     compose_backend::BACKEND,
+    ssh_backend::BACKEND,
 ];
 
 /// Everything that plans can name.

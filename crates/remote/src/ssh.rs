@@ -12,6 +12,8 @@ pub struct SshHost {
     pub options: Vec<String>,
     /// Whether commands run under `sudo -n`, unless the login is root.
     pub sudo: bool,
+    /// Where a worker's temporary folder is created; by default in `$TMPDIR` or `/tmp`.
+    pub folder: Option<String>,
 }
 
 impl SshHost {
@@ -22,12 +24,14 @@ impl SshHost {
         if destination.is_empty() || destination.starts_with('-') || destination.contains(splits) {
             return Err(format!("`{}` is no host; write it like `db1` or `admin@db1`", destination.escape_debug()));
         }
-        Ok(SshHost { destination: destination.to_string(), options: Vec::new(), sudo: false })
+        Ok(SshHost { destination: destination.to_string(), options: Vec::new(), sudo: false, folder: None })
     }
 
     /// Runs a one-line script in the host's `sh`. The arguments arrive unchanged, as `$1`, `$2`, ...
     pub fn script(&self, script: &str, arguments: &[&str]) -> Command {
-        const AS_ROOT: &str = r#"[ "$(id -u)" = 0 ] && exec "$@"; exec sudo -n "$@""#;
+        // sudo would drop the login's programs, and the address at which the host was reached.
+        const AS_ROOT: &str =
+            r#"[ "$(id -u)" = 0 ] && exec "$@"; exec sudo -n env "PATH=$PATH" "SSH_CONNECTION=$SSH_CONNECTION" "$@""#;
         let as_root: &[&str] = if self.sudo { &["sh", "-c", AS_ROOT, "sh"] } else { &[] };
         let words = [as_root, &["sh", "-c", script, "sh"], arguments].concat();
         let mut command = Command::new("ssh");

@@ -14,12 +14,22 @@ use std::time::{Duration, Instant};
 use crate::channel::{Channel, READY_LINE};
 use crate::ssh::SshHost;
 
-/// `$1` is the size of the program, which follows on the standard input.
+/// `$1` is where the folder is created, if not empty. `$2` is the size of the program, which follows
+/// on the standard input.
 const BOOTSTRAP: &str = concat!(
-    r#"d=$(mktemp -d "${TMPDIR:-/tmp}/assize.XXXXXX") && cd "$d" || exit; "#,
+    r#"d=$(mktemp -d "${1:-${TMPDIR:-/tmp}}/assize.XXXXXX") && cd "$d" && d=$PWD && shift || exit; "#,
     r#"trap 'cd /; rm -rf "$d"' EXIT; trap exit HUP INT TERM PIPE; "#,
     r#"echo; echo "assize-host $(uname -sm)"; head -c "$1" > assize && chmod 755 assize && shift && "$d/assize" "$@""#,
 );
+/// What to do if ssh or the host prints these words.
+const HINTS: [(&str, &str); 6] = [
+    ("Host key verification failed", "log in once with `ssh` and check the host's key"),
+    ("Permission denied (", "assize cannot answer a prompt, so use a key or an agent"),
+    ("sudo: ", "the login must be allowed to use `sudo` without a password"),
+    ("/assize: Permission denied", "its temporary folder forbids programs (`noexec`), so choose another"),
+    ("GLIBC_", "its C library is older than this machine's, so build assize on the oldest system"),
+    ("No space left", "make room in its temporary folder, or choose another"),
+];
 /// For logging in and copying the program.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 const MAX_STDERR_BYTES: usize = 4096;
@@ -40,15 +50,24 @@ impl Worker {
         let failed = |error: io::Error| format!("cannot copy assize to `{host}`: {error}");
         let program = File::open("/proc/self/exe").map_err(failed)?;
         let size = program.metadata().map_err(failed)?.len().to_string();
-        let (mut ssh, input, output) = SshProcess::spawn(host, &[&[size.as_str()], arguments].concat())?;
+        let (mut host, folder) = (host.clone(), host.folder.as_deref().unwrap_or_default());
+        // Otherwise ssh would outlive a killed controller for hours if the network is down too.
+        host.options.extend(["-o".into(), format!("ServerAliveInterval={}", max_silence.as_secs().clamp(5, 3600))]);
+        let (mut ssh, input, output) = SshProcess::spawn(&host, &[&[folder, size.as_str()], arguments].concat())?;
         let (done, result) = mpsc::channel();
         thread::spawn(move || done.send(upload(program, input, output)));
         match result.recv_timeout(START_TIMEOUT).unwrap_or_else(|_| Err(format!("no answer in {START_TIMEOUT:?}"))) {
             Ok((output, input)) => Ok(Worker { channel: Channel::new(output, input, max_silence), ssh }),
             Err(why) => {
                 ssh.wait(Duration::from_secs(1));
-                let printed = Some(ssh.stderr()).filter(|text| !text.is_empty());
-                Err(format!("cannot start assize on `{host}`: {}", printed.unwrap_or(why)))
+                let printed = ssh.stderr();
+                let why = if printed.is_empty() || why.starts_with("it is ") { why } else { printed };
+                let hint = HINTS.iter().find(|(words, _)| why.contains(words)).map(|(_, hint)| format!("; {hint}"));
+                Err(format!(
+                    "cannot start assize on `{host}`: {}{}",
+                    why.trim_end_matches('.'),
+                    hint.unwrap_or_default()
+                ))
             }
         }
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::process::ExitStatus;
 
 use base::NodeId;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use sut::LinkCounters;
 
 /// Proof that an action took effect, read back afterwards. A fault without evidence makes the
@@ -132,7 +132,7 @@ impl Serialize for NodeNumber {
 }
 
 /// How a process ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Exit {
     /// It returned this code.

@@ -12,6 +12,7 @@
 //! - [`DockerProject`]: the containers, volumes, networks and images of a run.
 //! - [`Footprint`]: a node's memory, open files, threads and CPU time.
 //! - [`User`]: the unprivileged user that nodes run as.
+//! - [`nftables`]: rules that drop and count packets, for containers and other hosts.
 //! - [`scan_log`]: finds panics and fatal errors in node logs.
 
 mod compat;
@@ -20,6 +21,7 @@ mod error;
 mod evidence;
 mod loopback;
 mod namespaces;
+pub mod nftables;
 mod nodes;
 mod ports;
 mod process;

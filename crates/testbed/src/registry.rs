@@ -183,6 +183,11 @@ impl RunTag {
         &self.shared.run
     }
 
+    /// The name and value of the environment variable that marks a process as the run's.
+    pub fn variable(&self) -> (String, String) {
+        (RUN_VARIABLE.to_string(), self.run().to_string())
+    }
+
     /// Names a directory that is removed with everything in it when the run ends.
     pub fn add_temporary(&self, dir: &Path) -> Result<()> {
         self.record(|entry| entry.temporary.push(dir.to_path_buf()))

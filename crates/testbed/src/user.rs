@@ -45,6 +45,17 @@ impl User {
         std::os::unix::fs::chown(folder, Some(self.uid.as_raw()), Some(self.gid.as_raw()))
     }
 
+    /// Gives a folder to the user's group, and leaves its owner.
+    pub fn give_group(&self, folder: &Path) -> io::Result<()> {
+        std::os::unix::fs::chown(folder, None, Some(self.gid.as_raw()))
+    }
+
+    /// The same user with another primary group. It stays a member of all its groups.
+    #[must_use]
+    pub fn with_group(self, gid: u32) -> User {
+        User { gid: Gid::from_raw(gid), ..self }
+    }
+
     /// The outermost folder on the way to this one that it may not enter, this one included.
     ///
     /// # Errors

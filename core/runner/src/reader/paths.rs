@@ -86,6 +86,8 @@ fn kind_of(setting: &str) -> Option<SettingKind> {
         ["system" | "client", key] if COMMANDS.contains(&key) => SettingKind::Command,
         ["fixture", "setup" | "teardown"] => SettingKind::Command,
         ["fixture", "snapshots"] => SettingKind::File,
+        ["ssh", "copy"] => SettingKind::File,
+        ["ssh", "options"] => SettingKind::Path,
         ["coverage", "binaries" | "module"] => SettingKind::Path,
         ["security", "lock" | "advisories" | "signatures" | "programs"] => SettingKind::File,
         ["security", "expired", _] | ["security", "malformed", "inputs"] => SettingKind::File,

@@ -1,0 +1,97 @@
+//! The plan's deployment, with its probes sent from the right place. A request leaves from this
+//! machine, as a client's would. A command runs on the node's host, which has the system's
+//! programs and the node's files.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use base::{ByzantineModes, NodeId};
+use sut::{
+    Deployment, DeploymentInfo, LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeSetup, NodeSpec, NodeStatus, Probe,
+    ProbeError, ReadinessProbe, Site,
+};
+
+use crate::nodes::{Host, RemoteNodes};
+
+/// Stands in for the plan's deployment while the run loop runs.
+pub(crate) struct RemoteDeployment(pub Arc<RemoteNodes>);
+
+impl RemoteDeployment {
+    fn own(&self) -> &dyn Deployment {
+        &*self.0.system.deployment
+    }
+}
+
+impl Deployment for RemoteDeployment {
+    fn poll_ready(&self, node: NodeId, _site: &Site) -> Result<(), ProbeError> {
+        poll_ready(&self.0, node)
+    }
+
+    fn poll_status(&self, node: NodeId, _site: &Site) -> Option<NodeStatus> {
+        let host = self.0.host(node);
+        match self.own().leader_probe(node, &host.site)? {
+            LeaderProbe::Command(line) => {
+                let result = host.run(&line, LEADER_COMMAND_TIMEOUT);
+                let has_answered = result.as_ref().err().is_none_or(|failure| failure.code.is_some());
+                has_answered.then(|| NodeStatus { leads: result.is_ok(), ..NodeStatus::default() })
+            }
+            probe => probe.run(),
+        }
+    }
+
+    fn info(&self) -> &DeploymentInfo {
+        self.own().info()
+    }
+
+    fn start_command(&self, node: NodeId, site: &Site) -> NodeSpec {
+        self.own().start_command(node, site)
+    }
+
+    fn setup(&self, node: NodeId, site: &Site) -> NodeSetup {
+        self.own().setup(node, site)
+    }
+
+    fn init_command(&self, site: &Site) -> Option<String> {
+        self.own().init_command(site)
+    }
+
+    fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
+        self.own().readiness_probe(node, site)
+    }
+
+    fn leader_probe(&self, node: NodeId, site: &Site) -> Option<LeaderProbe> {
+        self.own().leader_probe(node, site)
+    }
+
+    fn byzantine_request(&self, node: NodeId, site: &Site, lies: ByzantineModes) -> Option<Probe<()>> {
+        self.own().byzantine_request(node, site, lies)
+    }
+
+    fn endpoints(&self, site: &Site) -> Vec<SocketAddr> {
+        self.own().endpoints(site)
+    }
+
+    fn hosts(&self, site: &Site) -> Vec<String> {
+        self.own().hosts(site)
+    }
+
+    fn poll_syncs(&self, node: NodeId, site: &Site) -> Option<u64> {
+        self.own().poll_syncs(node, site)
+    }
+}
+
+pub(crate) fn poll_ready(nodes: &RemoteNodes, node: NodeId) -> Result<(), ProbeError> {
+    let host = nodes.host(node);
+    let probe = nodes.system.deployment.readiness_probe(node, &host.site).ok_or(ProbeError::Undefined)?;
+    send(&probe, host, nodes.system.info())
+}
+
+fn send(probe: &ReadinessProbe, host: &Host, info: &DeploymentInfo) -> Result<(), ProbeError> {
+    match probe {
+        ReadinessProbe::Command(line) => {
+            host.run(line, info.start_timeout).map_err(|it| ProbeError::Rejected(it.reason))
+        }
+        ReadinessProbe::All(probes) => probes.iter().try_for_each(|probe| send(probe, host, info)),
+        request => request.run_within(info.start_timeout),
+    }
+}

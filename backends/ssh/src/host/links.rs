@@ -1,0 +1,196 @@
+//! Drops packets between the run's nodes, with rules in an nftables table of the run's own.
+//!
+//! Every rule names a port of a node, so ssh and other traffic between the hosts never match. The
+//! packets from A to B are of two kinds:
+//!
+//! - **Requests** go to a port of B. If A has its host to itself, its address identifies it, and B's
+//!   host drops them on arrival. Otherwise only A's host knows whose they are. It recognizes A's
+//!   sockets by their group id, and drops them as they leave.
+//! - **Replies** come from a port of A, on a connection that B has opened. B's host drops them on
+//!   arrival. If B shares that host, its connections are marked as they are opened.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use testbed::nftables::{Ruleset, parse_counters};
+
+use super::command::run_tool;
+use super::delay::DelayQueues;
+use super::watchdog::Watchdog;
+use crate::protocol::{LinkCount, LinkSetting, NodeIndex, NodePlace};
+
+/// After connection tracking (-200), and before address translation (-100).
+const PRIORITY: i32 = -150;
+const TRANSPORTS: &str = "meta l4proto { tcp, udp }";
+
+/// The group id and connection mark of a node. Neither Debian nor systemd assigns these ids.
+pub(super) fn owner_id(node: NodeIndex) -> u32 {
+    60_800 + u32::from(node)
+}
+
+pub(super) struct HostLinks {
+    table: String,
+    /// By node.
+    places: Vec<NodePlace>,
+    /// The nodes of this host.
+    own: Vec<NodeIndex>,
+    rules: BTreeMap<(NodeIndex, NodeIndex), LinkSetting>,
+    queues: DelayQueues,
+}
+
+impl HostLinks {
+    /// Creates the table, and the queues for delay.
+    pub fn prepare(
+        table: &str,
+        places: Vec<NodePlace>,
+        own: Vec<NodeIndex>,
+        has_delay: bool,
+        watchdog: &Watchdog,
+    ) -> Result<HostLinks, String> {
+        watchdog.on_exit("nft", &["delete", "table", "inet", table])?;
+        let peers = (0..).zip(&places).filter(|(node, _)| has_delay && !own.contains(node));
+        let queues = DelayQueues::create(peers.map(|(node, place)| (node, place.address)).collect(), watchdog)?;
+        let mut links = HostLinks { table: table.to_string(), places, own, rules: BTreeMap::new(), queues };
+        links.set(Vec::new())?;
+        Ok(links)
+    }
+
+    /// Replaces the rules of these links, in one transaction.
+    pub fn set(&mut self, changes: Vec<LinkSetting>) -> Result<(), String> {
+        let mut outgoing = changes.iter().filter(|change| self.own.contains(&change.link.0) && delays(change));
+        outgoing.try_for_each(|change| self.queues.set(change.link.1, change.delay, change.jitter))?;
+        self.rules.extend(changes.into_iter().map(|change| (change.link, change)));
+        run_tool("nft", &["-f", "-"], &self.ruleset().to_string()).map(drop)
+    }
+
+    /// What this host has dropped and delayed so far.
+    pub fn count(&self) -> Result<Vec<LinkCount>, String> {
+        let listing = run_tool("nft", &["-j", "list", "counters", "table", "inet", &self.table], "")?;
+        let dropped = parse_counters(&listing).into_iter().filter_map(|(name, count)| {
+            let (from, to) = name.strip_prefix("link_")?.split_once('_')?;
+            let link = (from.parse().ok()?, to.parse().ok()?);
+            Some(LinkCount { link, dropped: count.dropped, dropped_bytes: count.dropped_bytes, delayed: 0 })
+        });
+        let delayed = self.queues.count()?.into_iter();
+        let delayed =
+            delayed.map(|(to, delayed)| LinkCount { link: (self.own[0], to), delayed, ..LinkCount::default() });
+        Ok(dropped.chain(delayed).collect())
+    }
+
+    fn ruleset(&self) -> Ruleset {
+        let mut ruleset = Ruleset::new(&self.table);
+        ruleset.chain("in", "input", PRIORITY);
+        ruleset.chain("out", "output", PRIORITY);
+        for node in self.own.iter().filter(|node| self.place(**node).is_shared) {
+            let id = owner_id(*node);
+            for peer in &self.places {
+                ruleset
+                    .rule("out", &format!("meta skgid {id} ct direction original {} ct mark set {id}", to_ports(peer)));
+            }
+        }
+        for rule in self.rules.values() {
+            let (from, to) = rule.link;
+            for (chain, packets) in self.packets_to_drop(from, to).into_iter().filter(|_| rule.loss > 0.0) {
+                ruleset.drop(chain, &packets, rule.loss, &format!("link_{from}_{to}"));
+            }
+            if let Some(class) = self.queues.class(to).filter(|_| delays(rule) && self.own.contains(&from)) {
+                for packets in [to_ports(self.place(to)), self.replies(from, to)] {
+                    ruleset.rule("out", &format!("{packets} meta priority set {class}"));
+                }
+            }
+        }
+        ruleset
+    }
+
+    /// This host's part of a link: chains, and the packets to drop in each.
+    fn packets_to_drop(&self, from: NodeIndex, to: NodeIndex) -> Vec<(&'static str, String)> {
+        let (sender, receiver, mut matches) = (self.place(from), self.place(to), Vec::new());
+        if sender.is_shared && self.own.contains(&from) {
+            matches.push(("out", format!("meta skgid {} {}", owner_id(from), to_ports(receiver))));
+        }
+        if self.own.contains(&to) {
+            let sources = sender.sources.iter().filter(|source| source.is_ipv4() == receiver.address.is_ipv4());
+            let requests =
+                sources.map(|source| ("in", format!("{} {}", address("saddr", *source), to_ports(receiver))));
+            matches.extend(requests.filter(|_| !sender.is_shared));
+            let mark = if receiver.is_shared { format!(" ct mark {}", owner_id(to)) } else { String::new() };
+            matches.push(("in", self.replies(from, to) + &mark));
+        }
+        matches
+    }
+
+    /// The packets from a node's ports to another node's host that are no requests.
+    fn replies(&self, from: NodeIndex, to: NodeIndex) -> String {
+        let (sender, receiver) = (self.place(from), self.place(to));
+        let sources = receiver.sources.iter().filter(|source| source.is_ipv4() == sender.address.is_ipv4());
+        let family = if sender.address.is_ipv4() { "ip" } else { "ip6" };
+        let addresses = format!("{} {family} daddr {}", address("saddr", sender.address), set(sources));
+        format!("{addresses} {TRANSPORTS} th sport {} th dport != {}", set(&sender.ports), set(&receiver.ports))
+    }
+
+    fn place(&self, node: NodeIndex) -> &NodePlace {
+        &self.places[usize::from(node)]
+    }
+}
+
+/// Why the host cannot drop packets, and a hint. The kernel checks a rule without installing it.
+pub(super) fn unavailable(table: &str) -> Option<(String, String)> {
+    if !testbed::is_root() {
+        return Some(("is not reached as root".into(), "set `ssh.sudo = true`, or log in as root".into()));
+    }
+    if sut::find_program("nft").is_none() {
+        return Some(("has no `nft` to drop packets with".into(), testbed::install("nftables")));
+    }
+    let mut ruleset = Ruleset::new(table);
+    ruleset.chain("in", "input", PRIORITY);
+    ruleset.drop("in", &format!("{TRANSPORTS} th dport 1"), 0.5, "check");
+    let error = run_tool("nft", &["--check", "-f", "-"], &ruleset.to_string()).err()?;
+    Some((format!("cannot filter packets: {error}"), "use a kernel with nf_tables, and grant CAP_NET_ADMIN".into()))
+}
+
+fn delays(rule: &LinkSetting) -> bool {
+    !rule.delay.is_zero() || !rule.jitter.is_zero()
+}
+
+fn to_ports(node: &NodePlace) -> String {
+    format!("{} {TRANSPORTS} th dport {}", address("daddr", node.address), set(&node.ports))
+}
+
+fn address(field: &str, address: IpAddr) -> String {
+    format!("{} {field} {address}", if address.is_ipv4() { "ip" } else { "ip6" })
+}
+
+fn set<T: ToString>(elements: impl IntoIterator<Item = T>) -> String {
+    format!("{{ {} }}", Vec::from_iter(elements.into_iter().map(|element| element.to_string())).join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn nodes_of_one_host_are_told_apart_and_every_rule_names_a_port() {
+        let place = |host: u8, port: u16, is_shared: bool| {
+            let address = IpAddr::from([10, 0, 0, host]);
+            NodePlace { address, sources: vec![address], ports: vec![port], is_shared }
+        };
+        let cut = |link| (link, LinkSetting { link, loss: 1.0, delay: Duration::ZERO, jitter: Duration::ZERO });
+        let links = HostLinks {
+            table: "t".into(),
+            places: vec![place(1, 7001, true), place(2, 7002, false), place(1, 7003, true)],
+            own: vec![0, 2],
+            rules: BTreeMap::from([cut((0, 1)), cut((1, 0))]),
+            queues: DelayQueues::default(),
+        };
+        let text = links.ruleset().to_string().replace(TRANSPORTS, "*");
+        let drops: String = text.split_inclusive('\n').filter(|line| line.ends_with("drop\n")).collect();
+        expect_test::expect![[r#"
+            add rule inet t out meta skgid 60800 ip daddr 10.0.0.2 * th dport { 7002 } counter name link_0_1 drop
+            add rule inet t in ip saddr 10.0.0.2 ip daddr 10.0.0.1 * th dport { 7001 } counter name link_1_0 drop
+            add rule inet t in ip saddr 10.0.0.2 ip daddr { 10.0.0.1 } * th sport { 7002 } th dport != { 7001 } ct mark 60800 counter name link_1_0 drop
+        "#]]
+        .assert_eq(&drops);
+    }
+}

@@ -1,0 +1,114 @@
+//! Implements [`NodeLauncher`] for nodes on other hosts.
+
+use std::time::{Duration, Instant};
+
+use base::{NodeId, Time};
+use local_backend::{exit_hint, not_ready};
+use runner::Stop;
+use runner::startup::{NodeLauncher, NotReady, write_files};
+use sut::{Deployment, NodeProgram, ReadinessProbe, RunError};
+use testbed::Exit;
+
+use crate::deployment::poll_ready;
+use crate::nodes::RemoteNodes;
+use crate::protocol::{FetchScope, ProcessAction, Request};
+
+pub(crate) struct RemoteLauncher<'a> {
+    pub nodes: &'a RemoteNodes,
+    pub stop: &'a Stop,
+    pub epoch: Instant,
+}
+
+impl NodeLauncher for RemoteLauncher<'_> {
+    fn now(&self) -> Time {
+        Time(self.epoch.elapsed().as_nanos() as u64)
+    }
+
+    fn sleep(&mut self, span: Duration) -> Result<(), RunError> {
+        if self.stop.is_set() {
+            return Err(RunError::Interrupted { folder: self.nodes.site.folder.display().to_string() });
+        }
+        // The time until a cluster is ready is a measurement.
+        std::thread::sleep(span.min(Duration::from_millis(100)));
+        Ok(())
+    }
+
+    fn start(&mut self, nodes: &[NodeId], deadline: Time) -> Result<(), RunError> {
+        let mut in_setup = Vec::new();
+        for &node in nodes {
+            in_setup.extend(self.begin_setup(node)?.then_some(node));
+        }
+        in_setup.into_iter().try_for_each(|node| self.finish_setup(node, deadline))?;
+        let failure = nodes.iter().map(|node| self.nodes.start(*node)).find(|started| !started.holds);
+        failure.map_or(Ok(()), |failure| Err(RunError::Unavailable(failure.text)))
+    }
+
+    /// `system.init` runs on the first node's host, where the system's programs are installed.
+    fn probe(&mut self, node: NodeId, other: Option<ReadinessProbe>) -> Result<Result<(), NotReady>, RunError> {
+        let (host, limit) = (self.nodes.host(node), self.nodes.system.info().start_timeout);
+        let init = |site| self.deployment().init_command(site);
+        Ok(match (other, init(&self.nodes.site).zip(init(&host.site))) {
+            (Some(ReadinessProbe::Command(line)), Some((here, there))) if line == here => host.run(&there, limit),
+            (Some(probe), _) => probe.run_within(limit).map_err(not_ready),
+            (None, _) => poll_ready(self.nodes, node).map_err(not_ready),
+        })
+    }
+
+    fn exit_error(&mut self, awaited: NodeId) -> Option<RunError> {
+        let describe = |node: NodeId| {
+            let state = self.nodes.inspect(node).ok()?;
+            if let Some((name, exit)) = state.ended_program {
+                return Some(format!("lost its program `{name}`, which ended with {exit}{}", exit_hint(exit)));
+            }
+            let exit = state.exit.filter(|_| node == awaited || !state.is_running)?;
+            Some(format!("ended with {exit}{}", exit_hint(exit)))
+        };
+        let mut nodes = std::iter::once(awaited).chain(NodeId::all(self.nodes.system.nodes()));
+        nodes.find_map(|node| Some(self.start_error(node, &describe(node)?)))
+    }
+
+    fn start_error(&self, node: NodeId, what: &str) -> RunError {
+        let host = self.nodes.host(node);
+        // Without it the end of the log is older.
+        let _ = host.call::<()>(&Request::Fetch(FetchScope::Logs));
+        let what = format!("on `{}` {what}", host.connection.name);
+        local_backend::logs::start_error(node, &what, &self.nodes.site.node_folder(node).join("log"))
+    }
+}
+
+impl RemoteLauncher<'_> {
+    fn deployment(&self) -> &dyn Deployment {
+        &*self.nodes.system.deployment
+    }
+
+    /// Creates a node's data folder with its files. Returns whether a setup command was started.
+    fn begin_setup(&self, node: NodeId) -> Result<bool, RunError> {
+        let (host, system, folder) = (self.nodes.host(node), &self.nodes.system, self.nodes.site.node_folder(node));
+        // Clients read certificates and scripts from here.
+        write_files(&folder.join("data"), &system.node_setup(node, &self.nodes.site).files)?;
+        let folders = folder.read_dir()?.flatten().filter(|entry| entry.path().is_dir());
+        let folders = folders.map(|entry| entry.file_name().display().to_string()).collect();
+        let (mut setup, root) = (system.node_setup(node, &host.site), host.files_root());
+        setup.files.iter_mut().for_each(|(_, text)| *text = host.files.relocate_text(text, &root));
+        let command = setup.command.map(|spec| host.program(NodeProgram::only(spec)));
+        let has_command = command.is_some();
+        let request = Request::SetUp { node: node.0, folders, files: setup.files, command };
+        host.call::<()>(&request).map(|()| has_command).map_err(RunError::Unavailable)
+    }
+
+    /// Waits for a node's setup command, and kills what that leaves in the background.
+    fn finish_setup(&mut self, node: NodeId, deadline: Time) -> Result<(), RunError> {
+        let why = loop {
+            match self.nodes.inspect(node).map_err(RunError::Unavailable)?.exit {
+                Some(Exit::Code(0)) => {
+                    self.nodes.control(node, ProcessAction::Kill);
+                    return Ok(());
+                }
+                Some(exit) => break format!("ended with {exit}"),
+                None if self.now() >= deadline => break "takes longer than `system.start_limit`".into(),
+                None => self.sleep(Duration::from_millis(50))?,
+            }
+        };
+        Err(self.start_error(node, &format!("was not set up: `setup` {why}")))
+    }
+}

@@ -1,0 +1,88 @@
+//! The backend that runs nodes on other hosts through the user's OpenSSH, by the wall clock.
+//!
+//! The controller starts a copy of assize on each host (`connection`), sends it the files that the
+//! plan names (`plan_files`) and lets it check the host (`prepare`). Then the local backend's run
+//! loop drives `nodes`, which turns each start and fault into a request (`protocol`). `deployment`
+//! runs the probes that are commands on the hosts.
+//!
+//! [`host`] is the other end. It undoes everything when the controller is gone or silent.
+
+#![forbid(unsafe_code)]
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use runner::{Backend, BackendKind, Event, Journal, RunPlan, Stop, leave_out};
+use sut::RunError;
+
+mod connection;
+mod deployment;
+pub mod host;
+mod launcher;
+mod nodes;
+mod plan_files;
+mod prepare;
+mod protocol;
+mod settings;
+mod support;
+mod transfer;
+
+use deployment::RemoteDeployment;
+use nodes::RemoteNodes;
+use settings::SshSettings;
+
+/// The registry entry of `testbed = "ssh"`.
+pub const BACKEND: BackendKind = {
+    let about = "real processes on other hosts, through OpenSSH; kill, pause, partition, loss and delay";
+    let mut kind = BackendKind::new("ssh", about, |plan, is_chosen| Box::new(SshSettings::from_plan(plan, is_chosen)));
+    kind.sections = &[settings::SECTION];
+    kind
+};
+
+impl Backend for SshSettings {
+    fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        support::refuse_impossible(plan)?;
+        let guard = local_backend::claim(journal)?;
+        journal.emit(Event::Note { text: "copying assize to the hosts".into() })?;
+        let prepared = prepare::prepare(self, plan, guard.tag().run(), journal.folder(), stop)?;
+        let (nodes, checks) = (Arc::new(prepared.nodes), prepared.checks);
+        for folder in plan.system.driver.temporary_folders(&plan.system.servers(&nodes.site)) {
+            support::refuse_node_folder(&folder, &nodes.site)?;
+            guard.tag().add_temporary(&folder)?;
+        }
+        let left_out = leave_out(plan, &|injection, plan| support::unsupported(injection, plan, &checks))?;
+        nodes.prepare_links(&prepared.places, plan)?;
+        journal.set_versions(checks.iter().flat_map(|check| check.versions.clone()));
+        journal.started(plan, BACKEND.name, &prepared.notes)?;
+        journal.left_out(left_out)?;
+
+        let own = Arc::clone(&plan.system.deployment);
+        plan.system.deployment = Arc::new(RemoteDeployment(Arc::clone(&nodes)));
+        let done = run_until_lost(&nodes, plan, stop, journal);
+        plan.system.deployment = own;
+        let lost = nodes.lost_host();
+        let noted = nodes.stop().into_iter().try_for_each(|failure| journal.note(failure));
+        match lost {
+            Some(lost) if !stop.is_set() => Err(lost),
+            _ => done.and(noted),
+        }
+    }
+}
+
+/// Ends the run when a host is lost: nobody knows then what its nodes do, or which faults hold.
+fn run_until_lost(
+    nodes: &Arc<RemoteNodes>,
+    plan: &mut RunPlan,
+    user_stop: &Stop,
+    journal: &mut Journal<'_>,
+) -> Result<(), RunError> {
+    let stop = Stop::default();
+    let (watched, user_stop, run_stop) = (Arc::downgrade(nodes), user_stop.clone(), stop.clone());
+    std::thread::spawn(move || {
+        while !user_stop.is_set() && watched.upgrade().is_some_and(|nodes| nodes.lost_host().is_none()) {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        run_stop.set();
+    });
+    local_backend::run_nodes(&**nodes, plan, &stop, journal)
+}

@@ -1,0 +1,228 @@
+//! Connects to the hosts, copies the plan's files, checks each host, and gives the nodes their
+//! addresses. It starts no node.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::NodeId;
+use fault::Requirement;
+use plan::Document;
+use runner::folder::short_path;
+use runner::{Folder, RunPlan, Stop};
+use sut::{Layout, NodeAddress, RunError, Site};
+
+use crate::connection::{HostConnection, in_parallel};
+use crate::nodes::{Host, RemoteNodes};
+use crate::plan_files::PlanFiles;
+use crate::protocol::{HostCheck, HostFacts, HostPlan, NodePlace, Request};
+use crate::settings::{SshSettings, expand_variables};
+
+/// A host needs this much room beside the plan's files.
+const MIN_FREE_BYTES: u64 = 100_000_000;
+
+pub(crate) struct PreparedHosts {
+    pub nodes: RemoteNodes,
+    /// By host.
+    pub checks: Vec<HostCheck>,
+    /// By node.
+    pub places: Vec<NodePlace>,
+    pub notes: Vec<String>,
+}
+
+/// A host that assize runs on.
+struct ReachedHost {
+    connection: HostConnection,
+    facts: HostFacts,
+    address: IpAddr,
+    nodes: Vec<NodeId>,
+}
+
+/// What every host is checked for.
+struct PlanNeeds<'a> {
+    effective: &'a str,
+    files: &'a PlanFiles,
+    peers: Vec<IpAddr>,
+    has_link_faults: bool,
+}
+
+/// # Errors
+/// All that is wrong with the hosts, at once.
+pub(crate) fn prepare(
+    settings: &SshSettings,
+    plan: &RunPlan,
+    run: &str,
+    folder: &Folder,
+    stop: &Stop,
+) -> Result<PreparedHosts, RunError> {
+    let files = Arc::new(find_files(settings, plan)?);
+    let reached = connect(settings, plan.system.nodes(), folder, stop)?;
+    let has_link_faults = plan.faults.iter().any(|it| it.fault.kind.needs.contains(&Requirement::LinkRules));
+    let peers = reached.iter().map(|host| host.address).collect();
+    let needs = PlanNeeds { effective: &plan.effective, files: &files, peers, has_link_faults };
+    let checks = all_or_errors(in_parallel(&reached, |host| check(host, &needs, stop)));
+    let mut checks = if stop.is_set() { Err(interrupted(folder)) } else { checks }?;
+    let agents = Document::parse("plan.toml", &plan.effective)?.root().section("load").texts().join(" ");
+    let (mut addresses, mut places) = (Vec::new(), Vec::new());
+    for node in NodeId::all(plan.system.nodes()) {
+        let (host, check) = (&reached[node.index() % reached.len()], &mut checks[node.index() % reached.len()]);
+        let (ports, is_shared) = (check.ports[node.index() / reached.len()].clone(), host.is_shared(&agents));
+        if is_shared && check.no_delay.is_none() {
+            let why = format!("`{}` has several nodes, or clients too", host.connection.name);
+            check.no_delay = Some((why, "give each node a host of its own".into()));
+        }
+        let (address, sources) = (host.address, check.sources.clone());
+        places.push(NodePlace { address, sources, ports: ports.values().copied().collect(), is_shared });
+        addresses.push(NodeAddress { node, ip: address, ports });
+    }
+    let layout = Layout::new(addresses);
+    let site = Site { layout, folder: folder.path().to_path_buf(), prefix: format!("{run}-"), seed: plan.seed };
+    let notes = notes(&reached, &checks, &files);
+    let with_site = |host: ReachedHost| Host {
+        connection: host.connection,
+        site: Site { folder: host.facts.folder, ..site.clone() },
+        files: Arc::clone(&files),
+    };
+    let hosts = reached.into_iter().map(with_site).collect();
+    let nodes = RemoteNodes::new(hosts, plan.system.clone(), site, settings.fetch_data);
+    Ok(PreparedHosts { nodes, checks, places, notes })
+}
+
+fn find_files(settings: &SshSettings, plan: &RunPlan) -> Result<PlanFiles, RunError> {
+    let mut texts = Vec::new();
+    Document::parse("plan.toml", &plan.effective)?.edit_strings(&mut |setting, _, text| {
+        let is_upgrade = setting.starts_with("faults.") && setting.ends_with(".bin");
+        if is_upgrade || (setting.starts_with("system.") && !setting.ends_with(".template")) {
+            texts.push(expand_variables(text));
+        }
+    });
+    let listed: Vec<String> = settings.copy.iter().map(|path| expand_variables(path)).collect();
+    let found = PlanFiles::find(std::env::current_dir()?, &texts, &listed);
+    found
+        .map_err(|error| RunError::Unavailable(format!("the files for the hosts (`ssh.copy`) cannot be read: {error}")))
+}
+
+/// Starts assize on the hosts that get a node. Logging in may take long, so Ctrl-C does not wait.
+fn connect(settings: &SshSettings, nodes: usize, folder: &Folder, stop: &Stop) -> Result<Vec<ReachedHost>, RunError> {
+    let (count, mut threads) = (settings.hosts.len().min(nodes), Vec::new());
+    for (index, entry) in settings.hosts[..count].iter().enumerate() {
+        let host = settings.ssh_host(entry).map_err(RunError::Unavailable)?;
+        let address = entry.address().map_err(RunError::Unavailable)?;
+        let (max_silence, logs) = (settings.max_silence, folder.file("nodes"));
+        let nodes = NodeId::all(nodes).skip(index).step_by(count).collect();
+        threads.push(std::thread::spawn(move || {
+            ReachedHost::new(HostConnection::open(&host, max_silence, logs)?, address, nodes)
+        }));
+    }
+    while !threads.iter().all(std::thread::JoinHandle::is_finished) {
+        if stop.is_set() {
+            return Err(interrupted(folder));
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    let joined = threads.into_iter().map(|it| it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+    let reached = all_or_errors(joined.collect())?;
+    for (index, host) in reached.iter().enumerate() {
+        let (name, address) = (&host.connection.name, host.address);
+        let problem = match reached[..index].iter().find(|other| other.address == address) {
+            Some(other) => format!("`{}` and `{name}` both have the address {address}", other.connection.name),
+            None if address.is_loopback() && count > 1 => format!("other hosts cannot reach `{name}` at {address}"),
+            None => continue,
+        };
+        return Err(RunError::Unavailable(format!("{problem}; name each host once, and {}", address_hint(name))));
+    }
+    Ok(reached)
+}
+
+impl ReachedHost {
+    fn new(connection: HostConnection, address: Option<IpAddr>, nodes: Vec<NodeId>) -> Result<ReachedHost, String> {
+        let facts: HostFacts = connection.call(&Request::Describe)?;
+        let unknown = || format!("`{}` does not know its address; {}", connection.name, address_hint(&connection.name));
+        let address = address.or(facts.connection.map(|(_, own)| own)).ok_or_else(unknown)?;
+        Ok(ReachedHost { connection, facts, address, nodes })
+    }
+
+    /// Whether its address alone does not tell that a packet is a node's. `agents` has their names.
+    fn is_shared(&self, agents: &str) -> bool {
+        let machine = |name: &'_ str| name.rsplit('@').next().unwrap_or(name).to_string();
+        let is_agent = agents.split(' ').any(|agent| machine(agent) == machine(&self.connection.name));
+        self.nodes.len() > 1 || is_agent || self.facts.connection.is_some_and(|(client, own)| client == own)
+    }
+}
+
+/// Copies the plan's files to a host, and has it look for what the system needs.
+fn check(host: &ReachedHost, needs: &PlanNeeds<'_>, stop: &Stop) -> Result<HostCheck, String> {
+    let files = needs.files;
+    let (name, needed) = (&host.connection.name, files.bytes + MIN_FREE_BYTES);
+    if host.facts.free_bytes < needed {
+        let (free, needed) = (host.facts.free_bytes / 1_000_000, needed / 1_000_000);
+        return Err(format!("`{name}` has {free} MB free, and needs {needed} MB; make room, or set `ssh.folder`"));
+    }
+    files.all.iter().take_while(|_| !stop.is_set()).try_for_each(|path| host.connection.upload(path))?;
+    let root = host.facts.folder.join("files");
+    let system = system_section(needs.effective, files, &root).map_err(|error| error.to_string())?;
+    let names = BTreeSet::from_iter(plan::variables(&system).map(|(_, name)| name));
+    let value = |name: &str| Some((name.to_string(), files.relocate_word(&std::env::var(name).ok()?, &root)));
+    let check: HostCheck = host.connection.call(&Request::Check(HostPlan {
+        env: names.into_iter().filter_map(value).collect(),
+        system,
+        current_folder: root.join(files.current.strip_prefix("/").unwrap_or(&files.current)),
+        nodes: host.nodes.iter().map(|node| node.0).collect(),
+        address: host.address,
+        peers: needs.peers.clone(),
+        has_link_faults: needs.has_link_faults,
+    }))?;
+    let missing: Vec<String> = check.missing.iter().map(|line| format!("on `{name}`: {line}")).collect();
+    if missing.is_empty() { Ok(check) } else { Err(missing.join("\n")) }
+}
+
+/// `[system]`, with the host's paths in the settings that say what must be installed.
+fn system_section(effective: &str, files: &PlanFiles, root: &Path) -> Result<String, RunError> {
+    let mut document = Document::parse("plan.toml", effective)?;
+    let keys: Vec<String> = document.root().keys().into_iter().map(String::from).collect();
+    keys.iter().filter(|key| *key != "system").for_each(|key| document.remove(key));
+    document.edit_strings(&mut |setting, _, text| {
+        if setting == "system.version" {
+            *text = files.relocate_command(text, root);
+        } else if ["system.bin", "system.path", "system.requires"].iter().any(|key| setting.starts_with(key)) {
+            *text = files.relocate_word(&expand_variables(text), root);
+        }
+    });
+    Ok(document.effective())
+}
+
+fn notes(hosts: &[ReachedHost], checks: &[HostCheck], files: &PlanFiles) -> Vec<String> {
+    let describe = |host: &ReachedHost| {
+        let nodes: Vec<String> = host.nodes.iter().map(NodeId::to_string).collect();
+        format!("{} on `{}` ({})", nodes.join(" and "), host.connection.name, host.address)
+    };
+    let mut notes = vec![Vec::from_iter(hosts.iter().map(describe)).join(", ")];
+    if !files.named.is_empty() {
+        let names = files.named.iter().map(|path| format!("`{}`", short_path(&path.join("")).trim_end_matches('/')));
+        notes.push(format!("copied to the hosts: {}", Vec::from_iter(names).join(", ").replace("``", "`.`")));
+    }
+    let in_memory = hosts.iter().filter(|host| host.facts.is_in_memory).map(|it| format!("`{}`", it.connection.name));
+    if let names @ [_, ..] = &Vec::from_iter(in_memory)[..] {
+        notes.push(format!("the nodes' data is in memory on {}; `ssh.folder` can put it on a disk", names.join(", ")));
+    }
+    notes.extend(BTreeSet::from_iter(checks.iter().flat_map(|check| check.notes.clone())));
+    notes
+}
+
+fn all_or_errors<T>(results: Vec<Result<T, String>>) -> Result<Vec<T>, RunError> {
+    let errors: Vec<&str> = results.iter().filter_map(|result| Some(result.as_ref().err()?.as_str())).collect();
+    if !errors.is_empty() {
+        return Err(RunError::Unavailable(errors.join("\n")));
+    }
+    Ok(results.into_iter().flatten().collect())
+}
+
+fn address_hint(name: &str) -> String {
+    format!("say where its nodes listen: `{{ host = \"{name}\", address = \"10.0.0.1\" }}`")
+}
+
+fn interrupted(folder: &Folder) -> RunError {
+    RunError::Interrupted { folder: folder.path().display().to_string() }
+}

@@ -1,0 +1,62 @@
+//! Writes nftables rules that drop and count packets, and reads their counters. It runs nothing.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde_json::Value;
+use sut::LinkCounters;
+
+/// The commands that replace all rules of one table. `nft` runs them as one transaction.
+#[derive(Clone, Debug)]
+pub struct Ruleset {
+    table: String,
+    script: String,
+}
+
+impl Ruleset {
+    /// Creates the table `inet NAME`, unless it exists.
+    pub fn new(name: &str) -> Ruleset {
+        Ruleset { table: format!("inet {name}"), script: format!("add table inet {name}\n") }
+    }
+
+    /// Creates a chain, or empties it.
+    pub fn chain(&mut self, name: &str, hook: &str, priority: i32) {
+        let table = &self.table;
+        self.script += &format!("add chain {table} {name} {{ type filter hook {hook} priority {priority}; }}\n");
+        self.script += &format!("flush chain {table} {name}\n");
+    }
+
+    /// Appends a rule to a chain.
+    pub fn rule(&mut self, chain: &str, rule: &str) {
+        self.script += &format!("add rule {} {chain} {rule}\n", self.table);
+    }
+
+    /// Drops a share of the matching packets, from 0 to 1. The counter survives a change of the rules.
+    pub fn drop(&mut self, chain: &str, packets: &str, share: f64, counter: &str) {
+        let chance = match (share * 1e6).round() as u32 {
+            millionths @ ..1_000_000 => format!(" numgen random mod 1000000 < {millionths}"),
+            _ => String::new(),
+        };
+        self.script += &format!("add counter {} {counter}\n", self.table);
+        self.rule(chain, &format!("{packets}{chance} counter name {counter} drop"));
+    }
+}
+
+impl fmt::Display for Ruleset {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.script)
+    }
+}
+
+/// The dropped packets by counter, from the output of `nft -j list counters`.
+pub fn parse_counters(listing: &str) -> BTreeMap<String, LinkCounters> {
+    let listing: Value = serde_json::from_str(listing).unwrap_or_default();
+    let parse = |counter: &Value| {
+        let (dropped, dropped_bytes) = (counter["packets"].as_u64()?, counter["bytes"].as_u64()?);
+        Some((
+            counter["name"].as_str()?.to_string(),
+            LinkCounters { dropped, dropped_bytes, ..LinkCounters::default() },
+        ))
+    };
+    listing["nftables"].as_array().into_iter().flatten().filter_map(|object| parse(&object["counter"])).collect()
+}
