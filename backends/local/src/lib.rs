@@ -2,7 +2,7 @@
 //!
 //! The crate `testbed` provides the processes, links and namespaces. Here `deploy` brings a system
 //! up on them, `run` coordinates the threads of a run, and `cluster` and `stages` implement the
-//! runner's traits. [`run_nodes`], [`logs`] and [`claim`] also serve other backends on this
+//! runner's traits. `load_agents` hands the load to agents. [`run_nodes`], [`logs`] and [`claim`] also serve other backends on this
 //! machine.
 
 #![forbid(unsafe_code)]
@@ -16,6 +16,7 @@ mod admin;
 mod cluster;
 mod deploy;
 mod launcher;
+mod load_agents;
 pub mod logs;
 mod nodes;
 mod processes;
@@ -26,6 +27,7 @@ mod support;
 mod usage;
 
 pub use launcher::{exit_hint, not_ready};
+pub use load_agents::{AGENT_KIND, serve_as_agent};
 pub use nodes::LocalNodes;
 pub use run::run_nodes;
 pub use sampler::folder_size;

@@ -6,10 +6,13 @@
 //! rest.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant, SystemTime};
 
+use agents::AgentRecorder;
 use base::{NodeId, Time};
 use check::stream::OnlineChecker;
 use history::{ClockDomain, InitialValue, Recorder};
@@ -25,6 +28,7 @@ use testbed::Guard;
 
 use crate::cluster::LocalCluster;
 use crate::deploy::DeployedSystem;
+use crate::load_agents::PlanAgents;
 use crate::nodes::LocalNodes;
 use crate::stages::LocalStages;
 use crate::usage::UsageMeter;
@@ -77,10 +81,11 @@ pub fn run_nodes(
 ) -> Result<(), RunError> {
     let mut options = plan.engine_options(deployed.site());
     options.programs = plan.system.client_programs(deployed.site()).map(load::Programs::new);
+    let agents = PlanAgents::from_plan(plan, deployed)?;
     let scheduler = FaultScheduler::new(&plan.faults, &plan.admin);
     let online_checker = plan.online_checker();
-    let (check, initial, threads, restarts) =
-        (plan.check, plan.initial, plan.client.threads as u16, !plan.faults.is_empty());
+    let threads = if agents.is_some() { 1 } else { plan.client.threads as u16 };
+    let (check, initial, restarts) = (plan.check, plan.initial, !plan.faults.is_empty());
     let (phases, system) = PhaseRunner::new(plan);
     let leaders = LeaderTracker::default();
     let shared = LocalRun {
@@ -98,7 +103,7 @@ pub fn run_nodes(
         stop,
         epoch: journal.epoch(),
     };
-    let done = shared.run_phases(options, phases, scheduler, online_checker, journal);
+    let done = shared.run_phases(options, agents, phases, scheduler, online_checker, journal);
     deployed.finish();
     journal.metrics.gauges = leaders.gauges();
     journal.metrics.problems = shared.problems();
@@ -133,6 +138,8 @@ pub(crate) enum RunMessage {
     Phase(&'static str),
     LoadBegan(Time),
     Tick(Box<load::Tick>),
+    Note(String),
+    Agents(report::AgentsReport),
     Load(Box<StageReport>, Option<Usage>),
     Ended(EndRecord),
     Finding(OnlineFinding),
@@ -167,14 +174,13 @@ impl LocalRun<'_> {
     fn run_phases(
         &self,
         options: EngineOptions,
+        mut agents: Option<PlanAgents>,
         mut phases: PhaseRunner<'_>,
         scheduler: FaultScheduler,
         online_checker: Option<OnlineChecker>,
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
-        let (folder, clock) = (journal.folder().file("history"), clock_domain(self.epoch));
-        let recorders = (0..self.threads).map(|writer| Recorder::create(&folder, writer, &clock));
-        let recorders = recorders.collect::<Result<Vec<_>, _>>()?;
+        let (recorders, tails) = self.create_recorders(&journal.folder().file("history"), agents.as_mut())?;
         std::thread::scope(|scope| {
             let _stop_threads = StopThreadsOnDrop(self);
             let starting = scope.spawn(|| {
@@ -190,7 +196,6 @@ impl LocalRun<'_> {
             let (heal, healed) = mpsc::channel();
             let (to_monitor, to_admin, findings) = (sender.clone(), sender.clone(), sender.clone());
             if let Some(object) = online_checker {
-                let tails = MergedTails::new(recorders.iter().map(Recorder::tail));
                 let initial = self.initial.map(InitialValue::number);
                 scope.spawn(move || {
                     let _names = self.system.use_node_names();
@@ -224,7 +229,7 @@ impl LocalRun<'_> {
             }
             scope.spawn(move || {
                 let _reporter = PanicReporter(&sender);
-                let done = self.load(options, recorders, &mut phases, &sender, healed);
+                let done = self.load(options, recorders, agents, &mut phases, &sender, healed);
                 let _ = sender.send(RunMessage::Over(done));
             });
             let (system, deployed, leaders, epoch) = (self.system, self.deployed, self.leaders, self.epoch);
@@ -240,6 +245,26 @@ impl LocalRun<'_> {
             };
             self.main_loop(&messages, &mut nodes, scheduler, &heal, journal)
         })
+    }
+
+    /// Creates the recorders of this process and of the agents. The tails follow those that get the
+    /// load.
+    fn create_recorders(
+        &self,
+        folder: &Path,
+        agents: Option<&mut PlanAgents>,
+    ) -> io::Result<(Vec<Recorder>, MergedTails)> {
+        let clock = clock_domain(self.epoch);
+        let recorders = (0..self.threads).map(|writer| Recorder::create(folder, writer, &clock));
+        let recorders = recorders.collect::<io::Result<Vec<_>>>()?;
+        let tails = match agents {
+            Some(agents) => {
+                agents.recorders = AgentRecorder::create_all(folder, agents.all_threads(), &clock)?;
+                MergedTails::new(agents.recorders.iter().map(AgentRecorder::tail))
+            }
+            None => MergedTails::new(recorders.iter().map(Recorder::tail)),
+        };
+        Ok((recorders, tails))
     }
 
     /// Runs the fault scheduler and records the threads' messages, until all phases are over or the
@@ -276,6 +301,8 @@ impl LocalRun<'_> {
                     scheduler.begin(at);
                 }
                 RunMessage::Tick(tick) => journal.tick(&tick, self.check.online.then(|| self.online_progress.get()))?,
+                RunMessage::Note(text) => journal.note(text)?,
+                RunMessage::Agents(agents) => journal.folder().write_json(report::AgentsReport::FILE, &agents)?,
                 RunMessage::Finding(finding) => {
                     if self.record_finding(finding, journal)? {
                         self.control.stop();
@@ -335,6 +362,7 @@ impl LocalRun<'_> {
         &self,
         options: EngineOptions,
         recorders: Vec<Recorder>,
+        agents: Option<PlanAgents>,
         phases: &mut PhaseRunner<'_>,
         sender: &Sender<RunMessage>,
         healed: Receiver<()>,
@@ -342,7 +370,18 @@ impl LocalRun<'_> {
         let _names = self.system.use_node_names();
         self.deployed.load_namespace().enter()?;
         let engine = self.engine(options, recorders)?;
-        let mut stages = LocalStages { engine, control: &self.control, meter: &self.meter, sender, healed };
+        let (system, site, epoch) = (self.system, self.deployed.site(), self.epoch);
+        let mut stages = LocalStages {
+            engine,
+            agents,
+            system,
+            site,
+            epoch,
+            control: &self.control,
+            meter: &self.meter,
+            sender,
+            healed,
+        };
         phases.run_phases(&mut stages)?;
         stages.finish()
     }

@@ -4,19 +4,26 @@
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
+use agents::{AgentTeam, TeamProgress};
 use base::Time;
 use base::io_error::explain;
 use history::{Answer, Phase};
-use load::{Control, EngineTeam, Stage};
+use load::{Control, EngineTeam, Stage, StageReport, Work};
 use runner::{EndRecord, Stages};
-use sut::RunError;
+use sut::{RunError, Site, System};
 
+use crate::load_agents::PlanAgents;
 use crate::run::{RunMessage, panic_if_requested};
 use crate::usage::UsageMeter;
 
 /// The load engine, and its channels to and from the main thread.
 pub(crate) struct LocalStages<'a> {
     pub(crate) engine: EngineTeam,
+    /// If there are agents, they send the load, and `engine` only the lists.
+    pub(crate) agents: Option<PlanAgents>,
+    pub(crate) system: &'a System,
+    pub(crate) site: &'a Site,
+    pub(crate) epoch: Instant,
     pub(crate) control: &'a Control,
     pub(crate) meter: &'a UsageMeter<'a>,
     pub(crate) sender: &'a Sender<RunMessage>,
@@ -28,6 +35,39 @@ impl LocalStages<'_> {
     fn send(&self, message: RunMessage) {
         // If the main thread is gone, it has stopped the engine.
         let _ = self.sender.send(message);
+    }
+
+    /// The agents of the plan, which the first call starts.
+    fn team(&mut self) -> Result<Option<&mut AgentTeam>, RunError> {
+        let Some(agents) = &mut self.agents else { return Ok(None) };
+        if agents.team.is_none() {
+            agents.team = Some(agents.start(self.system, self.site, self.epoch)?);
+        }
+        Ok(agents.team.as_mut())
+    }
+
+    /// Runs a stage on the agents if it is load and there are any, and else on the engine.
+    fn run_stage(&mut self, stage: Stage<'_>) -> Result<StageReport, RunError> {
+        let (phase, sender, control) = (stage.phase, self.sender, self.control);
+        let on_tick = |tick: &load::Tick| {
+            if phase != Phase::Final {
+                let _ = sender.send(RunMessage::Tick(Box::new(tick.clone())));
+            }
+        };
+        let failed = |error| RunError::Unavailable(format!("the load engine failed: {}", explain(&error)));
+        let team = if matches!(stage.work, Work::Load { .. }) { self.team()? } else { None };
+        let Some(team) = team else { return self.engine.run(stage, control, on_tick).map_err(failed) };
+        let report = team.run(stage, control, &mut |progress| match progress {
+            TeamProgress::Tick(tick) => on_tick(tick),
+            TeamProgress::Lost(text) => _ = sender.send(RunMessage::Note(text)),
+        });
+        let (next_index, next_process) = (team.next_index(), team.next_process());
+        if phase == Phase::Load {
+            let _ = sender.send(RunMessage::Agents(team.report()));
+        }
+        self.engine.set_next_index(next_index);
+        self.engine.rename_processes(next_process);
+        report.map_err(failed)
     }
 
     /// Closes the recorders.
@@ -44,23 +84,16 @@ impl Stages for LocalStages<'_> {
     }
 
     fn begin_load(&mut self) -> Result<(), RunError> {
+        let start = self.team()?.map(AgentTeam::next_start);
         self.meter.begin();
-        self.send(RunMessage::LoadBegan(self.engine.now()));
+        self.send(RunMessage::LoadBegan(start.unwrap_or_else(|| self.engine.now())));
         panic_if_requested("load");
         Ok(())
     }
 
     fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         let phase = stage.phase;
-        let sender = self.sender;
-        let on_tick = |tick: &load::Tick| {
-            if phase != Phase::Final {
-                let _ = sender.send(RunMessage::Tick(Box::new(tick.clone())));
-            }
-        };
-        let report = self.engine.run(stage, self.control, on_tick);
-        let report =
-            report.map_err(|error| RunError::Unavailable(format!("the load engine failed: {}", explain(&error))))?;
+        let report = self.run_stage(stage)?;
         if phase == Phase::Load {
             let usage = self.meter.end(report.machine.cpu);
             self.send(RunMessage::Load(Box::new(report), usage));

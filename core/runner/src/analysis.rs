@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use base::{NodeNames, Time};
 use check::{Loss, LostWrite, Model, Options};
 use history::event::Events;
-use history::{ErrorKind, History, OpenError, Phase};
+use history::{ErrorKind, History, OpenError, Phase, agent_times};
 use measure::{FaultSpan, LoopMode, Measurement, ObjectiveInputs, ResourceSample, Span, Trust};
-use report::{Command, Fact, RunResults, Severity, Verdict};
+use report::{AgentsReport, Command, Fact, RunResults, Severity, Verdict};
 use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
 use self::steps::StepStats;
@@ -58,7 +58,7 @@ pub fn measurement(registry: &Registry, folder: &Folder) -> Result<Measurement, 
 /// folder.
 pub fn missing_evidence(registry: &Registry, path: &Path) -> Option<String> {
     let case = StoredRun::open(registry, &Folder::open(path).ok()?).ok()?;
-    let checks = case.evidence().checks.into_iter().chain(case.review.checks);
+    let checks = case.evidence().checks.into_iter().chain(case.agents_check()).chain(case.review.checks);
     let failed = checks.filter(|check| check.verdict != Verdict::Valid);
     failed.map(|check| check.reason).reduce(|all, reason| format!("{all}; {reason}"))
 }
@@ -82,7 +82,13 @@ struct StoredRun {
     checker: HistoryChecker,
     /// The steps of scenarios, if the plan has any.
     steps: Vec<workload::StepName>,
+    /// For the checkers. The intervals of load agents are widened.
     history: History,
+    /// With load agents: the same operations with the times that were measured.
+    as_measured: Option<History>,
+    /// Where `history` ends, if an agent's operations are missing from then on.
+    horizon: Option<Time>,
+    agents: AgentsReport,
     faults: Vec<FaultRecord>,
     admin: Vec<AdminRecord>,
     /// Missing if the run was killed.
@@ -115,9 +121,8 @@ impl StoredRun {
         let end = folder.read_json(end_record::FILE);
         let footprints = folder.read_lines("footprints.jsonl");
         let review = folder.read_json(report::Review::FILE).unwrap_or_default();
-        let folder = folder.clone();
         Ok(StoredRun {
-            folder,
+            folder: folder.clone(),
             repeats_exactly: registry.backends.iter().any(|kind| kind.name == record.testbed && kind.virtual_time),
             record,
             plan_text,
@@ -125,6 +130,9 @@ impl StoredRun {
             checker,
             steps,
             history,
+            as_measured: agent_times::open_as_measured(folder.path()).map_err(history_error)?,
+            horizon: agent_times::horizon(folder.path()),
+            agents: folder.read_json(AgentsReport::FILE).unwrap_or_default(),
             faults,
             admin,
             metrics,
@@ -147,7 +155,7 @@ impl StoredRun {
         let trust = self.trust();
         let lateness = self.metrics.as_ref().map(|metrics| metrics.lateness.clone()).unwrap_or_default();
         results.measured(&measured, &lateness, &trust);
-        let steps = StepStats::measure(&self.history, self.span(), &self.steps);
+        let steps = StepStats::measure(self.timed_history(), self.span(), &self.steps);
         steps.add_to(&mut results);
         if self.has_reasons(&results) {
             let events = self.events()?;
@@ -160,6 +168,8 @@ impl StoredRun {
         results.checks = checked.iter().map(|checked| model_check(&checked.report, checked.seconds)).collect();
         results.checks.push(self.nodes_check());
         results.checks.extend(self.oracles_check());
+        results.checks.extend(self.agents_check());
+        results.load_agents = self.agents.clone();
         results.checks.extend(self.review.checks.clone());
         results.notes.extend(self.review.notes.clone());
         (results.tasks, results.tables) = (self.review.tasks.clone(), self.review.tables.clone());
@@ -182,7 +192,9 @@ impl StoredRun {
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes, models: &models };
         results.objectives =
             self.plan.objectives.iter().map(|objective| self.evaluate(objective, &inputs).into()).collect();
-        results.objectives.extend(steps.evaluate(&inputs, &self.history).into_iter().map(report::Objective::from));
+        results
+            .objectives
+            .extend(steps.evaluate(&inputs, self.timed_history()).into_iter().map(report::Objective::from));
         let of_registers = lost.iter().flatten().map(|lost| self.lost_write(lost));
         let proofs = of_registers.chain(losses.into_iter().flatten().map(|loss| loss.description));
         let lost_writes = lost_writes.filter(|count| *count > 0);
@@ -219,13 +231,22 @@ impl StoredRun {
         };
         Evidence::collect(&evidence::EvidenceSource {
             plan: &self.plan,
-            history: &self.history,
+            history: self.timed_history(),
             events: &|| self.events().ok(),
             span: self.span(),
             faults: &self.faults,
             metrics,
             end: self.end.as_ref(),
         })
+    }
+
+    /// The history for measurements.
+    fn timed_history(&self) -> &History {
+        self.as_measured.as_ref().unwrap_or(&self.history)
+    }
+
+    fn agents_check(&self) -> Option<report::Check> {
+        self.agents.check(self.horizon.map(Time::seconds))
     }
 
     fn events(&self) -> Result<&Events, RunError> {
@@ -351,7 +372,7 @@ impl StoredRun {
     /// is `unknown`. A full disk does not excuse anomalies or lost writes.
     fn evaluate(&self, objective: &measure::Objective, inputs: &ObjectiveInputs) -> measure::ObjectiveResult {
         let span = self.span();
-        let all = self.history.iter().chain(self.history.never_sent.iter());
+        let all = self.timed_history().iter().chain(self.timed_history().never_sent.iter());
         let measured = all.filter(|operation| operation.phase != Phase::Final && span.contains(operation.due));
         let result = evidence::load::without_refusals(objective, objective.evaluate(inputs), inputs, measured);
         let is_safety = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
@@ -407,12 +428,15 @@ impl StoredRun {
             |fault: &FaultRecord| FaultSpan { id: fault.id, start: Time(fault.start_ns), end: Time(fault.end_ns) };
         let faults: Vec<FaultSpan> = self.faults.iter().map(disturbance).collect();
         let mode = if self.record.closed_loop { LoopMode::Closed } else { LoopMode::Open };
-        let mut measured = Measurement::of(&self.history, self.span(), &faults, mode);
+        let mut measured = Measurement::of(self.timed_history(), self.span(), &faults, mode);
         measured.growths.extend(measure::growth::of_nodes(&self.footprints, self.span()));
         measured
     }
 
     fn trust(&self) -> Trust {
+        if self.agents.agents.iter().any(|agent| agent.lost.is_some()) {
+            return Trust::Untrusted("a part of the load is missing, because an agent was lost".into());
+        }
         match &self.metrics {
             // The generator was late or sent nothing; neither meets a latency or rate objective.
             Some(Metrics { untrusted: Some(reason), .. }) => Trust::Late(reason.clone()),
@@ -446,7 +470,7 @@ impl StoredRun {
     /// Whether some node answered each final read. Only then does finding no loss mean that there
     /// is none.
     fn read_everything(&self) -> bool {
-        self.end.as_ref().is_none_or(|end| end.final_reads.unanswered == 0)
+        self.horizon.is_none() && self.end.as_ref().is_none_or(|end| end.final_reads.unanswered == 0)
     }
 
     fn base_results(&self) -> RunResults {

@@ -3,6 +3,7 @@
 //! - `plan.toml` (as executed), `run.json` (what was run, on which machine) and `commit.json`;
 //! - `history/`, `faults.jsonl`, `events.jsonl` and `metrics.json`;
 //! - `footprints.jsonl`: memory, open files and disk of each node, once a second;
+//! - `agents.json`: the load by agent, if the run had load agents;
 //! - `nodes/n1/`: the log and data of a node;
 //! - `results.json`, `report.html` and `junit.xml`.
 //!

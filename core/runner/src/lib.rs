@@ -61,7 +61,7 @@ pub use history_check::HistoryChecker;
 pub use journal::{Journal, tick_event};
 pub use leader::LeaderTracker;
 pub use phases::PhaseRunner;
-pub use reader::PlanSource;
+pub use reader::{PlanSource, PortablePlan};
 pub use registry::{BackendKind, Registry};
 pub use stop::Stop;
 pub use timeline::OutputLine;

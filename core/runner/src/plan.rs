@@ -1,5 +1,6 @@
 //! [`RunPlan`]: a plan file after it was read, with everything that a backend needs to run it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, Seed};
@@ -41,6 +42,10 @@ pub struct RunPlan {
     pub workload: &'static Workload,
     /// The load profile: when operations are due.
     pub profile: Profile,
+    /// The load agents, if the plan has any.
+    pub agents: Option<agents::AgentSettings>,
+    /// The texts of the files that agents need, by their settings.
+    pub(crate) attached: BTreeMap<String, String>,
     /// The faults, timed from the start of the load phase.
     pub faults: Vec<Injection>,
     /// Where nodes and clients are, if the plan says so.

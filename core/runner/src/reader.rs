@@ -18,12 +18,15 @@ use crate::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPl
 use crate::registry::{BackendKind, Registry};
 use crate::secrets::Redact;
 
+mod agent;
 mod files;
 mod fixture;
 mod generated;
 mod paths;
 mod reference;
 mod workload_override;
+
+pub use agent::PortablePlan;
 
 /// Applies `phases.until`. The schedule is that of the full load, without what would start later.
 fn end_early(phases: &mut PhaseSettings, table: &Table<'_>, faults: &mut Vec<Injection>, admin: &mut Vec<AdminStep>) {
@@ -225,6 +228,7 @@ impl Registry {
             check_users(&root, &**generator, client, profile.as_ref());
             crate::threads::check(&root.section("client"), client, &**generator, backend.virtual_time);
         }
+        let agents = agent::read(&root, backend, client.as_ref());
         // An unknown system may have any number of nodes, so its faults get no errors for that.
         let nodes = system.as_ref().map_or(MANY_NODES, System::nodes);
         let mut faults =
@@ -258,6 +262,8 @@ impl Registry {
             initial,
             workload,
             profile: profile?,
+            attached: agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
+            agents,
             faults,
             regions,
             admin,
@@ -355,7 +361,7 @@ fn check_users(root: &Table<'_>, generator: &dyn Generator, client: &load::Setti
 
 /// The driver's own load profile, if it has one and the plan has none.
 fn default_profile(root: &Table<'_>, system: Option<&System>) -> Option<Profile> {
-    let system = system.filter(|_| !root.keys().contains(&"load"))?;
+    let system = system.filter(|_| !agent::has_profile(root))?;
     system.driver.default_processes(system.info().serving_nodes()).map(Profile::closed)
 }
 

@@ -3,8 +3,9 @@
 //! The workload redacts requests, and its client redacts responses. This module redacts the rest:
 //! notes, errors, and the lines of node logs that a run quotes.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use plan::secret::redact;
 use plan::{Diagnostics, Document};
@@ -17,12 +18,17 @@ use crate::record::{Metrics, RunRecord};
 /// Reads the variables of a plan. They are not for settings that decide how a run is checked: that
 /// must work again later, without them.
 pub(crate) fn read_environment(document: &mut Document) {
+    read_environment_from(document, &|name| std::env::var(name).ok());
+}
+
+/// The same with other values than those of this process.
+pub(crate) fn read_environment_from(document: &mut Document, lookup: &dyn Fn(&str) -> Option<String>) {
     let mut paths = vec!["system", "client", "fixture", "security", "workload.file", "workload.data"];
     // A data file of this name has the placeholders `{env.COLUMN}` for itself.
     if !document.has("workload.data.env") {
         paths.extend(["workload.scenario", "workload.audit"]);
     }
-    document.read_environment(&paths, &|name| std::env::var(name).ok());
+    document.read_environment(&paths, lookup);
 }
 
 /// Takes the credentials out of a plan whose sections are all read, and registers its secrets.
@@ -31,10 +37,18 @@ pub(crate) fn register(document: &mut Document) {
     plan::secret::register(document.take_secrets());
 }
 
+/// In a load agent: the controller's values of `{secret.NAME}`.
+static ADOPTED: OnceLock<BTreeMap<String, String>> = OnceLock::new();
+
+pub(crate) fn adopt_generated_secrets(secrets: BTreeMap<String, String>) {
+    let _ = ADOPTED.set(secrets);
+}
+
 /// The value of `{secret.NAME}` in this process: 32 random hexadecimal digits.
 pub fn generated_secret(name: &str) -> String {
     static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-    format!("{:016x}{:016x}", KEY.hash_one((name, 0)), KEY.hash_one((name, 1)))
+    let adopted = ADOPTED.get().and_then(|secrets| secrets.get(name).cloned());
+    adopted.unwrap_or_else(|| format!("{:016x}{:016x}", KEY.hash_one((name, 0)), KEY.hash_one((name, 1))))
 }
 
 /// Takes the literal passwords out of `[security]`, because the plan is stored and shown in reports.

@@ -216,6 +216,9 @@ pub enum Command {
         /// After this many milliseconds without the controller, it cleans up
         max_silence_ms: u64,
     },
+    /// Be a load agent (started by its controller)
+    #[command(hide = true)]
+    Agent(crate::agent::AgentOptions),
     /// Probe whether virtual time works here (started by `list`)
     #[command(hide = true)]
     TryVirtual {
@@ -353,6 +356,10 @@ pub struct LoadOptions {
     /// Threads that share the requests. One sends about 100 000 a second
     #[arg(short = 't', long, value_name = "N", default_value_t = 1)]
     pub threads: usize,
+    /// Hosts that share the load, like `a,b=eu`: ssh destinations or `local`, each with an optional
+    /// region. Rate and processes are those of all together, threads those of each
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', value_parser = agents::AgentSpec::parse)]
+    pub agents: Vec<agents::AgentSpec>,
     /// How long
     #[arg(short = 'z', long = "for", value_name = "TIME", default_value = "10s")]
     pub length: String,

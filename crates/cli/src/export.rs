@@ -57,7 +57,7 @@ fn as_history(path: &Path, notation: Notation, out: &mut impl Write) -> CliResul
 /// Reads a run of any workload, or a file of register operations. Fails if there are no timestamps.
 fn with_times(path: &Path) -> CliResult<History> {
     let path = &import::find(path)?;
-    let mut history = History::open(path)?;
+    let mut history = history::agent_times::open_as_measured(path)?.map_or_else(|| History::open(path), Ok)?;
     if history.has_times() {
         if history.key_names.is_empty() {
             history.key_names = analysis::step_names(&REGISTRY, path);

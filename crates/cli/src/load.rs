@@ -5,12 +5,14 @@ use std::fmt::Write as _;
 use std::io::IsTerminal;
 
 use ::run::{Event, RunError};
+use agents::{AgentSettings, Job, TeamProgress};
 use base::Seed;
 use base::units::{parse_count, parse_duration, parse_rate, parse_share, show_count, show_duration};
 use history::ErrorKind;
 use load::{Authorities, Control};
 use measure::{Histogram, Latency, Trust};
-use url_load::{LoadConfig, LoadOutcome, LoadTarget, basic_authorization, redacted, run_load};
+use report::AgentsReport;
+use url_load::{LoadConfig, LoadOutcome, LoadTarget, basic_authorization, redacted, run_load, run_load_on_agents};
 use workload::{Arrivals, Profile, Shape, Spacing};
 
 use crate::arguments::LoadOptions;
@@ -26,14 +28,26 @@ pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
     let objectives = options.objective.iter().map(|text| LoadObjective::parse(text));
     let objectives = objectives.collect::<Result<Vec<_>, _>>().map_err(usage)?;
     let control = Control::new();
-    let config = servers(urls).and_then(|targets| config(targets, urls, options, &control)).map_err(usage)?;
-    let outcome = run_with_progress(url, &config, options)?;
+    let options = &mut options.clone();
+    let job = (!options.agents.is_empty()).then(|| crate::agent::url_load_job(options)).transpose();
+    let job = job.map_err(|error| usage(error.to_string()))?;
+    let config = read_config(urls, options, &control).map_err(usage)?;
+    let (outcome, agents) = run_with_progress(url, &config, options, job.as_ref().map(|(job, _)| job))?;
     if options.json {
-        println!("{}", json(url, &config, &outcome, &objectives));
+        let mut json = json(url, &config, &outcome, &objectives);
+        if !agents.is_empty() {
+            json["load_agents"] = serde_json::json!(agents);
+        }
+        println!("{json}");
     } else {
-        print!("{}", summary(url, &config, &outcome, &objectives));
+        print!("{}{}", summary(url, &config, &outcome, &objectives), agents_summary(&agents));
     }
-    Ok(exit(&outcome, &objectives))
+    Ok(if agents.missing_load().is_empty() { exit(&outcome, &objectives) } else { Exit::Unknown })
+}
+
+/// The load that a command line describes. Agents call it too.
+pub fn read_config<'a>(urls: &[String], options: &LoadOptions, control: &'a Control) -> Result<LoadConfig<'a>, String> {
+    config(servers(urls)?, urls, options, control)
 }
 
 /// Parses the URLs. They are replicas, so all must have the same scheme.
@@ -76,13 +90,13 @@ fn config<'a>(
     };
     let max_in_flight =
         processes.unwrap_or(if rate.is_some() { DEFAULT_OPEN_CONNECTIONS } else { DEFAULT_CLOSED_PROCESSES });
-    if options.threads == 0 || options.threads > max_in_flight {
+    let threads = options.threads.saturating_mul(options.agents.len().max(1));
+    if threads == 0 || threads > max_in_flight {
         return Err(format!(
-            "{} threads cannot share {max_in_flight} requests under way at once (`--processes`)",
-            options.threads
+            "{threads} threads cannot share {max_in_flight} requests under way at once (`--processes`)"
         ));
     }
-    if let Some(text) = runner::threads::too_many(options.threads) {
+    if let Some(text) = runner::threads::too_many(options.threads).filter(|_| options.agents.is_empty()) {
         eprintln!("note: {text}");
     }
     let others = targets.split_off(1);
@@ -140,8 +154,13 @@ fn headers(typed: &[String], urls: &[String]) -> Result<String, String> {
     Ok(lines + &authorization.filter(|_| !has_own).unwrap_or_default())
 }
 
-/// Runs the load and shows its progress. Ends early on Ctrl-C.
-fn run_with_progress(url: &str, config: &LoadConfig<'_>, options: &LoadOptions) -> Result<LoadOutcome, RunError> {
+/// Runs the load, on agents if there is a job for them, and shows its progress. Ends early on Ctrl-C.
+fn run_with_progress(
+    url: &str,
+    config: &LoadConfig<'_>,
+    options: &LoadOptions,
+    job: Option<&Job>,
+) -> Result<(LoadOutcome, AgentsReport), RunError> {
     let stop = ::run::Stop::on_signals()?;
     let mut view: Option<Box<dyn View>> = match (options.json || options.quiet, std::io::stdout().is_terminal()) {
         (true, _) => None,
@@ -163,13 +182,19 @@ fn run_with_progress(url: &str, config: &LoadConfig<'_>, options: &LoadOptions) 
             seconds,
         });
     }
-    run_load(config, |tick| {
+    let mut on_tick = |tick: &load::Tick| {
         if stop.is_set() {
             config.control.stop();
         }
         if let Some(view) = &mut view {
             view.show(&Event::Tick(::run::tick_event(tick)));
         }
+    };
+    let Some(job) = job else { return Ok((run_load(config, on_tick)?, AgentsReport::default())) };
+    let settings = AgentSettings::new(options.agents.clone()).map_err(RunError::Unavailable)?;
+    run_load_on_agents(config, &settings, job, &mut |progress| match progress {
+        TeamProgress::Tick(tick) => on_tick(tick),
+        TeamProgress::Lost(text) => eprintln!("warning: {text}"),
     })
 }
 
@@ -314,6 +339,21 @@ fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, objectives
         text.push_str("An error status has a service time, but its latency counts as `never`.\n");
     }
     text
+}
+
+/// The table of agents and regions, and the load that is missing.
+fn agents_summary(agents: &AgentsReport) -> String {
+    if agents.is_empty() {
+        return String::new();
+    }
+    let rows = [vec![AgentsReport::HEADINGS.map(String::from).to_vec()], agents.rows()].concat();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let mut text = String::from("\n");
+    for row in &rows {
+        let numbers = (1..row.len()).map(|column| format!("  {:>1$}", row[column], width(column)));
+        let _ = writeln!(text, "  {:<2$}{}", row[0], numbers.collect::<String>().trim_end(), width(0));
+    }
+    agents.missing_load().iter().fold(text, |text, missing| format!("{text}\n{missing}\n"))
 }
 
 /// Why requests got no response. Error statuses are listed with the statuses.

@@ -26,6 +26,7 @@ macro_rules! eprintln {
     }};
 }
 
+mod agent;
 mod arguments;
 mod audit;
 mod balance;
@@ -125,6 +126,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
         Some(Command::Node(options)) => node::command(options),
         Some(Command::Client { name, arguments }) => node::client(&name, &arguments),
         Some(Command::Host { max_silence_ms }) => node::host(max_silence_ms),
+        Some(Command::Agent(options)) => agent::command(&options),
         Some(Command::TryVirtual { folder }) => Ok(virtual_probe::command(&folder)),
         Some(Command::Reference { check, write: _, folder }) => reference::command(&folder, check),
     }

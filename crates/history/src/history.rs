@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use base::{NodeId, ProcessId, Time};
 
+use crate::agent_times;
 use crate::error::OpenError;
 use crate::import::{self, Format, SkippedErrors};
 use crate::labels::{FIRST_WORD, Labels};
@@ -283,8 +284,14 @@ impl From<&[Operation]> for Columns {
 fn read_segments(paths: &[PathBuf]) -> Result<History, OpenError> {
     let mut operations = Collector::with_room(0);
     let mut clocks: BTreeMap<u16, ClockDomain> = BTreeMap::new();
+    let horizon = paths.first().and_then(|path| agent_times::horizon(path.parent()?));
     for path in paths {
-        if let Some(Header { writer, clock, .. }) = segment::read(path, |operation| operations.push(operation))? {
+        let keep = |operation| {
+            if let Some(known) = agent_times::known_at(horizon, operation) {
+                operations.push(known);
+            }
+        };
+        if let Some(Header { writer, clock, .. }) = segment::read(path, keep)? {
             clocks.entry(writer).or_insert(clock);
         }
     }

@@ -22,6 +22,7 @@
 //! - [`csv`]: one line per operation, for spreadsheets.
 
 mod admin;
+pub mod agent_times;
 mod bodies;
 mod compat;
 pub mod csv;

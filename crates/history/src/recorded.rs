@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
 
+use crate::agent_times;
 use crate::bodies::Bodies;
 use crate::datum::Datum;
 use crate::error::OpenError;
@@ -34,12 +35,17 @@ fn segments(path: &Path) -> Result<(PathBuf, Vec<PathBuf>), OpenError> {
 /// If the first segment cannot be read.
 pub fn is_of_registers(path: &Path) -> Result<bool, OpenError> {
     let (_, paths) = segments(path)?;
-    let mut other = false;
-    let first = |operation: &Operation| {
-        other |= !Function::OF_REGISTERS.contains(&operation.request.function);
-        !other
-    };
-    segment::read_first(&paths[0], first)?;
+    let (mut any, mut other) = (false, false);
+    // With load agents, the first writers may have recorded nothing.
+    for path in &paths {
+        segment::read_first(path, |operation| {
+            (any, other) = (true, !Function::OF_REGISTERS.contains(&operation.request.function));
+            !other
+        })?;
+        if any {
+            break;
+        }
+    }
     Ok(!other)
 }
 
@@ -52,6 +58,7 @@ pub fn events(path: &Path) -> Result<Events, OpenError> {
     let mut maker = EventsBuilder::new();
     let mut bodies = BTreeMap::new();
     let mut operations = Vec::new();
+    let horizon = agent_times::horizon(&dir);
     for path in paths {
         let header = segment::read_with_bodies(&path, |operation, places| operations.push((operation, places)))?;
         let Some(Header { writer, .. }) = header else { continue };
@@ -59,7 +66,9 @@ pub fn events(path: &Path) -> Result<Events, OpenError> {
             unread.insert(Bodies::open(&dir, writer)?);
         }
         for (operation, places) in operations.drain(..) {
-            maker.operation(&operation, places, &bodies[&writer])?;
+            let Some(known) = agent_times::known_at(horizon, operation) else { continue };
+            let answered = places.answered.filter(|_| known.completion == operation.completion);
+            maker.operation(&known, BodyOffsets { answered, ..places }, &bodies[&writer])?;
         }
     }
     Ok(maker.finish())

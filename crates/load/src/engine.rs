@@ -1,6 +1,7 @@
 //! The event loop of the load generator. It sends operations when they are due, collects responses,
 //! and records both.
 
+use std::collections::VecDeque;
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -10,10 +11,11 @@ use history::{Answer, Claim, ErrorKind, Invocation, Phase, Recorder};
 use measure::Histogram;
 use proto::Target;
 use proto::client::SETUP;
-use workload::{Generator, Profile};
+use workload::{Continuation, Generator, Profile};
 
 use crate::machine::{PriorityGuard, SchedulerStats};
 use crate::network::Network;
+use crate::operation_log::OperationLog;
 use crate::options::{EngineOptions, Requester, TargetPolicy};
 use crate::pauses::Pauses;
 use crate::processes::{InFlight, Processes};
@@ -35,8 +37,10 @@ mod waiting;
 /// generator that fell behind sends all overdue operations immediately.
 pub struct Engine<W: Transport = Sockets> {
     network: Network<W>,
-    processes: Processes,
+    pub(crate) processes: Processes,
     recorder: Option<Recorder>,
+    /// Set in a load agent.
+    pub(crate) log: Option<Box<dyn OperationLog>>,
     recording: bool,
     /// The answers to the last list, by position.
     answers: Vec<Option<Answer>>,
@@ -109,6 +113,7 @@ impl<W: Transport> Engine<W> {
             network: Network::new(wires, endpoints, clients, options.connect_timeout),
             processes: Processes::new(options.processes, groups, shard),
             recorder,
+            log: None,
             recording: true,
             answers: Vec::new(),
             paused: Pauses::default(),
@@ -230,6 +235,16 @@ struct ActiveStage<'e, 's, W: Transport> {
     readable_since: Time,
     /// When it last woke up.
     awake_since: Time,
+    /// The processes that the log holds back, in the order of their completions.
+    held: VecDeque<HeldProcess>,
+}
+
+/// A process that has its response and may not send yet.
+struct HeldProcess {
+    until: Time,
+    process: u32,
+    done: Time,
+    rest: Continuation,
 }
 
 /// The statistics since the last tick.
@@ -270,6 +285,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
             window,
             readable_since: start,
             awake_since: start,
+            held: VecDeque::new(),
         })
     }
 
@@ -288,7 +304,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
                 self.report.ended = self.source.end().min(now);
                 drained_by = now + self.drain;
             }
-            if self.engine.processes.under_way() == 0 && drained_by < Time::MAX {
+            if self.engine.processes.under_way() == 0 && self.held.is_empty() && drained_by < Time::MAX {
                 break;
             }
             if now.since(self.window.since) >= TICK {
@@ -317,6 +333,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         while let Some(token) = self.engine.processes.expire(now) {
             self.abandon(token, now, ErrorKind::Timeout)?;
         }
+        self.release_held(now);
         self.invoke_all(now)
     }
 
@@ -347,6 +364,9 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
     fn ask(&mut self, ask: NextOperation) -> io::Result<()> {
         let (invocation, target, place) = match ask.what {
             OperationOrigin::Scheduled(index) | OperationOrigin::Again(index) => {
+                if let Some(log) = &mut self.engine.log {
+                    log.reserve(index)?;
+                }
                 let invocation = self.invocation(index, ask.process);
                 let target = self.target(index, ask.process, u64::from(invocation.request.key));
                 (invocation, target, None)
@@ -368,6 +388,11 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let is_setup = place.is_some() && invocation.object == SETUP;
         let recorder = engine.recorder.as_mut().filter(|_| engine.recording && !is_setup);
         let slot = recorder.map(|recorder| recorder.claim_with(&claim, &invocation.body));
+        if let (Some(log), OperationOrigin::Scheduled(index) | OperationOrigin::Again(index)) =
+            (&mut engine.log, ask.what)
+        {
+            log.invoked(index, engine.processes.get(ask.process).number, &claim, &invocation.body);
+        }
         let listens = self.generator.as_ref().is_some_and(|generator| generator.listens());
         let asked = listens.then(|| Box::new(invocation));
         let balanced = (place.is_none() && engine.balancer.is_some()).then(|| target.node_or(NodeId(0)));
@@ -429,6 +454,9 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
             in_flight: self.engine.processes.under_way(),
             queued: self.source.queued(),
         };
+        if let Some(log) = &mut self.engine.log {
+            log.tick(&tick, &self.window.latency);
+        }
         on_tick(&tick, &self.window.latency);
         self.window.clear(now);
         Ok(())

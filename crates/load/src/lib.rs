@@ -13,6 +13,7 @@
 //!   it.
 //! - [`Control`]: stops a stage from another thread.
 //! - [`Transport`]: the connections and the clock that an engine uses. [`Sockets`] is the real one.
+//! - [`OperationLog`]: where the engines of a load agent report their operations.
 //! - [`AdminClient`]: a single client for admin operations.
 //!
 //! # Three timestamps
@@ -40,6 +41,7 @@ mod connection;
 mod engine;
 mod machine;
 mod network;
+mod operation_log;
 mod options;
 mod pauses;
 mod processes;
@@ -61,6 +63,7 @@ pub use admin_client::AdminClient;
 pub use compat::*;
 pub use engine::Engine;
 pub use machine::SchedulerStats;
+pub use operation_log::OperationLog;
 pub use options::{EngineOptions, Requester, Spin, TargetPolicy};
 pub use program::Programs;
 pub use report::{OutcomeCounts, StageReport, TICK, Tick, is_answered};

@@ -9,9 +9,10 @@ use std::time::Duration;
 use base::units::show_duration;
 use rustix::process;
 use rustix::thread;
+use serde::{Deserialize, Serialize};
 
 /// The kernel's scheduling statistics for the engine's thread and the machine, over an interval.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SchedulerStats {
     /// Processor time of the engine's thread.
     pub cpu: Duration,

@@ -117,6 +117,17 @@ impl Processes {
         Some((place, operation))
     }
 
+    /// Records that an idle process could not send before this time.
+    pub(crate) fn set_free_since(&mut self, place: u32, since: Time) {
+        self.all[place as usize].free_since = since;
+    }
+
+    /// Gives all processes new ids, from `first` on.
+    pub(crate) fn rename(&mut self, first: u32) {
+        self.all.iter_mut().for_each(|process| process.id = ProcessId(first + process.number));
+        self.next_id = first + self.shard.nth(self.all.len() as u64) as u32;
+    }
+
     pub(crate) fn under_way(&self) -> usize {
         self.under_way
     }

@@ -7,11 +7,12 @@ use std::time::Duration;
 use base::Time;
 use history::{Completion, ErrorKind, Outcome, Phase};
 use measure::{Histogram, Latency, Trust, lateness};
+use serde::{Deserialize, Serialize};
 
 use crate::machine::SchedulerStats;
 
 /// The number of operations with each outcome.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutcomeCounts {
     /// They happened.
     pub ok: u64,
@@ -70,11 +71,13 @@ pub fn is_answered(completion: &Completion) -> bool {
 }
 
 /// A progress report, emitted every [`TICK`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Tick {
     /// The part of the run.
+    #[serde(with = "PhaseFormat")]
     pub phase: Phase,
     /// On the run's clock.
+    #[serde(with = "TimeFormat")]
     pub at: Time,
     /// Since the stage began.
     pub elapsed: Duration,
@@ -85,8 +88,10 @@ pub struct Tick {
     /// Operations answered per second.
     pub achieved_per_s: f64,
     /// The median latency of the operations that ended in the window, if any did.
+    #[serde(skip)]
     pub p50: Option<Latency>,
     /// 99th percentile of the same.
+    #[serde(skip)]
     pub p99: Option<Latency>,
     /// How everything since the stage began ended.
     pub counts: OutcomeCounts,
@@ -100,15 +105,19 @@ pub struct Tick {
 pub const TICK: Duration = Duration::from_millis(250);
 
 /// The results of a stage.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StageReport {
     /// The part of the run.
+    #[serde(with = "PhaseFormat")]
     pub phase: Phase,
     /// When it began.
+    #[serde(with = "TimeFormat")]
     pub started: Time,
     /// When asking ended.
+    #[serde(with = "TimeFormat")]
     pub ended: Time,
     /// When the last answer was in, or given up.
+    #[serde(with = "TimeFormat")]
     pub drained: Time,
     /// Operations that were due. In a closed loop and in a list: that were sent.
     pub asked: u64,
@@ -133,13 +142,15 @@ pub struct StageReport {
     pub most_queued: usize,
     /// The outcome of each entry of a list, or `None` if it was not sent or got no response. It is
     /// empty for a load.
+    #[serde(skip)]
     pub answers: Vec<Option<Completion>>,
     /// The scheduling statistics of the engine's thread.
     pub machine: SchedulerStats,
 }
 
 impl StageReport {
-    pub(crate) fn new(phase: Phase, started: Time, listed: usize) -> Self {
+    /// The report of a stage that has sent nothing yet. `listed` is the length of its list.
+    pub fn new(phase: Phase, started: Time, listed: usize) -> Self {
         StageReport {
             phase,
             started,
@@ -236,6 +247,19 @@ impl fmt::Display for StageReport {
             self.counts.never_sent,
         )
     }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Time")]
+struct TimeFormat(u64);
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Phase")]
+enum PhaseFormat {
+    Warmup,
+    Load,
+    Settle,
+    Final,
 }
 
 pub(crate) fn per_second(count: u64, span: Duration) -> f64 {

@@ -19,6 +19,12 @@ impl Shard {
         place * u64::from(self.of) + u64::from(self.first)
     }
 
+    /// The part of this shard that one of its threads gets.
+    #[must_use]
+    pub fn split(self, thread: Shard) -> Shard {
+        Shard { first: self.nth(thread.first.into()) as u32, of: self.of * thread.of }
+    }
+
     /// How many of the numbers below `count` are its own.
     pub fn share(self, count: u64) -> u64 {
         count.saturating_sub(u64::from(self.first)).div_ceil(u64::from(self.of))

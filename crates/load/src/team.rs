@@ -16,6 +16,7 @@ use history::{Answer, Recorder};
 use measure::Histogram;
 
 use crate::engine::{Engine, OnTick};
+use crate::operation_log::OperationLog;
 use crate::options::EngineOptions;
 use crate::report::{StageReport, Tick};
 use crate::shard::Shard;
@@ -43,6 +44,33 @@ impl EngineTeam {
     /// As [`Engine::new`]; also when there are more threads than processes, or client programs for
     /// several threads.
     pub fn new(
+        options: EngineOptions,
+        recorders: Vec<Option<Recorder>>,
+        epoch: Instant,
+        tls: Option<&Tls>,
+    ) -> io::Result<EngineTeam> {
+        EngineTeam::of_shard(Shard::WHOLE, options, recorders, epoch, tls)
+    }
+
+    /// The engines of one load agent among several, one for each of `logs`. Every agent has as
+    /// many. `options` describe the whole load.
+    ///
+    /// # Errors
+    /// As [`new`](EngineTeam::new).
+    pub fn of_agent(
+        agent: Shard,
+        options: EngineOptions,
+        logs: Vec<Box<dyn OperationLog>>,
+        epoch: Instant,
+        tls: Option<&Tls>,
+    ) -> io::Result<EngineTeam> {
+        let mut team = EngineTeam::of_shard(agent, options, logs.iter().map(|_| None).collect(), epoch, tls)?;
+        team.engines.iter_mut().zip(logs).for_each(|(engine, log)| engine.log = Some(log));
+        Ok(team)
+    }
+
+    fn of_shard(
+        team: Shard,
         mut options: EngineOptions,
         recorders: Vec<Option<Recorder>>,
         epoch: Instant,
@@ -56,7 +84,7 @@ impl EngineTeam {
         }
         let engine = |(first, recorder)| {
             let sockets = Sockets::new(options.endpoints.clone(), programs.take(), options.timeout, epoch)?;
-            Engine::of_shard(sockets.secured(tls.cloned()), &mut options, recorder, Shard { first, of })
+            Engine::of_shard(sockets.secured(tls.cloned()), &mut options, recorder, team.split(Shard { first, of }))
         };
         let engines = (0..).zip(recorders).map(engine).collect::<io::Result<_>>()?;
         Ok(EngineTeam { engines })
@@ -68,6 +96,25 @@ impl EngineTeam {
     /// As [`Engine::run`]: of the first engine that failed, which ends the others. Also when there
     /// are fewer generators than engines.
     pub fn run(&mut self, stage: Stage<'_>, control: &Control, on_tick: impl FnMut(&Tick)) -> io::Result<StageReport> {
+        let delay = if self.engines.len() > 1 && matches!(stage.work, Work::Load { .. }) {
+            START_DELAY
+        } else {
+            Duration::ZERO
+        };
+        self.run_from(self.now() + delay, stage, control, on_tick)
+    }
+
+    /// The same from a time on, at which other agents begin too.
+    ///
+    /// # Errors
+    /// As [`run`](EngineTeam::run).
+    pub fn run_from(
+        &mut self,
+        start: Time,
+        stage: Stage<'_>,
+        control: &Control,
+        mut on_tick: impl FnMut(&Tick),
+    ) -> io::Result<StageReport> {
         let Stage { phase, work, drain } = stage;
         match work {
             Work::Load { profile, generator, limit } if self.engines.len() > 1 => {
@@ -80,19 +127,22 @@ impl EngineTeam {
                     let generator = &mut **generator;
                     Stage { phase, work: Work::Load { profile, generator, limit }, drain }
                 });
-                self.run_together(stages.collect(), control, on_tick)
+                self.run_together(start, stages.collect(), control, on_tick)
             }
-            work => self.engines[0].run(Stage { phase, work, drain }, control, on_tick),
+            work => {
+                self.engines[0].run_from(Stage { phase, work, drain }, start, &[control], &mut |tick, _| on_tick(tick))
+            }
         }
     }
 
     fn run_together(
         &mut self,
+        start: Time,
         stages: Vec<Stage<'_>>,
         control: &Control,
         mut on_tick: impl FnMut(&Tick),
     ) -> io::Result<StageReport> {
-        let together = &SharedStage { start: self.now() + START_DELAY, control, halt: Control::new() };
+        let together = &SharedStage { start, control, halt: Control::new() };
         let windows: Vec<Window> = self.engines[1..].iter().map(|_| Window::default()).collect();
         let mut parts = self.engines.iter_mut().zip(stages);
         let (first, stage) = parts.next().expect("a team has an engine");
@@ -115,7 +165,17 @@ impl EngineTeam {
     /// The next stage goes on behind the last index that any engine used.
     fn align(&mut self) {
         let next = self.engines.iter().map(|engine| engine.next_index).max().unwrap_or(0);
+        self.set_next_index(next);
+    }
+
+    /// Goes on with this index, because other agents have used those before it.
+    pub fn set_next_index(&mut self, next: u64) {
         self.engines.iter_mut().for_each(|engine| engine.next_index = next);
+    }
+
+    /// Gives the processes new ids from `first` on, because agents have used those before it.
+    pub fn rename_processes(&mut self, first: u32) {
+        self.engines.iter_mut().for_each(|engine| engine.processes.rename(first));
     }
 
     /// The time on the run's clock.

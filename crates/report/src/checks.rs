@@ -7,7 +7,9 @@ pub const RECOVERY: &str = "works at the end";
 pub const FINAL_READS: &str = "final reads answered";
 /// Every step of every scenario succeeded at least once.
 pub const STEPS: &str = "every step succeeds";
+/// The load agents have sent and reported the whole load.
+pub const AGENTS: &str = "agents stay up";
 
 pub(crate) fn is_evidence(name: &str) -> bool {
-    [RECOVERY, FINAL_READS, STEPS].contains(&name)
+    [RECOVERY, FINAL_READS, STEPS, AGENTS].contains(&name)
 }

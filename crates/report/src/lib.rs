@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+mod agents;
 pub mod checks;
 pub mod compare;
 mod compat;
@@ -27,6 +28,7 @@ pub mod skipped;
 pub mod stress;
 mod terminal;
 
+pub use agents::{AgentLoss, AgentResults, AgentsReport, LoadPart};
 #[doc(hidden)]
 pub use compat::*;
 pub use growth::{NodeSeries, Trend, TrendDirection};

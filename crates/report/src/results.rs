@@ -117,6 +117,9 @@ pub struct RunResults {
     /// Measurements that only this system or workload has; absent for most.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<crate::MetricTable>,
+    /// The load by agent and by region; absent without load agents.
+    #[serde(skip_serializing_if = "crate::AgentsReport::is_empty")]
+    pub load_agents: crate::AgentsReport,
     /// Latency by share of operations.
     pub spectrum: Vec<SpectrumPoint>,
     /// What a reader should know: what was left out, what was cleaned up.
@@ -214,6 +217,7 @@ impl Default for RunResults {
             nodes_over_time: Vec::new(),
             tasks: Vec::new(),
             tables: Vec::new(),
+            load_agents: crate::AgentsReport::default(),
             spectrum: Vec::new(),
             notes: Vec::new(),
             repeat: Vec::new(),

@@ -31,6 +31,7 @@ impl RunResults {
         metrics(&mut page, self);
         steps::steps(&mut page, self);
         steps::tables(&mut page, self);
+        steps::agents(&mut page, self);
         faults(&mut page, self);
         problems(&mut page, self);
         notes(&mut page, self);

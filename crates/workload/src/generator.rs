@@ -132,6 +132,10 @@ pub trait Generator: Send {
         None
     }
 
+    /// Keeps every `of`-th of the data rows that users may not share, from `first` on. Each load
+    /// agent has its own.
+    fn keep_rows(&mut self, _first: usize, _of: usize) {}
+
     /// Its copies for parallel load threads, if it has any; see [`Shards`](crate::Shards).
     fn shards(&mut self) -> &mut [Box<dyn Generator>] {
         &mut []
@@ -205,6 +209,10 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn most_users(&self) -> Option<(usize, String)> {
         (**self).most_users()
+    }
+
+    fn keep_rows(&mut self, first: usize, of: usize) {
+        (**self).keep_rows(first, of);
     }
 
     fn shards(&mut self) -> &mut [Box<dyn Generator>] {

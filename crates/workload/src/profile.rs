@@ -53,12 +53,26 @@ pub const LOAD: &[Section] = &[
         path: "load",
         when: None,
         about: "When operations are sent.",
-        fields: &[field(
-            "profile",
-            "`constant`, `poisson`, `ramp`, `steps`, `spike`, `sine` or `closed`",
-            "\"constant\"",
-            "The rate over time (open loop), or a closed loop.",
-        )],
+        fields: &[
+            field(
+                "profile",
+                "`constant`, `poisson`, `ramp`, `steps`, `spike`, `sine` or `closed`",
+                "\"constant\"",
+                "The rate over time (open loop), or a closed loop.",
+            ),
+            field(
+                "agents",
+                "a list of hosts",
+                "none",
+                "[Load agents](../guides/load-agents.md), which share the load: `[\"h4\", { host = \"h5\", region = \"eu\" }]`. `\"local\"` is a process of this machine.",
+            ),
+            field(
+                "max_drift",
+                "a share",
+                "\"0.1%\"",
+                "With agents: how much faster or slower than this machine's an agent's clock may run.",
+            ),
+        ],
     },
     Section {
         path: "load",

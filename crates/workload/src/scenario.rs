@@ -223,6 +223,11 @@ impl Generator for ScenarioGenerator {
         self.script.steps.iter().map(|step| step.name.clone()).collect()
     }
 
+    fn keep_rows(&mut self, first: usize, of: usize) {
+        let own = self.pools.iter_mut().zip(&self.script.data).filter(|(_, data)| !data.share);
+        own.for_each(|(pool, _)| pool.keep(first, of));
+    }
+
     fn most_users(&self) -> Option<(usize, String)> {
         let used = |place: &usize| self.script.scenarios.iter().any(|scenario| scenario.data.contains(place));
         let own = (0..self.script.data.len()).filter(used).map(|place| &self.script.data[place]);

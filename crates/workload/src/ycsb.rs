@@ -190,6 +190,10 @@ impl Generator for Ycsb {
     /// Half of the reads are those of read-modify-writes. Who got no answer has nothing to modify.
     fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
         let key = invoked.request.key;
+        // The write may be that of a load agent's generator.
+        if invoked.request.function == Function::Write {
+            self.touched.insert(key);
+        }
         let read = invoked.request.function == Function::Read && answer.completion.outcome == Outcome::Ok;
         self.answered += u64::from(read);
         if read && mix(self.seed ^ 2, self.answered).is_multiple_of(2) {

@@ -23,6 +23,10 @@ use sut::RunError;
 use url::{Position, Url};
 use workload::{Generator, Profile};
 
+mod on_agents;
+
+pub use on_agents::{AGENT_KIND, agent_load, run_load_on_agents};
+
 /// A parsed and resolved URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoadTarget {
@@ -163,12 +167,28 @@ impl LoadOutcome {
 ///
 /// # Errors
 /// If the server cannot be reached, or its certificate is not trusted.
-pub fn run_load(config: &LoadConfig<'_>, mut on_tick: impl FnMut(&Tick)) -> Result<LoadOutcome, RunError> {
+pub fn run_load(config: &LoadConfig<'_>, on_tick: impl FnMut(&Tick)) -> Result<LoadOutcome, RunError> {
+    let responses = Arc::new(ResponseCounts::default());
+    let (options, tls) = engine_options(config, &responses)?;
+    let failed = |error| unavailable(&config.target, error);
+    let unrecorded = (0..config.threads).map(|_| None).collect();
+    let mut engine = EngineTeam::new(options, unrecorded, Instant::now(), tls.as_ref()).map_err(failed)?;
+    let mut generator = generator(config);
+    if !config.warmup.is_zero() {
+        engine.run(stage(config, Phase::Warmup, &mut *generator), config.control, |_| {}).map_err(failed)?;
+        responses.reset();
+    }
+    let report = engine.run(stage(config, Phase::Load, &mut *generator), config.control, on_tick).map_err(failed)?;
+    let (statuses, bytes) = responses.totals();
+    Ok(LoadOutcome { report, statuses, bytes })
+}
+
+/// Tries each server once, and describes the clients, which count into `responses`.
+fn engine_options(
+    config: &LoadConfig<'_>,
+    responses: &Arc<ResponseCounts>,
+) -> Result<(EngineOptions, Option<Tls>), RunError> {
     let targets: Vec<&LoadTarget> = [&config.target].into_iter().chain(&config.others).collect();
-    let unavailable = |target: &LoadTarget, error: std::io::Error| {
-        let hint = "`--ca FILE` trusts the certificate in that file, `--insecure` any";
-        connect_error(&format!("{} ({})", target.host, target.address), &error, hint)
-    };
     let hosts: Vec<String> = targets.iter().map(|target| target.host.clone()).collect();
     let tls = config.target.secure.then(|| Tls::new(&hosts, &config.authorities)).transpose();
     let tls = tls.map_err(|error| unavailable(&config.target, error))?;
@@ -179,7 +199,6 @@ pub fn run_load(config: &LoadConfig<'_>, mut on_tick: impl FnMut(&Tick)) -> Resu
         };
         tried.map_err(|error| unavailable(target, error))?;
     }
-    let responses = Arc::new(ResponseCounts::default());
     let is_host = |line: &&str| line.to_ascii_lowercase().starts_with("host:");
     let (own_host, headers): (Vec<&str>, Vec<&str>) = config.headers.split_inclusive("\r\n").partition(is_host);
     let request = |target: &&LoadTarget| {
@@ -189,34 +208,31 @@ pub fn run_load(config: &LoadConfig<'_>, mut on_tick: impl FnMut(&Tick)) -> Resu
         bytes
     };
     let requests: Arc<[Vec<u8>]> = targets.iter().map(request).collect();
-    let (head, shared, servers) = (config.method == "HEAD", Arc::clone(&responses), targets.len());
+    let (head, shared, servers) = (config.method == "HEAD", Arc::clone(responses), targets.len());
     let make = move |_group| -> Box<dyn proto::client::Client> {
         let exchange = FixedRequest { requests: Arc::clone(&requests), head, responses: Arc::clone(&shared) };
         Box::new(HttpClient::new(servers, exchange))
     };
-    let epoch = Instant::now();
     let mut options = EngineOptions::new(targets.iter().map(|target| target.address).collect(), make);
     options.balance = (servers > 1).then_some(config.balance);
     options.processes = config.processes;
     options.timeout = config.timeout;
     options.warm = true;
-    let unrecorded = (0..config.threads).map(|_| None).collect();
-    let mut engine = EngineTeam::new(options, unrecorded, epoch, tls.as_ref())
-        .map_err(|error| unavailable(&config.target, error))?;
-    let mut generator =
-        threads::generator(Box::new(ConstantGenerator), config.threads, || Some(Box::new(ConstantGenerator)));
-    let mut run_stage = |phase, length, on_tick: &mut dyn FnMut(&Tick)| {
-        let work = Work::Load { profile: &config.profile, generator: &mut *generator, limit: Limit::Time(length) };
-        let stage = Stage { phase, work, drain: config.timeout };
-        engine.run(stage, config.control, on_tick).map_err(|error| unavailable(&config.target, error))
-    };
-    if !config.warmup.is_zero() {
-        run_stage(Phase::Warmup, config.warmup, &mut |_| {})?;
-        responses.reset();
-    }
-    let report = run_stage(Phase::Load, config.length, &mut on_tick)?;
-    let (statuses, bytes) = responses.totals();
-    Ok(LoadOutcome { report, statuses, bytes })
+    Ok((options, tls))
+}
+
+fn unavailable(target: &LoadTarget, error: std::io::Error) -> RunError {
+    let hint = "`--ca FILE` trusts the certificate in that file, `--insecure` any";
+    connect_error(&format!("{} ({})", target.host, target.address), &error, hint)
+}
+
+fn generator(config: &LoadConfig<'_>) -> Box<dyn Generator> {
+    threads::generator(Box::new(ConstantGenerator), config.threads, || Some(Box::new(ConstantGenerator)))
+}
+
+fn stage<'a>(config: &'a LoadConfig<'_>, phase: Phase, generator: &'a mut dyn Generator) -> Stage<'a> {
+    let limit = Limit::Time(if phase == Phase::Warmup { config.warmup } else { config.length });
+    Stage { phase, work: Work::Load { profile: &config.profile, generator, limit }, drain: config.timeout }
 }
 
 /// Generates the same request every time.

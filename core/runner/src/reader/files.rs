@@ -103,7 +103,7 @@ fn toml_string(text: &str) -> String {
 
 /// The load profile of a trace. Reports an error if the plan also sets a rate or a warm-up.
 pub(crate) fn profile(root: &Table<'_>, arrivals: Arrivals, warmup: Duration) -> Option<Profile> {
-    if root.table("load").is_some_and(|load| !load.keys().is_empty()) {
+    if super::agent::has_profile(root) {
         let load = root.section("load");
         load.error(
             "",

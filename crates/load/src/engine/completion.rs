@@ -8,7 +8,7 @@ use history::{Claim, Completion, Datum, ErrorKind, Outcome};
 use proto::Token;
 use workload::Continuation;
 
-use super::ActiveStage;
+use super::{ActiveStage, HeldProcess};
 use crate::network::ClientCompletion;
 use crate::processes::place_of;
 use crate::report::is_answered;
@@ -32,13 +32,16 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         let Some((process, operation)) = self.engine.processes.end(token, done, unknown, !answered) else { return };
         // Two clocks may disagree by less than an answer takes.
         let done = done.max(operation.sent);
+        let is_kept = operation.slot.is_some() || self.engine.log.is_some();
+        if let (Datum::Text(reason), true) = (&answer.body, is_kept && !answer.is_ok()) {
+            // The reason for an error may quote the system, and the system a secret.
+            answer.body = Datum::from(&*plan::secret::redact(reason));
+        }
         if let (Some(recorder), Some(slot)) = (&mut self.engine.recorder, operation.slot) {
-            if let (Datum::Text(reason), false) = (&answer.body, answer.is_ok()) {
-                // The reason for an error may quote the system, and the system a secret.
-                answer.body = Datum::from(&*plan::secret::redact(reason));
-            }
             recorder.complete_with(slot, done, &answer);
         }
+        let number = self.engine.processes.get(process).number;
+        let held_until = self.engine.log.as_mut().and_then(|log| log.completed(number, operation.sent, done, &answer));
         if let (Some(balancer), Some(node)) = (&mut self.engine.balancer, operation.balanced) {
             balancer.done(node.index(), done, answered.then(|| done.since(operation.sent)));
         }
@@ -55,14 +58,26 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         }
         let mut rest = Continuation::default();
         if let (Some(generator), Some(asked)) = (&mut self.generator, &operation.asked) {
-            let number = self.engine.processes.get(process).number;
             generator.heard(number, asked, &answer);
             rest = generator.rest(number);
         }
         if rest.then.is_some() {
             self.engine.network.be_prompt();
         }
-        self.source.rests(process, done, rest);
+        match held_until {
+            Some(until) => self.held.push_back(HeldProcess { until, process, done, rest }),
+            None => self.source.rests(process, done, rest),
+        }
+    }
+
+    /// Frees the processes that the log has held back until now.
+    pub(super) fn release_held(&mut self, now: Time) {
+        while let Some(&HeldProcess { until, process, done, rest }) = self.held.front().filter(|held| held.until <= now)
+        {
+            self.held.pop_front();
+            self.engine.processes.set_free_since(process, until);
+            self.source.rests(process, done, rest);
+        }
     }
 
     fn count(&mut self, completion: &Completion, latency: Option<Duration>) {
@@ -88,6 +103,9 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         let claim = Claim { process, node: NodeId(0), request, due, sent: now, phase: self.phase };
         if let Some(recorder) = &mut self.engine.recorder {
             recorder.never_sent(&claim);
+        }
+        if let Some(log) = &mut self.engine.log {
+            log.never_sent(index, &claim);
         }
         self.count(&Completion::fail(ErrorKind::NeverSent), None);
     }

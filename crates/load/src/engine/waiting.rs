@@ -32,7 +32,9 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         let engine = &mut *self.engine;
         let end = Some(self.source.end()).filter(|&end| end > now);
         let expiry = self.source.oldest().map(|due| due + engine.timeout);
-        let timers = [self.source.next(), engine.processes.next_deadline(), engine.network.next_timer(), expiry, end];
+        let held = self.held.front().map(|held| held.until);
+        let timers =
+            [self.source.next(), engine.processes.next_deadline(), engine.network.next_timer(), expiry, end, held];
         let first = timers.into_iter().flatten().min().unwrap_or(Time::MAX);
         first.min(now + MAX_SLEEP).min(self.window.since + TICK)
     }

@@ -29,6 +29,7 @@ impl RunResults {
             sections::timeline,
             tasks::tasks,
             sections::tables,
+            sections::agents,
             time_series::charts,
             availability::availability,
             nodes::nodes,

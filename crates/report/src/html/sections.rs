@@ -141,6 +141,18 @@ pub(super) fn tables(results: &RunResults) -> Markup {
     results.tables.iter().enumerate().map(section).collect()
 }
 
+pub(super) fn agents(results: &RunResults) -> Markup {
+    let agents = &results.load_agents;
+    if agents.is_empty() {
+        return Markup::default();
+    }
+    let about = "Latencies are by each agent's own clock. Checkers get intervals that are wider by the uncertainty.";
+    let rows = agents.rows().into_iter().map(|row| html::number_row(&row[0], &row[1..]));
+    let table = html::table("numbers", &crate::AgentsReport::HEADINGS, rows.collect());
+    let missing: Markup = agents.missing_load().iter().map(|text| html::paragraph("", &capitalize(text))).collect();
+    html::section("agents", "Load agents", html::paragraph("muted", about) + table + missing)
+}
+
 pub(super) fn outcomes(results: &RunResults) -> Markup {
     if results.operations.asked() == 0 {
         return Markup::default();

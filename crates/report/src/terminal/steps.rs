@@ -1,8 +1,9 @@
-//! The tables of a workload in the terminal summary: scenarios, their steps, and its own metrics.
+//! The tables of a workload in the terminal summary: scenarios, their steps, its own metrics, and its agents.
 
 use base::units::show_count;
 
 use super::{Align, BOLD, DIM, Page, RED, Table, YELLOW};
+use crate::agents::AgentsReport;
 use crate::results::RunResults;
 use crate::show;
 
@@ -41,6 +42,19 @@ pub(super) fn steps(page: &mut Page, results: &RunResults) {
         let [p50, p90, p99, max] = show::percentiles(&scenario.duration_us);
         let cells = [&scenario.name, &begun, &completed, &p50, &p90, &p99, &max];
         table.row(cells.map(|text| (text.as_str(), "")));
+    }
+    page.table(table);
+}
+
+pub(super) fn agents(page: &mut Page, results: &RunResults) {
+    if results.load_agents.is_empty() {
+        return;
+    }
+    page.heading("load agents");
+    let mut table = Table::new(&[vec![Align::Left], vec![Align::Right; AgentsReport::HEADINGS.len() - 1]].concat());
+    table.row_from(AgentsReport::HEADINGS.into_iter().map(|text| (text, DIM)));
+    for row in results.load_agents.rows() {
+        table.row_from(row.iter().map(|text| (text.as_str(), "")));
     }
     page.table(table);
 }

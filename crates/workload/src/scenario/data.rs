@@ -189,6 +189,11 @@ impl RowPool {
         if data.share { self.free.get(place as usize).copied() } else { self.free.remove(place as usize) }
     }
 
+    /// Keeps every `of`-th row, from `first` on.
+    pub(super) fn keep(&mut self, first: usize, of: usize) {
+        self.free.retain(|row| row % of == first);
+    }
+
     /// A user is done with a row.
     pub(super) fn give_back(&mut self, data: &DataFile, row: usize) {
         if !data.share {

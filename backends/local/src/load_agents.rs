@@ -1,0 +1,161 @@
+//! Runs the load of a plan on load agents. The controller still sends the setup, the final reads and
+//! the probes itself.
+//!
+//! An agent gets the plan and the nodes' addresses, and builds its clients as the controller does.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use agents::{AgentLoad, AgentRecorder, AgentSettings, AgentSpec, AgentTeam, Job, MemoryFile};
+use base::{NodeId, Seed};
+use load::Shard;
+use runner::{PortablePlan, Registry, RunPlan};
+use serde::{Deserialize, Serialize};
+use sut::{Layout, NodeAddress, RunError, Site, System};
+
+use self::files::ClientFiles;
+use crate::nodes::LocalNodes;
+
+mod files;
+
+/// The argument of `assize agent` for plans.
+pub const AGENT_KIND: &str = "plan";
+
+/// The description in an agent's job.
+#[derive(Clone, Serialize, Deserialize)]
+struct PlanJob {
+    plan: PortablePlan,
+    nodes: Vec<(IpAddr, BTreeMap<String, u16>)>,
+    prefix: String,
+    seed: u64,
+    /// The run folder, or its stand-in below a remote agent's own folder.
+    folder: PathBuf,
+    /// Where the job's files go, and whether each holds a secret.
+    files: Vec<(PathBuf, bool)>,
+}
+
+/// The agents of a run. They are started for the first load, so a run without load needs none.
+pub(crate) struct PlanAgents {
+    settings: AgentSettings,
+    plan: PortablePlan,
+    effective: String,
+    threads: usize,
+    pub(crate) recorders: Vec<AgentRecorder>,
+    pub(crate) team: Option<AgentTeam>,
+}
+
+impl PlanAgents {
+    /// The agents of a plan, if it has any.
+    ///
+    /// # Errors
+    /// If one is on another host, and the nodes can be reached from this machine only.
+    pub(crate) fn from_plan(plan: &RunPlan, nodes: &dyn LocalNodes) -> Result<Option<PlanAgents>, RunError> {
+        let Some(settings) = plan.agents.clone() else { return Ok(None) };
+        let is_loopback = plan.system.servers(nodes.site()).endpoints.iter().any(|it| it.ip().is_loopback());
+        let remote = settings.agents.iter().find(|agent| !agent.is_local());
+        if let Some(agent) = remote.filter(|_| is_loopback || nodes.load_namespace().is_separate()) {
+            let place =
+                if is_loopback { "on this machine's loopback" } else { "in network namespaces of this machine" };
+            return Err(RunError::Unavailable(format!(
+                "agent `{}` cannot reach nodes {place}; use `testbed = \"ssh\"`, endpoints that it can reach, or the agent `local`",
+                agent.host
+            )));
+        }
+        Ok(Some(PlanAgents {
+            settings,
+            plan: PortablePlan::from_plan(plan),
+            effective: plan.effective.clone(),
+            threads: plan.client.threads,
+            recorders: Vec::new(),
+            team: None,
+        }))
+    }
+
+    /// The threads of all agents together.
+    pub(crate) fn all_threads(&self) -> usize {
+        self.settings.agents.len() * self.threads
+    }
+
+    /// Starts the agents. The nodes must be ready, because their certificates go with the job.
+    pub(crate) fn start(&mut self, system: &System, site: &Site, epoch: Instant) -> Result<AgentTeam, RunError> {
+        let local = PlanJob {
+            plan: self.plan.clone(),
+            nodes: site.layout.nodes.iter().map(|node| (node.ip, node.ports.clone())).collect(),
+            prefix: site.prefix.clone(),
+            seed: site.seed.0,
+            folder: site.folder.clone(),
+            files: Vec::new(),
+        };
+        let has_remote = !self.settings.agents.iter().all(AgentSpec::is_local);
+        let files =
+            if has_remote { ClientFiles::collect(&self.effective, system, site)? } else { ClientFiles::default() };
+        let mut remote = PlanJob { folder: files::RUN_FOLDER.into(), files: files.places(), ..local.clone() };
+        remote.plan.replaced = files.replaced;
+        let job = |job, files| serde_json::to_value(job).map(|json| Job::new(json, files)).map_err(io::Error::other);
+        let (local, remote) = (job(local, Vec::new())?, job(remote, files.contents.into_values().collect())?);
+        let choose = |agent: &AgentSpec| if agent.is_local() { local.clone() } else { remote.clone() };
+        let recorders = std::mem::take(&mut self.recorders);
+        AgentTeam::start(&self.settings, (AGENT_KIND, &choose), self.threads, recorders, epoch)
+            .map_err(RunError::Unavailable)
+    }
+}
+
+/// Is an agent of a plan on the standard streams, until the controller is gone.
+///
+/// # Errors
+/// As [`agents::serve`].
+pub fn serve_as_agent(registry: &Registry, max_silence: Duration) -> io::Result<()> {
+    let mut secret_files = Vec::new();
+    agents::serve(max_silence, |job, shard| {
+        build_load(registry, job, shard, &mut secret_files).map_err(|error| error.to_string())
+    })
+}
+
+fn build_load(
+    registry: &Registry,
+    job: Job,
+    shard: Shard,
+    secret_files: &mut Vec<MemoryFile>,
+) -> Result<AgentLoad, RunError> {
+    let PlanJob { plan: portable, nodes, prefix, seed, folder, files } =
+        serde_json::from_value(job.description).map_err(io::Error::other)?;
+    *secret_files = files::unpack(&files, &job.files)?;
+    let mut plan = registry.read_portable_plan(&portable)?;
+    if let Some(missing) = plan.system.driver.missing_for_clients().first() {
+        return Err(RunError::Unavailable(format!("{} is missing; {}", missing.what, missing.way_out)));
+    }
+    let nodes = nodes.into_iter().zip(0..).map(|((ip, ports), node)| NodeAddress { node: NodeId(node), ip, ports });
+    let site =
+        Site { layout: Layout::new(nodes.collect()), folder: std::path::absolute(folder)?, prefix, seed: Seed(seed) };
+    // The names are in effect for the life of the agent, because client commands have them.
+    std::mem::forget(plan.system.use_node_names());
+    let mut options = plan.engine_options(&site);
+    options.programs = plan.system.client_programs(&site).map(|make| {
+        load::Programs::new(Box::new(move |group, node| {
+            let mut command = make(shard.nth(group.into()) as u32, node);
+            command.envs(&portable.variables);
+            command
+        }))
+    });
+    if options.programs.is_none() {
+        reach_any(&options.endpoints)?;
+    }
+    let tls = runner::tls::handshake_as_driver(&plan.system, &site, &options.endpoints)?;
+    plan.generator.keep_rows(shard.first as usize, shard.of as usize);
+    Ok(AgentLoad::new(options, plan.generator, plan.profile, tls))
+}
+
+/// A system that runs already may have a node that is down.
+fn reach_any(endpoints: &[SocketAddr]) -> Result<(), RunError> {
+    let mut first_error = None;
+    for address in endpoints {
+        match TcpStream::connect_timeout(address, runner::tls::CONNECT_TIMEOUT) {
+            Ok(_) => return Ok(()),
+            Err(error) => _ = first_error.get_or_insert(runner::tls::connect_error(&address.to_string(), &error, "")),
+        }
+    }
+    first_error.map_or(Ok(()), Err)
+}

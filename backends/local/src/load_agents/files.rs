@@ -1,0 +1,190 @@
+//! Copies the files that clients need to remote agents: certificates, scripts, and the files that a
+//! client's command names. A file with a secret stays in the agent's memory, behind a symbolic link.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+use agents::MemoryFile;
+use base::NodeId;
+use base::io_error::at;
+use plan::Document;
+use sut::shell::quote_after;
+use sut::{RunError, Site, System};
+
+/// Stands for the run folder, below the agent's own folder.
+pub(super) const RUN_FOLDER: &str = "run";
+/// Stands for the root of the controller's files.
+const ROOT_FOLDER: &str = "./files";
+/// An agent has its own programs and devices.
+const SYSTEM_FOLDERS: [&str; 8] = ["/bin", "/dev", "/lib", "/opt", "/proc", "/sbin", "/sys", "/usr"];
+const MAX_FILE_BYTES: u64 = 256 << 20;
+
+/// The files for an agent.
+#[derive(Default)]
+pub(super) struct ClientFiles {
+    /// By their paths below the agent's folder.
+    pub contents: BTreeMap<PathBuf, Vec<u8>>,
+    /// The new texts of the settings that name them.
+    pub replaced: BTreeMap<String, String>,
+}
+
+impl ClientFiles {
+    /// `plan` is the effective plan.
+    pub(super) fn collect(plan: &str, system: &System, site: &Site) -> Result<ClientFiles, RunError> {
+        let (mut files, servers) = (ClientFiles::default(), system.servers(site));
+        for (path, text) in system.driver.client_files() {
+            files.contents.insert(Path::new(RUN_FOLDER).join("clients").join(path), text.into_bytes());
+        }
+        let certificate = system.driver.client_certificate(&servers);
+        let (cert, key) = certificate.map(|files| (files.cert, files.key)).unzip();
+        let ca = system.driver.tls(&servers).and_then(|tls| tls.ca);
+        for (setting, file) in [("client.ca", ca), ("client.cert", cert), ("client.key", key)] {
+            let Some(file) = file else { continue };
+            let copy = files.add(&file, site)?;
+            // Throwaway certificates are found through the run folder.
+            if !file.starts_with(&site.folder) {
+                files.replaced.insert(setting.into(), copy);
+            }
+        }
+        let command = |node| system.driver.client_command(0, node, &servers);
+        for (_, word) in NodeId::all(system.nodes()).filter_map(command).flat_map(|command| words(&command)) {
+            if Path::new(&word).starts_with(site.folder.join("nodes")) && Path::new(&word).is_file() {
+                files.add(Path::new(&word), site)?;
+            }
+        }
+        files.add_named_by(&mut Document::parse("plan.toml", plan)?, site)?;
+        Ok(files)
+    }
+
+    /// Adds the client's script, and the files that its command and its options name.
+    fn add_named_by(&mut self, plan: &mut Document, site: &Site) -> io::Result<()> {
+        let mut settings = Vec::new();
+        plan.edit_strings(&mut |setting, _, text| settings.push((setting.to_string(), text.clone())));
+        for (setting, mut text) in settings {
+            let is_script = setting == "client.script" && Path::new(&text).is_absolute();
+            if setting == "client.command" {
+                for (range, word) in words(&text).into_iter().rev().filter(|(_, word)| is_own_file(word)) {
+                    text.replace_range(range, &quote_after("", &self.add(Path::new(&word), site)?));
+                }
+            } else if is_script || setting.starts_with("client.options.") && is_own_file(&text) {
+                // A script with a relative path would be taken for a built-in one.
+                text = format!("/proc/self/cwd/{}", self.add(Path::new(&text), site)?);
+            } else {
+                continue;
+            }
+            self.replaced.insert(setting, text);
+        }
+        Ok(())
+    }
+
+    /// Adds a file, with the Python modules beside it that it imports. Returns the copy's path.
+    fn add(&mut self, file: &Path, site: &Site) -> io::Result<String> {
+        let full = fs::canonicalize(file).map_err(|error| at(file, error))?;
+        let copy = match full.strip_prefix(&site.folder) {
+            Ok(inside) => Path::new(RUN_FOLDER).join(inside),
+            Err(_) => Path::new(ROOT_FOLDER).join(full.strip_prefix("/").unwrap_or(&full)),
+        };
+        if !self.contents.contains_key(&copy) {
+            if full.metadata()?.len() > MAX_FILE_BYTES {
+                return Err(at(file, io::Error::other("agents get no file of more than 256 MiB")));
+            }
+            let bytes = fs::read(&full).map_err(|error| at(file, error))?;
+            let is_python = full.extension().is_some_and(|extension| extension == "py");
+            let modules = if is_python { imported_modules(&String::from_utf8_lossy(&bytes)) } else { Vec::new() };
+            self.contents.insert(copy.clone(), bytes);
+            for module in modules.iter().map(|name| full.with_file_name(format!("{name}.py"))).filter(|it| it.is_file())
+            {
+                self.add(&module, site)?;
+            }
+        }
+        Ok(copy.display().to_string())
+    }
+
+    /// The path of each file, and whether it holds a secret.
+    pub(super) fn places(&self) -> Vec<(PathBuf, bool)> {
+        let is_secret = |bytes: &[u8]| {
+            std::str::from_utf8(bytes)
+                .is_ok_and(|text| text.contains("PRIVATE KEY-----") || plan::secret::redact(text) != text)
+        };
+        self.contents.iter().map(|(path, bytes)| (path.clone(), is_secret(bytes))).collect()
+    }
+}
+
+/// Creates the files in the agent's folder. Those with secrets exist as long as the result does.
+pub(super) fn unpack(places: &[(PathBuf, bool)], contents: &[Vec<u8>]) -> io::Result<Vec<MemoryFile>> {
+    let mut in_memory = Vec::new();
+    for ((path, is_secret), bytes) in places.iter().zip(contents) {
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        if *is_secret {
+            let file = MemoryFile::new(bytes)?;
+            symlink(file.path(), path)?;
+            in_memory.push(file);
+        } else {
+            fs::write(path, bytes).map_err(|error| at(path, error))?;
+        }
+        // It may be a program, but libpq refuses a private key with more than 0600.
+        let is_program = !is_secret || bytes.starts_with(b"#!");
+        fs::set_permissions(path, fs::Permissions::from_mode(if is_program { 0o700 } else { 0o600 }))?;
+    }
+    Ok(in_memory)
+}
+
+/// A word without `/` or `.` is taken for a name, as when the plan is read. The interpreter of a
+/// virtual environment is a link into a system folder.
+fn is_own_file(word: &str) -> bool {
+    let is_own = |file: PathBuf| file.is_file() && !SYSTEM_FOLDERS.iter().any(|folder| file.starts_with(folder));
+    word.contains(['/', '.']) && fs::canonicalize(word).is_ok_and(is_own)
+}
+
+/// The words of a shell command without their quotes, and where each is written. `--name=value` is
+/// two words.
+fn words(command: &str) -> Vec<(Range<usize>, String)> {
+    let (mut words, mut word, mut start, mut quote) = (Vec::new(), String::new(), 0, None);
+    let mut characters = command.char_indices().chain([(command.len(), ' ')]);
+    while let Some((at, character)) = characters.next() {
+        match (quote, character) {
+            (None | Some('"'), '\\') => word.extend(characters.next().map(|(_, escaped)| escaped)),
+            (None, '\'' | '"') => quote = Some(character),
+            (Some(open), _) if open == character => quote = None,
+            (None, _) if character.is_whitespace() || "=;&|<>()".contains(character) => {
+                words.extend((!word.is_empty()).then(|| (start..at, std::mem::take(&mut word))));
+                start = at + character.len_utf8();
+            }
+            _ => word.push(character),
+        }
+    }
+    words
+}
+
+/// Every name on a line that imports. Most are no module beside the script.
+fn imported_modules(script: &str) -> Vec<String> {
+    let imports =
+        script.lines().map(str::trim_start).filter(|line| line.starts_with("import ") || line.starts_with("from "));
+    let names = imports.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    names.filter(|name| !name.is_empty()).map(String::from).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_lose_their_quotes_and_keep_their_places() {
+        let command = r#"python3 /my\ plan/a.py --config="it's here" 'say "hi"'|cat"#;
+        let found: Vec<String> =
+            words(command).into_iter().map(|(at, word)| format!("{} = {word}", &command[at])).collect();
+        let expected = [
+            "python3 = python3",
+            r"/my\ plan/a.py = /my plan/a.py",
+            "--config = --config",
+            r#""it's here" = it's here"#,
+            r#"'say "hi"' = say "hi""#,
+            "cat = cat",
+        ];
+        assert_eq!(found, expected);
+    }
+}

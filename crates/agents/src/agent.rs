@@ -1,0 +1,195 @@
+//! An agent's process. The main thread runs the stages, and another thread answers the controller's
+//! polls. The agent stops sending and exits when the controller is gone or silent.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use base::Time;
+use history::Phase;
+use load::{Control, EngineOptions, EngineTeam, Limit, OperationLog, Shard, Stage, StageReport, Tls, Work};
+use remote::Channel;
+use workload::{Generator, Profile};
+
+use crate::clock::{ClockBounds, ClockSample};
+use crate::job::Job;
+use crate::log::{AgentLog, Outbox};
+use crate::protocol::{
+    self, Assignment, ClockState, Counters, Inbox, Poll, PollReply, Readiness, Received, StageOrder,
+};
+
+/// What an agent builds from its job. Everything describes the whole load, not the agent's share.
+#[non_exhaustive]
+pub struct AgentLoad {
+    /// The clients and their endpoints.
+    pub options: EngineOptions,
+    /// The workload, with a generator for each thread.
+    pub generator: Box<dyn Generator>,
+    /// When operations are due.
+    pub profile: Profile,
+    /// TLS for the endpoints.
+    pub tls: Option<Tls>,
+    /// Reads the totals that the clients keep.
+    pub counters: Box<dyn Fn() -> Counters + Send>,
+}
+
+impl AgentLoad {
+    /// A load without counters.
+    pub fn new(options: EngineOptions, generator: Box<dyn Generator>, profile: Profile, tls: Option<Tls>) -> AgentLoad {
+        AgentLoad { options, generator, profile, tls, counters: Box::new(Counters::new) }
+    }
+}
+
+type StageEnd = Result<(StageReport, u64), String>;
+
+/// Is an agent on the standard streams until the controller is gone. `build` gets the job, and which
+/// of the agents this is. Its error goes to the controller.
+///
+/// # Errors
+/// If the controller cannot be told.
+pub fn serve(max_silence: Duration, build: impl FnOnce(Job, Shard) -> Result<AgentLoad, String>) -> io::Result<()> {
+    let (channel, epoch) = (Channel::from_stdio(max_silence)?, Instant::now());
+    let Ok(Received { value: assignment, attachments, .. }) = Inbox::default().wait::<Assignment>(&channel) else {
+        return Ok(());
+    };
+    let Assignment { agent, agents, threads, recorded, max_drift, job } = assignment;
+    let (shard, control) = (Shard { first: agent, of: agents }, Arc::new(Control::new()));
+    let outboxes: Vec<Arc<Outbox>> = (0..threads).map(|_| Arc::default()).collect();
+    let log = |outbox: &Arc<Outbox>| -> Box<dyn OperationLog> {
+        let (outbox, control) = (Arc::clone(outbox), Arc::clone(&control));
+        Box::new(AgentLog { outbox, control, epoch, recorded, last_sent: Time::ZERO })
+    };
+    let built = build(Job::new(job, attachments), shard).and_then(|load| {
+        let AgentLoad { options, generator, profile, tls, counters } = load;
+        let engine = EngineTeam::of_agent(shard, options, outboxes.iter().map(log).collect(), epoch, tls.as_ref());
+        Ok((StageRunner { engine: engine.map_err(|error| error.to_string())?, generator, profile }, counters))
+    });
+    let readiness: Readiness =
+        built.as_ref().map(|_| protocol::unix_ns(epoch)).map_err(|why| plan::secret::redact(why));
+    protocol::send(channel.sender(), &readiness, &[])?;
+    let Ok((mut runner, counters)) = built else { return Ok(()) };
+    let ((orders, ordered), (ends, ended)) = (mpsc::channel(), mpsc::channel());
+    let responder = PollResponder {
+        outboxes,
+        control: Arc::clone(&control),
+        epoch,
+        max_drift,
+        clock: None,
+        jumped: false,
+        counters,
+        counted_before: Counters::new(),
+        orders,
+        ended,
+    };
+    thread::spawn(move || responder.run(&channel));
+    for (order, start) in ordered {
+        let _ = ends.send(runner.run(order, start, &control));
+    }
+    Ok(())
+}
+
+struct StageRunner {
+    engine: EngineTeam,
+    generator: Box<dyn Generator>,
+    profile: Profile,
+}
+
+impl StageRunner {
+    /// `start` is on the agent's clock. The times of the report are on the controller's.
+    fn run(&mut self, order: StageOrder, start: Time, control: &Control) -> StageEnd {
+        let phase = if order.is_warmup { Phase::Warmup } else { Phase::Load };
+        let limit = Limit::Time(order.length);
+        let work = Work::Load { profile: &self.profile, generator: &mut *self.generator, limit };
+        self.engine.set_next_index(order.first_index);
+        let report = self.engine.run_from(start, Stage { phase, work, drain: order.drain }, control, |_| {});
+        let mut report = report.map_err(|error| plan::secret::redact(&base::io_error::explain(&error)))?;
+        for time in [&mut report.started, &mut report.ended, &mut report.drained] {
+            *time = Time(order.start_ns) + time.since(start);
+        }
+        Ok((report, self.engine.next_index()))
+    }
+}
+
+struct PollResponder {
+    outboxes: Vec<Arc<Outbox>>,
+    control: Arc<Control>,
+    epoch: Instant,
+    max_drift: f64,
+    clock: Option<ClockBounds>,
+    jumped: bool,
+    counters: Box<dyn Fn() -> Counters + Send>,
+    /// The counters at the start of the stage.
+    counted_before: Counters,
+    orders: Sender<(StageOrder, Time)>,
+    ended: Receiver<StageEnd>,
+}
+
+impl PollResponder {
+    fn run(mut self, channel: &Channel) {
+        // A write to a silent controller may block for ever, and this thread must notice silence.
+        let ((replies, queued), sender) = (mpsc::channel::<(PollReply, Vec<Vec<u8>>)>(), channel.sender().clone());
+        thread::spawn(move || queued.iter().try_for_each(|(reply, events)| protocol::send(&sender, &reply, &events)));
+        let mut inbox = Inbox::default();
+        while let Ok(poll) = inbox.wait::<Poll>(channel) {
+            self.update_clock(&poll.value, poll.at);
+            self.obey(&poll.value);
+            let _ = replies.send(self.reply());
+        }
+        self.control.abort();
+    }
+
+    fn now(&self) -> Time {
+        Time(self.epoch.elapsed().as_nanos() as u64)
+    }
+
+    fn update_clock(&mut self, poll: &Poll, received: Instant) {
+        let Some(last_reply) = poll.last_reply else { return };
+        let agent_ns = received.duration_since(self.epoch).as_nanos() as u64;
+        let newer = ClockBounds::new(ClockSample { agent_ns, controller_ns: poll.sent_ns }, last_reply, self.max_drift);
+        self.jumped |= !self.clock.get_or_insert(newer).tighten(newer);
+        self.outboxes.iter().for_each(|outbox| outbox.lock().clock = self.clock);
+    }
+
+    fn obey(&mut self, poll: &Poll) {
+        for (outbox, grant) in self.outboxes.iter().zip(&poll.grants) {
+            outbox.grant.store(*grant, Ordering::Relaxed);
+        }
+        if poll.abort {
+            self.control.abort();
+        } else if poll.stop {
+            self.control.stop();
+        }
+        if let (Some(order), Some(clock)) = (poll.stage, self.clock) {
+            self.outboxes.iter().for_each(|outbox| outbox.lock().stage_start = Time(order.start_ns));
+            self.counted_before = (self.counters)();
+            let start = order.start_ns.saturating_add_signed(-clock.offset_ns(self.now()));
+            let _ = self.orders.send((order, Time(start)));
+        }
+    }
+
+    fn reply(&self) -> (PollReply, Vec<Vec<u8>>) {
+        // Both are read first, so that all operations before them are among the events.
+        let (now, end) = (self.now(), self.ended.try_recv().ok());
+        let (mut reply, mut events) = (PollReply { end, ..PollReply::default() }, Vec::new());
+        for (thread, outbox) in self.outboxes.iter().enumerate() {
+            let mut outbox = outbox.lock();
+            events.push(outbox.events.take());
+            reply.ticks.extend(outbox.ticks.drain(..).map(|(tick, latency)| (thread, tick, latency)));
+        }
+        if reply.end.is_some() || !reply.ticks.is_empty() {
+            let mut counters = (self.counters)();
+            counters.iter_mut().for_each(|(name, count)| *count -= self.counted_before.get(name).unwrap_or(&0));
+            reply.counters = Some(counters);
+        }
+        if let Some(clock) = self.clock {
+            let (offset_ns, uncertainty) = (clock.offset_ns(now), clock.uncertainty(now));
+            reply.clock = ClockState { offset_ns, uncertainty, jumped: self.jumped };
+            reply.horizon_ns = clock.earliest(now).0;
+        }
+        reply.sent_ns = self.now().0;
+        (reply, events)
+    }
+}

@@ -1,0 +1,253 @@
+//! One agent as the controller sees it: its connection, its grants, its clock, and what it has
+//! reported of the current stage.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use base::Time;
+use history::Phase;
+use load::{Control, StageReport, Tick};
+use measure::Histogram;
+use report::{AgentLoss, AgentResults};
+use workload::{ArrivalCursor, Generator, Profile};
+
+use crate::clock::ClockSample;
+use crate::connection::AgentConnection;
+use crate::protocol::{self, ClockState, Counters, Inbox, Poll, PollReply, Received, StageOrder};
+use crate::recording::AgentRecorder;
+
+/// How far ahead indices are granted. An agent stalls if the controller does for so long, and a lost
+/// agent leaves so much load unknown.
+const GRANT_AHEAD: Duration = Duration::from_secs(2);
+/// The operations that a thread of a closed loop may send before its rate is known.
+const MIN_CLOSED_GRANT: u64 = 1024;
+
+pub(crate) struct TeamMember {
+    pub results: AgentResults,
+    /// `None` once it is lost.
+    pub connection: Option<AgentConnection>,
+    inbox: Inbox,
+    /// The start of the controller's clock.
+    epoch: Instant,
+    /// The time of day at which the agent's clock began, minus that of the controller's.
+    epoch_difference_ns: i64,
+    pub awaits_reply: bool,
+    last_reply: Option<ClockSample>,
+    pub clock: ClockState,
+    /// The clock when the first stage began.
+    first_clock: Option<(Time, ClockState)>,
+    /// One for each thread; none if the load is not recorded.
+    pub recorders: Vec<AgentRecorder>,
+    /// For each recorder, the first index that was not granted.
+    grants: Vec<u64>,
+    /// Every operation that it sent before this time is recorded.
+    horizon: Time,
+    /// Above every index that it can have used.
+    pub next_index: u64,
+    pub stage: StageProgress,
+}
+
+/// What an agent has reported of one stage.
+#[derive(Default)]
+pub(crate) struct StageProgress {
+    /// The last tick of each thread.
+    pub ticks: Vec<Option<Tick>>,
+    /// The latencies of all ticks.
+    latency: Histogram,
+    pub counters: Counters,
+    report: Option<StageReport>,
+}
+
+/// The stage that is running.
+pub(crate) struct RunningStage<'a> {
+    pub order: StageOrder,
+    pub phase: Phase,
+    pub profile: &'a Profile,
+    pub generator: &'a mut dyn Generator,
+    /// The latencies of all agents since the controller's last tick.
+    pub window: Histogram,
+}
+
+impl TeamMember {
+    pub(crate) fn new(name: String, connection: AgentConnection, epoch: Instant, agent_epoch_unix_ns: u64) -> Self {
+        let mut results = AgentResults::default();
+        results.load.name = name;
+        TeamMember {
+            results,
+            connection: Some(connection),
+            inbox: Inbox::default(),
+            epoch,
+            epoch_difference_ns: agent_epoch_unix_ns as i64 - protocol::unix_ns(epoch) as i64,
+            awaits_reply: false,
+            last_reply: None,
+            clock: ClockState::default(),
+            first_clock: None,
+            recorders: Vec::new(),
+            grants: Vec::new(),
+            horizon: Time::ZERO,
+            next_index: 0,
+            stage: StageProgress::default(),
+        }
+    }
+
+    fn now(&self) -> Time {
+        Time(self.epoch.elapsed().as_nanos() as u64)
+    }
+
+    /// Whether it is alive and has not ended the stage.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.connection.is_some() && self.stage.report.is_none()
+    }
+
+    /// A failure to send shows when the reply is awaited.
+    pub(crate) fn send(&mut self, poll: Poll) {
+        let Some(connection) = &self.connection else { return };
+        let poll = Poll { sent_ns: self.now().0, last_reply: self.last_reply, ..poll };
+        let _ = protocol::send(connection.channel().sender(), &poll, &[]);
+        self.awaits_reply = true;
+    }
+
+    /// The reply to the last poll, if it comes in time. Notes if the agent is lost.
+    pub(crate) fn receive(&mut self, timeout: Duration) -> Option<Received<PollReply>> {
+        let connection = self.connection.as_ref().filter(|_| self.awaits_reply)?;
+        let reply = match self.inbox.receive::<PollReply>(connection.channel(), timeout) {
+            Ok(reply) => reply?,
+            Err(disconnect) => {
+                let detail = connection.last_error().map_or(String::new(), |line| format!(": {line}"));
+                let mut loss = AgentLoss::default();
+                (loss.at, loss.cause) = (self.horizon.seconds(), format!("{disconnect}{detail}"));
+                (self.results.lost, self.connection) = (Some(loss), None);
+                return None;
+            }
+        };
+        let controller_ns = reply.at.duration_since(self.epoch).as_nanos() as u64;
+        self.last_reply = Some(ClockSample { agent_ns: reply.value.sent_ns, controller_ns });
+        (self.awaits_reply, self.clock) = (false, reply.value.clock);
+        self.horizon = self.horizon.max(Time(reply.value.horizon_ns));
+        self.results.reported_bytes += reply.bytes as u64;
+        Some(reply)
+    }
+
+    pub(crate) fn begin(&mut self, stage: &RunningStage<'_>) -> io::Result<()> {
+        self.stage = StageProgress::default();
+        if self.connection.is_none() {
+            return Ok(());
+        }
+        self.recorders.iter_mut().for_each(|recorder| recorder.begin_stage(stage.order.first_index));
+        self.grants = vec![0; self.recorders.len()];
+        self.commit(self.horizon)?;
+        let grants = self.grant(stage);
+        self.send(Poll { stage: Some(stage.order), grants, ..Poll::default() });
+        Ok(())
+    }
+
+    /// Takes in the agent's reply if there is one, and polls it again.
+    pub(crate) fn advance(&mut self, stage: &mut RunningStage<'_>, control: &Control) -> io::Result<()> {
+        let Some(Received { value: reply, attachments, .. }) = self.receive(Duration::ZERO) else {
+            return if self.connection.is_none() { self.record_loss(stage) } else { Ok(()) };
+        };
+        self.note_clock();
+        for (recorder, batch) in self.recorders.iter_mut().zip(&attachments) {
+            recorder.record(batch, stage.generator)?;
+        }
+        self.commit(if matches!(reply.end, Some(Ok(_))) { Time::MAX } else { self.horizon })?;
+        for (thread, tick, latency) in reply.ticks {
+            self.stage.ticks.resize(self.stage.ticks.len().max(thread + 1), None);
+            self.stage.ticks[thread] = Some(tick);
+            self.stage.latency.merge(&latency);
+            stage.window.merge(&latency);
+        }
+        if let Some(counters) = reply.counters {
+            self.stage.counters = counters;
+        }
+        match reply.end {
+            Some(Ok((report, next_index))) => (self.stage.report, self.next_index) = (Some(report), next_index),
+            Some(Err(why)) => return Err(io::Error::other(format!("agent {}: {why}", self.results.load.name))),
+            None => {
+                let (grants, stop, abort) = (self.grant(stage), control.is_stopped(), control.is_aborted());
+                self.send(Poll { grants, stop, abort, ..Poll::default() });
+            }
+        }
+        Ok(())
+    }
+
+    /// Extends the grants: by the schedule, or in a closed loop by the rate so far.
+    fn grant(&mut self, stage: &RunningStage<'_>) -> Vec<u64> {
+        let StageOrder { start_ns, length, first_index, .. } = stage.order;
+        let scheduled = stage.profile.asked_by(length.min(self.now().since(Time(start_ns)) + GRANT_AHEAD));
+        for (thread, (grant, recorder)) in self.grants.iter_mut().zip(&self.recorders).enumerate() {
+            let rate = self.stage.ticks.get(thread).and_then(Option::as_ref).map_or(0.0, |tick| tick.asked_per_s);
+            let stride = u64::from(recorder.shard().of);
+            let used = recorder.next_index().saturating_sub(first_index) / stride;
+            // Until the first tick, the grant doubles with what was used.
+            let ahead = if rate > 0.0 { (rate * GRANT_AHEAD.as_secs_f64()) as u64 } else { 4 * used };
+            let by_rate = recorder.next_index() + ahead.max(MIN_CLOSED_GRANT) * stride;
+            // Poisson arrivals are more than their mean at times, so the grant also follows the use.
+            let by_schedule = |count: f64| (first_index + count as u64).max(recorder.next_index() + 1) + slack(count);
+            *grant = scheduled.map_or(by_rate, by_schedule).max(*grant);
+        }
+        self.grants.clone()
+    }
+
+    fn record_loss(&mut self, stage: &mut RunningStage<'_>) -> io::Result<()> {
+        self.next_index = self.grants.iter().copied().max().unwrap_or(0);
+        if self.recorders.is_empty() || stage.generator.listens() {
+            return Ok(());
+        }
+        let since = (self.horizon, stage.phase);
+        let (end, grants) = (scheduled_end(stage, self.next_index), self.recorders.iter_mut().zip(&self.grants));
+        let count = grants
+            .map(|(recorder, grant)| recorder.record_possible_writes(end.min(*grant), since, stage.generator))
+            .sum();
+        self.results.lost.iter_mut().for_each(|loss| loss.possible_writes = Some(count));
+        self.commit(Time::MAX)
+    }
+
+    fn commit(&mut self, horizon: Time) -> io::Result<()> {
+        // Nobody knows since when the bounds were wrong.
+        let horizon = if self.clock.jumped { Time::ZERO } else { horizon };
+        self.recorders.iter_mut().try_for_each(|recorder| recorder.commit(horizon))
+    }
+
+    fn note_clock(&mut self) {
+        let (now, clock, results) = (self.now(), self.clock, &mut self.results);
+        let (then, first) = *self.first_clock.get_or_insert((now, clock));
+        let gained_ns = (first.offset_ns - clock.offset_ns) as f64;
+        let is_significant = gained_ns.abs() > (first.uncertainty + clock.uncertainty).as_nanos() as f64 / 2.0;
+        results.clock_offset_us = (self.epoch_difference_ns - first.offset_ns) as f64 / 1e3;
+        results.clock_drift_ppm = is_significant.then(|| (gained_ns / now.since(then).as_secs_f64() / 1e3).round());
+        results.clock_uncertainty_us = results.clock_uncertainty_us.max(clock.uncertainty.as_nanos() as f64 / 1e3);
+        results.clock_jumped = clock.jumped && !self.recorders.is_empty();
+    }
+
+    /// Its report of the stage. That of a lost agent has only what its ticks have told.
+    pub(crate) fn end(&mut self, stage: &RunningStage<'_>, agents: usize) -> StageReport {
+        let StageOrder { start_ns, length, .. } = stage.order;
+        if let Some(loss) = &mut self.results.lost {
+            let sent_for = self.horizon.since(Time(start_ns)).min(length);
+            let arrivals = stage.profile.asked_by(length).zip(stage.profile.asked_by(sent_for));
+            loss.missing_seconds = (length - sent_for).as_secs_f64();
+            loss.missing_operations = arrivals.map(|(all, before)| ((all - before) / agents as f64).round() as u64);
+        }
+        self.stage.report.take().unwrap_or_else(|| {
+            let mut report = StageReport::new(stage.phase, Time(start_ns), 0);
+            self.stage.ticks.iter().flatten().for_each(|tick| report.counts.merge(&tick.counts));
+            (report.asked, report.answered_in_time) = (report.counts.total(), report.counts.answered);
+            report.ended = self.horizon.max(report.started);
+            StageReport { latency: self.stage.latency.clone(), ..report }
+        })
+    }
+}
+
+/// The first index that the stage's schedule does not have, or `limit` if that is less.
+fn scheduled_end(stage: &RunningStage<'_>, limit: u64) -> u64 {
+    let Profile::Open(arrivals) = stage.profile else { return limit };
+    let (mut cursor, StageOrder { first_index, length, .. }) = (ArrivalCursor::new(arrivals.clone()), stage.order);
+    let last = (first_index..limit).rfind(|index| cursor.due(index - first_index).is_some_and(|due| due < length));
+    last.map_or(first_index, |last| last + 1)
+}
+
+/// Four standard deviations of a Poisson count with this mean.
+fn slack(mean: f64) -> u64 {
+    (4.0 * mean.sqrt()) as u64 + 8
+}

@@ -1,0 +1,55 @@
+//! The same load from several agents. Each builds the [`LoadConfig`] from the command line itself.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use agents::{AgentLoad, AgentSettings, AgentTeam, Counters, Job, TeamProgress};
+use history::Phase;
+use report::AgentsReport;
+use sut::RunError;
+
+use crate::{LoadConfig, LoadOutcome, ResponseCounts, engine_options, generator, stage};
+
+/// The argument of `assize agent` for `assize load`.
+pub const AGENT_KIND: &str = "load";
+
+/// The counter of the bytes of bodies. The others are named by their status.
+const BYTES: &str = "bytes";
+
+/// Runs the load on agents, which get `job` and call [`agent_load`].
+///
+/// # Errors
+/// If an agent cannot be started, or cannot reach the server.
+pub fn run_load_on_agents(
+    config: &LoadConfig<'_>,
+    settings: &AgentSettings,
+    job: &Job,
+    on_progress: &mut dyn FnMut(TeamProgress<'_>),
+) -> Result<(LoadOutcome, AgentsReport), RunError> {
+    let team = AgentTeam::start(settings, (AGENT_KIND, &|_| job.clone()), config.threads, Vec::new(), Instant::now());
+    let (mut team, mut generator) = (team.map_err(RunError::Unavailable)?, generator(config));
+    if !config.warmup.is_zero() {
+        team.run(stage(config, Phase::Warmup, &mut *generator), config.control, &mut |_| {})?;
+    }
+    let report = team.run(stage(config, Phase::Load, &mut *generator), config.control, on_progress)?;
+    let counters = team.counters();
+    let statuses = counters.iter().filter_map(|(name, count)| Some((name.parse().ok()?, *count)));
+    let (statuses, bytes) =
+        (statuses.filter(|(_, count)| *count > 0).collect(), counters.get(BYTES).copied().unwrap_or(0));
+    Ok((LoadOutcome { report, statuses, bytes }, team.report()))
+}
+
+/// Builds an agent's clients.
+///
+/// # Errors
+/// As [`run_load`](crate::run_load).
+pub fn agent_load(config: &LoadConfig<'_>) -> Result<AgentLoad, RunError> {
+    let responses = Arc::new(ResponseCounts::default());
+    let (options, tls) = engine_options(config, &responses)?;
+    let mut load = AgentLoad::new(options, generator(config), config.profile.clone(), tls);
+    load.counters = Box::new(move || -> Counters {
+        let (statuses, bytes) = responses.totals();
+        statuses.into_iter().map(|(status, count)| (status.to_string(), count)).chain([(BYTES.into(), bytes)]).collect()
+    });
+    Ok(load)
+}
