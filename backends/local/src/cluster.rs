@@ -7,14 +7,15 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use base::{ByzantineModes, NodeId, Time};
-use fault::FaultAction;
+use fault::{CommandFault, FaultAction};
 use history::{AdminAction, AdminOperation};
 use runner::leader::LeaderTracker;
 use runner::record::LeaderRecord;
 use runner::startup::NotReady;
 use runner::{Cluster, FaultEvidence, PacketTraffic, Traffic, describe_byzantine};
-use sut::System;
+use sut::{RunError, System};
 
+use crate::command_faults::ActiveCommandFault;
 use crate::nodes::LocalNodes;
 use crate::processes::failed;
 
@@ -31,6 +32,8 @@ pub(crate) struct LocalCluster<'a> {
     pub(crate) byzantine: BTreeMap<NodeId, ByzantineModes>,
     /// The pending readiness probes.
     pub(crate) readiness: BTreeMap<NodeId, JoinHandle<Result<(), NotReady>>>,
+    /// The faults that commands have injected, by their ids.
+    pub(crate) command_faults: BTreeMap<u32, ActiveCommandFault>,
 }
 
 impl Cluster for LocalCluster<'_> {
@@ -85,6 +88,14 @@ impl Cluster for LocalCluster<'_> {
         });
         let probed = if probe.is_finished() { self.readiness.remove(&node)?.join().ok() } else { None };
         Some(probed?.and_then(|()| self.deployed.health(node)))
+    }
+
+    fn inject_by_commands(&mut self, id: u32, fault: &CommandFault, nodes: &[NodeId]) {
+        self.command_faults.insert(id, ActiveCommandFault::inject(fault, nodes, self.system, self.deployed));
+    }
+
+    fn heal_by_commands(&mut self, id: u32) -> Result<Option<Vec<FaultEvidence>>, RunError> {
+        self.command_faults.get_mut(&id).map_or(Ok(Some(Vec::new())), ActiveCommandFault::heal)
     }
 
     fn set_byzantine(&mut self, byzantine: &BTreeMap<NodeId, ByzantineModes>) -> Vec<FaultEvidence> {

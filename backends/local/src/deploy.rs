@@ -64,8 +64,10 @@ impl DeployedSystem {
                 if let missing @ [_, ..] = &plan.system.missing()[..] {
                     return Err(RunError::Unavailable(missing.join("\n")));
                 }
-                let hint = "let the run start the system (`kind = \"command\"`), or take the faults out";
-                let unsupported = Unsupported::new("faults cannot be injected into a system that runs already", hint);
+                let hint =
+                    "define the fault in `[faults.commands]`, or let the run start the system (`kind = \"command\"`)";
+                let unsupported =
+                    Unsupported::new("built-in faults cannot be injected into a system that runs already", hint);
                 return Ok(DeployedSystem {
                     testbed: None,
                     left_out: leave_out(plan, &|_, _| Some(unsupported.clone()))?,
@@ -74,7 +76,7 @@ impl DeployedSystem {
                     name: "attached",
                     user: None,
                     starts: Mutex::default(),
-                    notes: vec!["attached to a running system: no process or network faults".into()],
+                    notes: vec!["attached to a running system: only commands of the plan can break it".into()],
                 });
             }
             Launch::Processes { ports, relayed } => (ports, relayed),

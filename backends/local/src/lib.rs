@@ -14,11 +14,13 @@ use testbed::{Guard, Registry};
 
 mod admin;
 mod cluster;
+mod command_faults;
 mod deploy;
 mod launcher;
 mod load_agents;
 pub mod logs;
 mod nodes;
+mod pending_heals;
 mod processes;
 mod run;
 mod sampler;
@@ -29,6 +31,7 @@ mod usage;
 pub use launcher::{exit_hint, not_ready};
 pub use load_agents::{AGENT_KIND, serve_as_agent};
 pub use nodes::LocalNodes;
+pub use pending_heals::{HealCommand, PendingHeal};
 pub use run::run_nodes;
 pub use sampler::folder_size;
 

@@ -242,6 +242,7 @@ impl LocalRun<'_> {
                 admin_results,
                 byzantine: BTreeMap::new(),
                 readiness: BTreeMap::new(),
+                command_faults: BTreeMap::new(),
             };
             self.main_loop(&messages, &mut nodes, scheduler, &heal, journal)
         })

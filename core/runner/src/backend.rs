@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::{ByzantineModes, NodeId, Time};
-use fault::{FaultAction, FileDamage, PacketCounters};
+use fault::{CommandFault, FaultAction, FileDamage, PacketCounters};
 use history::{AdminAction, AdminOperation, Answer};
 use load::Stage;
 use sut::{LinkCounters, RunError};
@@ -111,6 +111,17 @@ pub trait Cluster {
     /// call after a result sends a new one.
     fn poll_ready(&mut self, _node: NodeId) -> Option<Result<(), NotReady>> {
         Some(Ok(()))
+    }
+
+    /// Starts to inject a fault into these nodes with the plan's commands, without blocking.
+    fn inject_by_commands(&mut self, _id: u32, _fault: &CommandFault, _nodes: &[NodeId]) {}
+
+    /// Starts to heal that fault. It is called again until it returns the fault's evidence.
+    ///
+    /// # Errors
+    /// If a node stays broken. The run must not break further ones.
+    fn heal_by_commands(&mut self, _id: u32) -> Result<Option<Vec<FaultEvidence>>, RunError> {
+        Ok(Some(vec![FaultEvidence::new(false, "no command can reach these nodes")]))
     }
 
     /// Discards the unsynced writes of nodes that were just killed, and returns the evidence. A

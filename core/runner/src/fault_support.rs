@@ -33,10 +33,16 @@ pub fn leave_out(
 ) -> Result<Vec<SkippedFault>, RunError> {
     let mut left_out = Vec::new();
     for injection in std::mem::take(&mut plan.faults) {
-        match unsupported_by_system(&injection, plan).or_else(|| unsupported(&injection, plan)) {
+        let why_not = match injection.fault.action.commands() {
+            Some(_) => plan.virtual_time.then(|| {
+                Unsupported::new("no command can reach nodes in virtual time", "use a built-in kind of fault")
+            }),
+            None => unsupported_by_system(&injection, plan).or_else(|| unsupported(&injection, plan)),
+        };
+        match why_not {
             Some(Unsupported { reason, hint }) => left_out.push(SkippedFault {
                 id: injection.id,
-                kind: injection.fault.kind.name.to_string(),
+                kind: injection.fault.kind_name().to_string(),
                 target: injection.fault.target.to_string(),
                 why: reason,
                 way_out: hint,

@@ -1,7 +1,7 @@
 //! The fault scheduler (Jepsen's nemesis). It starts and heals the plan's faults and sends its
 //! admin operations at their scheduled times, and records evidence that each fault took effect.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use base::{ByzantineModes, NodeId, Time};
@@ -32,6 +32,8 @@ pub struct FaultScheduler {
     transitions: VecDeque<FaultTransition>,
     in_force: ActiveFaults,
     open: BTreeMap<u32, ActiveFault>,
+    /// The open faults whose heal commands still run. No fault begins meanwhile.
+    healing: BTreeSet<u32>,
     /// Admin operations not yet sent. Each waits for its time and for the previous one to complete.
     admin: VecDeque<AdminStep>,
     /// The pending admin operation and when it was first sent. It is retried after a definite
@@ -63,6 +65,7 @@ struct ActiveFault {
     byzantine: BTreeMap<NodeId, ByzantineModes>,
     byzantine_before: (u64, u64),
     restart: Option<RestartProgress>,
+    by_commands: bool,
 }
 
 impl FaultScheduler {
@@ -74,6 +77,7 @@ impl FaultScheduler {
             transitions: transitions(faults).into(),
             in_force: ActiveFaults::default(),
             open: BTreeMap::new(),
+            healing: BTreeSet::new(),
             admin: admin.to_vec().into(),
             pending_admin: None,
         }
@@ -109,6 +113,7 @@ impl FaultScheduler {
             }
             self.administer(cluster, journal)?;
             self.advance_restarts(cluster, journal)?;
+            self.healing.clone().into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
         }
         while self.next_transition() <= now {
             let Some(FaultTransition { begins, injection, .. }) = self.transitions.pop_front() else { break };
@@ -147,7 +152,7 @@ impl FaultScheduler {
         let (now, start) = (cluster.now(), self.start.unwrap_or_default());
         let leader = cluster.leader();
         let waits = injection.fault.target == Selector::Leader && leader.is_none() && cluster.expects_leader();
-        if waits && now < start + injection.at + LEADER_TIMEOUT {
+        if !self.healing.is_empty() || (waits && now < start + injection.at + LEADER_TIMEOUT) {
             self.schedule(FaultTransition { at: now.since(start) + POLL_INTERVAL, begins: true, injection });
             return Ok(());
         }
@@ -163,6 +168,14 @@ impl FaultScheduler {
             injection.fault.target = Selector::Random;
         }
         let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
+        let active = self.inject(&injection, actions, cluster);
+        journal.fault_began(&active.record)?;
+        self.open.insert(injection.id, active);
+        Ok(())
+    }
+
+    fn inject(&mut self, injection: &Injection, actions: Vec<FaultAction>, cluster: &mut dyn Cluster) -> ActiveFault {
+        let now = cluster.now();
         let before = if links(&actions).next().is_some() { cluster.traffic() } else { Traffic::new() };
         let packets_before = packet_rules(&actions).next().map(|_| cluster.packet_traffic()).unwrap_or_default();
         let action = &injection.fault.action;
@@ -171,8 +184,12 @@ impl FaultScheduler {
             false => BTreeMap::new(),
         };
         let restart = action.rolling_restart().map(|settings| RestartProgress::new(settings.clone(), killed(&actions)));
+        if let Some(commands) = action.commands() {
+            cluster.inject_by_commands(injection.id, commands, &resumed(&actions).collect::<Vec<_>>());
+        }
+        let by_commands = action.commands().is_some();
         let mut observed = match disks.is_empty() {
-            _ if restart.is_some() => Vec::new(),
+            _ if restart.is_some() || by_commands => Vec::new(),
             true => cluster.apply(&self.in_force.begin(injection.id, &actions)),
             false => cluster.fail_disks(&self.failing_disks().chain(disks.keys().copied()).collect()),
         };
@@ -193,7 +210,7 @@ impl FaultScheduler {
         }
         let record = FaultRecord {
             id: injection.id,
-            kind: injection.fault.kind.name.to_string(),
+            kind: injection.fault.kind_name().to_string(),
             target: injection.fault.target.to_string(),
             nodes: affected_nodes(&actions),
             text: injection.fault.to_string(),
@@ -201,23 +218,19 @@ impl FaultScheduler {
             evidence: observed.iter().map(|evidence| evidence.text.clone()).collect(),
             ..FaultRecord::default()
         };
-        journal.fault_began(&record)?;
         let confirmed = !actions.is_empty() && observed.iter().all(|evidence| evidence.holds);
-        self.open.insert(
-            injection.id,
-            ActiveFault {
-                record,
-                actions,
-                confirmed,
-                before,
-                packets_before,
-                disks,
-                byzantine,
-                byzantine_before,
-                restart,
-            },
-        );
-        Ok(())
+        ActiveFault {
+            record,
+            actions,
+            confirmed,
+            before,
+            packets_before,
+            disks,
+            byzantine,
+            byzantine_before,
+            restart,
+            by_commands,
+        }
     }
 
     /// A rolling restart waits for a node that another fault has killed or paused, and ends as soon
@@ -251,7 +264,14 @@ impl FaultScheduler {
     }
 
     fn end_fault(&mut self, id: u32, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        let mut observed = cluster.apply(&self.in_force.end(id));
+        let mut observed = if self.open.get(&id).is_some_and(|open| open.by_commands) {
+            self.healing.insert(id);
+            let Some(evidence) = cluster.heal_by_commands(id)? else { return Ok(()) };
+            self.healing.remove(&id);
+            evidence
+        } else {
+            cluster.apply(&self.in_force.end(id))
+        };
         let Some(ActiveFault {
             mut record,
             actions,
@@ -262,6 +282,7 @@ impl FaultScheduler {
             byzantine,
             byzantine_before,
             restart,
+            ..
         }) = self.open.remove(&id)
         else {
             return Ok(());

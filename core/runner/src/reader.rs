@@ -242,7 +242,7 @@ impl Registry {
         let objectives = objectives(&root.section("objectives"), generator.as_ref());
         let (mut system, (workload, generator)) = (system?, generator?);
         check_functions(&root, &mut system, workload, &*generator);
-        check_upgrades(&root, &system, &faults);
+        check_faults(&root.section("faults"), &system, &faults);
         if workload.is_of_registers() {
             phases.final_reads &= can_read(&root, &system, &*generator);
         }
@@ -333,11 +333,19 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
     }
 }
 
-/// Reports an error if a fault replaces the binary of a system that has none.
-fn check_upgrades(root: &Table<'_>, system: &System, faults: &[Injection]) {
+/// Reports unknown placeholders in the commands of faults, and the upgrade of a system without a
+/// binary.
+fn check_faults(section: &Table<'_>, system: &System, faults: &[Injection]) {
+    for fault in fault::CommandFault::all_from_plan(section) {
+        for (key, template) in [("inject", &fault.inject), ("heal", &fault.heal), ("prove", &fault.prove)] {
+            if let Err(error) = sut::NodeTemplates::check(template, system.info(), base::NodeId(0)) {
+                section.section("commands").section(&fault.name).error(key, error.message, error.help);
+            }
+        }
+    }
     if crate::fault_support::upgrade_binaries(faults).next().is_some() && !system.info().supports_upgrade {
         let help = "name the program in `system.bin`, and write `{bin}` in `system.start`";
-        root.section("faults").error("at", "an upgrade needs a `system.bin` to replace", help);
+        section.error("at", "an upgrade needs a `system.bin` to replace", help);
     }
 }
 

@@ -23,7 +23,8 @@ pub(crate) fn read_environment(document: &mut Document) {
 
 /// The same with other values than those of this process.
 pub(crate) fn read_environment_from(document: &mut Document, lookup: &dyn Fn(&str) -> Option<String>) {
-    let mut paths = vec!["system", "client", "fixture", "security", "workload.file", "workload.data"];
+    let mut paths =
+        vec!["system", "client", "fixture", "faults.commands", "security", "workload.file", "workload.data"];
     // A data file of this name has the placeholders `{env.COLUMN}` for itself.
     if !document.has("workload.data.env") {
         paths.extend(["workload.scenario", "workload.audit"]);

@@ -32,7 +32,9 @@ pub use fixture::Fixture;
 pub use layout::{Layout, NodeAddress, PortSpec};
 pub use links::LinkCounters;
 pub use node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
-pub use probe::{LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe, run_command};
+pub use probe::{
+    LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe, run_command, run_command_in,
+};
 pub use requirement::{REQUIREMENT_FIELDS, Requirement};
 pub use router::{LogSettings, MessageRecord, MessageRouter, MessageTrace, SentOperation, StdioProtocol};
 pub use system::{DriverKind, System, SystemKind, Transport};

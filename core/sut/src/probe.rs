@@ -213,17 +213,34 @@ impl LeaderProbe {
 /// # Errors
 /// It does not start, fails, or is killed after `limit`.
 pub fn run_command(line: &str, limit: Duration) -> Result<String, ProbeError> {
-    let run = || -> io::Result<(ExitStatus, Vec<u8>)> {
+    run_shell(Command::new("/bin/sh"), line, limit)
+}
+
+/// The same in a folder, and in a process group of its own: Ctrl-C does not interrupt it, and
+/// after `limit` all its processes are killed.
+///
+/// # Errors
+/// As [`run_command`].
+pub fn run_command_in(folder: &std::path::Path, line: &str, limit: Duration) -> Result<String, ProbeError> {
+    let mut shell = Command::new("/bin/sh");
+    shell.current_dir(folder).process_group(0);
+    run_shell(shell, line, limit)
+}
+
+fn run_shell(mut command: Command, line: &str, limit: Duration) -> Result<String, ProbeError> {
+    let mut run = || -> io::Result<(ExitStatus, Vec<u8>)> {
         // A pipe would stay open as long as a background process holds it.
         let mut output = File::from(memfd_create("output", MemfdFlags::CLOEXEC)?);
-        let mut command = Command::new("/bin/sh");
         command.args(["-c", line]).stdin(Stdio::null());
         let (mut child, began) =
             (command.stdout(output.try_clone()?).stderr(output.try_clone()?).spawn()?, Instant::now());
         while child.try_wait()?.is_none() && began.elapsed() < limit {
             std::thread::sleep(Duration::from_millis(2));
         }
-        let _ = child.kill();
+        if child.try_wait()?.is_none() {
+            let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+            let _ = child.kill();
+        }
         let (status, mut bytes) = (child.wait()?, Vec::new());
         let start = output.stream_position()?.saturating_sub(MAX_OUTPUT_BYTES);
         output.seek(io::SeekFrom::Start(start))?;

@@ -162,7 +162,7 @@ pub enum Command {
         #[arg(long, value_enum, default_value = "jsonl")]
         format: ExportFormat,
     },
-    /// Remove what killed runs left behind, and with `--keep` old runs
+    /// Undo what killed runs left behind, run their pending heals, and with `--keep` remove old runs
     Clean {
         /// Also remove all but the newest N runs that passed. Other runs and baselines stay
         #[arg(long, value_name = "N")]
@@ -350,6 +350,10 @@ pub struct LoadOptions {
     /// `--rate`]
     #[arg(short = 'c', long, value_name = "N")]
     pub processes: Option<String>,
+    /// How long each process waits after a response. With `-c 50k --think 30s`, many connections
+    /// are open and mostly idle
+    #[arg(long, value_name = "TIME", conflicts_with = "rate")]
+    pub think: Option<String>,
     /// How each request gets one of several servers (`assize balance` shows what the rules do)
     #[arg(long, value_name = "RULE", default_value = "two-choices", value_parser = rule)]
     pub balance: ::balance::Rule,

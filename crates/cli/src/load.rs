@@ -86,7 +86,10 @@ fn config<'a>(
             Profile::Open(Arrivals { shape: Shape::Constant { rate }, spacing })
         }
         Some(rate) => Profile::constant(rate),
-        None => Profile::closed(processes.unwrap_or(DEFAULT_CLOSED_PROCESSES)),
+        None => {
+            let think = options.think.as_deref().map(parse_duration).transpose()?.unwrap_or_default();
+            Profile::Closed { processes: processes.unwrap_or(DEFAULT_CLOSED_PROCESSES), think }
+        }
     };
     let max_in_flight =
         processes.unwrap_or(if rate.is_some() { DEFAULT_OPEN_CONNECTIONS } else { DEFAULT_CLOSED_PROCESSES });

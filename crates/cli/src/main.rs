@@ -33,6 +33,7 @@ mod balance;
 mod bisect;
 mod capacity;
 mod check;
+mod clean;
 mod compare;
 mod data;
 mod evaluate;
@@ -85,10 +86,16 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|panic| {
         eprintln!("assize failed: {panic}\nThis is a bug in assize. Please report it with what was printed above.");
     }));
-    match std::panic::catch_unwind(|| dispatch(arguments)) {
-        Ok(result) => result.unwrap_or_else(CliError::print).into(),
-        Err(_) => Exit::Bug.into(),
+    let may_inject = matches!(
+        arguments.command,
+        Some(Command::Run { .. } | Command::Suite(_) | Command::Compare { .. } | Command::Capacity { .. })
+    );
+    let result = std::panic::catch_unwind(|| dispatch(arguments));
+    let exit = result.map_or(Exit::Bug, |result| result.unwrap_or_else(CliError::print));
+    if may_inject {
+        clean::warn_of_pending_heals();
     }
+    exit.into()
 }
 
 fn dispatch(arguments: Arguments) -> CliResult {
@@ -114,7 +121,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
         Some(Command::Bisect(options)) => bisect::command(options),
         Some(Command::Report { run, open }) => report(&run, open),
         Some(Command::Export { history, format }) => export::command(&history, format),
-        Some(Command::Clean { keep, runs }) => clean(keep, &runs),
+        Some(Command::Clean { keep, runs }) => clean::command(keep, &runs),
         Some(Command::List { category, json }) => Ok(list::command(category, json)),
         Some(Command::New { template, name, from }) => new::command(template, &name, from.as_deref()),
         Some(Command::Completions { shell }) => {
@@ -151,21 +158,4 @@ fn open_in_browser(file: &Path) {
     if !opened.is_ok_and(|status| status.success()) {
         eprintln!("no browser could be opened; open it by hand");
     }
-}
-
-fn clean(keep: Option<usize>, runs: &Path) -> CliResult {
-    if keep.is_some() && !runs.is_dir() {
-        let hint = "name the folder of the runs with `--runs`";
-        return Err(Exit::NoInput.error(format!("there is no folder `{}`; {hint}", runs.display())));
-    }
-    let swept = testbed::Registry::open().and_then(|registry| registry.sweep());
-    if keep.is_some_and(|keep| !prune::prune(runs, keep, |_| false)) {
-        return Ok(Exit::Unavailable);
-    }
-    let swept = swept.map_err(|error| Exit::Unavailable.error(error))?;
-    if swept.is_empty() {
-        println!("{}", if keep.is_some() { "nothing else to clean up" } else { "nothing to clean up" });
-    }
-    swept.iter().for_each(|swept| println!("{swept}"));
-    Ok(if swept.iter().all(|swept| swept.left.is_empty()) { Exit::Success } else { Exit::Unavailable })
 }

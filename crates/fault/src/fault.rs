@@ -61,6 +61,11 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
         None
     }
 
+    /// Set if commands of the plan inject and heal it, instead of its actions.
+    fn commands(&self) -> Option<&crate::CommandFault> {
+        None
+    }
+
     /// The ways in which the affected nodes are Byzantine while the fault lasts.
     fn lies(&self) -> ByzantineModes {
         ByzantineModes::NONE
@@ -79,6 +84,11 @@ pub struct FaultContext<'a> {
 }
 
 impl Fault {
+    /// The name of its kind in the plan.
+    pub fn kind_name(&self) -> &str {
+        self.action.commands().map_or(self.kind.name, |commands| &commands.name)
+    }
+
     /// The actions that inject this fault into the current cluster. The list is empty if no node
     /// matches the target.
     pub fn actions(&self, cluster: &ClusterView, rng: &mut Rng) -> Vec<FaultAction> {

@@ -38,6 +38,7 @@ pub use compat::*;
 pub use fault::{Fault, FaultContext, FaultEffect};
 pub use kinds::bandwidth::{BANDWIDTH, Bandwidth};
 pub use kinds::clock::{CLOCK, Clock};
+pub use kinds::command::CommandFault;
 pub use kinds::damage::{DamageKind, FLIP_BIT, FileDamage, TRUNCATE_FILE};
 pub use kinds::delay::{DELAY, Delay};
 pub use kinds::duplicate::DUPLICATE;

@@ -2,7 +2,8 @@
 //! the load phase and the number of nodes.
 
 use crate::action::FaultAction;
-use crate::fault::Fault;
+use crate::fault::{Fault, FaultEffect};
+use crate::kinds::command::{self, COMMAND, CommandFault};
 use crate::packet::PacketRule;
 use crate::registry::{FAULTS, FaultKind, Requirement};
 use crate::selector::{ClusterView, Selector};
@@ -12,6 +13,7 @@ use plan::reference::{Section, field};
 use plan::{DurationRange, Table};
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// One scheduled fault.
@@ -86,8 +88,11 @@ impl Schedule {
             return Schedule::default();
         }
         let seed = faults.get("seed").map_or_else(|| seed.derive("faults"), Seed);
+        let commands = CommandFault::all_from_plan(faults);
+        let built_in = kinds.iter().filter(|kind| commands.iter().all(|commands| commands.name != kind.name));
+        let kinds = commands.iter().map(KindChoice::Commands).chain(built_in.map(|kind| KindChoice::BuiltIn(kind)));
         let frame = Constraints {
-            kinds: kinds.iter().map(|kind| (kind.name, *kind)).collect(),
+            kinds: kinds.map(|kind| (kind.name(), kind)).collect(),
             load,
             nodes,
             recover: faults.or("recover", Duration::from_secs(3)),
@@ -130,9 +135,42 @@ struct PlannedFault {
     fault: Fault,
 }
 
+/// What the name of a kind stands for.
+#[derive(Clone, Copy)]
+enum KindChoice<'k> {
+    BuiltIn(&'static FaultKind),
+    Commands(&'k CommandFault),
+}
+
+impl<'k> KindChoice<'k> {
+    fn name(self) -> &'k str {
+        match self {
+            KindChoice::BuiltIn(kind) => kind.name,
+            KindChoice::Commands(commands) => &commands.name,
+        }
+    }
+
+    fn kind(self) -> &'static FaultKind {
+        match self {
+            KindChoice::BuiltIn(kind) => kind,
+            KindChoice::Commands(_) => &COMMAND,
+        }
+    }
+
+    /// `read_options` is for a built-in kind; commands have no options.
+    fn effect(self, read_options: impl FnOnce(&FaultKind) -> Option<SharedEffect>) -> Option<SharedEffect> {
+        match self {
+            KindChoice::BuiltIn(kind) => read_options(kind),
+            KindChoice::Commands(commands) => Some(Arc::new(commands.clone())),
+        }
+    }
+}
+
+type SharedEffect = Arc<dyn FaultEffect>;
+
 /// The constraints that every fault of one schedule must satisfy.
 struct Constraints<'k> {
-    kinds: Vec<(&'k str, &'static FaultKind)>,
+    kinds: Vec<(&'k str, KindChoice<'k>)>,
     load: Duration,
     nodes: usize,
     recover: Duration,
@@ -146,17 +184,17 @@ const MAX_RANDOM_FAULTS: usize = 3600;
 /// an effect, all draws miss once in 10^22 schedules.
 const MAX_DRAWS: usize = 500;
 
-impl Constraints<'_> {
+impl<'k> Constraints<'k> {
     /// One entry `[[faults.at]]`.
     fn explicit(&self, entry: &Table<'_>) -> Option<PlannedFault> {
         let (at, lasts) = (entry.need::<Duration>("at"), entry.need::<Duration>("lasts"));
         let target = entry.need::<Selector>("target");
         let kind = entry.choice_needed("kind", &self.kinds);
-        let action = kind.and_then(|kind| (kind.read)(entry));
+        let action = kind.and_then(|kind| kind.effect(|kind| (kind.read)(entry)));
         if let (Some(at), Some(lasts)) = (at, lasts) {
             self.check_time(entry, at, lasts);
         }
-        let fault = Fault { kind: kind?, action: action?, target: target? };
+        let fault = Fault { kind: kind?.kind(), action: action?, target: target? };
         if self.check_target(entry, "target", fault.target) {
             self.check_effect(entry, &fault);
         }
@@ -239,16 +277,10 @@ impl Constraints<'_> {
 
     /// Draws a fault that has an effect on this cluster. If there is none, it reports to the table
     /// and returns `None`.
-    fn draw(
-        &self,
-        random: &Table<'_>,
-        kinds: &[&'static FaultKind],
-        targets: &[Selector],
-        rng: &mut Rng,
-    ) -> Option<Fault> {
+    fn draw(&self, random: &Table<'_>, kinds: &[KindChoice<'k>], targets: &[Selector], rng: &mut Rng) -> Option<Fault> {
         for _ in 0..MAX_DRAWS {
             let (kind, target) = (*rng.pick(kinds), *rng.pick(targets));
-            let fault = Fault { kind, action: (kind.draw)(random, rng)?, target };
+            let fault = Fault { kind: kind.kind(), action: kind.effect(|kind| (kind.draw)(random, rng))?, target };
             if !fault.is_idle(self.nodes) {
                 return Some(fault);
             }
@@ -259,8 +291,11 @@ impl Constraints<'_> {
         None
     }
 
-    fn random_choices(&self, random: &Table<'_>) -> Option<(Vec<&'static FaultKind>, Vec<Selector>)> {
-        let names = random.or("kinds", ["kill", "pause", "partition"].map(str::to_owned).to_vec());
+    fn random_choices(&self, random: &Table<'_>) -> Option<(Vec<KindChoice<'k>>, Vec<Selector>)> {
+        let commands = self.kinds.iter().filter(|(_, kind)| matches!(kind, KindChoice::Commands(_)));
+        let commands: Vec<String> = commands.map(|(name, _)| name.to_string()).collect();
+        let built_in = ["kill", "pause", "partition"].map(str::to_owned).to_vec();
+        let names = random.or("kinds", if commands.is_empty() { built_in } else { commands });
         let targets = random.or("targets", vec![Selector::Leader, Selector::Random]);
         let kinds = match random.choices("kinds", &self.kinds) {
             Some(kinds) => kinds,
@@ -282,7 +317,7 @@ impl Constraints<'_> {
     fn random_is_possible(
         &self,
         random: &Table<'_>,
-        kinds: &[&'static FaultKind],
+        kinds: &[KindChoice<'k>],
         targets: &[Selector],
         gap: DurationRange,
         lasts: DurationRange,
@@ -299,13 +334,13 @@ impl Constraints<'_> {
         }
         let allow = "set `faults.beyond_quorum = true` to allow faults that take down a majority";
         let minority = self.nodes.saturating_sub(1) / 2;
-        let process = kinds
-            .iter()
-            .find(|kind| kind.needs.iter().any(|need| matches!(need, Requirement::ProcessControl | Requirement::Disk)));
+        let process = kinds.iter().find(|kind| {
+            kind.kind().needs.iter().any(|need| matches!(need, Requirement::ProcessControl | Requirement::Disk))
+        });
         let greedy = targets.iter().find(|target| target.most(self.nodes) > minority);
         if let (Some(kind), Some(target), false) = (process, greedy, self.beyond_quorum) {
             let message =
-                format!("`faults.random`: `{}` of `{target}` leaves no majority of {} nodes", kind.name, self.nodes);
+                format!("`faults.random`: `{}` of `{target}` leaves no majority of {} nodes", kind.name(), self.nodes);
             random.error("targets", message, allow);
         }
         if overlap && !self.beyond_quorum {
@@ -341,6 +376,7 @@ pub fn reference() -> Vec<Section> {
     sections.push(RANDOM_SECTION);
     let with_options = FAULTS.iter().filter(|kind| !kind.options.is_empty());
     sections.extend(with_options.map(|kind| options("faults.random", "kinds", kind)));
+    sections.push(command::SECTION);
     sections
 }
 
@@ -349,7 +385,7 @@ fn options(path: &'static str, key: &'static str, kind: &FaultKind) -> Section {
 }
 
 /// The sections without the options of kinds.
-pub(crate) const SECTIONS: [Section; 3] = [FAULTS_SECTION, AT_SECTION, RANDOM_SECTION];
+pub(crate) const SECTIONS: [Section; 4] = [FAULTS_SECTION, AT_SECTION, RANDOM_SECTION, command::SECTION];
 
 const FAULTS_SECTION: Section = Section {
     path: "faults",
@@ -385,7 +421,7 @@ const RANDOM_SECTION: Section = Section {
     when: None,
     about: "Random faults, one after another, chosen by the seed. The options of each kind (as above) can be set here; others are chosen too.",
     fields: &[
-        field("kinds", "list of kinds", "kill, pause, partition", "what to draw from"),
+        field("kinds", "list of kinds", "those of `faults.commands`, else kill, pause, partition", "what to draw from"),
         field("targets", "list of targets", "leader, random", "which nodes to affect"),
         field("lasts", "range of durations", "`1s..3s`", "how long each lasts"),
         field("gap", "range of durations", "`2s..4s`", "the pause between two faults"),

@@ -39,6 +39,7 @@ mod admin_client;
 mod compat;
 mod connection;
 mod engine;
+mod limits;
 mod machine;
 mod network;
 mod operation_log;

@@ -13,6 +13,7 @@ use rustix::event::epoll::{self, Event, EventData, EventFlags};
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
 
+use crate::limits::{DescriptorLimit, out_of_ports};
 use crate::program::Programs;
 use crate::timestamps::{self, ReceiveClock};
 use crate::tls::{Session, Tls};
@@ -37,6 +38,7 @@ pub struct Sockets {
     /// retransmission, which is as far away as the partition was long.
     silence: Duration,
     tls: Option<Tls>,
+    descriptors: DescriptorLimit,
     /// Whether receive timestamps are on.
     notes_arrivals: bool,
     receive_clock: ReceiveClock,
@@ -71,6 +73,7 @@ impl Sockets {
             programs,
             silence,
             tls: None,
+            descriptors: DescriptorLimit::default(),
             notes_arrivals: false,
             receive_clock: ReceiveClock::default(),
             arrived: None,
@@ -108,11 +111,14 @@ impl Transport for Sockets {
         let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let socket = net::socket_with(family, SocketType::STREAM, flags, None)?;
+        self.descriptors.admit(&socket)?;
         net::sockopt::set_tcp_nodelay(&socket, true)?;
         let silence_ms = u32::try_from(self.silence.as_millis()).unwrap_or(u32::MAX).max(1);
         net::sockopt::set_tcp_user_timeout(&socket, silence_ms)?;
-        if !matches!(net::connect(&socket, &address), Ok(()) | Err(Errno::INPROGRESS)) {
-            return Ok(DialResult::Refused);
+        match net::connect(&socket, &address) {
+            Ok(()) | Err(Errno::INPROGRESS) => {}
+            Err(Errno::ADDRNOTAVAIL) => return Err(out_of_ports(address)),
+            Err(_) => return Ok(DialResult::Refused),
         }
         self.watch(&socket, data)?;
         Ok(DialResult::Connecting(match &self.tls {

@@ -153,7 +153,10 @@ impl OpenLoop {
 impl ClosedLoop {
     fn new(processes: usize, think: Duration, span: LoadBounds) -> Self {
         let LoadBounds { start, end, most, base, shard } = span;
-        let thinking = (0..processes as u32).map(|process| (start, process)).collect();
+        // Spread over one think time, or all would connect and send at the same instants.
+        let (spread, all) = (think.min(end.since(start)), (processes as u64 * u64::from(shard.of)) as f64);
+        let first_send = |process: u32| start + spread.mul_f64(shard.nth(process.into()) as f64 / all);
+        let thinking = (0..processes as u32).map(|process| (first_send(process), process)).collect();
         ClosedLoop { think, base, shard, asked: 0, most, end, thinking, pauses: Pauses::default() }
     }
 }

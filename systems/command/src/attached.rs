@@ -6,19 +6,25 @@ use std::time::Duration;
 
 use base::NodeId;
 use plan::Table;
-use sut::{Deployment, DeploymentInfo, DriverKind, Launch, NodeSpec, ProbeError, ReadinessProbe, Site, System};
+use sut::{
+    CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, NodeSpec, NodeTemplates, ProbeError,
+    ReadinessProbe, Servers, Site, System,
+};
 
 use crate::endpoint::Endpoint;
+use crate::probes::NodeProbes;
 
 struct AttachedSystem {
     info: DeploymentInfo,
     endpoints: Vec<Endpoint>,
+    probes: NodeProbes,
 }
 
 /// Reads every setting before it gives up, so that all errors are reported at once.
 pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[DriverKind]) -> Option<System> {
     let endpoints = system.need("endpoints").and_then(|endpoints| parse_endpoints(system, endpoints));
     let settle = system.or("settle", Duration::from_secs(1));
+    let probes = NodeProbes::leader_from_plan(system);
     let known = endpoints.as_deref().unwrap_or_default();
     let https = known.iter().filter(|endpoint| endpoint.secure).count();
     let has_variables = known.iter().any(|endpoint| plan::variables(&endpoint.host).next().is_some());
@@ -34,11 +40,13 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
             "name files instead of `{tls.*}`",
         );
     }
+    probes.check_ports(system, &[CLIENT_PORT], driver.uses_tls());
     let endpoints = endpoints?;
     let launch = Launch::Attached(endpoints.iter().map(Endpoint::address).collect());
     let mut info = DeploymentInfo::new("endpoints", endpoints.len(), launch);
     (info.start_timeout, info.settle) = (Duration::from_secs(5), settle);
-    Some(System::new(Arc::new(AttachedSystem { info, endpoints }), driver))
+    info.reports_leader = probes.has_leader();
+    Some(System::new(Arc::new(AttachedSystem { info, endpoints, probes }), driver))
 }
 
 fn parse_endpoints(system: &Table<'_>, endpoints: Vec<String>) -> Option<Vec<Endpoint>> {
@@ -70,6 +78,11 @@ impl Deployment for AttachedSystem {
 
     fn poll_ready(&self, node: NodeId, _site: &Site) -> Result<(), ProbeError> {
         self.endpoints[node.index()].find(Duration::from_secs(1)).map_err(ProbeError::Rejected)
+    }
+
+    fn leader_probe(&self, node: NodeId, site: &Site) -> Option<LeaderProbe> {
+        let servers = Servers::new(self, site);
+        self.probes.leader(&servers, node, &|template| NodeTemplates::new(&servers, node).command(template))
     }
 
     fn endpoints(&self, _site: &Site) -> Vec<SocketAddr> {

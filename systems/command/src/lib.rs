@@ -46,7 +46,7 @@ pub const COMMAND: SystemKind = {
 
 /// The registry entry of `kind = "endpoints"`.
 pub const ENDPOINTS: SystemKind = {
-    let about = "a system that runs already; no process faults";
+    let about = "a system that runs already; faults only by commands";
     let mut kind = SystemKind::new("endpoints", about, attached::read);
     kind.sections = || vec![reference::ENDPOINTS];
     kind.implied_by = Some("endpoints");

@@ -36,6 +36,12 @@ enum Check {
 impl NodeProbes {
     /// Reads `ready`, `leader` and `leader_when`.
     pub fn from_plan(system: &Table<'_>) -> NodeProbes {
+        let leader = NodeProbes::leader_from_plan(system).leader;
+        NodeProbes { ready: read_checks(system, "ready"), leader }
+    }
+
+    /// Reads only `leader` and `leader_when`.
+    pub(crate) fn leader_from_plan(system: &Table<'_>) -> NodeProbes {
         let mut leader = read_checks(system, "leader");
         if leader.len() > 1 {
             system.error("leader", "`leader` is a list", "write one probe");
@@ -48,7 +54,7 @@ impl NodeProbes {
             }
             (None, _) => {}
         }
-        NodeProbes { ready: read_checks(system, "ready"), leader: leader.pop() }
+        NodeProbes { ready: Vec::new(), leader: leader.pop() }
     }
 
     /// These probes, or the general ones where there are none.

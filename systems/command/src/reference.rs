@@ -121,13 +121,17 @@ const COMMAND: Section = Section {
 pub(crate) const ENDPOINTS: Section = Section {
     path: "system",
     when: Some(("kind", "endpoints")),
-    about: "A system that runs already: every run uses keys of its own, and its processes are left alone.",
-    fields: &[field(
-        "endpoints",
-        "list of addresses",
-        "required",
-        "its addresses: one `host:port` or `https://host:port` for each node; if a name has several addresses, the first that answers is used",
-    )],
+    about: "A system that runs already: every run uses keys of its own, and only `[faults.commands]` can break it.",
+    fields: &[
+        field(
+            "endpoints",
+            "list of addresses",
+            "required",
+            "its addresses: one `host:port` or `https://host:port` for each node; if a name has several addresses, the first that answers is used",
+        ),
+        field("leader", "text or table", "none", "finds the leader, as with `kind = \"command\"`"),
+        field("leader_when", "a table", "any 2xx response", "what the leader's response to `leader` has"),
+    ],
 };
 
 const ROLE: Section = Section {

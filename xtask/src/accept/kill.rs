@@ -124,7 +124,7 @@ impl Progress {
 /// The release binary with a registry of this run's own: nobody else cleans up.
 fn own(folder: &Path) -> Command {
     let mut command = assize();
-    command.env("XDG_RUNTIME_DIR", folder.join("state"));
+    command.env("XDG_RUNTIME_DIR", folder.join("state")).env("XDG_STATE_HOME", folder.join("state"));
     command
 }
 

@@ -85,6 +85,7 @@ fn kind_of(setting: &str) -> Option<SettingKind> {
         ["system", "mapper" | "combiner" | "reducer"] | ["client", "records"] => SettingKind::Command,
         ["system" | "client", key] if COMMANDS.contains(&key) => SettingKind::Command,
         ["fixture", "setup" | "teardown"] => SettingKind::Command,
+        ["faults", "commands", .., "inject" | "heal" | "prove"] => SettingKind::Command,
         ["fixture", "snapshots"] => SettingKind::File,
         ["ssh", "copy"] => SettingKind::File,
         ["ssh", "options"] => SettingKind::Path,

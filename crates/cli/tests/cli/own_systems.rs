@@ -100,7 +100,11 @@ fn a_system_that_runs_already_is_attached_to_and_left_running() {
         let results = bench.results();
         assert_eq!((&results["verdict"], &results["testbed"]), (&"valid".into(), &"attached".into()));
         assert!(results["operations"]["ok"].as_u64() > Some(200), "{}", results["operations"]);
-        assert!(results["notes"].to_string().contains("no process or network faults"), "{}", results["notes"]);
+        assert!(
+            results["notes"].to_string().contains("only commands of the plan can break it"),
+            "{}",
+            results["notes"]
+        );
     }
     assert!(store.0.try_wait().expect("our child").is_none(), "the store was not ours to stop");
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod bandwidth;
 pub(crate) mod clock;
+pub(crate) mod command;
 pub(crate) mod damage;
 pub(crate) mod delay;
 pub(crate) mod duplicate;

@@ -1,0 +1,114 @@
+//! Runs the commands of `[faults.commands]`. Each target of a fault has a thread, because a command
+//! may take many seconds and the fault scheduler must not wait for it.
+
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread::JoinHandle;
+use std::time::Instant;
+
+use base::NodeId;
+use base::units::show_duration;
+use fault::CommandFault;
+use runner::FaultEvidence;
+use sut::{NodeTemplates, RunError, System};
+
+use crate::nodes::LocalNodes;
+use crate::pending_heals::{HealCommand, PROVE_INTERVAL, PendingHeal};
+
+/// The evidence for one node, or why it stays broken.
+type NodeResult = Result<Vec<FaultEvidence>, String>;
+
+/// One fault in force. It is healed when it is dropped, so also on Ctrl-C and on a panic.
+pub(crate) struct ActiveCommandFault {
+    /// Dropping them tells the threads to heal.
+    in_force: Vec<Sender<()>>,
+    threads: Vec<JoinHandle<NodeResult>>,
+}
+
+impl ActiveCommandFault {
+    pub(crate) fn inject(fault: &CommandFault, nodes: &[NodeId], system: &System, deployed: &dyn LocalNodes) -> Self {
+        let servers = system.servers(deployed.site());
+        let start = |node: &NodeId| {
+            let address = &servers.hosts[node.index()];
+            let host = address.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(&**address, |it| it.0);
+            let templates = NodeTemplates::new(&servers, *node).with("{host}", host.trim_matches(['[', ']']).into());
+            let command = HealCommand {
+                format: 1,
+                run: std::path::absolute(&servers.site.folder).unwrap_or_default(),
+                fault: format!("{} of {node} ({address})", fault.name),
+                folder: std::env::current_dir().unwrap_or_default(),
+                heal: templates.command(&fault.heal),
+                prove: templates.command(&fault.prove),
+                timeout_ms: u64::try_from(fault.timeout.as_millis()).unwrap_or(u64::MAX),
+            };
+            let (inject, name, clients) = (templates.command(&fault.inject), node.to_string(), deployed.clients());
+            let (in_force, ended) = mpsc::channel();
+            let thread = std::thread::spawn(move || match clients.enter() {
+                Ok(()) => break_node(&name, &inject, command, &ended),
+                Err(error) => Ok(vec![FaultEvidence::new(false, format!("{name} was left alone: {error}"))]),
+            });
+            (in_force, thread)
+        };
+        let (in_force, threads) = nodes.iter().map(start).unzip();
+        ActiveCommandFault { in_force, threads }
+    }
+
+    /// As [`Cluster::heal_by_commands`](runner::Cluster::heal_by_commands).
+    pub(crate) fn heal(&mut self) -> Result<Option<Vec<FaultEvidence>>, RunError> {
+        self.in_force.clear();
+        if !self.threads.iter().all(JoinHandle::is_finished) {
+            return Ok(None);
+        }
+        let join = |thread: JoinHandle<_>| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let evidence: Result<Vec<_>, String> = self.threads.drain(..).map(join).collect();
+        Ok(Some(evidence.map_err(RunError::Unavailable)?.concat()))
+    }
+}
+
+impl Drop for ActiveCommandFault {
+    fn drop(&mut self) {
+        self.in_force.clear();
+        // A heal that fails stays stored, and the command line reports that.
+        self.threads.drain(..).for_each(|thread| drop(thread.join()));
+    }
+}
+
+/// Injects the fault, proves it, and heals it when `ended` closes.
+fn break_node(node: &str, inject: &str, command: HealCommand, ended: &Receiver<()>) -> NodeResult {
+    let left_alone = |why: String| Ok(vec![FaultEvidence::new(false, format!("{node} was left alone: {why}"))]);
+    // Either `prove` proves nothing, or somebody else has broken the node, and it is not ours to heal.
+    if command.run(&command.prove).is_ok() {
+        return left_alone(format!("`{}` succeeds without the fault", command.prove));
+    }
+    let pending = match PendingHeal::store(command) {
+        Ok(pending) => pending,
+        Err(error) => return left_alone(format!("its heal cannot be stored: {error}")),
+    };
+    let (command, began) = (&pending.command, Instant::now());
+    let injected = match command.run(inject).and_then(|_| prove(command, ended)) {
+        Ok(()) => {
+            let text = format!("{node}: `{inject}` took effect within {}", show_duration(began.elapsed()));
+            let _ = ended.recv();
+            FaultEvidence::new(true, format!("{text}, as `{}` shows", command.prove))
+        }
+        Err(failure) => FaultEvidence::new(false, format!("{node}: no proof of the fault: {failure}")),
+    };
+    let began = Instant::now();
+    match pending.heal() {
+        Ok(()) => {
+            let text = format!("{node}: `{}` healed it within {}", command.heal, show_duration(began.elapsed()));
+            Ok(vec![injected, FaultEvidence::new(true, text)])
+        }
+        Err(failure) if injected.holds => Err(format!("cannot heal {}: {failure}", command.fault)),
+        Err(failure) => Err(format!("{}\ncannot heal {}: {failure}", injected.text, command.fault)),
+    }
+}
+
+/// Repeats `prove` until it succeeds or the fault ends.
+fn prove(command: &HealCommand, ended: &Receiver<()>) -> Result<(), String> {
+    loop {
+        let Err(failure) = command.run(&command.prove) else { return Ok(()) };
+        if ended.recv_timeout(PROVE_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+            return Err(failure);
+        }
+    }
+}

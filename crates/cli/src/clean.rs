@@ -1,0 +1,56 @@
+//! `assize clean`: undoes what killed runs have left, runs their pending heals, and removes old
+//! runs.
+
+use std::io;
+use std::path::Path;
+
+use local_backend::PendingHeal;
+
+use crate::exit::{CliResult, Exit};
+use crate::prune::prune;
+
+pub fn command(keep: Option<usize>, runs: &Path) -> CliResult {
+    if keep.is_some() && !runs.is_dir() {
+        let hint = "name the folder of the runs with `--runs`";
+        return Err(Exit::NoInput.error(format!("there is no folder `{}`; {hint}", runs.display())));
+    }
+    let healed: Vec<bool> = PendingHeal::abandoned().into_iter().map(heal).collect();
+    let swept = testbed::Registry::open().and_then(|registry| registry.sweep());
+    if keep.is_some_and(|keep| !prune(runs, keep, |_| false)) {
+        return Ok(Exit::Unavailable);
+    }
+    let swept = swept.map_err(|error| Exit::Unavailable.error(error))?;
+    if swept.is_empty() && healed.is_empty() {
+        println!("{}", if keep.is_some() { "nothing else to clean up" } else { "nothing to clean up" });
+    }
+    swept.iter().for_each(|swept| println!("{swept}"));
+    let is_clean = swept.iter().all(|swept| swept.left.is_empty()) && !healed.contains(&false);
+    Ok(if is_clean { Exit::Success } else { Exit::Unavailable })
+}
+
+/// Shows a heal and runs it. Returns whether it succeeded.
+fn heal(pending: io::Result<PendingHeal>) -> bool {
+    let Ok(pending) = pending.inspect_err(|error| eprintln!("error: cannot read the pending heal {error}")) else {
+        return false;
+    };
+    println!("{}", describe(&pending));
+    let healed = pending.heal();
+    match &healed {
+        Ok(()) => println!("  healed"),
+        Err(failure) => eprintln!("error: {failure}\nif you heal it by hand, remove `{}`", pending.path().display()),
+    }
+    healed.is_ok()
+}
+
+/// Shows the heals that runs have left, without running any.
+pub fn warn_of_pending_heals() {
+    for pending in PendingHeal::abandoned().iter().flatten() {
+        eprintln!("warning: {}\n  `assize clean` runs it", describe(pending));
+    }
+}
+
+fn describe(pending: &PendingHeal) -> String {
+    let heal = &pending.command;
+    let (run, folder) = (heal.run.display(), heal.folder.display());
+    format!("the run `{run}` has not healed {}\n  in `{folder}`: {}", heal.fault, heal.heal)
+}

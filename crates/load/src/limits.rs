@@ -1,0 +1,54 @@
+//! The limits of this machine on the number of connections: file descriptors and local ports.
+//! Reaching one ends the load with an error, because it is no failure of the system under test.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::{AsRawFd, OwnedFd};
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Connections leave this many descriptors for the history, logs and probes.
+const RESERVED_DESCRIPTORS: u64 = 64;
+
+/// Keeps connections within the process's limit of file descriptors.
+#[derive(Default)]
+pub(crate) struct DescriptorLimit {
+    /// The soft limit, when it was last read.
+    soft: u64,
+}
+
+impl DescriptorLimit {
+    /// Checks a new socket. The soft limit is raised to the hard one only when it is nearly
+    /// reached, because nodes that start later inherit it.
+    pub(crate) fn admit(&mut self, socket: &OwnedFd) -> io::Result<()> {
+        // The kernel gives out the lowest free number, so all below it are in use.
+        let needed = socket.as_raw_fd() as u64 + RESERVED_DESCRIPTORS;
+        if needed < self.soft {
+            return Ok(());
+        }
+        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+        self.soft = current.unwrap_or(u64::MAX);
+        if needed >= self.soft {
+            setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+            self.soft = maximum.unwrap_or(u64::MAX);
+        }
+        if needed < self.soft {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "the load ran out of file descriptors: each connection needs one, and a process may have {} here; \
+             raise the hard limit (`ulimit -Hn`; `nofile` in /etc/security/limits.conf), or use more agents",
+            self.soft
+        )))
+    }
+}
+
+/// The error for a `connect` that failed with `EADDRNOTAVAIL`.
+pub(crate) fn out_of_ports(server: SocketAddr) -> io::Error {
+    let range = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
+    let range = range.split_whitespace().collect::<Vec<_>>().join(" to ");
+    io::Error::other(format!(
+        "the load ran out of local ports: each connection to {server} needs one of {range}, also for a minute after \
+         it is closed; widen `net.ipv4.ip_local_port_range`, give the server more addresses, or use agents on more hosts"
+    ))
+}
