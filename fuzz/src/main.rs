@@ -47,6 +47,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("wire", protocols::WIRE),
     ("message", protocols::MESSAGE),
     ("state", protocols::STATE),
+    ("agent-events", runs::AGENT_EVENTS),
     ("node-log", runs::NODE_LOG),
     ("run-folder", runs::FOLDER),
     ("results", runs::RESULTS),

@@ -13,6 +13,12 @@ use virtual_backend::checkpoints::Checkpoints;
 
 use crate::input::{Target, choose, numbered, paths, scratch, scratch_file, texts, valid_plan};
 
+/// A batch of operations from a load agent. The seed is a write and its completion.
+pub const AGENT_EVENTS: Target = (
+    |bytes| _ = agents::events::count(bytes),
+    || vec![vec![0, 2, 1, 1, 0, 1, 1, 0, 8, 2, 0, 20, 2, 1, 0, 1, 0, 8, 3, 0, 0, 0, b'1', 0]],
+);
+
 /// A segment of a node's durable log.
 pub const NODE_LOG: Target = (node_log, || {
     let (mut log, mut batch) = (Log::open(&empty_folder("log"), SMALL_SEGMENTS).unwrap().0, Batch::new());

@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use crate::{error_at, output, read_json, root, step};
 
+mod agents;
 mod api;
 mod choice;
 mod drivers;
@@ -109,6 +110,12 @@ const STEPS: &[Step] = &[
         promise: "the engine is cheap, and capacity, leaks and regressions are found where they are known",
         runs: TWENTY,
         run: load::run,
+    },
+    Step {
+        name: "agents",
+        promise: "a lost agent or controller leaves an honest verdict and nothing else, and skewed clocks raise no alarm",
+        runs: TWENTY,
+        run: agents::run,
     },
     Step {
         name: "drivers",

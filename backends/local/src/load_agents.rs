@@ -145,7 +145,12 @@ fn build_load(
     }
     let tls = runner::tls::handshake_as_driver(&plan.system, &site, &options.endpoints)?;
     plan.generator.keep_rows(shard.first as usize, shard.of as usize);
-    Ok(AgentLoad::new(options, plan.generator, plan.profile, tls))
+    let mut load = AgentLoad::new(options, plan.generator, plan.profile, tls);
+    // The controller reads the logs of a local agent's clients itself.
+    if site.folder.ends_with(files::RUN_FOLDER) {
+        load.error_details = Box::new(move || runner::folder::describe_client_log(&site.folder).unwrap_or_default());
+    }
+    Ok(load)
 }
 
 /// A system that runs already may have a node that is down.

@@ -9,7 +9,7 @@ use sut::RunError;
 use crate::backend::Backend;
 use crate::event::Event;
 use crate::fault_support::upgrade_binaries;
-use crate::folder::{Folder, log_tail, short_path};
+use crate::folder::{Folder, describe_client_log, short_path};
 use crate::journal::Journal;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
@@ -114,13 +114,8 @@ fn review(plan: &RunPlan, folder: &Folder) -> std::io::Result<()> {
 
 /// Adds to an error what a client program has last printed, if any has.
 fn with_client_log(error: RunError, folder: &Folder) -> RunError {
-    let files = std::fs::read_dir(folder.file("clients")).into_iter().flatten().flatten();
-    let of_processes = files.filter(|file| file.file_name().to_string_lossy().starts_with('p'));
-    let tail = of_processes.map(|file| log_tail(&file.path(), 0, 8)).find(|tail| !tail.is_empty());
-    match (&error, tail) {
-        (RunError::Unavailable(_) | RunError::Io(_), Some(tail)) => {
-            RunError::Unavailable(format!("{error}; the end of a client's log:\n  | {}", tail.join("\n  | ")))
-        }
+    match (&error, describe_client_log(folder.path())) {
+        (RunError::Unavailable(_) | RunError::Io(_), Some(log)) => RunError::Unavailable(format!("{error}{log}")),
         _ => error,
     }
 }

@@ -188,6 +188,14 @@ pub fn log_tail(log: &Path, start: u64, count: usize) -> Vec<String> {
         .collect()
 }
 
+/// What a client program of a run has last printed, if any has, as the end of an error message.
+pub fn describe_client_log(run: &Path) -> Option<String> {
+    let files = fs::read_dir(run.join("clients")).into_iter().flatten().flatten();
+    let of_processes = files.filter(|file| file.file_name().to_string_lossy().starts_with('p'));
+    let tail = of_processes.map(|file| log_tail(&file.path(), 0, 8)).find(|tail| !tail.is_empty())?;
+    Some(format!("; the end of a client's log:\n  | {}", tail.join("\n  | ")))
+}
+
 fn with_path(error: io::Error, path: &Path) -> io::Error {
     base::io_error::at(Path::new(&short_path(path)), error)
 }

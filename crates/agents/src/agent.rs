@@ -34,12 +34,21 @@ pub struct AgentLoad {
     pub tls: Option<Tls>,
     /// Reads the totals that the clients keep.
     pub counters: Box<dyn Fn() -> Counters + Send>,
+    /// Text that is appended to the error of a stage, such as the end of a client's log.
+    pub error_details: Box<dyn Fn() -> String>,
 }
 
 impl AgentLoad {
     /// A load without counters.
     pub fn new(options: EngineOptions, generator: Box<dyn Generator>, profile: Profile, tls: Option<Tls>) -> AgentLoad {
-        AgentLoad { options, generator, profile, tls, counters: Box::new(Counters::new) }
+        AgentLoad {
+            options,
+            generator,
+            profile,
+            tls,
+            counters: Box::new(Counters::new),
+            error_details: Box::new(String::new),
+        }
     }
 }
 
@@ -63,9 +72,12 @@ pub fn serve(max_silence: Duration, build: impl FnOnce(Job, Shard) -> Result<Age
         Box::new(AgentLog { outbox, control, epoch, recorded, last_sent: Time::ZERO })
     };
     let built = build(Job::new(job, attachments), shard).and_then(|load| {
-        let AgentLoad { options, generator, profile, tls, counters } = load;
+        let AgentLoad { options, generator, profile, tls, counters, error_details } = load;
         let engine = EngineTeam::of_agent(shard, options, outboxes.iter().map(log).collect(), epoch, tls.as_ref());
-        Ok((StageRunner { engine: engine.map_err(|error| error.to_string())?, generator, profile }, counters))
+        Ok((
+            StageRunner { engine: engine.map_err(|error| error.to_string())?, generator, profile, error_details },
+            counters,
+        ))
     });
     let readiness: Readiness =
         built.as_ref().map(|_| protocol::unix_ns(epoch)).map_err(|why| plan::secret::redact(why));
@@ -95,6 +107,7 @@ struct StageRunner {
     engine: EngineTeam,
     generator: Box<dyn Generator>,
     profile: Profile,
+    error_details: Box<dyn Fn() -> String>,
 }
 
 impl StageRunner {
@@ -105,7 +118,8 @@ impl StageRunner {
         let work = Work::Load { profile: &self.profile, generator: &mut *self.generator, limit };
         self.engine.set_next_index(order.first_index);
         let report = self.engine.run_from(start, Stage { phase, work, drain: order.drain }, control, |_| {});
-        let mut report = report.map_err(|error| plan::secret::redact(&base::io_error::explain(&error)))?;
+        let describe = |error| format!("{}{}", base::io_error::explain(&error), (self.error_details)());
+        let mut report = report.map_err(|error| plan::secret::redact(&describe(error)))?;
         for time in [&mut report.started, &mut report.ended, &mut report.drained] {
             *time = Time(order.start_ns) + time.since(start);
         }

@@ -4,6 +4,7 @@
 //! Tests that run a whole system in real time need the processors for themselves, so they take
 //! turns ([`bench::exclusive`]), whatever the number of test threads.
 
+mod agents;
 mod audit;
 mod bench;
 mod browser;
