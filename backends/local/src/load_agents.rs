@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 
 use agents::{AgentLoad, AgentRecorder, AgentSettings, AgentSpec, AgentTeam, Job, MemoryFile};
 use base::{NodeId, Seed};
+use history::Phase;
 use load::Shard;
-use runner::{PortablePlan, Registry, RunPlan};
+use report::AgentsReport;
+use runner::{Folder, PortablePlan, Registry, RunPlan};
 use serde::{Deserialize, Serialize};
 use sut::{Layout, NodeAddress, RunError, Site, System};
 
@@ -43,6 +45,7 @@ pub(crate) struct PlanAgents {
     plan: PortablePlan,
     effective: String,
     threads: usize,
+    folder: Folder,
     pub(crate) recorders: Vec<AgentRecorder>,
     pub(crate) team: Option<AgentTeam>,
 }
@@ -52,7 +55,11 @@ impl PlanAgents {
     ///
     /// # Errors
     /// If one is on another host, and the nodes can be reached from this machine only.
-    pub(crate) fn from_plan(plan: &RunPlan, nodes: &dyn LocalNodes) -> Result<Option<PlanAgents>, RunError> {
+    pub(crate) fn from_plan(
+        plan: &RunPlan,
+        nodes: &dyn LocalNodes,
+        folder: &Folder,
+    ) -> Result<Option<PlanAgents>, RunError> {
         let Some(settings) = plan.agents.clone() else { return Ok(None) };
         let is_loopback = plan.system.servers(nodes.site()).endpoints.iter().any(|it| it.ip().is_loopback());
         let remote = settings.agents.iter().find(|agent| !agent.is_local());
@@ -69,6 +76,7 @@ impl PlanAgents {
             plan: PortablePlan::from_plan(plan),
             effective: plan.effective.clone(),
             threads: plan.client.threads,
+            folder: folder.clone(),
             recorders: Vec::new(),
             team: None,
         }))
@@ -77,6 +85,14 @@ impl PlanAgents {
     /// The threads of all agents together.
     pub(crate) fn all_threads(&self) -> usize {
         self.settings.agents.len() * self.threads
+    }
+
+    /// Stores the results of the load phase. Those of a warm-up are stored only if it has lost an
+    /// agent, since the run may end there.
+    pub(crate) fn save_report(&self, phase: Phase) -> io::Result<()> {
+        let report = self.team.as_ref().map(AgentTeam::report);
+        let report = report.filter(|report| phase == Phase::Load || !report.missing_load().is_empty());
+        report.map_or(Ok(()), |report| self.folder.write_json(AgentsReport::FILE, &report))
     }
 
     /// Starts the agents. The nodes must be ready, because their certificates go with the job.

@@ -81,7 +81,7 @@ pub fn run_nodes(
 ) -> Result<(), RunError> {
     let mut options = plan.engine_options(deployed.site());
     options.programs = plan.system.client_programs(deployed.site()).map(load::Programs::new);
-    let agents = PlanAgents::from_plan(plan, deployed)?;
+    let agents = PlanAgents::from_plan(plan, deployed, journal.folder())?;
     let scheduler = FaultScheduler::new(&plan.faults, &plan.admin);
     let online_checker = plan.online_checker();
     let threads = if agents.is_some() { 1 } else { plan.client.threads as u16 };
@@ -139,7 +139,6 @@ pub(crate) enum RunMessage {
     LoadBegan(Time),
     Tick(Box<load::Tick>),
     Note(String),
-    Agents(report::AgentsReport),
     Load(Box<StageReport>, Option<Usage>),
     Ended(EndRecord),
     Finding(OnlineFinding),
@@ -303,7 +302,6 @@ impl LocalRun<'_> {
                 }
                 RunMessage::Tick(tick) => journal.tick(&tick, self.check.online.then(|| self.online_progress.get()))?,
                 RunMessage::Note(text) => journal.note(text)?,
-                RunMessage::Agents(agents) => journal.folder().write_json(report::AgentsReport::FILE, &agents)?,
                 RunMessage::Finding(finding) => {
                     if self.record_finding(finding, journal)? {
                         self.control.stop();

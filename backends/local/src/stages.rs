@@ -62,11 +62,9 @@ impl LocalStages<'_> {
             TeamProgress::Lost(text) => _ = sender.send(RunMessage::Note(text)),
         });
         let (next_index, next_process) = (team.next_index(), team.next_process());
-        if phase == Phase::Load {
-            let _ = sender.send(RunMessage::Agents(team.report()));
-        }
         self.engine.set_next_index(next_index);
         self.engine.rename_processes(next_process);
+        self.agents.as_ref().map_or(Ok(()), |agents| agents.save_report(phase))?;
         report.map_err(failed)
     }
 

@@ -33,7 +33,7 @@ load = { rate = "400/s", agents = ["h4", "h5"] }
 phases = { warmup = "1s", load = "6s", settle = "200ms" }
 """
 REDIS = f"""
-system = {{ kind = "command", endpoints = ["{CONTROLLER}:6379"] }}
+system = {{ endpoints = ["{CONTROLLER}:6379"] }}
 workload = {{ kind = "register", keys = 1000 }}
 client = {{ kind = "resp", processes = 256 }}
 phases = {{ warmup = "1s", load = "15s", settle = "200ms" }}

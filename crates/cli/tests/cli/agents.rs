@@ -37,7 +37,7 @@ fn start_on_store(bench: &Bench) -> (Server, BackgroundRun, Vec<Pid>) {
         response(status, &body)
     });
     let plan = format!(
-        "system = {{ kind = 'command', endpoints = ['{}'] }}\n\
+        "system = {{ endpoints = ['{}'] }}\n\
          client.get = {{ request = 'GET /{{key}}', missing = [404] }}\n\
          client.put = {{ request = 'PUT /{{key}}', body = '{{value}}' }}\n\
          workload = {{ kind = 'register', keys = 2 }}\n\
@@ -96,7 +96,7 @@ fn agents_share_arrivals_and_rows_and_get_secrets() {
     let (bench, (server, requests)) = (Bench::exclusive(), recording_server());
     bench.write("users.csv", "name\na\nb\nc\nd\n");
     let plan = format!(
-        "system = {{ kind = 'command', endpoints = ['{}'] }}\n\
+        "system = {{ endpoints = ['{}'] }}\n\
          client = {{ processes = 4, headers = ['Authorization: Bearer open-sesame'] }}\n\
          phases = {{ warmup = '0s', load = '500ms', settle = '0s' }}\n\
          [load]\nrate = '40/s'\n{AGENTS}\n\
@@ -164,7 +164,7 @@ fn a_client_and_its_files_reach_another_host() {
     );
     write(
         "plan.toml",
-        r#"system = { kind = "command", endpoints = ["10.77.0.254:22"], ready = "true" }
+        r#"system = { endpoints = ["10.77.0.254:22"], ready = "true" }
            client.kind = "stdio"
            client.command = '''KEY={env.PHRASE} python3 -B 'my client.py' "my key.txt" it\'s\ '"$HOME"' '''
            client.processes = 1
