@@ -164,7 +164,7 @@ fn a_client_and_its_files_reach_another_host() {
     );
     write(
         "plan.toml",
-        r#"system = { endpoints = ["10.77.0.254:22"], ready = "true" }
+        r#"system = { endpoints = ["10.77.0.1:22"] }
            client.kind = "stdio"
            client.command = '''KEY={env.PHRASE} python3 -B 'my client.py' "my key.txt" it\'s\ '"$HOME"' '''
            client.processes = 1
