@@ -201,6 +201,11 @@ fn suites() -> Vec<String> {
 fn run_suite(name: &str, filters: &[String], times: Option<u64>) -> bool {
     eprintln!("\n== accept {name}");
     let mut command = assize();
+    if name == "hosts" {
+        let program = command.get_program().to_owned();
+        command = Command::new(root().join("examples/hosts/with-hosts"));
+        command.arg("5").arg(program).current_dir(root()).stdin(Stdio::null());
+    }
     command.args(["suite", &format!("suites/accept/{name}.toml"), "--runs", "target/accept/runs"]).args(filters);
     command.args(times.map(|times| format!("--times={times}"))).status().is_ok_and(|status| status.success())
 }

@@ -13,6 +13,10 @@ use crate::deployment::poll_ready;
 use crate::nodes::RemoteNodes;
 use crate::protocol::{FetchScope, ProcessAction, Request};
 
+/// What the C library, the shell, Python, Node and Java print about a file that was not copied.
+const MISSING_FILE: [&str; 5] =
+    ["No such file", "can't cd", "No module named", "Cannot find module", "ClassNotFoundException"];
+
 pub(crate) struct RemoteLauncher<'a> {
     pub nodes: &'a RemoteNodes,
     pub stop: &'a Stop,
@@ -72,7 +76,13 @@ impl NodeLauncher for RemoteLauncher<'_> {
         // Without it the end of the log is older.
         let _ = host.call::<()>(&Request::Fetch(FetchScope::Logs));
         let what = format!("on `{}` {what}", host.connection.name);
-        local_backend::logs::start_error(node, &what, &self.nodes.site.node_folder(node).join("log"))
+        let error = local_backend::logs::start_error(node, &what, &self.nodes.site.node_folder(node).join("log"));
+        match error.to_string() {
+            text if MISSING_FILE.iter().any(|words| text.contains(words)) => RunError::Unavailable(format!(
+                "{text}\na host gets only the files that `[system]` names; list other files and folders in `ssh.copy`"
+            )),
+            _ => error,
+        }
     }
 }
 

@@ -67,7 +67,7 @@ impl RemoteNodes {
     /// The error for the hosts that are lost, if any is.
     pub fn lost_host(&self) -> Option<RunError> {
         let lost: Vec<String> = self.hosts.iter().filter_map(|host| host.connection.lost()).collect();
-        let advice = "the run has no verdict; a host that still runs cleans up by itself after `ssh.max_silence`";
+        let advice = "the run is incomplete, so it cannot be valid; a host that is still up cleans up by itself";
         (!lost.is_empty()).then(|| RunError::Unavailable(format!("{}\n{advice}", lost.join("\n"))))
     }
 

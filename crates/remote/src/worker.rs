@@ -59,7 +59,7 @@ impl Worker {
         match result.recv_timeout(START_TIMEOUT).unwrap_or_else(|_| Err(format!("no answer in {START_TIMEOUT:?}"))) {
             Ok((output, input)) => Ok(Worker { channel: Channel::new(output, input, max_silence), ssh }),
             Err(why) => {
-                ssh.wait(Duration::from_secs(1));
+                ssh.wait(Duration::from_secs(3));
                 let printed = ssh.stderr();
                 let why = if printed.is_empty() || why.starts_with("it is ") { why } else { printed };
                 let hint = HINTS.iter().find(|(words, _)| why.contains(words)).map(|(_, hint)| format!("; {hint}"));
@@ -113,6 +113,7 @@ fn read_line_with(output: &mut impl BufRead, prefix: &str) -> Result<String, Str
 struct SshProcess {
     child: Child,
     stderr: Arc<Mutex<Vec<u8>>>,
+    stderr_reader: thread::JoinHandle<()>,
 }
 
 impl SshProcess {
@@ -126,8 +127,8 @@ impl SshProcess {
         let (Some(input), Some(output), Some(errors)) = streams else { unreachable!("all three are piped") };
         let stderr = Arc::new(Mutex::new(Vec::new()));
         let tail = Arc::clone(&stderr);
-        thread::spawn(move || keep_tail(errors, &tail));
-        Ok((SshProcess { child, stderr }, input, output))
+        let stderr_reader = thread::spawn(move || keep_tail(errors, &tail));
+        Ok((SshProcess { child, stderr, stderr_reader }, input, output))
     }
 
     fn wait(&mut self, timeout: Duration) -> bool {
@@ -137,6 +138,11 @@ impl SshProcess {
                 return false;
             }
             thread::sleep(Duration::from_millis(10));
+        }
+        // A master connection in the background may keep the stream open.
+        let ended = Instant::now();
+        while !self.stderr_reader.is_finished() && ended.elapsed() < Duration::from_millis(500) {
+            thread::sleep(Duration::from_millis(1));
         }
         true
     }

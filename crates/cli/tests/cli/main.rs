@@ -17,6 +17,7 @@ mod compare;
 mod compose;
 mod exhaustive;
 mod fixtures;
+mod hosts;
 mod imported;
 mod io_errors;
 mod jobs_and_files;
