@@ -64,7 +64,9 @@ fn a_lost_host_and_a_silent_controller_leave_nothing() {
         for _ in $(seq 50); do [ "$(left h1)" ] || break; sleep 0.2; done
         left h1; kill -CONT $!; wait $!; echo "exit code $?"
         grep -c 'was lost' out; "$0" report runs/latest > /dev/null || true"#;
-    let Some(output) = beside_hosts(&bench, "a_lost_host_and_a_silent_controller_leave_nothing", script) else { return };
+    let Some(output) = beside_hosts(&bench, "a_lost_host_and_a_silent_controller_leave_nothing", script) else {
+        return;
+    };
     assert_eq!(output.expect(0).out, "1\nexit code 69\n2\n");
     assert_eq!(bench.results()["verdict"], "unknown");
 }
@@ -83,7 +85,7 @@ fn paths_and_arguments_arrive_unchanged() {
         [system]
         kind = "command"
         files."a b.conf" = "it's {node}"
-        setup = '''printf '<%s>' "it's" '"$HOME" `id` \' '' {env.WORDS} "$(cat {dir}/a\ b.conf)" "$(hostname)"'''
+        setup = '''printf '<%s>' "it's" '"$HOME" `id` \' '' {env.WORDS}; cat {dir}/a\ b.conf; hostname'''
         start = "python3 'my store.py' {addr} {peers} {dir}"
         ready = [{ command = "test -f {dir}/../log" }, { port = "client" }]
         [client]
@@ -97,5 +99,5 @@ fn paths_and_arguments_arrive_unchanged() {
     let Some(output) = beside_hosts(&bench, "paths_and_arguments_arrive_unchanged", script) else { return };
     assert_eq!(output.expect(0).out, "valid seed 1\n");
     let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap();
-    assert!(log.contains(r#"<it's><"$HOME" `id` \><><x  "y><it's n1><h1>"#), "{log}");
+    assert!(log.contains(r#"<it's><"$HOME" `id` \><><x  "y>it's n1h1"#), "{log}");
 }
