@@ -25,7 +25,7 @@ const BOOTSTRAP: &str = concat!(
 const HINTS: [(&str, &str); 6] = [
     ("Host key verification failed", "log in once with `ssh` and check the host's key"),
     ("Permission denied (", "assize cannot answer a prompt, so use a key or an agent"),
-    ("sudo: ", "the login must be allowed to use `sudo` without a password"),
+    ("a password is required", "the login must be allowed to use `sudo` without a password"),
     ("/assize: Permission denied", "its temporary folder forbids programs (`noexec`), so choose another"),
     ("GLIBC_", "its C library is older than this machine's, so build assize on the oldest system"),
     ("No space left", "make room in its temporary folder, or choose another"),
