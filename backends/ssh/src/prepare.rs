@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -200,8 +200,8 @@ fn notes(hosts: &[ReachedHost], checks: &[HostCheck], files: &PlanFiles) -> Vec<
     };
     let mut notes = vec![Vec::from_iter(hosts.iter().map(describe)).join(", ")];
     if !files.named.is_empty() {
-        let names = files.named.iter().map(|path| format!("`{}`", short_path(&path.join("")).trim_end_matches('/')));
-        notes.push(format!("copied to the hosts: {}", Vec::from_iter(names).join(", ").replace("``", "`.`")));
+        let name = |path: &PathBuf| if *path == files.current { ".".into() } else { short_path(path) };
+        notes.push(format!("copied to the hosts: `{}`", Vec::from_iter(files.named.iter().map(name)).join("`, `")));
     }
     let in_memory = hosts.iter().filter(|host| host.facts.is_in_memory).map(|it| format!("`{}`", it.connection.name));
     if let names @ [_, ..] = &Vec::from_iter(in_memory)[..] {

@@ -19,8 +19,7 @@ pub(crate) fn refuse_impossible(plan: &RunPlan) -> Result<(), RunError> {
     } else if info.reviews_logs {
         format!("the nodes of `{}` share files, so they need one machine; choose another `testbed`", info.name)
     } else {
-        let missing = plan.system.driver.missing_for_clients();
-        Vec::from_iter(missing.iter().map(|it| format!("{} is missing; {}", it.what, it.way_out))).join("\n")
+        plan.missing_here().join("\n")
     };
     if text.is_empty() { Ok(()) } else { Err(RunError::Unavailable(text)) }
 }

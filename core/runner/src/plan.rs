@@ -32,6 +32,8 @@ pub struct RunPlan {
     pub testbed: &'static str,
     /// Whether that backend runs in virtual time, so that a seed repeats exactly.
     pub virtual_time: bool,
+    /// Whether that backend runs the nodes on other machines.
+    pub(crate) has_remote_nodes: bool,
     /// The settings of the clients.
     pub client: load::Settings,
     /// The generator of operations.
@@ -84,6 +86,15 @@ pub(crate) struct FixtureSettings {
 }
 
 impl RunPlan {
+    /// One sentence for each dependency that this machine lacks. Other hosts are checked by the run.
+    pub fn missing_here(&self) -> Vec<String> {
+        if !self.has_remote_nodes {
+            return self.system.missing();
+        }
+        let missing = self.system.driver.missing_for_clients();
+        missing.iter().map(|missing| format!("{} is missing; {}", missing.what, missing.way_out)).collect()
+    }
+
     /// The options of the load engine for the system at this site.
     pub fn engine_options(&self, site: &Site) -> EngineOptions {
         let (settings, servers) = (&self.client, self.system.servers(site));

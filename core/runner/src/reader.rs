@@ -256,6 +256,7 @@ impl Registry {
             seed,
             testbed: backend.name,
             virtual_time: backend.virtual_time,
+            has_remote_nodes: backend.is_remote,
             system,
             generator: crate::threads::generator(generator, client.threads, again),
             client,

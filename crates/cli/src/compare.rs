@@ -201,7 +201,7 @@ fn comparable(plan: &RunPlan) -> Result<(), RunError> {
             plan.name
         )));
     }
-    match plan.system.missing() {
+    match plan.missing_here() {
         missing if missing.is_empty() => Ok(()),
         missing => Err(RunError::Unavailable(missing.join("\n"))),
     }

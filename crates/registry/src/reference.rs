@@ -16,9 +16,9 @@ const ROOT: Section = Section {
         field("seed", "number", "drawn", "operations, arrivals and faults follow from it"),
         field(
             "testbed",
-            "`loopback`, `namespaces`, `auto`, `simulated` or `virtual`",
+            "`loopback`, `namespaces`, `auto`, `ssh`, `simulated` or `virtual`",
             "`loopback`",
-            "where the nodes run; namespaces need root or user namespaces, only our own systems can be simulated, and `virtual` runs any programs in virtual time",
+            "where the nodes run; namespaces need root or user namespaces, `ssh` uses other hosts, only our own systems can be simulated, and `virtual` runs any programs in virtual time",
         ),
         field(
             "relays",

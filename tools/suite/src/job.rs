@@ -165,7 +165,7 @@ impl Job {
     /// What it needs and this machine lacks, each with a way to install it.
     pub fn missing(&self) -> Vec<String> {
         let (Target::Plan(name) | Target::Audit(name)) = &self.target else { return Vec::new() };
-        let find = || read_plan(name, &self.settings.set).map(|(plan, _)| plan.system.missing()).unwrap_or_default();
+        let find = || read_plan(name, &self.settings.set).map(|(plan, _)| plan.missing_here()).unwrap_or_default();
         self.missing.get_or_init(find).clone()
     }
 }
