@@ -156,7 +156,7 @@ fn build_load(
             command
         }))
     });
-    if options.programs.is_none() {
+    if options.programs.is_none() && plan.system.deployment.unix_sockets().iter().all(Option::is_none) {
         reach_any(&options.endpoints)?;
     }
     let tls = runner::tls::handshake_as_driver(&plan.system, &site, &options.endpoints)?;
@@ -166,6 +166,7 @@ fn build_load(
     if site.folder.ends_with(files::RUN_FOLDER) {
         load.error_details = Box::new(move || runner::folder::describe_client_log(&site.folder).unwrap_or_default());
     }
+    (load.shape, load.unix_sockets) = (plan.shape, plan.system.deployment.unix_sockets());
     Ok(load)
 }
 

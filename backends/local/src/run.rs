@@ -388,7 +388,9 @@ impl LocalRun<'_> {
     fn engine(&self, options: EngineOptions, recorders: Vec<Recorder>) -> Result<EngineTeam, RunError> {
         let tls = runner::tls::handshake_as_driver(self.system, self.deployed.site(), &options.endpoints)?;
         let recorders = recorders.into_iter().map(Some).collect();
-        Ok(EngineTeam::new(options, recorders, self.epoch, tls.as_ref())?)
+        let mut engine = EngineTeam::new(options, recorders, self.epoch, tls.as_ref())?;
+        engine.use_unix_sockets(&self.system.deployment.unix_sockets());
+        Ok(engine)
     }
 
     /// Finds exits that no fault caused, and panics in the logs.

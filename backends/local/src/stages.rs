@@ -8,7 +8,7 @@ use agents::{AgentTeam, TeamProgress};
 use base::Time;
 use base::io_error::explain;
 use history::{Answer, Phase};
-use load::{Control, EngineTeam, Stage, StageReport, Work};
+use load::{Control, EngineTeam, Stage, StageReport};
 use runner::{EndRecord, Stages};
 use sut::{RunError, Site, System};
 
@@ -55,7 +55,7 @@ impl LocalStages<'_> {
             }
         };
         let failed = |error| RunError::Unavailable(format!("the load engine failed: {}", explain(&error)));
-        let team = if matches!(stage.work, Work::Load { .. }) { self.team()? } else { None };
+        let team = if stage.work.profile().is_some() { self.team()? } else { None };
         let Some(team) = team else { return self.engine.run(stage, control, on_tick).map_err(failed) };
         let report = team.run(stage, control, &mut |progress| match progress {
             TeamProgress::Tick(tick) => on_tick(tick),

@@ -82,8 +82,10 @@ impl Stages for SimulatedRun<'_, '_> {
     }
 
     fn run(&mut self, load::Stage { phase, work, .. }: load::Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
+        let start = self.nodes.now();
         let answers = self.stage(phase, work)?;
         if phase == Phase::Load {
+            self.journal.load_lasted(self.nodes.now().since(start));
             self.journal.metrics.gauges = self.gauges();
         }
         Ok(answers)

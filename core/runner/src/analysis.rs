@@ -23,6 +23,7 @@ use crate::record::{AdminRecord, FaultRecord, LeaderRecord, Metrics, RunRecord, 
 use crate::registry::Registry;
 
 mod context;
+mod servers;
 mod steps;
 
 /// Analyzes a run folder and writes `results.json`, `report.html` and `junit.xml` into it.
@@ -157,6 +158,7 @@ impl StoredRun {
         results.measured(&measured, &lateness, &trust);
         let steps = StepStats::measure(self.timed_history(), self.span(), &self.steps);
         steps.add_to(&mut results);
+        results.servers = servers::results(&self.plan.system, self.timed_history(), self.span());
         if self.has_reasons(&results) {
             let events = self.events()?;
             results.notes.extend(steps::reasons(events));

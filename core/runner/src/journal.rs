@@ -28,6 +28,8 @@ pub struct Journal<'a> {
     admin: Option<JsonLinesFile>,
     in_force: Vec<(u32, String)>,
     violations: usize,
+    /// The load may end before its time.
+    ends_by_count: bool,
     on_event: &'a mut dyn FnMut(&Event),
     epoch: Instant,
     /// The run's clock, if it is not this machine's.
@@ -79,6 +81,7 @@ impl<'a> Journal<'a> {
             admin,
             in_force,
             violations,
+            ends_by_count: plan.shape.ends_by_count(),
             on_event,
             epoch,
             virtual_now,
@@ -160,8 +163,20 @@ impl<'a> Journal<'a> {
         self.emit(Event::Phase { at: at.seconds(), phase: "load".into() })
     }
 
+    /// Records the length of a load phase that ends by a count.
+    pub fn load_lasted(&mut self, length: std::time::Duration) {
+        let length = length.as_nanos() as u64;
+        if self.ends_by_count && length >= self.record.load_length_ns {
+            self.record.notes.push("the load reached `phases.load` before its `count` or `iterations`".into());
+        } else if self.ends_by_count {
+            // Intervals are half open, and the last operation may have taken no time.
+            self.record.load_length_ns = length + 1;
+        }
+    }
+
     /// The load phase is over.
     pub fn load_ended(&mut self, report: &StageReport) {
+        self.load_lasted(report.lasted());
         if self.record.stopped_ns.is_some() {
             self.record.load_length_ns = report.ended.since(report.started).as_nanos() as u64;
             if report.asked == 0 {

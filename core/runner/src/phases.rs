@@ -9,7 +9,7 @@ use load::{Limit, Stage, TargetPolicy, Work};
 use proto::Target;
 use proto::client::SETUP;
 use sut::{RunError, System};
-use workload::{Access, Generator, PROBE_SPACING, Profile};
+use workload::{Access, Generator, LoadShape, PROBE_SPACING, Profile};
 
 use crate::backend::Stages;
 use crate::end_record::{EndRecord, ProbeRecord};
@@ -30,6 +30,7 @@ pub struct PhaseRunner<'a> {
     recovery: RecoverySettings,
     client: load::Settings,
     profile: &'a Profile,
+    shape: &'a LoadShape,
     generator: &'a mut dyn Generator,
     system: &'a System,
     /// Whether something has been retried after the load.
@@ -48,6 +49,7 @@ impl<'a> PhaseRunner<'a> {
                 recovery: plan.recovery,
                 client: plan.client,
                 profile: &plan.profile,
+                shape: &plan.shape,
                 generator,
                 system,
                 waited: false,
@@ -145,7 +147,8 @@ impl<'a> PhaseRunner<'a> {
         drain: Duration,
         stages: &mut dyn Stages,
     ) -> Result<(), RunError> {
-        let work = Work::Load { profile: self.profile, generator: &mut *self.generator, limit: Limit::Time(length) };
+        let shape = Some(self.shape).filter(|shape| phase == Phase::Load && **shape != LoadShape::default());
+        let work = Work::load(self.profile, &mut *self.generator, Limit::Time(length), shape);
         stages.run(Stage { phase, work, drain }).map(drop)
     }
 

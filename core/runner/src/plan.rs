@@ -48,6 +48,8 @@ pub struct RunPlan {
     pub agents: Option<agents::AgentSettings>,
     /// The texts of the files that agents need, by their settings.
     pub(crate) attached: BTreeMap<String, String>,
+    /// The stages, counts and graceful stop of the load phase.
+    pub shape: workload::LoadShape,
     /// The faults, timed from the start of the load phase.
     pub faults: Vec<Injection>,
     /// Where nodes and clients are, if the plan says so.

@@ -12,7 +12,7 @@ use measure::{GrowthMetric, Objective};
 use plan::reference::Section;
 use plan::{Diagnostics, Document, Growth, Rate, Share, Table};
 use sut::{System, SystemKind, Transport, WorkloadNeeds};
-use workload::{Generator, Profile, Workload};
+use workload::{Generator, LoadShape, Profile, Workload};
 
 use crate::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, model, online_checker_for};
 use crate::registry::{BackendKind, Registry};
@@ -215,7 +215,8 @@ impl Registry {
         // Faults name nodes.
         let _names = system.as_ref().map(System::use_node_names);
         let fixture = fixture::read(&root, system.as_mut(), backend);
-        let mut phases = PhaseSettings::from_plan(&root.section("phases"), system.as_ref());
+        let shape = root.table("load").map(|load| LoadShape::from_plan(&load)).unwrap_or_default();
+        let mut phases = PhaseSettings::from_plan(&root.section("phases"), system.as_ref(), &shape);
         let generator = Workload::from_plan(&root.section("workload"), seed.derive("workload"));
         let initial = initial(&root.section("workload"), system.as_ref());
         let profile = match generator.as_ref().and_then(|(_, generator)| generator.arrivals()) {
@@ -236,6 +237,10 @@ impl Registry {
         let regions = root.table("regions").and_then(|table| self.read_regions(&table, backend, nodes));
         let mut admin = AdminStep::from_plan(&root.section("admin"), phases.load, nodes);
         end_early(&mut phases, &root.section("phases"), &mut faults, &mut admin);
+        if shape.ends_by_count() && !(faults.is_empty() && admin.is_empty()) {
+            let message = "faults and admin operations come at fixed times, and this load has no fixed length";
+            root.error("load", message, "take `count` and `iterations` out, and set `phases.load`");
+        }
         let start_timeout = system.as_ref().map(|system| system.info().start_timeout);
         let recovery = RecoverySettings::from_plan(&root, start_timeout.unwrap_or_default());
         let mut check = OnlineCheck::from_plan(&root.section("check"));
@@ -263,6 +268,7 @@ impl Registry {
             initial,
             workload,
             profile: profile?,
+            shape,
             attached: agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
             agents,
             faults,
@@ -392,11 +398,11 @@ fn can_read(root: &Table<'_>, system: &System, generator: &dyn Generator) -> boo
 }
 
 impl PhaseSettings {
-    fn from_plan(table: &Table<'_>, system: Option<&System>) -> PhaseSettings {
+    fn from_plan(table: &Table<'_>, system: Option<&System>, shape: &LoadShape) -> PhaseSettings {
         let settle = system.map_or(Duration::from_secs(1), |system| system.info().settle);
         PhaseSettings {
-            warmup: table.or("warmup", Duration::from_secs(2)),
-            load: table.or("load", Duration::from_secs(30)),
+            warmup: table.or("warmup", shape.default_length().map_or(Duration::from_secs(2), |_| Duration::ZERO)),
+            load: table.or("load", shape.default_length().unwrap_or(Duration::from_secs(30))),
             settle: table.or("settle", settle),
             final_reads: table.or("final_reads", true),
         }
@@ -482,9 +488,8 @@ fn objectives(table: &Table<'_>, chosen: Option<&(&'static Workload, Box<dyn Gen
         all.push(Objective::Model(model));
     }
     all.extend(table.get("lost_writes").map(Objective::LostWrites));
-    for (key, quantile) in [("p50", 0.5), ("p99", 0.99), ("p999", 0.999)] {
-        all.extend(table.get(key).map(|limit| Objective::Latency(quantile, limit)));
-    }
+    let latencies = workload::percentiles::latency_limits(table);
+    all.extend(latencies.into_iter().map(|(quantile, limit)| Objective::Latency(quantile, limit)));
     all.extend(table.get::<Rate>("rate").map(|rate| Objective::Rate(rate.0)));
     all.extend(table.get::<Share>("error_share").map(|share| Objective::ErrorShare(share.0)));
     all.extend(table.get("recovery").map(Objective::Recovery));

@@ -78,6 +78,11 @@ pub trait Deployment: Send + Sync {
         self.endpoints(site).iter().map(SocketAddr::to_string).collect()
     }
 
+    /// By node, the Unix socket that replaces its endpoint. It may be shorter than the nodes.
+    fn unix_sockets(&self) -> Vec<Option<PathBuf>> {
+        Vec::new()
+    }
+
     /// The programs and accounts that it needs and that are not installed.
     fn missing(&self) -> Vec<MissingDependency> {
         Vec::new()

@@ -2,6 +2,7 @@
 //! polls. The agent stops sending and exits when the controller is gone or silent.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -10,9 +11,11 @@ use std::time::{Duration, Instant};
 
 use base::Time;
 use history::Phase;
-use load::{Control, EngineOptions, EngineTeam, Limit, OperationLog, Shard, Stage, StageReport, Tls, Work};
+use load::{
+    Control, EngineOptions, EngineTeam, Limit, OperationLog, ServerReport, Shard, Stage, StageReport, Tls, Work,
+};
 use remote::Channel;
-use workload::{Generator, Profile};
+use workload::{Generator, LoadShape, Profile};
 
 use crate::clock::{ClockBounds, ClockSample};
 use crate::job::Job;
@@ -32,6 +35,10 @@ pub struct AgentLoad {
     pub profile: Profile,
     /// TLS for the endpoints.
     pub tls: Option<Tls>,
+    /// The shape of the load phase.
+    pub shape: LoadShape,
+    /// See [`EngineTeam::use_unix_sockets`].
+    pub unix_sockets: Vec<Option<PathBuf>>,
     /// Reads the totals that the clients keep.
     pub counters: Box<dyn Fn() -> Counters + Send>,
     /// Text that is appended to the error of a stage, such as the end of a client's log.
@@ -46,13 +53,15 @@ impl AgentLoad {
             generator,
             profile,
             tls,
+            shape: LoadShape::default(),
+            unix_sockets: Vec::new(),
             counters: Box::new(Counters::new),
             error_details: Box::new(String::new),
         }
     }
 }
 
-type StageEnd = Result<(StageReport, u64), String>;
+type StageEnd = Result<(StageReport, Vec<ServerReport>, u64), String>;
 
 /// Is an agent on the standard streams until the controller is gone. `build` gets the job, and which
 /// of the agents this is. Its error goes to the controller.
@@ -72,12 +81,11 @@ pub fn serve(max_silence: Duration, build: impl FnOnce(Job, Shard) -> Result<Age
         Box::new(AgentLog { outbox, control, epoch, recorded, last_sent: Time::ZERO })
     };
     let built = build(Job::new(job, attachments), shard).and_then(|load| {
-        let AgentLoad { options, generator, profile, tls, counters, error_details } = load;
+        let AgentLoad { options, generator, profile, tls, shape, unix_sockets, counters, error_details } = load;
         let engine = EngineTeam::of_agent(shard, options, outboxes.iter().map(log).collect(), epoch, tls.as_ref());
-        Ok((
-            StageRunner { engine: engine.map_err(|error| error.to_string())?, generator, profile, error_details },
-            counters,
-        ))
+        let mut engine = engine.map_err(|error| error.to_string())?;
+        engine.use_unix_sockets(&unix_sockets);
+        Ok((StageRunner { engine, generator, profile, shape, error_details }, counters))
     });
     let readiness: Readiness =
         built.as_ref().map(|_| protocol::unix_ns(epoch)).map_err(|why| plan::secret::redact(why));
@@ -107,6 +115,7 @@ struct StageRunner {
     engine: EngineTeam,
     generator: Box<dyn Generator>,
     profile: Profile,
+    shape: LoadShape,
     error_details: Box<dyn Fn() -> String>,
 }
 
@@ -115,7 +124,7 @@ impl StageRunner {
     fn run(&mut self, order: StageOrder, start: Time, control: &Control) -> StageEnd {
         let phase = if order.is_warmup { Phase::Warmup } else { Phase::Load };
         let limit = Limit::Time(order.length);
-        let work = Work::Load { profile: &self.profile, generator: &mut *self.generator, limit };
+        let work = Work::load(&self.profile, &mut *self.generator, limit, (!order.is_warmup).then_some(&self.shape));
         self.engine.set_next_index(order.first_index);
         let report = self.engine.run_from(start, Stage { phase, work, drain: order.drain }, control, |_| {});
         let describe = |error| format!("{}{}", base::io_error::explain(&error), (self.error_details)());
@@ -123,7 +132,7 @@ impl StageRunner {
         for time in [&mut report.started, &mut report.ended, &mut report.drained] {
             *time = Time(order.start_ns) + time.since(start);
         }
-        Ok((report, self.engine.next_index()))
+        Ok((report, self.engine.servers(), self.engine.next_index()))
     }
 }
 

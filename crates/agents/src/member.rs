@@ -56,6 +56,7 @@ pub(crate) struct StageProgress {
     latency: Histogram,
     pub counters: Counters,
     report: Option<StageReport>,
+    pub servers: Vec<load::ServerReport>,
 }
 
 /// The stage that is running.
@@ -161,7 +162,9 @@ impl TeamMember {
             self.stage.counters = counters;
         }
         match reply.end {
-            Some(Ok((report, next_index))) => (self.stage.report, self.next_index) = (Some(report), next_index),
+            Some(Ok((report, servers, next_index))) => {
+                (self.stage.report, self.stage.servers, self.next_index) = (Some(report), servers, next_index);
+            }
             Some(Err(why)) => return Err(io::Error::other(format!("agent {}: {why}", self.results.load.name))),
             None => {
                 let (grants, stop, abort) = (self.grant(stage), control.is_stopped(), control.is_aborted());

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use base::Time;
 use history::Phase;
-use load::{Control, Limit, OutcomeCounts, Stage, StageReport, TICK, Tick, Work};
+use load::{Control, Limit, OutcomeCounts, ServerReport, Stage, StageReport, TICK, Tick, Work};
 use measure::Histogram;
 use report::{AgentsReport, LoadPart};
 
@@ -115,7 +115,10 @@ impl AgentTeam {
         control: &Control,
         on_progress: &mut dyn FnMut(TeamProgress<'_>),
     ) -> io::Result<StageReport> {
-        let Stage { phase, work: Work::Load { profile, generator, limit: Limit::Time(length) }, drain } = stage else {
+        let Stage { phase, work, drain } = stage;
+        let (Work::Load { profile, generator, limit: Limit::Time(length) }
+        | Work::ShapedLoad { profile, generator, limit: Limit::Time(length), .. }) = work
+        else {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "agents only send load for a time"));
         };
         let (start, first_index) = (self.next_start(), self.next_index());
@@ -205,6 +208,11 @@ impl AgentTeam {
             *sums.entry(name.clone()).or_default() += count;
         }
         sums
+    }
+
+    /// As [`load::EngineTeam::servers`].
+    pub fn servers(&self) -> Vec<ServerReport> {
+        ServerReport::merge_all(self.members.iter().map(|member| &member.stage.servers[..]))
     }
 
     /// The last stage by agent and region, and which agents were lost.

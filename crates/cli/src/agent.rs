@@ -10,8 +10,9 @@ use agents::{AgentLoad, Job, MemoryFile};
 use base::io_error::at;
 use clap::Args;
 
-use crate::arguments::{Command, LoadOptions};
+use crate::arguments::Command;
 use crate::exit::{CliResult, Exit};
+use crate::load::LoadOptions;
 
 /// Options of `agent`.
 #[derive(Args, Debug)]
@@ -53,7 +54,8 @@ fn build_url_load(job: Job) -> Result<AgentLoad, String> {
     let copies = copy_files(&mut options, &mut |_| Ok(contents.next().unwrap_or_default()));
     let _copies = copies.map_err(|error| error.to_string())?;
     let control = ::load::Control::new();
-    url_load::agent_load(&crate::load::read_config(&urls, &options, &control)?).map_err(|error| error.to_string())
+    let (config, extras) = crate::load::read_config(&urls, &options, &control)?;
+    url_load::agent_load(&config, &extras).map_err(|error| error.to_string())
 }
 
 /// Makes every option that names an input file name a copy in memory. A new option of that kind
@@ -72,6 +74,8 @@ fn copy_files(
     if let Some(file) = options.data.as_deref().and_then(|data| data.strip_prefix('@')) {
         options.data = Some(format!("@{}", copy(Path::new(file))?.display()));
     }
-    options.ca = options.ca.as_deref().map(&mut copy).transpose()?;
+    for file in [&mut options.ca, &mut options.cert, &mut options.key].into_iter().flatten() {
+        *file = copy(file)?;
+    }
     Ok(copies)
 }

@@ -112,7 +112,7 @@ pub enum Command {
         #[arg(required = true, value_name = "URL")]
         urls: Vec<String>,
         #[command(flatten)]
-        options: LoadOptions,
+        options: Box<crate::load::LoadOptions>,
     },
     /// Search reference protocols for bugs in a deterministic simulator
     #[command(before_help = help::sim_modes(), help_template = help::SIM_TEMPLATE, after_help = help::SIM)]
@@ -340,69 +340,6 @@ pub struct CapacityOptions {
     pub runs: PathBuf,
 }
 
-/// Options of `load`.
-#[derive(Args, Debug, Clone)]
-pub struct LoadOptions {
-    /// Requests per second, like `5k/s`: an open loop
-    #[arg(short = 'R', long, value_name = "RATE")]
-    pub rate: Option<String>,
-    /// Most requests in flight at once, each on a connection of its own [default: 64, or 256 with
-    /// `--rate`]
-    #[arg(short = 'c', long, value_name = "N")]
-    pub processes: Option<String>,
-    /// How long each process waits after a response. With `-c 50k --think 30s`, many connections
-    /// are open and mostly idle
-    #[arg(long, value_name = "TIME", conflicts_with = "rate")]
-    pub think: Option<String>,
-    /// How each request gets one of several servers (`assize balance` shows what the rules do)
-    #[arg(long, value_name = "RULE", default_value = "two-choices", value_parser = rule)]
-    pub balance: ::balance::Rule,
-    /// Threads that share the requests. One sends about 100 000 a second
-    #[arg(short = 't', long, value_name = "N", default_value_t = 1)]
-    pub threads: usize,
-    /// Hosts that share the load, like `a,b=eu`: ssh destinations or `local`, each with an optional
-    /// region. Rate and processes are those of all together, threads those of each
-    #[arg(long, value_name = "HOSTS", value_delimiter = ',', value_parser = agents::AgentSpec::parse)]
-    pub agents: Vec<agents::AgentSpec>,
-    /// How long
-    #[arg(short = 'z', long = "for", value_name = "TIME", default_value = "10s")]
-    pub length: String,
-    /// Load for so long before measuring
-    #[arg(long, value_name = "TIME", default_value = "1s")]
-    pub warmup: String,
-    /// The method [default: GET, or POST with `--data`]
-    #[arg(short = 'm', long, value_name = "METHOD")]
-    pub method: Option<String>,
-    /// A header, like `Accept: text/html`; can be repeated
-    #[arg(short = 'H', long, value_name = "HEADER")]
-    pub header: Vec<String>,
-    /// The body; `@FILE` takes it from a file
-    #[arg(short = 'd', long, value_name = "TEXT")]
-    pub data: Option<String>,
-    /// Send requests as a Poisson process, as independent users do, not evenly spaced
-    #[arg(long, requires = "rate")]
-    pub poisson: bool,
-    /// How long a request may wait for a connection, and again for its answer
-    #[arg(long, value_name = "TIME", default_value = "5s")]
-    pub timeout: String,
-    /// What must be reached, like `p99 < 20ms`, `rate > 4k/s` or `errors < 1%`; can be repeated.
-    /// Missed: exit code 1
-    #[arg(long, value_name = "OBJECTIVE")]
-    pub objective: Vec<String>,
-    /// Trust the certificates of this PEM file instead of this machine's
-    #[arg(long, value_name = "FILE")]
-    pub ca: Option<PathBuf>,
-    /// Accept any certificate
-    #[arg(long)]
-    pub insecure: bool,
-    /// Print the results as one JSON object
-    #[arg(long)]
-    pub json: bool,
-    /// Print only the results
-    #[arg(short, long)]
-    pub quiet: bool,
-}
-
 /// Subcommands of `maelstrom`.
 #[derive(Subcommand, Debug)]
 pub enum MaelstromCommand {
@@ -612,7 +549,7 @@ fn at_least_one(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|number| *number > 0).ok_or_else(|| "expected a number of at least 1".to_string())
 }
 
-fn rule(text: &str) -> Result<::balance::Rule, String> {
+pub fn rule(text: &str) -> Result<::balance::Rule, String> {
     let names: Vec<&str> = ::balance::Rule::NAMES.iter().map(|(name, _)| *name).collect();
     let known = ::balance::Rule::NAMES.iter().find(|(name, _)| *name == text).map(|(_, rule)| *rule);
     known.ok_or_else(|| format!("the rules are {}", names.join(", ")))

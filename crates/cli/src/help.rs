@@ -122,7 +122,8 @@ above counts as an infinite latency, so quick errors meet no objective.
 Examples:
   assize load http://127.0.0.1:8080/ --rate 5k/s --for 30s
   assize load http://127.0.0.1:8080/ --rate 1k/s --objective 'p99 < 20ms' --objective 'errors < 0.1%'
-  assize load http://127.0.0.1:8080/orders -d '{\"item\": 1}' -H 'Content-Type: application/json'
+  assize load http://127.0.0.1:8080/orders -d '{\"item\": 1}'
+  assize load http://127.0.0.1:8080/ --stages 30s:50,1m:50,10s:0 --report load.html
   assize load https://127.0.0.1:8443/ --processes 64 --ca my-ca.pem
   assize load http://127.0.0.1:8081/ http://127.0.0.1:8082/ --balance least-loaded";
 

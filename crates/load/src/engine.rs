@@ -19,11 +19,11 @@ use crate::operation_log::OperationLog;
 use crate::options::{EngineOptions, Requester, TargetPolicy};
 use crate::pauses::Pauses;
 use crate::processes::{InFlight, Processes};
-use crate::report::{StageReport, TICK, Tick, per_second};
+use crate::report::{ServerReport, StageReport, TICK, Tick, per_second};
 use crate::shard::Shard;
 use crate::sockets::Sockets;
 use crate::source::{NextOperation, OperationOrigin, Source};
-use crate::stage::{Control, Stage, Work};
+use crate::stage::{Control, Stage};
 use crate::transport::Transport;
 
 mod completion;
@@ -49,6 +49,8 @@ pub struct Engine<W: Transport = Sockets> {
     nodes: usize,
     target: TargetPolicy,
     balancer: Option<Balancer>,
+    /// With a balancer: the last stage by server.
+    pub(crate) servers: Vec<ServerReport>,
     redirects: bool,
     timeout: Duration,
     spin: Duration,
@@ -121,6 +123,7 @@ impl<W: Transport> Engine<W> {
             balancer: options
                 .balance
                 .map(|rule| Balancer::new(rule, nodes, options.seed.derive("balance").nth(u64::from(shard.first)))),
+            servers: Vec::new(),
             redirects: options.redirects,
             timeout: options.timeout,
             spin: if W::REAL { options.spin.budget(shard.of) } else { Duration::ZERO },
@@ -170,7 +173,7 @@ impl<W: Transport> Engine<W> {
     ) -> io::Result<StageReport> {
         // A closed loop keeps a core busy; only an open one sleeps between arrivals and must wake
         // on time.
-        let open = matches!(stage.work, Work::Load { profile: Profile::Open(_), .. });
+        let open = matches!(stage.work.profile(), Some(Profile::Open(_)));
         let _punctual = W::REAL.then(|| PriorityGuard::new(open));
         // A closed loop needs each response immediately, to send the next operation.
         self.network.note_arrivals(W::REAL && open);
@@ -188,6 +191,10 @@ impl<W: Transport> Engine<W> {
             report.machine = SchedulerStats::now().since(before);
         }
         outcome.map(|()| report)
+    }
+
+    pub(crate) fn transport(&mut self) -> &mut W {
+        &mut self.network.wires
     }
 
     /// The time on the run's clock.
@@ -271,6 +278,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         if stage.phase == Phase::Load {
             source.resume(paused, start);
         }
+        engine.servers = vec![ServerReport::default(); if engine.balancer.is_some() { engine.nodes } else { 0 }];
         engine.answers = vec![None; source.length()];
         let window = TickWindow { since: start, asked: 0, answered: 0, latency: Histogram::new() };
         let report = StageReport::new(stage.phase, start, source.length());

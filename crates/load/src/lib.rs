@@ -67,7 +67,7 @@ pub use machine::SchedulerStats;
 pub use operation_log::OperationLog;
 pub use options::{EngineOptions, Requester, Spin, TargetPolicy};
 pub use program::Programs;
-pub use report::{OutcomeCounts, StageReport, TICK, Tick, is_answered};
+pub use report::{OutcomeCounts, ServerReport, StageReport, TICK, Tick, is_answered};
 pub use settings::{CLIENT, Settings};
 pub use shard::Shard;
 pub use sockets::{Socket, Sockets};

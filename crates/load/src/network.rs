@@ -42,7 +42,7 @@ const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// The groups, each a client with a connection to each node that it speaks to.
 pub(crate) struct Network<W: Transport> {
-    wires: W,
+    pub(crate) wires: W,
     nodes: usize,
     connect_timeout: Duration,
     clients: Vec<Box<dyn Client>>,

@@ -65,6 +65,39 @@ impl OutcomeCounts {
     }
 }
 
+/// The operations that a balancer has sent to one server.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ServerReport {
+    /// How they ended.
+    pub counts: OutcomeCounts,
+    /// As [`StageReport::latency`].
+    pub latency: Histogram,
+}
+
+impl ServerReport {
+    pub(crate) fn add(&mut self, completion: &Completion, latency: Duration) {
+        self.counts.add(completion);
+        match completion.is_answer() && completion.error != ErrorKind::Unexpected {
+            true => self.latency.record(latency.as_nanos() as u64),
+            false => self.latency.record_infinite(),
+        }
+    }
+
+    /// Merges the reports of several engines, server by server.
+    pub fn merge_all<'r>(engines: impl Iterator<Item = &'r [ServerReport]>) -> Vec<ServerReport> {
+        let mut merged = Vec::new();
+        for servers in engines {
+            merged.resize(merged.len().max(servers.len()), ServerReport::default());
+            for (sum, server) in merged.iter_mut().zip(servers) {
+                sum.counts.merge(&server.counts);
+                sum.latency.merge(&server.latency);
+            }
+        }
+        merged
+    }
+}
+
 /// See [`Completion::is_answer`].
 pub fn is_answered(completion: &Completion) -> bool {
     completion.is_answer()

@@ -5,6 +5,7 @@ use std::io;
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
@@ -32,6 +33,8 @@ pub struct Sockets {
     /// When the run's clock began: monotone over all threads of the machine.
     epoch: Instant,
     endpoints: Vec<SocketAddr>,
+    /// By node, where one replaces its endpoint.
+    pub(crate) unix_sockets: Vec<Option<PathBuf>>,
     programs: Option<Programs>,
     /// How long a node's kernel may leave bytes unacknowledged before the connection counts as
     /// broken. Without it, a connection through a healed partition would wait for the next
@@ -70,6 +73,7 @@ impl Sockets {
             epoll,
             epoch,
             endpoints,
+            unix_sockets: Vec::new(),
             programs,
             silence,
             tls: None,
@@ -84,6 +88,18 @@ impl Sockets {
     #[must_use]
     pub fn secured(self, tls: Option<Tls>) -> Sockets {
         Sockets { tls, ..self }
+    }
+
+    /// A Unix socket connects at once, or not at all: also a full backlog refuses.
+    fn dial_unix(&mut self, path: &Path, data: u64) -> io::Result<DialResult<Socket>> {
+        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+        let socket = net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
+        self.descriptors.admit(&socket)?;
+        if net::connect(&socket, &net::SocketAddrUnix::new(path)?).is_err() {
+            return Ok(DialResult::Refused);
+        }
+        self.watch(&socket, data)?;
+        Ok(DialResult::Up(Socket::Plain(socket)))
     }
 
     fn watch(&self, socket: &OwnedFd, data: u64) -> io::Result<()> {
@@ -106,6 +122,9 @@ impl Transport for Sockets {
             let socket = programs.dial(group, node)?;
             self.watch(&socket, data)?;
             return Ok(DialResult::Up(Socket::Plain(socket)));
+        }
+        if let Some(Some(path)) = self.unix_sockets.get(node.index()).cloned() {
+            return self.dial_unix(&path, data);
         }
         let address = self.endpoints[node.index()];
         let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::Time;
 use history::{Invocation, Request};
 use proto::Target;
-use workload::{ArrivalCursor, Continuation, Generator, Profile};
+use workload::{ArrivalCursor, Continuation, Generator, LoadShape, Profile};
 
 use crate::pauses::Pauses;
 use crate::shard::Shard;
@@ -78,6 +78,7 @@ pub struct OpenLoop {
     warm: bool,
     /// Processes that go on by themselves.
     pauses: Pauses,
+    graceful: GracefulStop,
 }
 
 /// Processes that send their next operation when the previous one completes.
@@ -90,8 +91,30 @@ pub struct ClosedLoop {
     end: Time,
     /// The processes and when each sends next, in that order.
     thinking: VecDeque<(Time, u32)>,
+    start: Time,
+    shape: LoadShape,
+    /// How many operations each process has begun.
+    iterations: Vec<u64>,
     /// Processes that go on by themselves.
     pauses: Pauses,
+    graceful: GracefulStop,
+}
+
+/// Lets the scenarios that have begun finish.
+#[derive(Clone, Copy)]
+struct GracefulStop {
+    /// No step is sent from then on.
+    deadline: Time,
+    /// Whether the stage waits for them. Without a shape it does not.
+    waits: bool,
+    /// The processes that have begun an operation or a scenario, and not finished it.
+    busy: usize,
+}
+
+impl GracefulStop {
+    fn is_over(self, now: Time) -> bool {
+        !self.waits || self.busy == 0 || now >= self.deadline
+    }
 }
 
 /// The limits of a load in time and in operations.
@@ -103,11 +126,12 @@ struct LoadBounds {
     most: u64,
     base: u64,
     shard: Shard,
+    graceful: GracefulStop,
 }
 
 impl OpenLoop {
     fn new(mut cursor: ArrivalCursor, span: LoadBounds, processes: usize) -> Self {
-        let LoadBounds { start, end, most, base, shard } = span;
+        let LoadBounds { start, end, most, base, shard, graceful } = span;
         let next = cursor.due(shard.nth(0)).map(|after| start + after);
         let free = (0..processes as u32).collect();
         OpenLoop {
@@ -123,6 +147,7 @@ impl OpenLoop {
             free,
             warm: false,
             pauses: Pauses::default(),
+            graceful,
         }
     }
 
@@ -151,19 +176,43 @@ impl OpenLoop {
 }
 
 impl ClosedLoop {
-    fn new(processes: usize, think: Duration, span: LoadBounds) -> Self {
-        let LoadBounds { start, end, most, base, shard } = span;
+    fn new(processes: usize, think: Duration, shape: LoadShape, span: LoadBounds) -> Self {
+        let LoadBounds { start, end, most, base, shard, graceful } = span;
         // Spread over one think time, or all would connect and send at the same instants.
         let (spread, all) = (think.min(end.since(start)), (processes as u64 * u64::from(shard.of)) as f64);
-        let first_send = |process: u32| start + spread.mul_f64(shard.nth(process.into()) as f64 / all);
-        let thinking = (0..processes as u32).map(|process| (first_send(process), process)).collect();
-        ClosedLoop { think, base, shard, asked: 0, most, end, thinking, pauses: Pauses::default() }
+        let (thinking, iterations, pauses) = (VecDeque::new(), vec![0; processes], Pauses::default());
+        let mut closed = ClosedLoop {
+            think,
+            base,
+            shard,
+            asked: 0,
+            most,
+            end,
+            thinking,
+            start,
+            shape,
+            iterations,
+            pauses,
+            graceful,
+        };
+        for process in 0..processes as u32 {
+            closed.think(start + spread.mul_f64(shard.nth(process.into()) as f64 / all), process);
+        }
+        closed
     }
-}
 
-impl ClosedLoop {
-    /// Nearly always all think for the same time, so that the last comes last.
+    /// Whether no process will begin another operation.
+    fn has_begun_all(&self) -> bool {
+        let all_stopped = self.thinking.is_empty() && self.graceful.busy == 0;
+        self.asked == self.most || (self.shape.iterations.is_some() && all_stopped)
+    }
+
+    /// Queues a process for its next operation, unless the shape has none for it.
     fn think(&mut self, until: Time, process: u32) {
+        let has_more = self.shape.iterations.is_none_or(|limit| self.iterations[process as usize] < limit);
+        let active = self.shape.next_active(self.shard.nth(process.into()), until.since(self.start));
+        let Some(until) = active.filter(|_| has_more).map(|after| self.start + after) else { return };
+        // Nearly always all think for the same time, so that the last comes last.
         let place = match self.thinking.back() {
             Some((last, _)) if *last > until => self.thinking.partition_point(|(other, _)| *other <= until),
             _ => self.thinking.len(),
@@ -203,6 +252,7 @@ impl<'a> Source<'a> {
         processes: usize,
         shard: Shard,
     ) -> io::Result<(Source<'a>, Option<&'a mut dyn Generator>)> {
+        let shape = work.shape();
         let (profile, generator, limit) = match work {
             Work::List { requests, within } => {
                 let listed = ListEntries::Requests(requests);
@@ -212,13 +262,18 @@ impl<'a> Source<'a> {
                 let listed = ListEntries::Invocations(invocations);
                 return Ok((Source::List(ListSource::new(listed, start, start + within, processes)), None));
             }
-            Work::Load { profile, generator, limit } => (profile, generator, limit),
+            Work::Load { profile, generator, limit } | Work::ShapedLoad { profile, generator, limit, .. } => {
+                (profile, generator, limit)
+            }
         };
         let (end, most) = match limit {
             Limit::Time(span) => (start + span, u64::MAX),
             Limit::Operations(most) => (Time::MAX, shard.share(most)),
         };
-        let span = LoadBounds { start, end, most, base, shard };
+        let (waits, shape) = (shape.is_some(), shape.cloned().unwrap_or_default());
+        let most = shape.count.map_or(most, |count| most.min(shard.share(count)));
+        let graceful = GracefulStop { deadline: end + shape.graceful_stop, waits, busy: 0 };
+        let span = LoadBounds { start, end, most, base, shard, graceful };
         let source = match profile {
             Profile::Open(arrivals) => {
                 Source::Open(OpenLoop::new(ArrivalCursor::new(arrivals.clone()), span, processes))
@@ -228,7 +283,7 @@ impl<'a> Source<'a> {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
             }
             &Profile::Closed { processes, think } => {
-                Source::Closed(ClosedLoop::new(shard.share(processes as u64) as usize, think, span))
+                Source::Closed(ClosedLoop::new(shard.share(processes as u64) as usize, think, shape, span))
             }
         };
         Ok((source, Some(generator)))
@@ -258,7 +313,7 @@ impl Source<'_> {
 
     /// The next operation that can be sent now.
     pub fn take(&mut self, now: Time) -> Option<NextOperation> {
-        let end = self.end();
+        let end = self.graceful().map_or(now, |graceful| graceful.deadline);
         if let Some((ready, process, index)) = self.pauses().and_then(|pauses| pauses.take(now, end)) {
             return Some(NextOperation { process, ready, what: OperationOrigin::Again(index) });
         }
@@ -267,6 +322,7 @@ impl Source<'_> {
                 let process = *open.free.front()?;
                 let (index, due) = open.queue.pop_front()?;
                 open.free.pop_front();
+                open.graceful.busy += 1;
                 Some(NextOperation { process, ready: due, what: OperationOrigin::Scheduled(index) })
             }
             Source::Closed(closed) => {
@@ -277,6 +333,8 @@ impl Source<'_> {
                 closed.thinking.pop_front();
                 let index = closed.base + closed.shard.nth(closed.asked);
                 closed.asked += 1;
+                closed.iterations[process as usize] += 1;
+                closed.graceful.busy += 1;
                 Some(NextOperation { process, ready, what: OperationOrigin::Again(index) })
             }
             Source::List(list) => {
@@ -324,8 +382,17 @@ impl Source<'_> {
             Source::Closed(closed) => closed.thinking.retain(|(_, process)| !busy.contains(process)),
             Source::List(_) => {}
         }
+        self.graceful().into_iter().for_each(|graceful| graceful.busy += busy.len());
         if let Some(pauses) = self.pauses() {
             paused.iter().for_each(|(until, process, index)| pauses.add(until.max(start), process, index));
+        }
+    }
+
+    fn graceful(&mut self) -> Option<&mut GracefulStop> {
+        match self {
+            Source::Open(open) => Some(&mut open.graceful),
+            Source::Closed(closed) => Some(&mut closed.graceful),
+            Source::List(_) => None,
         }
     }
 
@@ -346,6 +413,7 @@ impl Source<'_> {
 
     /// A process has been answered.
     pub fn freed(&mut self, process: u32, now: Time) {
+        self.graceful().into_iter().for_each(|graceful| graceful.busy = graceful.busy.saturating_sub(1));
         match self {
             Source::Open(open) if open.warm => open.free.push_front(process),
             Source::Open(open) => open.free.push_back(process),
@@ -357,11 +425,13 @@ impl Source<'_> {
     /// When the next operation can be sent, if nothing else happens.
     pub fn next(&self) -> Option<Time> {
         match self {
-            Source::Open(open) => earliest(open.next().filter(|_| !open.free.is_empty()), open.pauses.next(open.end)),
+            Source::Open(open) => {
+                earliest(open.next().filter(|_| !open.free.is_empty()), open.pauses.next(open.graceful.deadline))
+            }
             Source::Closed(closed) => {
                 let first = closed.thinking.front().map(|(ready, _)| *ready);
                 let first = first.filter(|ready| *ready < closed.end && closed.asked < closed.most);
-                earliest(first, closed.pauses.next(closed.end))
+                earliest(first, closed.pauses.next(closed.graceful.deadline))
             }
             Source::List(_) => None,
         }
@@ -386,8 +456,8 @@ impl Source<'_> {
     /// Whether nothing more will be sent, whatever responses arrive.
     pub fn is_over(&self, now: Time) -> bool {
         match self {
-            Source::Open(open) => open.queue.is_empty() && open.is_admitted(now),
-            Source::Closed(closed) => now >= closed.end || closed.asked == closed.most,
+            Source::Open(open) => open.queue.is_empty() && open.is_admitted(now) && open.graceful.is_over(now),
+            Source::Closed(closed) => (now >= closed.end || closed.has_begun_all()) && closed.graceful.is_over(now),
             Source::List(list) => now >= list.end || list.asked == list.listed.len(),
         }
     }
@@ -400,6 +470,7 @@ impl Source<'_> {
             Source::List(list) => &mut list.end,
         };
         *end = now.min(*end);
+        self.graceful().into_iter().for_each(|graceful| graceful.deadline = now.min(graceful.deadline));
     }
 
     /// When the stage stops asking by itself; [`Time::MAX`] if it is limited by count.

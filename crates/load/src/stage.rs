@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use history::{Invocation, Phase, Request};
 use proto::Target;
-use workload::{Generator, Profile};
+use workload::{Generator, LoadShape, Profile};
 
 /// One part of a run: which operations are sent, and for how long.
 pub struct Stage<'a> {
@@ -31,6 +31,17 @@ pub enum Work<'a> {
         /// Until when.
         limit: Limit,
     },
+    /// The same in a shape.
+    ShapedLoad {
+        /// When.
+        profile: &'a Profile,
+        /// The workload's generator.
+        generator: &'a mut dyn Generator,
+        /// Until when, at the latest.
+        limit: Limit,
+        /// Its stages, counts and graceful stop.
+        shape: &'a LoadShape,
+    },
     /// These, once each, as soon as a process is free.
     List {
         /// The requests and their targets.
@@ -45,6 +56,33 @@ pub enum Work<'a> {
         /// Until when, at the latest.
         within: Duration,
     },
+}
+
+impl<'a> Work<'a> {
+    /// A load, with a shape or without.
+    pub fn load(
+        profile: &'a Profile,
+        generator: &'a mut dyn Generator,
+        limit: Limit,
+        shape: Option<&'a LoadShape>,
+    ) -> Self {
+        match shape {
+            Some(shape) => Work::ShapedLoad { profile, generator, limit, shape },
+            None => Work::Load { profile, generator, limit },
+        }
+    }
+
+    /// Its profile; `None` for a list.
+    pub fn profile(&self) -> Option<&'a Profile> {
+        match self {
+            Work::Load { profile, .. } | Work::ShapedLoad { profile, .. } => Some(profile),
+            Work::List { .. } | Work::Invocations { .. } => None,
+        }
+    }
+
+    pub(crate) fn shape(&self) -> Option<&'a LoadShape> {
+        if let Work::ShapedLoad { shape, .. } = self { Some(shape) } else { None }
+    }
 }
 
 /// When a stage stops sending.

@@ -7,6 +7,7 @@
 use std::io;
 use std::iter;
 use std::panic::resume_unwind;
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ use measure::Histogram;
 use crate::engine::{Engine, OnTick};
 use crate::operation_log::OperationLog;
 use crate::options::EngineOptions;
-use crate::report::{StageReport, Tick};
+use crate::report::{ServerReport, StageReport, Tick};
 use crate::shard::Shard;
 use crate::sockets::Sockets;
 use crate::stage::{Control, Stage, Work};
@@ -96,11 +97,7 @@ impl EngineTeam {
     /// As [`Engine::run`]: of the first engine that failed, which ends the others. Also when there
     /// are fewer generators than engines.
     pub fn run(&mut self, stage: Stage<'_>, control: &Control, on_tick: impl FnMut(&Tick)) -> io::Result<StageReport> {
-        let delay = if self.engines.len() > 1 && matches!(stage.work, Work::Load { .. }) {
-            START_DELAY
-        } else {
-            Duration::ZERO
-        };
+        let delay = if self.engines.len() > 1 && stage.work.profile().is_some() { START_DELAY } else { Duration::ZERO };
         self.run_from(self.now() + delay, stage, control, on_tick)
     }
 
@@ -116,8 +113,11 @@ impl EngineTeam {
         mut on_tick: impl FnMut(&Tick),
     ) -> io::Result<StageReport> {
         let Stage { phase, work, drain } = stage;
+        let shape = work.shape();
         match work {
-            Work::Load { profile, generator, limit } if self.engines.len() > 1 => {
+            Work::Load { profile, generator, limit } | Work::ShapedLoad { profile, generator, limit, .. }
+                if self.engines.len() > 1 =>
+            {
                 let generators = generator.shards();
                 if generators.len() < self.engines.len() {
                     let text = "this workload cannot be split across threads: choose `client.threads = 1`";
@@ -125,7 +125,7 @@ impl EngineTeam {
                 }
                 let stages = generators.iter_mut().map(|generator| {
                     let generator = &mut **generator;
-                    Stage { phase, work: Work::Load { profile, generator, limit }, drain }
+                    Stage { phase, work: Work::load(profile, generator, limit, shape), drain }
                 });
                 self.run_together(start, stages.collect(), control, on_tick)
             }
@@ -191,6 +191,16 @@ impl EngineTeam {
     /// As [`Engine::take_answers`].
     pub fn take_answers(&mut self) -> Vec<Option<Answer>> {
         self.engines[0].take_answers()
+    }
+
+    /// The last stage by server, if the engines balance the load; else nothing.
+    pub fn servers(&self) -> Vec<ServerReport> {
+        ServerReport::merge_all(self.engines.iter().map(|engine| &engine.servers[..]))
+    }
+
+    /// Connects to these Unix sockets instead of the endpoints at the same positions.
+    pub fn use_unix_sockets(&mut self, paths: &[Option<PathBuf>]) {
+        self.engines.iter_mut().for_each(|engine| engine.transport().unix_sockets = paths.to_vec());
     }
 
     /// As [`Engine::stop_recording`].

@@ -9,12 +9,12 @@
 //! CPU-seconds to a release build (among them `nom` and a second `base64`) to replace 35 lines for
 //! a frozen format. The tests read the output back with that crate instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::time::Duration;
 
-use base::Time;
+use base::{NodeId, Time};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
@@ -26,6 +26,9 @@ use crate::series::{Span, latency};
 
 /// How long a line is.
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The node of an operation that was never sent.
+const NO_SERVER: NodeId = NodeId(u16::MAX);
 
 /// The operations that were due within `span`, as an interval log. `began` is the start of the span
 /// in seconds of the Unix epoch.
@@ -43,19 +46,23 @@ pub fn hlog_with_steps(
     // A tag has no commas or spaces.
     let tag = |step: &String| step.replace(": ", ":").replace(|c: char| c == ',' || c.is_whitespace(), "_");
     let tags: Vec<String> = steps.iter().map(tag).collect();
-    let mut due: Vec<(Time, Function, u32, Latency)> = operations
+    let server = |operation: &Operation| if operation.was_never_sent() { NO_SERVER } else { operation.node };
+    let mut due: Vec<(Time, Function, u32, NodeId, Latency)> = operations
         .into_iter()
         .filter(|operation| span.contains(operation.due))
-        .map(|operation| (operation.due, operation.request.function, operation.request.key, latency(&operation)))
+        .map(|operation| {
+            (operation.due, operation.request.function, operation.request.key, server(&operation), latency(&operation))
+        })
         .collect();
     due.sort_unstable();
+    let servers: BTreeSet<NodeId> = due.iter().map(|(.., node, _)| *node).filter(|node| *node != NO_SERVER).collect();
     let mut out = head(began);
     let mut rest = &due[..];
     let mut start = span.start;
     while start < span.end {
         let end = span.end.min(start + INTERVAL);
         let (here, later) = rest.split_at(rest.partition_point(|(due, ..)| *due < end));
-        put_interval(&mut out, Span { start, end }, start - span.start, here, &tags);
+        put_interval(&mut out, Span { start, end }, start - span.start, here, &tags, servers.len() > 1);
         (rest, start) = (later, end);
     }
     out
@@ -76,15 +83,20 @@ fn put_interval(
     out: &mut String,
     span: Span,
     since: Duration,
-    operations: &[(Time, Function, u32, Latency)],
+    operations: &[(Time, Function, u32, NodeId, Latency)],
     tags: &[String],
+    by_server: bool,
 ) {
     let mut all = Histogram::new();
     let mut functions: BTreeMap<Function, Histogram> = BTreeMap::new();
     let mut steps: BTreeMap<&str, Histogram> = BTreeMap::new();
-    for (_, function, key, latency) in operations {
+    let mut servers: BTreeMap<NodeId, Histogram> = BTreeMap::new();
+    for (_, function, key, node, latency) in operations {
         let nanos = latency.nanos().unwrap_or(MAX_NANOS);
         functions.entry(*function).or_default().record(nanos);
+        if by_server && *node != NO_SERVER {
+            servers.entry(*node).or_default().record(nanos);
+        }
         if let Some(tag) = tags.get(*key as usize) {
             steps.entry(tag).or_default().record(nanos);
         }
@@ -92,6 +104,7 @@ fn put_interval(
     functions.values().for_each(|histogram| all.merge(histogram));
     let tagged = functions.iter().map(|(function, histogram)| (format!("Tag={function},"), histogram));
     let tagged = tagged.chain(steps.iter().map(|(step, histogram)| (format!("Tag={step},"), histogram)));
+    let tagged = tagged.chain(servers.iter().map(|(node, histogram)| (format!("Tag=server:{node},"), histogram)));
     for (tag, histogram) in std::iter::once((String::new(), &all)).chain(tagged) {
         let (since, length) = (since.as_secs_f64(), span.length().as_secs_f64());
         let longest = histogram.max().and_then(Latency::nanos).unwrap_or(0) as f64 / 1e6;

@@ -5,7 +5,7 @@
 //! - [`Histogram`]: latencies in constant memory, three significant digits; operations never
 //!   answered count as infinite.
 //! - [`hlog()`]: latencies as an interval log for HdrHistogram's tools.
-//! - [`steps()`]: the same for each step of scenarios.
+//! - [`steps()`]: the same for each step of scenarios; [`servers()`]: for each server.
 //! - [`Series`]: the same over time, window by window.
 //! - [`recovery`]: how long a fault was felt, and the longest gap without an `ok`.
 //! - [`growth`]: what grows over a long run: memory, open files and disk of each node, and latency.
@@ -34,6 +34,7 @@ mod paired;
 pub mod recovery;
 pub mod scalability;
 mod series;
+mod servers;
 mod steps;
 mod trend;
 mod unpaired;
@@ -50,6 +51,7 @@ pub use overload::{Overload, Stress};
 pub use paired::{CONFIDENCE, Interval, MAX_PAIRS, Paired, median};
 pub use recovery::{FaultSpan, LoopMode, Recovery, RecoveryOutcome};
 pub use series::{Series, Span, Window};
+pub use servers::servers;
 pub use steps::{ScenarioMetrics, StepMetrics, steps};
 pub use trend::{Point, Trend, TrendDirection};
 pub use unpaired::Unpaired;

@@ -65,7 +65,7 @@ pub fn steps(
 }
 
 impl StepMetrics {
-    fn count(&mut self, operation: &Operation) {
+    pub(crate) fn count(&mut self, operation: &Operation) {
         self.outcomes.count(operation);
         self.unexpected += u64::from(operation.completion.error == ErrorKind::Unexpected);
         self.latency.record_latency(latency(operation));

@@ -6,7 +6,7 @@
 
 use draw::{Markup, markup};
 
-use crate::results::{Check, Fault, Objective, ObjectiveStatus, RunResults, Verdict};
+use crate::results::{Check, Fault, LatencyUs, Objective, ObjectiveStatus, Operations, RunResults, Verdict};
 use crate::show;
 use crate::skipped::SkippedFault;
 
@@ -81,13 +81,28 @@ fn suite(name: &str, cases: &[Case], results: &RunResults) -> Markup {
     let seconds: f64 = cases.iter().map(|case| finite(case.seconds)).sum();
     let totals = totals(&cases.iter().collect::<Vec<_>>());
     let mut xml = markup!("  <testsuite name=\"{}\" {} time=\"{:.3}\">\n", name, totals, seconds);
-    xml += markup!("    <properties><property name=\"seed\" value=\"{}\"/></properties>\n", results.seed);
+    let figures = (name == "check").then(|| figures(results));
+    xml += markup!("    <properties><property name=\"seed\" value=\"{}\"/>{}</properties>\n", results.seed, figures);
     for case in cases {
         let names = markup!(r#"classname="{}.{}" name="{}""#, results.name, name, case.name);
         let (seconds, body) = (finite(case.seconds), body(&case.outcome, results));
         xml += markup!("    <testcase {} time=\"{:.3}\">{}</testcase>\n", names, seconds, body);
     }
     xml + markup!("  </testsuite>\n")
+}
+
+/// A property for each step and each server.
+fn figures(results: &RunResults) -> Markup {
+    let steps =
+        results.steps.iter().map(|it| (format!("step {}: {}", it.scenario, it.name), it.operations, it.latency_us));
+    let servers = results.servers.iter().map(|it| (format!("server {}", it.name), it.operations, it.latency_us));
+    let property = |(name, operations, latency): (String, Operations, LatencyUs)| {
+        let ([p50, p90, p99, max], invoked) = (show::percentiles(&latency), operations.asked());
+        let value =
+            format!("{invoked} invoked, {} answered, p50 {p50}, p90 {p90}, p99 {p99}, max {max}", operations.answered);
+        markup!(r#"<property name="{}" value="{}"/>"#, name, value)
+    };
+    steps.chain(servers).map(property).collect()
 }
 
 fn body(outcome: &Outcome, results: &RunResults) -> Markup {

@@ -23,6 +23,7 @@ mod measured;
 mod openmetrics;
 mod results;
 mod review;
+mod servers;
 mod show;
 pub mod skipped;
 pub mod stress;
@@ -40,6 +41,7 @@ pub use results::{
     RunResults, Scenario, Series, Severity, SpectrumPoint, Step, TimelineEvent, TimelineEventKind, Verdict, Window,
 };
 pub use review::{MetricTable, Review, TaskAttempt};
+pub use servers::ServerResults;
 pub use skipped::SkippedFault;
 pub use stress::{Overload, Stress};
 pub use terminal::Colour;

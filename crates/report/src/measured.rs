@@ -23,14 +23,10 @@ impl RunResults {
         let span = measurement.series.span();
         self.load_start = instant(span.start);
         self.load_seconds = seconds(span.length());
-        self.trusted = trust.is_trusted();
-        self.untrusted_because = trust.warning().unwrap_or_default().to_string();
         self.operations = measurement.outcomes.into();
         self.rate =
             Rate { asked: round_to_nanos(measurement.asked_rate), achieved: round_to_nanos(measurement.achieved_rate) };
-        self.latency_us = (&measurement.latency).into();
-        self.service_us = (&measurement.service).into();
-        self.lateness_us = lateness.into();
+        self.histograms(&measurement.latency, &measurement.service, lateness, trust);
         self.availability = measurement.outcomes.availability().map(round_to_nanos);
         self.longest_gap = measurement
             .longest_gap
@@ -39,13 +35,20 @@ impl RunResults {
         self.errors = errors(measurement);
         self.series = series(measurement);
         self.trends = measurement.growths.iter().map(Into::into).collect();
+        add_recoveries(&mut self.faults, measurement);
+        self.faults.iter_mut().for_each(|fault| fault.availability = availability(fault, measurement));
+    }
+
+    /// Fills in only the percentiles and the spectrum, and whether they can be trusted.
+    pub fn histograms(&mut self, latency: &Histogram, service: &Histogram, lateness: &Histogram, trust: &Trust) {
+        self.trusted = trust.is_trusted();
+        self.untrusted_because = trust.warning().unwrap_or_default().to_string();
+        (self.latency_us, self.service_us, self.lateness_us) = (latency.into(), service.into(), lateness.into());
         let point = |p: measure::SpectrumPoint| SpectrumPoint {
             quantile: round_to_nanos(p.quantile),
             latency_us: p.latency.into(),
         };
-        self.spectrum = measurement.latency.spectrum(SPECTRUM_DENSITY).into_iter().map(point).collect();
-        add_recoveries(&mut self.faults, measurement);
-        self.faults.iter_mut().for_each(|fault| fault.availability = availability(fault, measurement));
+        self.spectrum = latency.spectrum(SPECTRUM_DENSITY).into_iter().map(point).collect();
     }
 }
 

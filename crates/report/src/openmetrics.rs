@@ -26,6 +26,7 @@ impl RunResults {
         operations(&mut text, self);
         latencies(&mut text, self, measured);
         steps(&mut text, self);
+        servers(&mut text, self);
         faults(&mut text, self);
         resources(&mut text, self);
         text.out + "# EOF\n"
@@ -122,6 +123,26 @@ fn steps(text: &mut Text, results: &RunResults) {
         for (quantile, value) in quantiles(&step.latency_us) {
             let labels = [("scenario", &*step.scenario), ("step", &step.name), ("quantile", quantile)];
             text.sample("step_percentile_seconds", &labels, seconds(value));
+        }
+    }
+}
+
+fn servers(text: &mut Text, results: &RunResults) {
+    if results.servers.is_empty() {
+        return;
+    }
+    text.family("server_operations", "gauge", "", "Operations of each server by outcome.");
+    for server in &results.servers {
+        let operations = &server.operations;
+        for (outcome, count) in [("ok", operations.ok), ("fail", operations.fail), ("info", operations.info)] {
+            text.sample("server_operations", &[("server", &server.name), ("outcome", outcome)], count as f64);
+        }
+    }
+    text.family("server_percentile_seconds", "gauge", "seconds", "Percentiles of the latency of each server.");
+    for server in &results.servers {
+        for (quantile, value) in quantiles(&server.latency_us) {
+            let labels = [("server", &*server.name), ("quantile", quantile)];
+            text.sample("server_percentile_seconds", &labels, seconds(value));
         }
     }
 }

@@ -94,6 +94,9 @@ pub struct RunResults {
     pub functions: Vec<Function>,
     /// The same metrics for each step of scenarios.
     pub steps: Vec<Step>,
+    /// The same metrics for each server; absent if all operations went to one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub servers: Vec<crate::ServerResults>,
     /// How scenarios went as a whole.
     pub scenarios: Vec<Scenario>,
     /// Why operations did not end `ok`, the most frequent first.
@@ -207,6 +210,7 @@ impl Default for RunResults {
             messages: Vec::new(),
             functions: Vec::new(),
             steps: Vec::new(),
+            servers: Vec::new(),
             scenarios: Vec::new(),
             errors: Vec::new(),
             leaders: Vec::new(),

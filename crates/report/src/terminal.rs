@@ -30,6 +30,7 @@ impl RunResults {
         objectives(&mut page, self);
         metrics(&mut page, self);
         steps::steps(&mut page, self);
+        steps::servers(&mut page, self);
         steps::tables(&mut page, self);
         steps::agents(&mut page, self);
         faults(&mut page, self);

@@ -7,7 +7,7 @@
 //! - [`Keys`]: the key of an operation (uniform, zipfian, hotspot, ...).
 //! - [`Mix`]: the function of an operation, by shares.
 //! - [`Arrivals`]: when open-loop operations are due (constant, Poisson, ramp, steps, ...).
-//! - [`Profile`]: open loop or closed loop.
+//! - [`Profile`]: open loop or closed loop. [`LoadShape`]: stages of users, and fixed counts.
 
 #![forbid(unsafe_code)]
 
@@ -26,7 +26,9 @@ pub mod job;
 pub mod kafka;
 mod keys;
 pub mod list_append;
+mod load_shape;
 mod mix;
+pub mod percentiles;
 pub mod pn_counter;
 mod probe;
 mod profile;
@@ -50,6 +52,7 @@ pub use arrivals::{ArrivalCursor, Arrivals, RateStep, Shape, Spacing};
 pub use compat::*;
 pub use generator::{Continuation, Generator, StepName};
 pub use keys::{Distribution, Keys};
+pub use load_shape::{LoadShape, UserStage};
 pub use mix::Mix;
 pub use probe::{Access, PROBE_SPACING};
 pub use profile::{LOAD, Profile};

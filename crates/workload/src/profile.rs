@@ -61,6 +61,18 @@ pub const LOAD: &[Section] = &[
                 "The rate over time (open loop), or a closed loop.",
             ),
             field(
+                "count",
+                "a whole number",
+                "none",
+                "The load ends after so many operations, or scenarios, in all. See [load shapes](../guides/load.md#shapes).",
+            ),
+            field(
+                "graceful_stop",
+                "a duration",
+                "\"0s\"",
+                "For how long scenarios that have begun may go on when the time of the load is over.",
+            ),
+            field(
                 "agents",
                 "a list of hosts",
                 "none",
@@ -135,8 +147,24 @@ pub const LOAD: &[Section] = &[
         when: Some(("profile", "closed")),
         about: "Closed loop: each process sends its next request when the last was answered. Latency is then service time, which hides stalls.",
         fields: &[
-            field("processes", "a whole number", "required", "How many concurrent processes."),
-            field("think", "a duration", "\"0ms\"", "How long a process waits after an answer."),
+            field("processes", "a whole number", "required without `stages`", "How many concurrent processes."),
+            field("stages", "a list of sections", "none", "Processes that come and go: see below."),
+            field("iterations", "a whole number", "none", "Each process stops after so many operations, or scenarios."),
+            field(
+                "think",
+                "a duration",
+                "\"0ms\"",
+                "How long a process waits after an answer. The first operations are spread over this time.",
+            ),
+        ],
+    },
+    Section {
+        path: "load.stages[]",
+        when: None,
+        about: "A linear change of the number of users in a closed loop. It begins with none, and the last number stays.",
+        fields: &[
+            field("users", "a whole number", "required", "How many there are at the end of the stage."),
+            field("over", "a duration", "required", "How long the stage takes."),
         ],
     },
 ];
@@ -171,7 +199,11 @@ impl Profile {
 }
 
 fn closed(section: &Table<'_>) -> Option<Profile> {
-    let processes = section.need("processes");
+    let peak = crate::load_shape::read_stages(section).iter().map(|stage| stage.users).max();
+    if peak.is_some() && section.get::<usize>("processes").is_some() {
+        section.error("processes", "`stages` says how many users there are", "take `processes` out");
+    }
+    let processes = peak.or_else(|| section.need("processes"));
     let think = section.or("think", Duration::ZERO);
     if processes == Some(0) {
         section.error("processes", "a closed loop of no processes sends nothing", "choose at least 1");

@@ -20,7 +20,7 @@ mod reference;
 mod tls;
 
 pub use reference::MATCH_FIELDS;
-pub use tls::{CERT, KEY, TlsTrust};
+pub use tls::{CERT, KEY, SNI, TlsTrust};
 
 /// The registry entry.
 pub const DRIVER: DriverKind = DriverKind::new("http", reference::sections, |client, https| {

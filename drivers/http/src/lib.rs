@@ -20,5 +20,5 @@ pub mod steps;
 mod template;
 pub mod text;
 
-pub use driver::{CERT, DRIVER, KEY, MATCH_FIELDS, TlsTrust};
+pub use driver::{CERT, DRIVER, KEY, MATCH_FIELDS, SNI, TlsTrust};
 pub use response_match::ResponseMatch;

@@ -21,6 +21,7 @@ const CLIENT: Section = Section {
         INSECURE,
         http_driver::CERT,
         http_driver::KEY,
+        http_driver::SNI,
         field(
             "sentinel",
             "a section",

@@ -40,6 +40,9 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
             "name files instead of `{tls.*}`",
         );
     }
+    if driver.uses_tls() && known.iter().any(|endpoint| endpoint.unix_socket.is_some()) {
+        system.error("endpoints", "TLS does not work over a Unix socket", "take the TLS settings out, or use TCP");
+    }
     probes.check_ports(system, &[CLIENT_PORT], driver.uses_tls());
     let endpoints = endpoints?;
     let launch = Launch::Attached(endpoints.iter().map(Endpoint::address).collect());
@@ -87,6 +90,10 @@ impl Deployment for AttachedSystem {
 
     fn endpoints(&self, _site: &Site) -> Vec<SocketAddr> {
         self.endpoints.iter().map(Endpoint::address).collect()
+    }
+
+    fn unix_sockets(&self) -> Vec<Option<std::path::PathBuf>> {
+        self.endpoints.iter().map(|endpoint| endpoint.unix_socket.clone()).collect()
     }
 
     fn hosts(&self, _site: &Site) -> Vec<String> {

@@ -1,6 +1,8 @@
 //! Parses and resolves the address of a node that is already running.
 
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -11,6 +13,8 @@ pub(crate) struct Endpoint {
     pub host: String,
     /// Whether it uses TLS.
     pub secure: bool,
+    /// Set for `unix:PATH`. The address then stands for nothing.
+    pub unix_socket: Option<PathBuf>,
     /// Invariant: at least one.
     addresses: Vec<SocketAddr>,
     /// The index of the address that answered last.
@@ -18,16 +22,18 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Reads `host:port`, `http://host:port` or `https://host:port`.
+    /// Reads `host:port`, `http://host:port`, `https://host:port` or `unix:PATH`.
     ///
     /// # Errors
     /// What is wrong with it, and what to write instead.
     pub fn parse(text: &str) -> Result<Endpoint, (String, &'static str)> {
         let text = text.trim();
-        if plan::variables(text).next().is_some() {
-            // The plan of a finished run is read without its environment, and nobody connects.
+        let unix_socket = text.strip_prefix("unix:").map(|path| PathBuf::from(path.strip_prefix("//").unwrap_or(path)));
+        // The plan of a finished run is read without its environment, and nobody connects.
+        if unix_socket.is_some() || plan::variables(text).next().is_some() {
+            let host = if unix_socket.is_some() { "localhost" } else { text }.to_string();
             let addresses = vec![SocketAddr::from(([127, 0, 0, 1], 0))];
-            return Ok(Endpoint { host: text.into(), secure: false, addresses, answering: AtomicUsize::new(0) });
+            return Ok(Endpoint { host, secure: false, unix_socket, addresses, answering: AtomicUsize::new(0) });
         }
         let usual = [("http://", 80), ("https://", 443)];
         let url = usual.iter().find_map(|(scheme, port)| Some((text.strip_prefix(scheme)?, *port)));
@@ -43,7 +49,13 @@ impl Endpoint {
         match addresses.map(Vec::from_iter) {
             Ok(addresses) if !addresses.is_empty() => {
                 let secure = url.is_some_and(|(_, port)| port == 443);
-                Ok(Endpoint { host: host.to_string(), secure, addresses, answering: AtomicUsize::new(0) })
+                Ok(Endpoint {
+                    host: host.to_string(),
+                    secure,
+                    unix_socket: None,
+                    addresses,
+                    answering: AtomicUsize::new(0),
+                })
             }
             _ => Err((format!("`{text}` is not an address that can be resolved"), "write it like `127.0.0.1:8080`")),
         }
@@ -59,6 +71,11 @@ impl Endpoint {
     /// # Errors
     /// Why none does.
     pub fn find(&self, limit: Duration) -> Result<(), String> {
+        if let Some(path) = &self.unix_socket {
+            return UnixStream::connect(path)
+                .map(drop)
+                .map_err(|error| format!("`{}` does not answer: {error}", path.display()));
+        }
         let mut reasons = Vec::new();
         for (place, address) in self.addresses.iter().enumerate() {
             match TcpStream::connect_timeout(address, limit / self.addresses.len() as u32) {
@@ -85,7 +102,13 @@ mod tests {
         let listening = server.local_addr().unwrap();
         let deaf = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let addresses = vec![deaf, listening];
-        let endpoint = Endpoint { host: "store:80".into(), secure: false, addresses, answering: AtomicUsize::new(0) };
+        let endpoint = Endpoint {
+            host: "store:80".into(),
+            secure: false,
+            unix_socket: None,
+            addresses,
+            answering: AtomicUsize::new(0),
+        };
         assert_eq!(endpoint.address(), deaf);
         assert_eq!(endpoint.find(Duration::from_secs(1)), Ok(()));
         assert_eq!(endpoint.address(), listening);

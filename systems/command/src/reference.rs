@@ -127,7 +127,7 @@ pub(crate) const ENDPOINTS: Section = Section {
             "endpoints",
             "list of addresses",
             "required",
-            "its addresses: one `host:port` or `https://host:port` for each node; if a name has several addresses, the first that answers is used",
+            "its addresses: one `host:port`, `https://host:port` or `unix:PATH` for each node; if a name has several addresses, the first that answers is used",
         ),
         field("leader", "text or table", "none", "finds the leader, as with `kind = \"command\"`"),
         field("leader_when", "a table", "any 2xx response", "what the leader's response to `leader` has"),

@@ -4,6 +4,8 @@
 #![forbid(unsafe_code)]
 
 use std::net::{SocketAddr, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -15,13 +17,13 @@ use base64::engine::general_purpose::STANDARD;
 use history::{Completion, ErrorKind, Function, Invocation, Phase, Request};
 use http_driver::http::{self, Response};
 use http_driver::http_client::{Exchange, HttpClient};
-use load::{Authorities, Control, EngineOptions, EngineTeam, Limit, Stage, StageReport, Tick, Tls, Work};
+use load::{Authorities, Control, EngineOptions, EngineTeam, Limit, ServerReport, Stage, StageReport, Tick, Tls, Work};
 use plan::secret::{REDACTED, is_secret_name};
 use runner::threads;
 use runner::tls::{CONNECT_TIMEOUT, connect_error};
 use sut::RunError;
 use url::{Position, Url};
-use workload::{Generator, Profile};
+use workload::{Generator, LoadShape, Profile};
 
 mod on_agents;
 
@@ -48,15 +50,28 @@ impl LoadTarget {
     /// What is wrong with it.
     pub fn parse(url: &str) -> Result<LoadTarget, String> {
         let url = parse_url(url)?;
-        let host = url[Position::BeforeHost..Position::AfterPort].to_string();
+        let host = &url[Position::BeforeHost..Position::AfterPort];
         let addresses = url.socket_addrs(|| None).unwrap_or_default();
         // `localhost` has two addresses, and a server may listen on one only.
         let answers =
             |address: &&SocketAddr| addresses.len() > 1 && TcpStream::connect_timeout(address, CONNECT_TIMEOUT).is_ok();
         let address = addresses.iter().find(answers).or(addresses.first());
         let address = *address.ok_or_else(|| format!("there is no address for `{host}`"))?;
+        Ok(LoadTarget::at(&url, address))
+    }
+
+    /// The same for a server on a Unix socket: the host is not resolved.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse_unresolved(url: &str) -> Result<LoadTarget, String> {
+        Ok(LoadTarget::at(&parse_url(url)?, SocketAddr::from(([127, 0, 0, 1], 0))))
+    }
+
+    fn at(url: &Url, address: SocketAddr) -> LoadTarget {
+        let host = url[Position::BeforeHost..Position::AfterPort].to_string();
         let path = url[Position::BeforePath..Position::AfterQuery].to_string();
-        Ok(LoadTarget { host, address, path, secure: url.scheme() == "https" })
+        LoadTarget { host, address, path, secure: url.scheme() == "https" }
     }
 }
 
@@ -133,6 +148,31 @@ pub struct LoadConfig<'a> {
     pub control: &'a Control,
 }
 
+/// The settings that [`LoadConfig`] lacks. The default changes nothing.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct LoadExtras {
+    /// Stages of users, and a fixed number of requests.
+    pub shape: LoadShape,
+    /// The PEM files of the client's certificate and its key.
+    pub certificate: Option<(PathBuf, PathBuf)>,
+    /// The server's name in the TLS handshake, instead of the URL's host.
+    pub sni: Option<String>,
+    /// Where to connect, instead of the URL's host.
+    pub unix_socket: Option<PathBuf>,
+}
+
+/// The results of the load, and the same by server and by agent.
+#[non_exhaustive]
+pub struct LoadResults {
+    /// The whole load.
+    pub outcome: LoadOutcome,
+    /// In the order of the URLs; empty with one.
+    pub servers: Vec<ServerReport>,
+    /// Empty without agents.
+    pub agents: report::AgentsReport,
+}
+
 /// The results of the load.
 pub struct LoadOutcome {
     /// Latencies, rates and errors.
@@ -168,36 +208,60 @@ impl LoadOutcome {
 /// # Errors
 /// If the server cannot be reached, or its certificate is not trusted.
 pub fn run_load(config: &LoadConfig<'_>, on_tick: impl FnMut(&Tick)) -> Result<LoadOutcome, RunError> {
+    run_load_with(config, &LoadExtras::default(), on_tick).map(|results| results.outcome)
+}
+
+/// The same with further settings.
+///
+/// # Errors
+/// As [`run_load`].
+pub fn run_load_with(
+    config: &LoadConfig<'_>,
+    extras: &LoadExtras,
+    on_tick: impl FnMut(&Tick),
+) -> Result<LoadResults, RunError> {
     let responses = Arc::new(ResponseCounts::default());
-    let (options, tls) = engine_options(config, &responses)?;
+    let (options, tls) = engine_options(config, extras, &responses)?;
     let failed = |error| unavailable(&config.target, error);
     let unrecorded = (0..config.threads).map(|_| None).collect();
     let mut engine = EngineTeam::new(options, unrecorded, Instant::now(), tls.as_ref()).map_err(failed)?;
+    engine.use_unix_sockets(std::slice::from_ref(&extras.unix_socket));
     let mut generator = generator(config);
     if !config.warmup.is_zero() {
-        engine.run(stage(config, Phase::Warmup, &mut *generator), config.control, |_| {}).map_err(failed)?;
+        engine.run(stage(config, extras, Phase::Warmup, &mut *generator), config.control, |_| {}).map_err(failed)?;
         responses.reset();
     }
-    let report = engine.run(stage(config, Phase::Load, &mut *generator), config.control, on_tick).map_err(failed)?;
+    let report =
+        engine.run(stage(config, extras, Phase::Load, &mut *generator), config.control, on_tick).map_err(failed)?;
     let (statuses, bytes) = responses.totals();
-    Ok(LoadOutcome { report, statuses, bytes })
+    Ok(LoadResults {
+        outcome: LoadOutcome { report, statuses, bytes },
+        servers: engine.servers(),
+        agents: Default::default(),
+    })
 }
 
 /// Tries each server once, and describes the clients, which count into `responses`.
 fn engine_options(
     config: &LoadConfig<'_>,
+    extras: &LoadExtras,
     responses: &Arc<ResponseCounts>,
 ) -> Result<(EngineOptions, Option<Tls>), RunError> {
     let targets: Vec<&LoadTarget> = [&config.target].into_iter().chain(&config.others).collect();
-    let hosts: Vec<String> = targets.iter().map(|target| target.host.clone()).collect();
-    let tls = config.target.secure.then(|| Tls::new(&hosts, &config.authorities)).transpose();
-    let tls = tls.map_err(|error| unavailable(&config.target, error))?;
+    let tls = config.target.secure.then(|| tls(config, extras, &targets)).transpose();
+    let tls = tls.map_err(|error| RunError::Unavailable(error.to_string()))?;
     for (server, target) in targets.iter().enumerate() {
-        let tried = match &tls {
-            Some(tls) => tls.try_out(server, target.address, CONNECT_TIMEOUT),
-            None => TcpStream::connect_timeout(&target.address, CONNECT_TIMEOUT).map(drop),
-        };
-        tried.map_err(|error| unavailable(target, error))?;
+        match (&extras.unix_socket, &tls) {
+            (Some(path), _) => UnixStream::connect(path)
+                .map(drop)
+                .map_err(|error| connect_error(&format!("`{}`", path.display()), &error, "")),
+            (None, Some(tls)) => {
+                tls.try_out(server, target.address, CONNECT_TIMEOUT).map_err(|error| unavailable(target, error))
+            }
+            (None, None) => TcpStream::connect_timeout(&target.address, CONNECT_TIMEOUT)
+                .map(drop)
+                .map_err(|error| unavailable(target, error)),
+        }?;
     }
     let is_host = |line: &&str| line.to_ascii_lowercase().starts_with("host:");
     let (own_host, headers): (Vec<&str>, Vec<&str>) = config.headers.split_inclusive("\r\n").partition(is_host);
@@ -221,6 +285,15 @@ fn engine_options(
     Ok((options, tls))
 }
 
+fn tls(config: &LoadConfig<'_>, extras: &LoadExtras, targets: &[&LoadTarget]) -> std::io::Result<Tls> {
+    let names: Vec<String> = targets.iter().map(|target| extras.sni.as_ref().unwrap_or(&target.host).clone()).collect();
+    let tls = Tls::new(&names, &config.authorities)?;
+    match &extras.certificate {
+        Some((cert, key)) => tls.with_certificate(cert, key),
+        None => Ok(tls),
+    }
+}
+
 fn unavailable(target: &LoadTarget, error: std::io::Error) -> RunError {
     let hint = "`--ca FILE` trusts the certificate in that file, `--insecure` any";
     connect_error(&format!("{} ({})", target.host, target.address), &error, hint)
@@ -230,9 +303,15 @@ fn generator(config: &LoadConfig<'_>) -> Box<dyn Generator> {
     threads::generator(Box::new(ConstantGenerator), config.threads, || Some(Box::new(ConstantGenerator)))
 }
 
-fn stage<'a>(config: &'a LoadConfig<'_>, phase: Phase, generator: &'a mut dyn Generator) -> Stage<'a> {
+fn stage<'a>(
+    config: &'a LoadConfig<'_>,
+    extras: &'a LoadExtras,
+    phase: Phase,
+    generator: &'a mut dyn Generator,
+) -> Stage<'a> {
     let limit = Limit::Time(if phase == Phase::Warmup { config.warmup } else { config.length });
-    Stage { phase, work: Work::Load { profile: &config.profile, generator, limit }, drain: config.timeout }
+    let shape = (phase == Phase::Load).then_some(&extras.shape);
+    Stage { phase, work: Work::load(&config.profile, generator, limit, shape), drain: config.timeout }
 }
 
 /// Generates the same request every time.

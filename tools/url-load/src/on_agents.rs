@@ -5,10 +5,9 @@ use std::time::Instant;
 
 use agents::{AgentLoad, AgentSettings, AgentTeam, Counters, Job, TeamProgress};
 use history::Phase;
-use report::AgentsReport;
 use sut::RunError;
 
-use crate::{LoadConfig, LoadOutcome, ResponseCounts, engine_options, generator, stage};
+use crate::{LoadConfig, LoadExtras, LoadOutcome, LoadResults, ResponseCounts, engine_options, generator, stage};
 
 /// The argument of `assize agent` for `assize load`.
 pub const AGENT_KIND: &str = "load";
@@ -22,31 +21,33 @@ const BYTES: &str = "bytes";
 /// If an agent cannot be started, or cannot reach the server.
 pub fn run_load_on_agents(
     config: &LoadConfig<'_>,
+    extras: &LoadExtras,
     settings: &AgentSettings,
     job: &Job,
     on_progress: &mut dyn FnMut(TeamProgress<'_>),
-) -> Result<(LoadOutcome, AgentsReport), RunError> {
+) -> Result<LoadResults, RunError> {
     let team = AgentTeam::start(settings, (AGENT_KIND, &|_| job.clone()), config.threads, Vec::new(), Instant::now());
     let (mut team, mut generator) = (team.map_err(RunError::Unavailable)?, generator(config));
     if !config.warmup.is_zero() {
-        team.run(stage(config, Phase::Warmup, &mut *generator), config.control, &mut |_| {})?;
+        team.run(stage(config, extras, Phase::Warmup, &mut *generator), config.control, &mut |_| {})?;
     }
-    let report = team.run(stage(config, Phase::Load, &mut *generator), config.control, on_progress)?;
+    let report = team.run(stage(config, extras, Phase::Load, &mut *generator), config.control, on_progress)?;
     let counters = team.counters();
     let statuses = counters.iter().filter_map(|(name, count)| Some((name.parse().ok()?, *count)));
     let (statuses, bytes) =
         (statuses.filter(|(_, count)| *count > 0).collect(), counters.get(BYTES).copied().unwrap_or(0));
-    Ok((LoadOutcome { report, statuses, bytes }, team.report()))
+    Ok(LoadResults { outcome: LoadOutcome { report, statuses, bytes }, servers: team.servers(), agents: team.report() })
 }
 
 /// Builds an agent's clients.
 ///
 /// # Errors
 /// As [`run_load`](crate::run_load).
-pub fn agent_load(config: &LoadConfig<'_>) -> Result<AgentLoad, RunError> {
+pub fn agent_load(config: &LoadConfig<'_>, extras: &LoadExtras) -> Result<AgentLoad, RunError> {
     let responses = Arc::new(ResponseCounts::default());
-    let (options, tls) = engine_options(config, &responses)?;
+    let (options, tls) = engine_options(config, extras, &responses)?;
     let mut load = AgentLoad::new(options, generator(config), config.profile.clone(), tls);
+    (load.shape, load.unix_sockets) = (extras.shape.clone(), vec![extras.unix_socket.clone()]);
     load.counters = Box::new(move || -> Counters {
         let (statuses, bytes) = responses.totals();
         statuses.into_iter().map(|(status, count)| (status.to_string(), count)).chain([(BYTES.into(), bytes)]).collect()

@@ -24,6 +24,7 @@ mod jobs_and_files;
 mod killed;
 mod limits;
 mod load;
+mod load_shapes;
 mod maelstrom;
 mod maelstrom_options;
 mod many_connections;

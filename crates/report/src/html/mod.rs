@@ -44,6 +44,25 @@ impl RunResults {
         let title = format!("{}: {}", self.name, show::verdict(self));
         html::page(&title, STYLE, sections.iter().map(|section| section(self)).collect())
     }
+
+    /// The page of a load without checks and faults. The reasons and the exit code must be set.
+    pub fn to_load_html(&self) -> String {
+        let headline = match (self.exit_code, self.objectives.is_empty()) {
+            (0, true) => format!("{} without error", show::rate(self.rate.achieved)),
+            (0, false) => "Objectives met".into(),
+            (1, _) if self.operations.ok == 0 => "No request succeeded".into(),
+            (1, _) => "Objectives missed".into(),
+            _ => "Undecided".into(),
+        };
+        let class = ["good", "bad", "warning"][usize::from(self.exit_code.min(2))];
+        let content =
+            html::list("reasons", html::items(&self.reasons)) + lateness_warning(self) + sections::key_metrics(self);
+        let header = html::header(class, "assize", &[&self.name, &self.started], &headline, content);
+        let objectives = (!self.objectives.is_empty()).then_some(sections::objectives as fn(&RunResults) -> Markup);
+        let sections = [sections::agents, time_series::charts, spectrum::spectrum, sections::outcomes, sections::notes];
+        let sections = objectives.into_iter().chain(sections).chain([time_series::script as fn(&RunResults) -> Markup]);
+        html::page(&self.name, STYLE, header + sections.map(|section| section(self)).collect::<Markup>())
+    }
 }
 
 fn header(results: &RunResults) -> Markup {
@@ -68,8 +87,9 @@ fn lateness_warning(results: &RunResults) -> Markup {
     }
     markup!(
         "<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}. Give the load generator a core of its own, \
-         stop other work on the machine, or set a lower rate. The consistency verdict stands.</p>\n",
-        capitalize(&results.untrusted_because)
+         stop other work on the machine, or set a lower rate.{}</p>\n",
+        capitalize(&results.untrusted_because),
+        if results.checks.is_empty() { "" } else { " The consistency verdict stands." }
     )
 }
 

@@ -8,6 +8,7 @@ use crate::results::{
     Anomaly, Command, ErrorCount, Fact, Function, LatencyUs, Micros, ObjectiveStatus, Operations, Problem, RunResults,
     Scenario, Step, TimelineEvent, TimelineEventKind,
 };
+use crate::servers::ServerResults;
 use crate::show;
 
 pub(super) fn key_metrics(results: &RunResults) -> Markup {
@@ -16,6 +17,8 @@ pub(super) fn key_metrics(results: &RunResults) -> Markup {
     }
     let latency = &results.latency_us;
     let gap = results.longest_gap.map_or("none".into(), |gap| show::seconds(gap.seconds));
+    // A load without checks has no history, in which gaps are found.
+    let gap = if results.checks.is_empty() { String::new() } else { format!("longest gap {}", no_break(&gap)) };
     let asked = format!("of {} offered", show::rate(results.rate.asked));
     let note = |latency| match (latency, results.trusted) {
         (_, false) => "untrusted".to_string(),
@@ -28,7 +31,7 @@ pub(super) fn key_metrics(results: &RunResults) -> Markup {
         ("p50", show::micros(latency.p50), note(latency.p50)),
         ("p99", show::micros(latency.p99), note(latency.p99)),
         ("p99.9", show::micros(latency.p999), note(latency.p999)),
-        ("Availability", show::percent(results.availability), format!("longest gap {}", no_break(&gap))),
+        ("Availability", show::percent(results.availability), gap),
     ];
     if results.elections > 0 {
         metrics.push(("Elections", show_count(results.elections), String::new()));
@@ -157,7 +160,11 @@ pub(super) fn outcomes(results: &RunResults) -> Markup {
     if results.operations.asked() == 0 {
         return Markup::default();
     }
-    let content = outcome_bar(&results.operations) + functions(results) + steps(results) + errors(&results.errors);
+    let content = outcome_bar(&results.operations)
+        + functions(results)
+        + steps(results)
+        + servers(results)
+        + errors(&results.errors);
     html::section("outcomes", "Outcomes", content)
 }
 
@@ -197,6 +204,14 @@ fn steps(results: &RunResults) -> Markup {
         html::table("numbers", &show::STEP_COLUMNS, results.steps.iter().map(step).collect()),
         html::table("numbers", &show::SCENARIO_COLUMNS, results.scenarios.iter().map(scenario).collect())
     )
+}
+
+fn servers(results: &RunResults) -> Markup {
+    if results.servers.is_empty() {
+        return Markup::default();
+    }
+    let rows = results.servers.iter().map(ServerResults::row).map(|row| html::number_row(&row[0], &row[1..]));
+    markup!("<h3>Servers</h3>{}", html::table("numbers", &ServerResults::HEADINGS, rows.collect()))
 }
 
 fn errors(errors: &[ErrorCount]) -> Markup {
@@ -241,6 +256,11 @@ pub(super) fn facts(results: &RunResults) -> Markup {
     let facts: Markup = known.map(|fact| markup!("<div><dt>{}</dt><dd>{}</dd></div>", fact.name, fact.value)).collect();
     let commands: Markup = results.repeat.iter().map(command).collect();
     html::section("repeat", "Repeat it", markup!("{}<dl class=\"facts\">{}</dl>\n", commands, facts))
+}
+
+/// Only the notes.
+pub(super) fn notes(results: &RunResults) -> Markup {
+    html::section("method", "Notes", html::list("", html::items(&results.notes)))
 }
 
 /// The notes of the run, and how the metrics are defined.

@@ -5,6 +5,7 @@ use base::units::show_count;
 use super::{Align, BOLD, DIM, Page, RED, Table, YELLOW};
 use crate::agents::AgentsReport;
 use crate::results::RunResults;
+use crate::servers::ServerResults;
 use crate::show;
 
 pub(super) fn steps(page: &mut Page, results: &RunResults) {
@@ -46,14 +47,23 @@ pub(super) fn steps(page: &mut Page, results: &RunResults) {
     page.table(table);
 }
 
+pub(super) fn servers(page: &mut Page, results: &RunResults) {
+    numbers(page, "servers", &ServerResults::HEADINGS, results.servers.iter().map(ServerResults::row).collect());
+}
+
 pub(super) fn agents(page: &mut Page, results: &RunResults) {
-    if results.load_agents.is_empty() {
+    numbers(page, "load agents", &AgentsReport::HEADINGS, results.load_agents.rows());
+}
+
+/// A table whose rows are a name and numbers; nothing if it has none.
+fn numbers(page: &mut Page, title: &str, headings: &[&str], rows: Vec<Vec<String>>) {
+    if rows.is_empty() {
         return;
     }
-    page.heading("load agents");
-    let mut table = Table::new(&[vec![Align::Left], vec![Align::Right; AgentsReport::HEADINGS.len() - 1]].concat());
-    table.row_from(AgentsReport::HEADINGS.into_iter().map(|text| (text, DIM)));
-    for row in results.load_agents.rows() {
+    page.heading(title);
+    let mut table = Table::new(&[vec![Align::Left], vec![Align::Right; headings.len() - 1]].concat());
+    table.row_from(headings.iter().map(|text| (*text, DIM)));
+    for row in rows {
         table.row_from(row.iter().map(|text| (text.as_str(), "")));
     }
     page.table(table);

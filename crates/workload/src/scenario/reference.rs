@@ -85,7 +85,14 @@ pub(crate) const SECTIONS: [Section; 5] = [
             ),
             field("p50", "a duration", "none", "An objective: at most this median latency of the step."),
             field("p90", "a duration", "none", "The same of the 90th percentile."),
+            field("p95", "a duration", "none", "The same of the 95th percentile."),
             field("p99", "a duration", "none", "The same of the 99th percentile."),
+            field(
+                "p999",
+                "a duration",
+                "none",
+                "The same of the 99.9th. Any other percentile works too: `p75`, `p99.99`.",
+            ),
         ],
     },
     Section {

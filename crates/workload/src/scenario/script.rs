@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::time::Duration;
 
 use base::mix;
 use history::{Datum, Invocation};
@@ -15,6 +14,7 @@ use super::scope::PlaceholderScope;
 use super::secrets::SecretPlaceholders;
 use super::step::{self, Step};
 use super::template::{StepTemplate, Values, typed};
+use crate::percentiles::latency_limits;
 
 /// Everything that `[workload]` says of scenarios.
 #[derive(Clone, Debug)]
@@ -235,17 +235,12 @@ fn steps_of(name: &str, table: &Table<'_>, scope: PlaceholderScope) -> Vec<Optio
     let taken = taken.flat_map(|(name, table)| step::taken(table).into_iter().map(|taken| (taken, name.clone())));
     let mut scope = scope.with_steps(taken.collect());
     let read = names.iter().zip(&tables).map(|(step, table)| {
-        let name = StepName { scenario: name.to_string(), step: step.clone(), objectives: objectives(table) };
+        let name = StepName { scenario: name.to_string(), step: step.clone(), objectives: latency_limits(table) };
         let read = Step::from_plan(name, table, &scope);
         scope.add(&step::taken(table));
         read
     });
     read.collect()
-}
-
-fn objectives(table: &Table<'_>) -> Vec<(f64, Duration)> {
-    let quantiles = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99)];
-    quantiles.into_iter().filter_map(|(key, quantile)| Some((quantile, table.get(key)?))).collect()
 }
 
 fn named(data: &[DataFile], table: &Table<'_>, name: &str) -> Option<usize> {

@@ -24,6 +24,7 @@ const CLIENT: Section = Section {
         field("insecure", "`true` or `false`", "`false`", "accepts any certificate"),
         super::CERT,
         super::KEY,
+        super::SNI,
         field(
             "headers",
             "list of texts",

@@ -1,4 +1,4 @@
-//! Reads the TLS settings of a driver from `[client]`: `tls`, `ca`, `insecure`, `cert` and `key`.
+//! Reads the TLS settings of a driver from `[client]`: `tls`, `ca`, `insecure`, `cert`, `key` and `sni`.
 
 use std::path::{Path, PathBuf};
 
@@ -12,6 +12,14 @@ pub const CERT: Field = field("cert", "a file", "none", "the client's certificat
 /// The reference of `client.key`.
 pub const KEY: Field = field("key", "a file", "`cert`", "its private key (PEM), or `{tls.client.key}`");
 
+/// The reference of `client.sni`.
+pub const SNI: Field = field(
+    "sni",
+    "a host name",
+    "that of each node",
+    "the name that is sent in the handshake, and that the certificate must have",
+);
+
 /// Which certificates clients trust, and which one they present.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsTrust {
@@ -19,6 +27,7 @@ pub struct TlsTrust {
     insecure: bool,
     cert: Option<String>,
     key: Option<String>,
+    sni: Option<String>,
 }
 
 impl TlsTrust {
@@ -28,7 +37,8 @@ impl TlsTrust {
         let (enabled, [ca, cert, key]) =
             (client.get::<bool>("tls"), ["ca", "cert", "key"].map(|it| read_file(client, it)));
         let insecure = client.or("insecure", false);
-        let is_meant = secure || ca.is_some() || cert.is_some() || insecure;
+        let sni: Option<String> = client.get("sni");
+        let is_meant = secure || sni.is_some() || ca.is_some() || cert.is_some() || insecure;
         if enabled == Some(false) && is_meant {
             client.error(
                 "tls",
@@ -40,11 +50,12 @@ impl TlsTrust {
             client.error("key", "`client.key` has no certificate", "add `cert`");
         }
         let key = key.or_else(|| Some(cert.as_ref()?.replace(".cert}", ".key}")));
-        (enabled == Some(true) || is_meant).then_some(TlsTrust { ca, insecure, cert, key })
+        (enabled == Some(true) || is_meant).then_some(TlsTrust { ca, insecure, cert, key, sni })
     }
 
     /// The settings for servers with these names.
     pub fn settings_for(&self, names: Vec<String>) -> TlsSettings {
+        let names = names.into_iter().map(|name| self.sni.clone().unwrap_or(name)).collect();
         TlsSettings { names, ca: self.ca.as_ref().map(PathBuf::from), insecure: self.insecure }
     }
 

@@ -1,0 +1,104 @@
+//! The command line of `assize load`.
+
+use std::path::PathBuf;
+
+use base::units::{parse_count, parse_duration};
+use clap::Args;
+use workload::UserStage;
+
+use crate::arguments::rule;
+
+/// Options of `load`.
+#[derive(Args, Debug, Clone)]
+pub struct LoadOptions {
+    /// Requests per second, like `5k/s`: an open loop
+    #[arg(short = 'R', long, value_name = "RATE")]
+    pub rate: Option<String>,
+    /// Most requests in flight at once, each on a connection of its own [default: 64, or 256 with
+    /// `--rate`]
+    #[arg(short = 'c', long, value_name = "N")]
+    pub processes: Option<String>,
+    /// How long each process waits after a response. With `-c 50k --think 30s`, many connections
+    /// are open and mostly idle
+    #[arg(long, value_name = "TIME", conflicts_with = "rate")]
+    pub think: Option<String>,
+    /// How each request gets one of several servers (`assize balance` shows what the rules do)
+    #[arg(long, value_name = "RULE", default_value = "two-choices", value_parser = rule)]
+    pub balance: ::balance::Rule,
+    /// Threads that share the requests. One sends about 100 000 a second
+    #[arg(short = 't', long, value_name = "N", default_value_t = 1)]
+    pub threads: usize,
+    /// Hosts that share the load, like `a,b=eu`: ssh destinations or `local`, each with an optional
+    /// region. Rate and processes are those of all together, threads those of each
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', value_parser = agents::AgentSpec::parse)]
+    pub agents: Vec<agents::AgentSpec>,
+    /// Processes that ramp in stages, like `30s:50,2m:50,10s:0`: each a time, and their number at
+    /// its end
+    #[arg(long, value_name = "STAGES", value_delimiter = ',', value_parser = stage, conflicts_with_all = ["rate", "processes"])]
+    pub stages: Vec<UserStage>,
+    /// End after so many requests
+    #[arg(short = 'n', long, value_name = "N", value_parser = parse_count)]
+    pub requests: Option<usize>,
+    /// How long [default: 10s, or as long as `--stages` and `--requests` take]
+    #[arg(short = 'z', long = "for", value_name = "TIME")]
+    pub length: Option<String>,
+    /// Load for so long before measuring [default: 1s, or none with `--stages` and `--requests`]
+    #[arg(long, value_name = "TIME")]
+    pub warmup: Option<String>,
+    /// The method [default: GET, or POST with `--data`]
+    #[arg(short = 'm', long, value_name = "METHOD")]
+    pub method: Option<String>,
+    /// A header, like `Accept: text/html`; can be repeated. `User-Agent:` removes that default
+    #[arg(short = 'H', long, value_name = "HEADER")]
+    pub header: Vec<String>,
+    /// The body; `@FILE` takes it from a file. Its `Content-Type` is JSON or XML if it looks like
+    /// that, else a form's
+    #[arg(short = 'd', long, value_name = "TEXT")]
+    pub data: Option<String>,
+    /// Ask for gzip or brotli. Bodies are counted as they arrive, and not decoded
+    #[arg(long)]
+    pub compressed: bool,
+    /// Send requests as a Poisson process, as independent users do, not evenly spaced
+    #[arg(long, requires = "rate")]
+    pub poisson: bool,
+    /// How long a request may wait for a connection, and again for its answer
+    #[arg(long, value_name = "TIME", default_value = "5s")]
+    pub timeout: String,
+    /// What must be reached, like `p99 < 20ms`, `rate > 4k/s` or `errors < 1%`; can be repeated.
+    /// Missed: exit code 1
+    #[arg(long, value_name = "OBJECTIVE")]
+    pub objective: Vec<String>,
+    /// Trust the certificates of this PEM file instead of this machine's
+    #[arg(long, value_name = "FILE")]
+    pub ca: Option<PathBuf>,
+    /// Accept any certificate
+    #[arg(long)]
+    pub insecure: bool,
+    /// The client's certificate (PEM)
+    #[arg(long, value_name = "FILE")]
+    pub cert: Option<PathBuf>,
+    /// Its private key (PEM) [default: in the certificate's file]
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    pub key: Option<PathBuf>,
+    /// The name that is sent in the TLS handshake, and that the certificate must have [default: the
+    /// URL's host]
+    #[arg(long, value_name = "NAME")]
+    pub sni: Option<String>,
+    /// Connect to this Unix socket instead of the URL's host
+    #[arg(long, value_name = "PATH")]
+    pub unix_socket: Option<PathBuf>,
+    /// Also write the results as an HTML page
+    #[arg(long, value_name = "FILE")]
+    pub report: Option<PathBuf>,
+    /// Print the results as one JSON object
+    #[arg(long)]
+    pub json: bool,
+    /// Print only the results
+    #[arg(short, long)]
+    pub quiet: bool,
+}
+
+fn stage(text: &str) -> Result<UserStage, String> {
+    let (over, users) = text.split_once(':').ok_or("write a time and a number of users, like `30s:50`")?;
+    Ok(UserStage::new(parse_count(users)?, parse_duration(over)?))
+}

@@ -1,0 +1,121 @@
+//! The HTML report of `assize load`. No operation is recorded, so its charts come from the progress
+//! reports.
+
+use history::ErrorKind;
+use load::{OutcomeCounts, Tick};
+use report::{ErrorCount, Micros, Objective, Operations, Rate, RunResults, ServerResults, Window};
+use url_load::{LoadConfig, LoadResults};
+
+use super::objective::LoadObjective;
+use super::output::unanswered;
+
+/// With more windows than this, neighbours are joined.
+const MAX_WINDOWS: usize = 2400;
+
+/// The load phase over time.
+#[derive(Default)]
+pub struct TickSeries {
+    windows: Vec<Window>,
+    /// The counts at the last tick.
+    before: Operations,
+    ticks: u64,
+    /// A window has 2 to this power ticks.
+    halvings: u32,
+}
+
+impl TickSeries {
+    pub fn add(&mut self, tick: &Tick) {
+        let (now, seconds) = (operations(&tick.counts), tick.window.as_secs_f64());
+        let before = std::mem::replace(&mut self.before, now);
+        let (ok, info) = (now.ok.saturating_sub(before.ok), now.info.saturating_sub(before.info));
+        let (fail, start) =
+            (now.fail.saturating_sub(before.fail), tick.elapsed.saturating_sub(tick.window).as_secs_f64());
+        let (p50_us, p99_us) = (tick.p50.map(Micros::from), tick.p99.map(Micros::from));
+        let asked = ok + fail + info;
+        let window =
+            Window { start, seconds, asked, ok, fail, info, answered: ok, completed: ok, p50_us, p99_us, max_us: None };
+        match self.windows.last_mut().filter(|_| !self.ticks.is_multiple_of(1 << self.halvings)) {
+            Some(last) => *last = join(*last, window),
+            None => self.windows.push(window),
+        }
+        self.ticks += 1;
+        if self.windows.len() > MAX_WINDOWS {
+            self.windows = self.windows.chunks(2).filter_map(|pair| pair.iter().copied().reduce(join)).collect();
+            self.halvings += 1;
+        }
+    }
+}
+
+/// Percentiles cannot be averaged, so the worse ones stay.
+fn join(first: Window, second: Window) -> Window {
+    let rank = |it: &Micros| it.finite().unwrap_or(f64::INFINITY);
+    let worse = |a: Option<Micros>, b| a.into_iter().chain(b).max_by(|a, b| rank(a).total_cmp(&rank(b)));
+    Window {
+        seconds: first.seconds + second.seconds,
+        asked: first.asked + second.asked,
+        ok: first.ok + second.ok,
+        fail: first.fail + second.fail,
+        info: first.info + second.info,
+        answered: first.answered + second.answered,
+        completed: first.completed + second.completed,
+        p50_us: worse(first.p50_us, second.p50_us),
+        p99_us: worse(first.p99_us, second.p99_us),
+        ..first
+    }
+}
+
+fn error_statuses(counts: &OutcomeCounts) -> u64 {
+    counts.errors().find(|(kind, _)| *kind == ErrorKind::Unexpected).map_or(0, |(_, count)| count)
+}
+
+/// An error status counts as `fail`.
+fn operations(counts: &OutcomeCounts) -> Operations {
+    let ok = counts.ok.saturating_sub(error_statuses(counts));
+    Operations { ok, fail: counts.total() - ok - counts.info, info: counts.info, answered: ok }
+}
+
+/// The results by server; none with one URL.
+pub fn servers(config: &LoadConfig<'_>, load: &LoadResults) -> Vec<ServerResults> {
+    let targets = [&config.target].into_iter().chain(&config.others);
+    let results = targets.zip(&load.servers).map(|(target, server)| {
+        let operations = Operations { answered: server.counts.answered, ..operations(&server.counts) };
+        ServerResults::new(target.host.clone(), operations, error_statuses(&server.counts), (&server.latency).into())
+    });
+    results.collect()
+}
+
+/// The page.
+pub fn render(
+    url: &str,
+    config: &LoadConfig<'_>,
+    load: &LoadResults,
+    objectives: &[LoadObjective],
+    series: TickSeries,
+) -> String {
+    let (outcome, report) = (&load.outcome, &load.outcome.report);
+    let mut results = RunResults::new(&format!("{} {url}", config.method), 0);
+    results.histograms(&report.latency, &report.service, &report.lateness, &report.trust());
+    results.load_seconds = report.lasted().as_secs_f64();
+    results.operations = operations(&report.counts);
+    results.rate = Rate { asked: report.asked_per_s(), achieved: outcome.good_per_s() };
+    results.availability = Some(1.0 - outcome.error_share());
+    results.series.window_seconds = series.windows.first().map_or(0.0, |window| window.seconds);
+    results.series.windows = series.windows;
+    let statuses = outcome.statuses.iter().filter(|(status, _)| *status >= 400);
+    let statuses = statuses.map(|(status, count)| (format!("status {status}"), *count));
+    let errors = statuses.chain(unanswered(outcome).map(|(kind, count)| (kind.to_string(), count)));
+    results.errors = errors.map(|(kind, count)| ErrorCount { kind, count }).collect();
+    (results.servers, results.load_agents) = (servers(config, load), load.agents.clone());
+    (results.exit_code, results.reasons) = (super::exit(load, objectives) as u8, load.agents.missing_load());
+    let evaluate = |objective: &LoadObjective| {
+        let (measured, standing) = (objective.evaluate(outcome).0, objective.status(outcome));
+        let (name, target) = objective.text.split_at(objective.text.find(['<', '>']).unwrap_or(0));
+        Objective { name: name.trim().into(), target: target.into(), measured, standing, reason: String::new() }
+    };
+    results.objectives = objectives.iter().map(evaluate).collect();
+    results
+        .notes
+        .push("The charts count a request when it ends, and show the worst quarter of a second of each window.".into());
+    results.notes.push("A status of 400 or above counts as `fail`, with an infinite latency.".into());
+    results.to_load_html()
+}

@@ -1,0 +1,80 @@
+//! Tests the shapes of a load, its figures by server, and what `assize load` sends by default.
+
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixListener;
+use std::sync::{Arc, Mutex};
+
+use crate::bench::Bench;
+
+const PLAN: &str = r#"
+system = { endpoints = ["unix:a.sock", "unix:b.sock"], settle = "0s" }
+client.target = "fixed"
+load = { profile = "closed", stages = [{ users = 4, over = "200ms" }] }
+objectives.p99.9 = "5s"
+
+[workload]
+kind = "scenario"
+
+[[workload.scenario]]
+name = "visit"
+step = [{ request = "GET /first", think = "500ms", p75 = "5s" }, { request = "GET /second" }]
+"#;
+
+/// Answers every request on a Unix socket, and keeps the lines of their heads.
+fn serve(bench: &Bench, socket: &str) -> Arc<Mutex<Vec<String>>> {
+    let (listener, lines) = (UnixListener::bind(bench.path(socket)).unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let seen = Arc::clone(&lines);
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let seen = Arc::clone(&seen);
+            std::thread::spawn(move || {
+                for line in BufReader::new(&stream).lines().map_while(Result::ok) {
+                    if line.is_empty() {
+                        let _ = (&stream).write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
+                    }
+                    seen.lock().unwrap().push(line);
+                }
+            });
+        }
+    });
+    lines
+}
+
+#[test]
+fn counts_and_a_graceful_stop_let_scenarios_finish() {
+    let bench = Bench::new();
+    let _servers = [serve(&bench, "a.sock"), serve(&bench, "b.sock")];
+    bench.write("plan.toml", PLAN);
+    for (setting, scenarios) in [("load.iterations=2", 8), ("load.count=5", 5)] {
+        bench.assize(&["run", "plan.toml", "--set", setting]).expect(0).says(&["p99.9 latency", "p75 latency of"]);
+        let results = bench.results();
+        assert_eq!([&results["scenarios"][0]["begun"], &results["scenarios"][0]["completed"]], [scenarios; 2]);
+        assert!(results["load_seconds"].as_f64().unwrap() < 10.0);
+        assert_eq!(results["servers"][1]["name"], "n2 unix:b.sock");
+        assert_eq!(results["servers"][1]["operations"]["ok"].as_u64().unwrap() % 2, 0);
+    }
+    for (grace, completed) in [("0s", 0), ("5s", 4)] {
+        bench.assize(&[
+            "run",
+            "plan.toml",
+            "--set",
+            &format!("load.graceful_stop={grace}"),
+            "--set",
+            "phases.load=450ms",
+        ]);
+        assert_eq!(bench.results()["scenarios"][0]["completed"], completed);
+    }
+}
+
+#[test]
+fn load_sends_a_fixed_number_with_default_headers_and_writes_a_page() {
+    let bench = Bench::new();
+    let lines = serve(&bench, "a.sock");
+    let load = ["load", "http://shop/<b>", "--unix-socket", "a.sock", "-n", "7", "-t", "2"];
+    bench.assize(&[&load[..], &["--compressed", "--report", "load.html"]].concat()).expect(0).says(&["200: 7"]);
+    bench.assize(&[&load[..], &["-H", "User-Agent:"]].concat()).expect(0);
+    let count = |start: &str| lines.lock().unwrap().iter().filter(|line| line.starts_with(start)).count();
+    assert_eq!(["Host: shop", "User-Agent", "Accept-Encoding: gzip, br"].map(count), [14, 7, 7]);
+    let page = std::fs::read_to_string(bench.path("load.html")).unwrap();
+    assert!(page.contains("without error</h1>") && page.contains("http://shop/&lt;b&gt;"), "{page}");
+}

@@ -1,0 +1,120 @@
+//! The settings of `[load]` that shape the load phase beyond its profile: users that ramp in stages,
+//! a fixed amount of work, and a graceful stop.
+
+use std::time::Duration;
+
+use plan::Table;
+
+/// The time limit of a fixed amount of work, unless the plan sets one.
+const DEFAULT_MAX_LENGTH: Duration = Duration::from_secs(600);
+
+/// The shape of the load phase. The default changes nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LoadShape {
+    /// How many processes of a closed loop are active, from none at the start. The last number
+    /// stays. Without stages, all are.
+    pub stages: Vec<UserStage>,
+    /// How many operations, or scenarios, each process of a closed loop begins.
+    pub iterations: Option<u64>,
+    /// How many all processes begin together.
+    pub count: Option<u64>,
+    /// For how long scenarios may go on after the time of the load is over.
+    pub graceful_stop: Duration,
+}
+
+/// A linear change of the number of users.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UserStage {
+    /// The number at its end.
+    pub users: usize,
+    /// How long it takes.
+    pub over: Duration,
+}
+
+impl UserStage {
+    /// Reaches this number of users after this time.
+    pub fn new(users: usize, over: Duration) -> UserStage {
+        UserStage { users, over }
+    }
+}
+
+impl LoadShape {
+    /// Reads it from `[load]`. Errors are reported to the section.
+    pub fn from_plan(section: &Table<'_>) -> LoadShape {
+        let is_closed = section.get::<String>("profile").is_some_and(|profile| profile == "closed");
+        let amount = |key: &str| {
+            let amount = section.get::<u64>(key)?;
+            if amount == 0 {
+                section.error(key, format!("`{key}` is 0: nothing would be sent"), "choose at least 1");
+            }
+            Some(amount)
+        };
+        let (stages, iterations) = (read_stages(section), amount("iterations"));
+        for (key, is_set) in [("stages", !stages.is_empty()), ("iterations", iterations.is_some())] {
+            if is_set && !is_closed {
+                section.error(key, format!("`{key}` needs a closed loop of users"), "write `profile = \"closed\"`");
+            }
+        }
+        let graceful_stop = section.get("graceful_stop").unwrap_or_default();
+        LoadShape { stages, iterations, count: amount("count"), graceful_stop }
+    }
+
+    /// Whether the load ends when its work is done, which may be before its time is over.
+    pub fn ends_by_count(&self) -> bool {
+        self.count.or(self.iterations).is_some()
+    }
+
+    /// How long the load phase may take by default, if the shape decides that.
+    pub fn default_length(&self) -> Option<Duration> {
+        let stages = self.stages.iter().map(|stage| stage.over).reduce(Duration::saturating_add);
+        let rest = self.ends_by_count().then_some(DEFAULT_MAX_LENGTH);
+        stages.into_iter().chain(rest).reduce(Duration::saturating_add).filter(|length| !length.is_zero())
+    }
+
+    /// The first time from `from` on at which this user is active, if there is one. User `u`, from
+    /// 0, is active while the number of users is above `u`.
+    pub fn next_active(&self, user: u64, from: Duration) -> Option<Duration> {
+        let (mut start, mut before, user) = (Duration::ZERO, 0.0, user as f64);
+        for stage in &self.stages {
+            let (end, after) = (start.saturating_add(stage.over), stage.users as f64);
+            let crossing = || start.saturating_add(stage.over.mul_f64((user - before) / (after - before)));
+            let active = match (before > user, after > user) {
+                (true, true) => start..end,
+                (true, false) => start..crossing(),
+                (false, true) => crossing()..end,
+                (false, false) => end..end,
+            };
+            if active.start.max(from) < active.end {
+                return Some(active.start.max(from));
+            }
+            (start, before) = (end, after);
+        }
+        (self.stages.is_empty() || before > user).then(|| start.max(from))
+    }
+}
+
+pub(crate) fn read_stages(section: &Table<'_>) -> Vec<UserStage> {
+    let read = |stage: &Table<'_>| {
+        let (users, over) = (stage.need("users"), stage.need("over"));
+        Some(UserStage { users: users?, over: over? })
+    };
+    section.tables("stages").iter().filter_map(read).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_come_and_go_along_the_stages() {
+        let seconds = Duration::from_secs;
+        let stages = [(4, 4), (4, 2), (0, 4), (0, 5), (1, 0)].map(|(users, over)| UserStage::new(users, seconds(over)));
+        let shape = LoadShape { stages: stages.to_vec(), ..LoadShape::default() };
+        let next = |user, from| shape.next_active(user, seconds(from)).map(|at| at.as_secs());
+        assert_eq!([0, 1, 3, 4].map(|user| next(user, 0)), [Some(0), Some(1), Some(3), None]);
+        assert_eq!([0, 1, 2, 3].map(|user| next(user, 8)), [Some(8), Some(8), None, None]);
+        assert_eq!([10, 99].map(|from| next(0, from)), [Some(15), Some(99)]);
+    }
+}
