@@ -47,7 +47,7 @@ impl FilesDriver {
             FilesDriver::Template(template) => NodeTemplates::new(servers, node).text(template),
             FilesDriver::Listed(folders) => folders[node.index()].clone(),
         };
-        let path = Path::new(&mount).join(format!("assize-{}{}", servers.site.prefix, std::process::id()));
+        let path = Path::new(&mount).join(format!("assize-{}", servers.site.prefix.trim_end_matches('-')));
         std::path::absolute(&path).unwrap_or(path)
     }
 }

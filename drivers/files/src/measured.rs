@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -70,9 +71,10 @@ impl<'a> IoClient<'a> {
         Ok(data)
     }
 
+    /// The name is random, because clients on several hosts may have the same process id.
     fn fresh_path(&mut self) -> PathBuf {
         self.names_used += 1;
-        self.folder.join(format!("own-{}-{}", std::process::id(), self.names_used))
+        self.folder.join(format!("own-{:016x}", RandomState::new().hash_one(self.names_used)))
     }
 }
 

@@ -185,7 +185,7 @@ def measure(agents: int, rate: int, online: bool) -> Run:
     received = sum(agent["reported_bytes"] for agent in results["load_agents"]["agents"])
     stored = sum(file.stat().st_size for file in (run.folder / "history").iterdir())
     report(
-        results["verdict"] == "valid",
+        results["verdict"] == "valid" and operations > 15 * rate,
         f"| {agents} | {rate} | {'on' if online else 'off'} | {cpu[0]:.1f} + {cpu[1]:.1f} ms/s "
         f"| {memory[0]:.0f} + {memory[1]:.0f} MB | {received / 16_000:.0f} kB/s "
         f"| {stored / operations:.0f} B | {results['verdict']}, {operations} operations",
@@ -195,7 +195,8 @@ def measure(agents: int, rate: int, online: bool) -> Run:
 
 def cost() -> None:
     print("  | agents | operations/s | online check | CPU: assize + ssh | memory | received | stored each |")
-    redis = ["redis-server", "--bind", CONTROLLER, "--protected-mode", "no", "--save", ""]
+    # The agents have real-time priority, and would starve the server on a small machine.
+    redis = ["chrt", "--fifo", "1", "redis-server", "--bind", CONTROLLER, "--protected-mode", "no", "--save", ""]
     with subprocess.Popen(redis, stdout=subprocess.DEVNULL, cwd=FOLDER) as server:
         try:
             time.sleep(0.5)

@@ -85,6 +85,10 @@ fn lateness_warning(results: &RunResults) -> Markup {
     if results.trusted || results.untrusted_because.is_empty() {
         return Markup::default();
     }
+    if !results.load_agents.missing_load().is_empty() {
+        let reason = capitalize(&results.untrusted_because);
+        return markup!("<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}.</p>\n", reason);
+    }
     markup!(
         "<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}. Give the load generator a core of its own, \
          stop other work on the machine, or set a lower rate.{}</p>\n",
