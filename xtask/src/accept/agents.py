@@ -59,7 +59,8 @@ class Run:
 
     def wait_for(self, is_it: Callable[[Json], bool]) -> Json:
         assert self.process.stdout
-        return next(event for event in map(json.loads, self.process.stdout) if is_it(event))
+        events: Iterator[Json] = map(json.loads, self.process.stdout)
+        return next(filter(is_it, events))
 
     def wait_for_load(self) -> None:
         self.wait_for(lambda event: event["event"] == "tick" and event["phase"] == "load")
@@ -172,11 +173,11 @@ def private_mb(pid: int) -> float:
 def measure(agents: int, rate: int, online: bool) -> Run:
     hosts = json.dumps([f"h{1 + agent % 5}" for agent in range(agents)])
     run = Run(REDIS, f"load.agents={hosts}", f"load.rate={rate}/s", f"check.online={json.dumps(online)}")
-    run.wait_for_load()
+    start = run.wait_for(lambda event: event["event"] == "phase" and event["phase"] == "load")["at"]
     pid = run.process.pid
     ssh = [int(child) for child in subprocess.check_output(["pgrep", "--parent", str(pid), "-x", "ssh"]).split()]
     began, before = time.monotonic(), [cpu_seconds(pid), sum(map(cpu_seconds, ssh))]
-    run.wait_for(lambda _: time.monotonic() > began + 12)
+    run.wait_for(lambda event: event["at"] > start + 12)
     seconds, after = time.monotonic() - began, [cpu_seconds(pid), sum(map(cpu_seconds, ssh))]
     cpu = [1000 * (end - start) / seconds for start, end in zip(before, after, strict=True)]
     memory = [private_mb(pid), sum(map(private_mb, ssh))]
