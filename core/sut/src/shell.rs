@@ -145,6 +145,9 @@ fn assignment(text: &str) -> Option<usize> {
 struct QuoteState {
     quote: Option<char>,
     escaped: bool,
+    after_dollar: bool,
+    /// Quoting starts anew inside `"$(...)"`. These are the quotes around each open parenthesis.
+    outer: Vec<Option<char>>,
 }
 
 impl QuoteState {
@@ -155,12 +158,16 @@ impl QuoteState {
     }
 
     fn is_free(&self) -> bool {
-        self.quote.is_none() && !self.escaped
+        self.quote.is_none() && !self.escaped && self.outer.is_empty()
     }
 
     fn step(&mut self, c: char) {
+        let after_dollar = std::mem::replace(&mut self.after_dollar, c == '$' && !self.escaped);
         match (self.quote, c) {
             _ if self.escaped => self.escaped = false,
+            (Some('"'), '(') if after_dollar => self.outer.push(self.quote.take()),
+            (None, '(') if !self.outer.is_empty() => self.outer.push(None),
+            (None, ')') => self.quote = self.outer.pop().flatten(),
             (None | Some('"'), '\\') => self.escaped = true,
             (None, '"' | '\'') => self.quote = Some(c),
             (Some(quote), _) if quote == c => self.quote = None,
@@ -235,9 +242,12 @@ mod tests {
     #[test]
     fn a_value_stays_one_word_however_it_is_quoted() {
         let dir = "/it's \"a\" $HOME `b` \\ folder";
-        let line = fill("printf '%s\\n' {dir}/x \"{dir}/x\" '{dir}/x' --d={dir}", &[("{dir}", dir.to_string())]);
+        let line = fill(
+            "printf '%s\\n' {dir}/x \"$(printf %s {dir})/x\" \"{dir}/x\" '{dir}/x' --d={dir}",
+            &[("{dir}", dir.to_string())],
+        );
         let output = Command::new("/bin/sh").args(["-c", &line]).output().expect("a shell");
-        let expected = format!("{dir}/x\n{dir}/x\n{dir}/x\n--d={dir}\n");
+        let expected = format!("{dir}/x\n{dir}/x\n{dir}/x\n{dir}/x\n--d={dir}\n");
         assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{line}");
     }
 }

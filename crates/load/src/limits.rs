@@ -43,6 +43,19 @@ impl DescriptorLimit {
     }
 }
 
+/// Lets `connect` choose among all local ports alike. By default it first searches all even ones,
+/// which takes milliseconds for each connection once they are used up. It has no effect before
+/// Linux 6.8.
+pub(crate) fn use_all_ports(socket: &OwnedFd) {
+    /// See ip(7). Bounds outside of the machine's range leave that range in force.
+    const IP_LOCAL_PORT_RANGE: libc::c_int = 51;
+    let up_to_65535: u32 = 0xffff << 16;
+    // SAFETY: the call reads the four bytes of the value, which lives until it returns.
+    unsafe {
+        libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_IP, IP_LOCAL_PORT_RANGE, (&raw const up_to_65535).cast(), 4)
+    };
+}
+
 /// The error for a `connect` that failed with `EADDRNOTAVAIL`.
 pub(crate) fn out_of_ports(server: SocketAddr) -> io::Error {
     let range = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();

@@ -14,7 +14,7 @@ use rustix::event::epoll::{self, Event, EventData, EventFlags};
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
 
-use crate::limits::{DescriptorLimit, out_of_ports};
+use crate::limits::{DescriptorLimit, out_of_ports, use_all_ports};
 use crate::program::Programs;
 use crate::timestamps::{self, ReceiveClock};
 use crate::tls::{Session, Tls};
@@ -131,6 +131,7 @@ impl Transport for Sockets {
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let socket = net::socket_with(family, SocketType::STREAM, flags, None)?;
         self.descriptors.admit(&socket)?;
+        use_all_ports(&socket);
         net::sockopt::set_tcp_nodelay(&socket, true)?;
         let silence_ms = u32::try_from(self.silence.as_millis()).unwrap_or(u32::MAX).max(1);
         net::sockopt::set_tcp_user_timeout(&socket, silence_ms)?;

@@ -179,7 +179,7 @@ impl ClosedLoop {
     fn new(processes: usize, think: Duration, shape: LoadShape, span: LoadBounds) -> Self {
         let LoadBounds { start, end, most, base, shard, graceful } = span;
         // Spread over one think time, or all would connect and send at the same instants.
-        let (spread, all) = (think.min(end.since(start)), (processes as u64 * u64::from(shard.of)) as f64);
+        let all = (processes as u64 * u64::from(shard.of)) as f64;
         let (thinking, iterations, pauses) = (VecDeque::new(), vec![0; processes], Pauses::default());
         let mut closed = ClosedLoop {
             think,
@@ -196,7 +196,7 @@ impl ClosedLoop {
             graceful,
         };
         for process in 0..processes as u32 {
-            closed.think(start + spread.mul_f64(shard.nth(process.into()) as f64 / all), process);
+            closed.think(start + think.mul_f64(shard.nth(process.into()) as f64 / all), process);
         }
         closed
     }

@@ -222,7 +222,7 @@ pub fn run_load_with(
 ) -> Result<LoadResults, RunError> {
     let responses = Arc::new(ResponseCounts::default());
     let (options, tls) = engine_options(config, extras, &responses)?;
-    let failed = |error| unavailable(&config.target, error);
+    let failed = |error| RunError::Unavailable(base::io_error::explain(&error));
     let unrecorded = (0..config.threads).map(|_| None).collect();
     let mut engine = EngineTeam::new(options, unrecorded, Instant::now(), tls.as_ref()).map_err(failed)?;
     engine.use_unix_sockets(std::slice::from_ref(&extras.unix_socket));

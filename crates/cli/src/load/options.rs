@@ -18,7 +18,7 @@ pub struct LoadOptions {
     /// `--rate`]
     #[arg(short = 'c', long, value_name = "N")]
     pub processes: Option<String>,
-    /// How long each process waits after a response. With `-c 50k --think 30s`, many connections
+    /// How long each process waits after a response. With `-c 50000 --think 30s`, many connections
     /// are open and mostly idle
     #[arg(long, value_name = "TIME", conflicts_with = "rate")]
     pub think: Option<String>,
