@@ -43,12 +43,12 @@ pub fn handshake_after(
     try_out(Tls::new(&settings.names, &authorities(settings))?.with_preamble(preamble), settings, endpoints)
 }
 
-/// Adds the preamble and the client certificate of a system's driver.
+/// Adds the preamble, the protocol and the client certificate of a system's driver.
 ///
 /// # Errors
 /// If the certificate cannot be read.
 pub fn for_driver(tls: Tls, system: &System, site: &Site) -> io::Result<Tls> {
-    let tls = tls.with_preamble(system.driver.tls_preamble());
+    let tls = tls.with_preamble(system.driver.tls_preamble()).with_alpn(system.driver.alpn());
     match system.driver.client_certificate(&system.servers(site)) {
         Some(files) => tls.with_certificate(&files.cert, &files.key),
         None => Ok(tls),

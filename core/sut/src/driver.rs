@@ -129,6 +129,11 @@ pub trait Driver: Send + Sync {
         None
     }
 
+    /// The protocol that servers must agree to in the TLS handshake (ALPN), such as `h2`.
+    fn alpn(&self) -> Option<&'static str> {
+        None
+    }
+
     /// If clients write to a program instead of a socket: the shell command of the program that
     /// talks to this node for this process.
     fn client_command(&self, _process: u32, _node: NodeId, _servers: &Servers<'_>) -> Option<String> {

@@ -19,6 +19,7 @@ mod layout;
 mod links;
 mod node_start;
 mod probe;
+pub mod proto_files;
 mod requirement;
 mod router;
 pub mod shell;

@@ -37,9 +37,12 @@ pub fn command(options: &AgentOptions) -> CliResult {
 /// The job for the agents of this `assize load`. The options then name copies of their files, since
 /// a pipe can be read only once.
 pub fn url_load_job(options: &mut LoadOptions) -> io::Result<(Job, Vec<MemoryFile>)> {
-    let mut contents = Vec::new();
+    let (mut contents, protocol) = (Vec::new(), options.protocol.clone());
     let copies = copy_files(options, &mut |file| {
-        let bytes = std::fs::read(file).map_err(|error| at(file, error))?;
+        let bytes = match protocol.proto.as_deref() == Some(file) {
+            true => sut::proto_files::bundle(file, &protocol.proto_path).map_err(io::Error::other)?.into_bytes(),
+            false => std::fs::read(file).map_err(|error| at(file, error))?,
+        };
         contents.push(bytes.clone());
         Ok(bytes)
     })?;
@@ -74,7 +77,9 @@ fn copy_files(
     if let Some(file) = options.data.as_deref().and_then(|data| data.strip_prefix('@')) {
         options.data = Some(format!("@{}", copy(Path::new(file))?.display()));
     }
-    for file in [&mut options.ca, &mut options.cert, &mut options.key].into_iter().flatten() {
+    for file in
+        [&mut options.ca, &mut options.cert, &mut options.key, &mut options.protocol.proto].into_iter().flatten()
+    {
         *file = copy(file)?;
     }
     Ok(copies)

@@ -18,6 +18,7 @@ mod objective;
 mod options;
 mod output;
 mod page;
+mod protocol;
 
 pub use config::read_config;
 pub use options::LoadOptions;
@@ -45,6 +46,9 @@ pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
         println!("{json}");
     } else {
         print!("{}{}", output::summary(url, &config, outcome, &objectives), output::parts_summary(&servers, agents));
+    }
+    if let Some(reason) = &results.first_error {
+        eprintln!("note: the first error was: {reason}");
     }
     if let Some(file) = &options.report {
         let written = std::fs::write(file, page::render(url, &config, &results, &objectives, series));

@@ -111,6 +111,13 @@ impl Tls {
         }
     }
 
+    /// The same for a client that offers only this protocol (ALPN), if one is given.
+    #[must_use]
+    pub fn with_alpn(mut self, protocol: Option<&str>) -> Tls {
+        Arc::make_mut(&mut self.config).alpn_protocols = protocol.into_iter().map(Vec::from).collect();
+        self
+    }
+
     /// The same for a client that presents a certificate, given its PEM files.
     ///
     /// # Errors
@@ -153,9 +160,21 @@ impl Tls {
         preamble.receive(&mut stream).map_err(silent)?;
         let mut connection = self.connection(node)?;
         while connection.is_handshaking() {
-            connection.complete_io(&mut stream).map_err(silent)?;
+            connection.complete_io(&mut stream).map_err(silent).map_err(|error| {
+                let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+                let refusal = rustls::Error::AlertReceived(rustls::AlertDescription::NoApplicationProtocol);
+                if cause == Some(&refusal) { self.lacks_protocol() } else { error }
+            })?;
+        }
+        if connection.alpn_protocol().is_none() && !self.config.alpn_protocols.is_empty() {
+            return Err(self.lacks_protocol());
         }
         Ok(())
+    }
+
+    fn lacks_protocol(&self) -> io::Error {
+        let offered = self.config.alpn_protocols.concat();
+        io::Error::other(format!("it does not agree to the protocol `{}` (ALPN)", offered.escape_ascii()))
     }
 
     fn connection(&self, node: usize) -> io::Result<ClientConnection> {

@@ -10,8 +10,8 @@ use sut::{ClientCertificate, Driver, DriverKind, Servers, TlsSettings, WorkloadN
 
 use self::exchange::RoutingExchange;
 use self::headers::CommonHeaders;
-use crate::http_client::HttpClient;
 use crate::http_template::{TemplateExchange, Templates};
+use crate::protocols::{ProtocolClient, ProtocolSettings};
 use crate::steps::{self, StepExchange};
 
 mod exchange;
@@ -24,16 +24,17 @@ pub use tls::{CERT, KEY, SNI, TlsTrust};
 
 /// The registry entry.
 pub const DRIVER: DriverKind = DriverKind::new("http", reference::sections, |client, https| {
-    Some(Arc::new(HttpDriver {
-        templates: Templates::from_plan(client),
-        headers: CommonHeaders::from_plan(client),
-        trust: TlsTrust::from_plan(client, https),
-    }))
+    let (templates, headers) = (Templates::from_plan(client), CommonHeaders::from_plan(client));
+    let trust = TlsTrust::from_plan(client, https);
+    let protocols = ProtocolSettings::from_plan(client, trust.is_some(), templates.has_grpc());
+    templates.check_grpc_methods(client, &protocols);
+    Some(Arc::new(HttpDriver { templates, headers, protocols, trust }))
 });
 
 struct HttpDriver {
     templates: Templates,
     headers: CommonHeaders,
+    protocols: ProtocolSettings,
     /// Set if clients use TLS.
     trust: Option<TlsTrust>,
 }
@@ -43,8 +44,9 @@ impl Driver for HttpDriver {
         let steps = StepExchange::at_site(servers.hosts.clone(), servers.site);
         let templates =
             TemplateExchange::new(self.templates.clone(), servers.hosts.clone(), servers.site.prefix.clone());
-        Box::new(HttpClient::new(
+        Box::new(ProtocolClient::new(
             servers.hosts.len(),
+            self.protocols.clone(),
             RoutingExchange {
                 templates: templates.of_process(group),
                 steps,
@@ -79,6 +81,10 @@ impl Driver for HttpDriver {
 
     fn uses_tls(&self) -> bool {
         self.trust.is_some()
+    }
+
+    fn alpn(&self) -> Option<&'static str> {
+        self.protocols.alpn()
     }
 
     fn tls(&self, servers: &Servers<'_>) -> Option<TlsSettings> {

@@ -10,11 +10,14 @@
 
 use std::fmt::Write as _;
 
+use history::ErrorKind;
+
 mod body;
 mod coding;
 mod head;
 
 pub use body::BodyReader;
+pub(crate) use coding::Coding;
 pub use head::ResponseHead;
 pub(crate) use head::{Framing, headers};
 
@@ -28,6 +31,24 @@ pub struct Response {
     /// The connection cannot be used after this response: the server closes it, or its framing
     /// cannot be trusted.
     pub close: bool,
+}
+
+impl Response {
+    /// Whether the status is that of a success or a redirect, or gRPC's `OK`. Other statuses below
+    /// 100 are gRPC's errors.
+    pub fn is_good_status(status: u16) -> bool {
+        matches!(status, 0 | 100..400)
+    }
+
+    /// The kind of error for a status of HTTP or gRPC that was not expected.
+    pub(crate) fn error_kind(&self) -> ErrorKind {
+        match self.status {
+            503 | 14 => ErrorKind::Unavailable,
+            429 | 8 => ErrorKind::Overloaded,
+            4 => ErrorKind::Timeout,
+            _ => ErrorKind::Other,
+        }
+    }
 }
 
 /// What decides where a response ends, beside its own bytes.
@@ -96,7 +117,7 @@ pub fn final_head(bytes: &[u8]) -> &[u8] {
 
 pub(crate) const MAX_HEAD: usize = 64 << 10;
 /// The longest body that is kept, before and after decompression.
-const MAX_BODY: usize = 64 << 20;
+pub(crate) const MAX_BODY: usize = 64 << 20;
 
 /// A response of any length, of whose body only the beginning is kept.
 pub(crate) struct Download {

@@ -13,6 +13,8 @@ use proto::{Target, TimerId, Token};
 
 use crate::http::{self, Download, Response, ResponseContext, ResponseHead};
 
+mod translated;
+
 /// How a system speaks HTTP.
 pub trait Exchange: Send {
     /// Appends the whole request for an operation on `node`.
@@ -217,7 +219,7 @@ impl<E: Exchange> HttpClient<E> {
     }
 
     /// Closes the connection, so that a late response cannot be taken for the next one.
-    fn close(&mut self, node: NodeId, effects: &mut Effects) {
+    pub(crate) fn close(&mut self, node: NodeId, effects: &mut Effects) {
         self.connections[node.index()].answers = 0;
         effects.close(node);
     }

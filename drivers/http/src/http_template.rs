@@ -37,6 +37,7 @@ use plan::Table;
 use crate::http::{self, Response};
 use crate::http_client::{Exchange, fail_or_info};
 use crate::operation_fields::OperationFields;
+use crate::protocols::{Protocol, ProtocolSettings, grpc_status_name};
 use crate::steps::{is_step, redirect};
 use crate::template::OperationField;
 
@@ -96,6 +97,22 @@ impl Templates {
     fn template_for(&self, function: Function) -> Option<&RequestTemplate> {
         let instead = (function == Function::Drain).then_some(Function::Dequeue);
         self.call(function).or_else(|| self.call(instead?))
+    }
+
+    /// Whether a template is a gRPC call.
+    pub(crate) fn has_grpc(&self) -> bool {
+        self.calls.values().any(|call| call.protocol() == Protocol::Grpc)
+    }
+
+    /// Reports the gRPC methods that the plan's `.proto` file lacks.
+    pub(crate) fn check_grpc_methods(&self, client: &Table<'_>, settings: &ProtocolSettings) {
+        for (function, call) in self.calls.iter().filter(|(_, call)| call.protocol() == Protocol::Grpc) {
+            let checked =
+                settings.schema.as_ref().zip(call.path.constant()).map(|(it, path)| it.check(&path, None, false));
+            if let (Some(Err(reason)), Some(table)) = (checked, Templates::table(client, *function)) {
+                table.error("request", reason, "write it like `GRPC package.Service/Method`");
+            }
+        }
     }
 
     /// The functions that have a template.
@@ -215,7 +232,8 @@ fn not_ok(call: &RequestTemplate, name: &str, response: &Response) -> String {
     } else {
         "which is not in its `ok`"
     };
-    format!("`client.{name}` was answered with status {}, {why}", response.status)
+    let code = grpc_status_name(response.status).map_or(String::new(), |code| format!(" ({code})"));
+    format!("`client.{name}` was answered with status {}{code}, {why}", response.status)
 }
 
 impl Exchange for TemplateExchange {

@@ -3,6 +3,7 @@
 //! - [`DRIVER`]: the registry entry of `client.kind = "http"`.
 //! - [`http_template`]: requests from the plan's templates; [`steps`]: those of scenarios.
 //! - [`http_client`]: a sans-IO client for any [`Exchange`](http_client::Exchange).
+//! - [`protocols`]: the same client over HTTP/2, gRPC and WebSocket.
 //! - [`http`], [`http_request`]: parsers of responses and requests.
 //! - [`probe`]: single requests beside the load; [`text`]: keys and values as text.
 
@@ -15,6 +16,7 @@ pub mod http_request;
 pub mod http_template;
 mod operation_fields;
 pub mod probe;
+pub mod protocols;
 mod response_match;
 pub mod steps;
 mod template;

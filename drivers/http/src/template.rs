@@ -123,6 +123,11 @@ impl TextTemplate {
         self.0.placeholders().any(|slot| matches!(slot, Slot::Field(found, _) if *found == field))
     }
 
+    /// The text, if it has no placeholder.
+    pub fn constant(&self) -> Option<String> {
+        self.0.placeholders().next().is_none().then(|| self.0.texts().collect())
+    }
+
     /// The first word in braces that is not filled in: `{keys}`.
     pub fn unknown_placeholder(&self) -> Option<&str> {
         let is_word = |found: &Placeholder<'_>| found.name().bytes().all(|byte| byte.is_ascii_alphabetic());

@@ -1,8 +1,7 @@
-//! etcd's key-value API over its JSON gateway (`/v3/kv/...`, etcd 3.4): one HTTP/1.1 exchange an
-//! operation.
+//! etcd's key-value API over its JSON gateway (`/v3/kv/...`, etcd 3.4) or gRPC: one exchange an
+//! operation, with the same JSON in both.
 //!
-//! The gateway is the lean choice: no HTTP/2, no protobuf, nothing to generate. It costs the server
-//! a second hop inside its own process; measurements include that hop.
+//! The gateway costs the server a second hop inside its own process; measurements include that hop.
 //!
 //! # What an error means
 //! etcd answers with `{"error", "code", "message"}`; the messages are those of
@@ -33,6 +32,7 @@ use http_driver::text;
 use serde_json::Value;
 
 /// Translates operations to requests of the gateway and back.
+#[derive(Clone)]
 pub struct Gateway {
     /// `host:port` of each node.
     hosts: Vec<String>,
@@ -40,11 +40,13 @@ pub struct Gateway {
     prefix: String,
     /// Whether reads use the node's local state. etcd documents that they may then be stale.
     serializable: bool,
+    is_grpc: bool,
     body: String,
     login: Option<Login>,
 }
 
 /// A client logs in before its first request, and again when a member no longer knows its token.
+#[derive(Clone)]
 struct Login {
     /// The body of the request to `/v3/auth/authenticate`.
     request: String,
@@ -52,6 +54,12 @@ struct Login {
     /// Whether the token was issued during the current operation.
     is_fresh: bool,
 }
+
+/// The paths at the gateway and in gRPC.
+const RANGE: [&str; 2] = ["/v3/kv/range", "/etcdserverpb.KV/Range"];
+const PUT: [&str; 2] = ["/v3/kv/put", "/etcdserverpb.KV/Put"];
+const TXN: [&str; 2] = ["/v3/kv/txn", "/etcdserverpb.KV/Txn"];
+const AUTHENTICATE: [&str; 2] = ["/v3/auth/authenticate", "/etcdserverpb.Auth/Authenticate"];
 
 const JSON: &str = "Content-Type: application/json\r\n";
 const INVALID_ARGUMENT: u64 = 3;
@@ -61,7 +69,21 @@ const UNAUTHENTICATED: u64 = 16;
 impl Gateway {
     /// A gateway client of the nodes at `hosts` (`host:port`).
     pub fn new(hosts: Vec<String>, prefix: String, serializable: bool) -> Self {
-        Gateway { hosts, prefix, serializable, body: String::new(), login: None }
+        Gateway { hosts, prefix, serializable, is_grpc: false, body: String::new(), login: None }
+    }
+
+    /// The same with gRPC calls, which need a `ProtocolClient`.
+    pub(crate) fn over_grpc(self) -> Self {
+        Gateway { is_grpc: true, ..self }
+    }
+
+    /// The method and the path for one of [`RANGE`] and its siblings.
+    fn route(&self, [gateway, grpc]: [&'static str; 2]) -> (&'static str, &'static str) {
+        if self.is_grpc { ("GRPC", grpc) } else { ("POST", gateway) }
+    }
+
+    fn is_ok(&self, response: &Response) -> bool {
+        response.status == if self.is_grpc { 0 } else { 200 }
     }
 
     /// The same for a client with this user and password.
@@ -82,28 +104,22 @@ impl Exchange for Gateway {
             None => Cow::from(JSON),
             Some(Login { token: Some(token), .. }) => format!("{JSON}Authorization: {token}\r\n").into(),
             Some(login) => {
-                return http::put_request(
-                    buffer,
-                    "POST",
-                    "/v3/auth/authenticate",
-                    host,
-                    JSON,
-                    login.request.as_bytes(),
-                );
+                let (method, path) = self.route(AUTHENTICATE);
+                return http::put_request(buffer, method, path, host, JSON, login.request.as_bytes());
             }
         };
         let key = self.key(request.key);
         self.body.clear();
         let body = &mut self.body;
         let value = || BASE64.encode(text::value(request.argument, request.size));
-        let path = match request.function {
+        let paths = match request.function {
             Function::Read => {
                 let _ = write!(body, r#"{{"key":"{key}","serializable":{}}}"#, self.serializable);
-                "/v3/kv/range"
+                RANGE
             }
             Function::Write => {
                 let _ = write!(body, r#"{{"key":"{key}","value":"{}"}}"#, value());
-                "/v3/kv/put"
+                PUT
             }
             _ => {
                 let compare = if request.expected == NIL {
@@ -114,10 +130,11 @@ impl Exchange for Gateway {
                 };
                 let put = format!(r#"{{"requestPut":{{"key":"{key}","value":"{}"}}}}"#, value());
                 let _ = write!(body, r#"{{"compare":[{compare}],"success":[{put}]}}"#);
-                "/v3/kv/txn"
+                TXN
             }
         };
-        http::put_request(buffer, "POST", path, host, &headers, body.as_bytes());
+        let (method, path) = self.route(paths);
+        http::put_request(buffer, method, path, host, &headers, self.body.as_bytes());
     }
 
     fn begin(&mut self, _invocation: &Invocation) {
@@ -125,8 +142,8 @@ impl Exchange for Gateway {
     }
 
     fn answer(&mut self, invocation: &Invocation, _before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
-        let request = &invocation.request;
-        let Some(login) = self.login.as_mut().filter(|login| login.token.is_none() || response.status != 200) else {
+        let (request, is_ok) = (&invocation.request, self.is_ok(response));
+        let Some(login) = self.login.as_mut().filter(|login| login.token.is_none() || !is_ok) else {
             return Some(self.completion(request, response).into());
         };
         let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
@@ -147,7 +164,7 @@ impl Exchange for Gateway {
         let Ok(answer) = serde_json::from_slice::<Value>(&response.body) else {
             return fail_or_info(request, ErrorKind::Malformed);
         };
-        if response.status != 200 || answer.get("header").is_none() {
+        if !self.is_ok(response) || answer.get("header").is_none() {
             return refusal(request, &answer);
         }
         match request.function {

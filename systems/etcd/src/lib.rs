@@ -1,5 +1,5 @@
 //! etcd as a system under test: deploys a cluster of etcd 3.4 or newer, and sends operations
-//! through its JSON gateway.
+//! through its JSON gateway or gRPC.
 //!
 //! The flags and timings are known to work with Debian's `etcd-server` (heartbeat 50 ms, election
 //! timeout 500 ms). After a heal a peer may need one to four seconds before it serves again,
@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use base::NodeId;
 use http_driver::http_client::HttpClient;
+use http_driver::protocols::{ProtocolClient, ProtocolSettings, Schema};
 use http_driver::{TlsTrust, probe};
 use plan::Table;
 use plan::reference::{Field, Section, field};
@@ -30,7 +31,7 @@ pub use client::Gateway;
 
 /// The registry entry.
 pub const SYSTEM: SystemKind = {
-    let about = "an etcd 3.4 cluster, through its JSON gateway";
+    let about = "an etcd 3.4 cluster, through its JSON gateway or gRPC";
     let mut kind = SystemKind::new("etcd", about, |system, _, _| Some(Etcd::from_plan(system)));
     kind.missing = missing;
     kind.sections = || vec![ETCD];
@@ -45,6 +46,7 @@ const ETCD: Section = Section {
         field("heartbeat", "duration", "`\"50ms\"`", "`--heartbeat-interval`"),
         field("election_timeout", "duration", "`\"500ms\"`", "`--election-timeout`"),
         SERIALIZABLE_READS,
+        API,
         field("arguments", "list of texts", "none", "further arguments of every node"),
         field("env", "a table of texts", "none", "environment variables of every node"),
         field("bin", "a program", "`\"etcd\"`", "the server; a path, or a name on PATH"),
@@ -61,16 +63,18 @@ pub const DRIVER: DriverKind = DriverKind::new(
             client.error("user", "etcd needs `client.user` and `client.password` together", "write both, or neither");
         }
         let (serializable, trust) = (client.or("serializable_reads", false), TlsTrust::from_plan(client, https));
-        Some(Arc::new(EtcdDriver { serializable, login: user.zip(password), trust }))
+        let grpc = read_grpc(client, trust.is_some());
+        Some(Arc::new(EtcdDriver { serializable, login: user.zip(password), trust, grpc }))
     },
 );
 
 const ETCD_CLIENT: Section = Section {
     path: "client",
     when: Some(("kind", "etcd")),
-    about: "Reads and writes registers through the JSON gateway of etcd 3.4 or newer.",
+    about: "Reads and writes registers through the JSON gateway or the gRPC API of etcd 3.4 or newer.",
     fields: &[
         SERIALIZABLE_READS,
+        API,
         field("user", "text", "none", "who logs in, if authentication is enabled"),
         field("password", "text", "none", "best as `{env.NAME}`; it is never stored or shown"),
         field("tls", "`true` or `false`", "`true` with `ca` or `insecure`", "whether to use TLS"),
@@ -88,6 +92,15 @@ const SERIALIZABLE_READS: Field = field(
     "reads are answered by the contacted member alone, and may be stale",
 );
 
+const API: Field = field(
+    "api",
+    "`gateway` or `grpc`",
+    "`\"gateway\"`",
+    "JSON over HTTP/1.1, or gRPC as etcd's own clients use it, with up to 256 processes on a connection",
+);
+
+/// How many calls share a connection, unless `client.connections` asks for more connections.
+const MAX_STREAMS: usize = 256;
 const PROGRAM: &str = "etcd";
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -117,7 +130,12 @@ impl Etcd {
         });
         System::new(
             etcd,
-            Arc::new(EtcdDriver { serializable: table.or("serializable_reads", false), login: None, trust: None }),
+            Arc::new(EtcdDriver {
+                serializable: table.or("serializable_reads", false),
+                login: None,
+                trust: None,
+                grpc: read_grpc(table, false),
+            }),
         )
     }
 
@@ -205,12 +223,28 @@ struct EtcdDriver {
     /// User and password.
     login: Option<(String, String)>,
     trust: Option<TlsTrust>,
+    /// Set if clients use gRPC.
+    grpc: Option<ProtocolSettings>,
+}
+
+fn read_grpc(table: &Table<'_>, tls: bool) -> Option<ProtocolSettings> {
+    table.choice("api", &[("gateway", false), ("grpc", true)]).filter(|is_grpc| *is_grpc)?;
+    let schema = Schema::from_sources(&[("etcd.proto", include_str!("etcd.proto"))]);
+    let mut settings = ProtocolSettings::default();
+    (settings.http2, settings.tls, settings.schema) = (true, tls, Some(schema.expect("the built-in file compiles")));
+    Some(settings)
 }
 
 impl Driver for EtcdDriver {
     fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
         let gateway = Gateway::new(servers.hosts.clone(), servers.site.prefix.clone(), self.serializable);
-        Box::new(HttpClient::new(servers.hosts.len(), gateway.with_login(self.login.as_ref())))
+        let (nodes, gateway) = (servers.hosts.len(), gateway.with_login(self.login.as_ref()));
+        let Some(settings) = self.grpc.clone() else { return Box::new(HttpClient::new(nodes, gateway)) };
+        Box::new(ProtocolClient::multiplexed(nodes, settings, MAX_STREAMS, move || gateway.clone().over_grpc()))
+    }
+
+    fn alpn(&self) -> Option<&'static str> {
+        self.grpc.as_ref()?.alpn()
     }
 
     fn uses_tls(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Load-tests one HTTP URL without a plan or a consistency model (`assize load`), and counts
+//! Load-tests one URL without a plan or a consistency model (`assize load`), and counts
 //! latencies and status codes.
 
 #![forbid(unsafe_code)]
@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use balance::Rule;
@@ -16,7 +16,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use history::{Completion, ErrorKind, Function, Invocation, Phase, Request};
 use http_driver::http::{self, Response};
-use http_driver::http_client::{Exchange, HttpClient};
+use http_driver::http_client::Exchange;
 use load::{Authorities, Control, EngineOptions, EngineTeam, Limit, ServerReport, Stage, StageReport, Tick, Tls, Work};
 use plan::secret::{REDACTED, is_secret_name};
 use runner::threads;
@@ -26,8 +26,11 @@ use url::{Position, Url};
 use workload::{Generator, LoadShape, Profile};
 
 mod on_agents;
+mod protocol;
 
+pub use http_driver::protocols::{Protocol, REPLY_HEADER, Schema, grpc_status_name};
 pub use on_agents::{AGENT_KIND, agent_load, run_load_on_agents};
+pub use protocol::LoadProtocol;
 
 /// A parsed and resolved URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,12 +105,28 @@ pub fn redacted(url: &str) -> String {
     shown
 }
 
+/// Each scheme, that of its connection, and the method that it implies.
+const SCHEMES: [(&str, &str, Option<&str>); 6] = [
+    ("http", "http", None),
+    ("https", "https", None),
+    ("grpc", "http", Some("GRPC")),
+    ("grpcs", "https", Some("GRPC")),
+    ("ws", "http", Some("WS")),
+    ("wss", "https", Some("WS")),
+];
+
+/// The method for a URL of gRPC or WebSocket.
+pub fn method_of_scheme(url: &str) -> Option<&'static str> {
+    let (scheme, _) = url.split_once("://")?;
+    SCHEMES.iter().find(|(known, ..)| scheme.eq_ignore_ascii_case(known))?.2
+}
+
 fn parse_url(typed: &str) -> Result<Url, String> {
     let split = typed.split_once("://").filter(|(scheme, _)| !scheme.contains(['/', '?']));
     let (scheme, rest) = split.unwrap_or(("http", typed));
-    if !["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) {
-        return Err(format!("`{scheme}://` is neither `http://` nor `https://`"));
-    }
+    let Some((_, scheme, _)) = SCHEMES.iter().find(|(known, ..)| scheme.eq_ignore_ascii_case(known)) else {
+        return Err(format!("`{scheme}://` is neither `http://` nor `https://`, `grpc(s)://` or `ws(s)://`"));
+    };
     // The parser would take the first word of the path for the host.
     let url =
         if rest.starts_with('/') { Err(url::ParseError::EmptyHost) } else { Url::parse(&format!("{scheme}://{rest}")) };
@@ -160,6 +179,8 @@ pub struct LoadExtras {
     pub sni: Option<String>,
     /// Where to connect, instead of the URL's host.
     pub unix_socket: Option<PathBuf>,
+    /// HTTP/2, gRPC and WebSocket.
+    pub protocol: LoadProtocol,
 }
 
 /// The results of the load, and the same by server and by agent.
@@ -171,6 +192,8 @@ pub struct LoadResults {
     pub servers: Vec<ServerReport>,
     /// Empty without agents.
     pub agents: report::AgentsReport,
+    /// Why the first request of HTTP/2, gRPC or WebSocket without a response had none.
+    pub first_error: Option<String>,
 }
 
 /// The results of the load.
@@ -184,9 +207,9 @@ pub struct LoadOutcome {
 }
 
 impl LoadOutcome {
-    /// The number of responses with a status below 400.
+    /// The number of responses with a status below 400, or gRPC's `OK`.
     pub fn good(&self) -> u64 {
-        self.statuses.iter().filter(|(status, _)| *status < 400).map(|(_, count)| count).sum()
+        self.statuses.iter().filter(|(status, _)| Response::is_good_status(*status)).map(|(_, count)| count).sum()
     }
 
     /// The same per second.
@@ -218,7 +241,7 @@ pub fn run_load(config: &LoadConfig<'_>, on_tick: impl FnMut(&Tick)) -> Result<L
 pub fn run_load_with(
     config: &LoadConfig<'_>,
     extras: &LoadExtras,
-    on_tick: impl FnMut(&Tick),
+    mut on_tick: impl FnMut(&Tick),
 ) -> Result<LoadResults, RunError> {
     let responses = Arc::new(ResponseCounts::default());
     let (options, tls) = engine_options(config, extras, &responses)?;
@@ -227,17 +250,34 @@ pub fn run_load_with(
     let mut engine = EngineTeam::new(options, unrecorded, Instant::now(), tls.as_ref()).map_err(failed)?;
     engine.use_unix_sockets(std::slice::from_ref(&extras.unix_socket));
     let mut generator = generator(config);
+    let first_error = || extras.protocol.settings.first_error();
+    // An error before any response, such as an unknown method, would only repeat itself.
+    let stop_if_hopeless = || {
+        if first_error().is_some() && !responses.has_any.load(Ordering::Relaxed) {
+            config.control.stop();
+        }
+    };
     if !config.warmup.is_zero() {
-        engine.run(stage(config, extras, Phase::Warmup, &mut *generator), config.control, |_| {}).map_err(failed)?;
+        engine
+            .run(stage(config, extras, Phase::Warmup, &mut *generator), config.control, |_| stop_if_hopeless())
+            .map_err(failed)?;
         responses.reset();
     }
+    let on_tick = |tick: &Tick| {
+        stop_if_hopeless();
+        on_tick(tick);
+    };
     let report =
         engine.run(stage(config, extras, Phase::Load, &mut *generator), config.control, on_tick).map_err(failed)?;
+    if let Some(reason) = first_error().filter(|_| !responses.has_any.load(Ordering::Relaxed)) {
+        return Err(RunError::Unavailable(format!("no request was answered: {reason}")));
+    }
     let (statuses, bytes) = responses.totals();
     Ok(LoadResults {
         outcome: LoadOutcome { report, statuses, bytes },
         servers: engine.servers(),
         agents: Default::default(),
+        first_error: first_error().map(str::to_string),
     })
 }
 
@@ -272,11 +312,9 @@ fn engine_options(
         bytes
     };
     let requests: Arc<[Vec<u8>]> = targets.iter().map(request).collect();
-    let (head, shared, servers) = (config.method == "HEAD", Arc::clone(responses), targets.len());
-    let make = move |_group| -> Box<dyn proto::client::Client> {
-        let exchange = FixedRequest { requests: Arc::clone(&requests), head, responses: Arc::clone(&shared) };
-        Box::new(HttpClient::new(servers, exchange))
-    };
+    let request = FixedRequest { requests, head: config.method == "HEAD", responses: Arc::clone(responses) };
+    let (protocol, servers) = (extras.protocol.clone(), targets.len());
+    let make = move |_group| protocol.client(&request);
     let mut options = EngineOptions::new(targets.iter().map(|target| target.address).collect(), make);
     options.balance = (servers > 1).then_some(config.balance);
     options.processes = config.processes;
@@ -287,7 +325,7 @@ fn engine_options(
 
 fn tls(config: &LoadConfig<'_>, extras: &LoadExtras, targets: &[&LoadTarget]) -> std::io::Result<Tls> {
     let names: Vec<String> = targets.iter().map(|target| extras.sni.as_ref().unwrap_or(&target.host).clone()).collect();
-    let tls = Tls::new(&names, &config.authorities)?;
+    let tls = Tls::new(&names, &config.authorities)?.with_alpn(extras.protocol.settings.alpn());
     match &extras.certificate {
         Some((cert, key)) => tls.with_certificate(cert, key),
         None => Ok(tls),
@@ -327,11 +365,17 @@ impl Generator for ConstantGenerator {
 struct ResponseCounts {
     statuses: Vec<AtomicU64>,
     bytes: AtomicU64,
+    /// Whether there was a response, also in the warm-up.
+    has_any: AtomicBool,
 }
 
 impl Default for ResponseCounts {
     fn default() -> Self {
-        ResponseCounts { statuses: (0..1000).map(|_| AtomicU64::new(0)).collect(), bytes: AtomicU64::new(0) }
+        ResponseCounts {
+            statuses: (0..1000).map(|_| AtomicU64::new(0)).collect(),
+            bytes: AtomicU64::new(0),
+            has_any: false.into(),
+        }
     }
 }
 
@@ -347,6 +391,7 @@ impl ResponseCounts {
 }
 
 /// The bytes of the request, for each server.
+#[derive(Clone)]
 struct FixedRequest {
     requests: Arc<[Vec<u8>]>,
     head: bool,
@@ -360,8 +405,9 @@ impl Exchange for FixedRequest {
 
     fn completion(&self, _request: &Request, response: &Response) -> Completion {
         self.responses.statuses[usize::from(response.status).min(999)].fetch_add(1, Ordering::Relaxed);
+        self.responses.has_any.store(true, Ordering::Relaxed);
         // An error status is an answer with a service time, but it meets no latency objective.
-        let error = if response.status < 400 { ErrorKind::None } else { ErrorKind::Unexpected };
+        let error = if Response::is_good_status(response.status) { ErrorKind::None } else { ErrorKind::Unexpected };
         Completion { error, ..Completion::ok(0) }
     }
 

@@ -14,6 +14,8 @@ pub const AGENT_KIND: &str = "load";
 
 /// The counter of the bytes of bodies. The others are named by their status.
 const BYTES: &str = "bytes";
+/// Begins the name of a counter that carries the text of an agent's first error.
+const ERROR: &str = "error: ";
 
 /// Runs the load on agents, which get `job` and call [`agent_load`].
 ///
@@ -36,7 +38,13 @@ pub fn run_load_on_agents(
     let statuses = counters.iter().filter_map(|(name, count)| Some((name.parse().ok()?, *count)));
     let (statuses, bytes) =
         (statuses.filter(|(_, count)| *count > 0).collect(), counters.get(BYTES).copied().unwrap_or(0));
-    Ok(LoadResults { outcome: LoadOutcome { report, statuses, bytes }, servers: team.servers(), agents: team.report() })
+    let first_error = counters.keys().find_map(|name| name.strip_prefix(ERROR)).map(str::to_string);
+    Ok(LoadResults {
+        first_error,
+        outcome: LoadOutcome { report, statuses, bytes },
+        servers: team.servers(),
+        agents: team.report(),
+    })
 }
 
 /// Builds an agent's clients.
@@ -48,9 +56,12 @@ pub fn agent_load(config: &LoadConfig<'_>, extras: &LoadExtras) -> Result<AgentL
     let (options, tls) = engine_options(config, extras, &responses)?;
     let mut load = AgentLoad::new(options, generator(config), config.profile.clone(), tls);
     (load.shape, load.unix_sockets) = (extras.shape.clone(), vec![extras.unix_socket.clone()]);
+    let settings = extras.protocol.settings.clone();
     load.counters = Box::new(move || -> Counters {
         let (statuses, bytes) = responses.totals();
-        statuses.into_iter().map(|(status, count)| (status.to_string(), count)).chain([(BYTES.into(), bytes)]).collect()
+        let error = settings.first_error().map(|reason| (format!("{ERROR}{reason}"), 1));
+        let statuses = statuses.into_iter().map(|(status, count)| (status.to_string(), count));
+        statuses.chain([(BYTES.into(), bytes)]).chain(error).collect()
     });
     Ok(load)
 }

@@ -98,8 +98,10 @@ pub(super) fn attached_files(root: &Table<'_>) -> BTreeMap<String, String> {
     let workload = root.section("workload");
     let data = workload.keys().contains(&"data").then(|| workload.table("data")).flatten();
     let data_files = data.iter().flat_map(|data| data.keys().into_iter().filter_map(|name| data.table(name)));
-    let settings =
-        data_files.chain([workload]).map(|table| (table, "file")).chain([(root.section("client"), "script")]);
+    let settings = data_files
+        .chain([workload])
+        .map(|table| (table, "file"))
+        .chain(["script", "proto"].map(|key| (root.section("client"), key)));
     let text = |(table, key): (Table<'_>, &str)| {
         Some((format!("{}.{key}", table.path()), table.attached(key)?.ok()?.to_string()))
     };

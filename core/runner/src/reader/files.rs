@@ -1,5 +1,5 @@
-//! Reads the files that a plan refers to: a trace of operations to replay, and the data of HTTP
-//! scenarios.
+//! Reads the files that a plan refers to: a trace of operations to replay, the data of HTTP
+//! scenarios, and the `.proto` files of gRPC.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +15,21 @@ const LAST_RESPONSE_SECONDS: f64 = 0.1;
 /// and paths as TOML, for a plan that is kept elsewhere.
 pub(crate) fn attach(document: &mut Document, plan: &str) -> Result<Vec<(String, String)>, Diagnostics> {
     let trace = attach_trace(document, plan)?.map(|file| ("workload.file".to_string(), file));
-    Ok(trace.into_iter().chain(attach_data(document, plan)).collect())
+    Ok(trace.into_iter().chain(attach_data(document, plan)).chain(attach_proto(document, plan)).collect())
+}
+
+/// Reads `client.proto` with its imports.
+fn attach_proto(document: &mut Document, plan: &str) -> Vec<(String, String)> {
+    let root = document.root();
+    let Some(client) = root.table("client").filter(|it| it.keys().contains(&"proto")) else { return Vec::new() };
+    let locate = |name: &String| std::path::absolute(find(plan, name)).unwrap_or_default();
+    let Some(file) = client.get("proto").as_ref().map(locate) else { return Vec::new() };
+    let folders: Vec<PathBuf> = client.get::<Vec<String>>("proto_path").iter().flatten().map(locate).collect();
+    document.attach("client.proto", sut::proto_files::bundle(&file, &folders));
+    let quoted = |path: &PathBuf| toml_string(&path.display().to_string());
+    let list = format!("[{}]", folders.iter().map(quoted).collect::<Vec<_>>().join(", "));
+    let list = (!folders.is_empty()).then(|| ("client.proto_path".to_string(), list));
+    list.into_iter().chain([("client.proto".to_string(), quoted(&file))]).collect()
 }
 
 /// Reads the plan's trace, if it has one, and returns its path. The load phase is as long as the

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::Seed;
 use base::units::{parse_count, parse_duration, parse_rate};
 use load::{Authorities, Control};
-use url_load::{LoadConfig, LoadExtras, LoadTarget, basic_authorization, redacted};
+use url_load::{LoadConfig, LoadExtras, LoadTarget, basic_authorization, method_of_scheme, redacted};
 use workload::{Arrivals, LoadShape, Profile, Shape, Spacing};
 
 use super::LoadOptions;
@@ -36,14 +36,17 @@ pub fn read_config<'a>(
     if extras.unix_socket.is_some() && (targets[0].secure || targets.len() > 1) {
         return Err("`--unix-socket` needs one `http://` URL".into());
     }
-    Ok((config(targets, urls, options, &extras.shape, control)?, extras))
+    let mut config = config(targets, urls, options, &extras.shape, control)?;
+    extras.protocol = options.protocol.read(&mut config)?;
+    Ok((config, extras))
 }
 
 /// Parses the URLs. They are replicas, so all must have the same scheme.
 fn servers(urls: &[String], options: &LoadOptions) -> Result<Vec<LoadTarget>, String> {
     let parse = if options.unix_socket.is_some() { LoadTarget::parse_unresolved } else { LoadTarget::parse };
     let targets: Vec<LoadTarget> = urls.iter().map(|url| parse(url)).collect::<Result<_, _>>()?;
-    match targets.iter().position(|target| target.secure != targets[0].secure) {
+    let scheme = |index: usize| (targets[index].secure, method_of_scheme(&urls[index]));
+    match (0..urls.len()).find(|index| scheme(*index) != scheme(0)) {
         Some(other) => Err(format!("`{}` and `{}` differ in their scheme", redacted(&urls[0]), redacted(&urls[other]))),
         None => Ok(targets),
     }
@@ -63,7 +66,11 @@ fn config<'a>(
         }
         Some((data, None)) => data.as_bytes().to_vec(),
     };
-    let method = options.method.clone().unwrap_or(if options.data.is_some() { "POST" } else { "GET" }.to_string());
+    let method = match (method_of_scheme(&urls[0]), &options.method) {
+        (Some(_), Some(_)) => return Err("`--method` needs an `http://` or `https://` URL".into()),
+        (Some(method), None) => method.to_string(),
+        (None, method) => method.clone().unwrap_or(if options.data.is_some() { "POST" } else { "GET" }.to_string()),
+    };
     if method.is_empty() || !method.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
         return Err(format!("`{method}` is no method"));
     }

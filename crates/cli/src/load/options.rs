@@ -6,6 +6,7 @@ use base::units::{parse_count, parse_duration};
 use clap::Args;
 use workload::UserStage;
 
+use super::protocol::ProtocolOptions;
 use crate::arguments::rule;
 
 /// Options of `load`.
@@ -87,6 +88,8 @@ pub struct LoadOptions {
     /// Connect to this Unix socket instead of the URL's host
     #[arg(long, value_name = "PATH")]
     pub unix_socket: Option<PathBuf>,
+    #[command(flatten)]
+    pub protocol: ProtocolOptions,
     /// Also write the results as an HTML page
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,

@@ -6,7 +6,7 @@ use base::units::{show_count, show_duration};
 use history::ErrorKind;
 use measure::{Histogram, Latency};
 use report::{AgentsReport, ServerResults};
-use url_load::{LoadConfig, LoadOutcome};
+use url_load::{LoadConfig, LoadOutcome, grpc_status_name};
 use workload::Profile;
 
 use super::objective::LoadObjective;
@@ -39,7 +39,9 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, object
         let shown = percentiles(&report.service).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
         row("service", shown.collect::<Vec<_>>().join("   "));
     }
-    let statuses = outcome.statuses.iter().map(|(status, count)| format!("{status}: {}", show_count(*count)));
+    let statuses = outcome.statuses.iter().map(|(status, count)| {
+        format!("{}: {}", grpc_status_name(*status).map_or(status.to_string(), str::to_string), show_count(*count))
+    });
     row("statuses", if outcome.statuses.is_empty() { "none".into() } else { statuses.collect::<Vec<_>>().join("   ") });
     let errors: Vec<String> =
         unanswered(outcome).map(|(kind, count)| format!("{kind}: {}", show_count(count))).collect();

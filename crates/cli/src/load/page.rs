@@ -101,7 +101,7 @@ pub fn render(
     results.availability = Some(1.0 - outcome.error_share());
     results.series.window_seconds = series.windows.first().map_or(0.0, |window| window.seconds);
     results.series.windows = series.windows;
-    let statuses = outcome.statuses.iter().filter(|(status, _)| *status >= 400);
+    let statuses = outcome.statuses.iter().filter(|(status, _)| matches!(status, 1..100 | 400..));
     let statuses = statuses.map(|(status, count)| (format!("status {status}"), *count));
     let errors = statuses.chain(unanswered(outcome).map(|(kind, count)| (kind.to_string(), count)));
     results.errors = errors.map(|(kind, count)| ErrorCount { kind, count }).collect();
@@ -116,6 +116,6 @@ pub fn render(
     results
         .notes
         .push("The charts count a request when it ends, and show the worst quarter of a second of each window.".into());
-    results.notes.push("A status of 400 or above counts as `fail`, with an infinite latency.".into());
+    results.notes.push("An error status (of HTTP: 400 or above) counts as `fail`, with an infinite latency.".into());
     results.to_load_html()
 }

@@ -26,6 +26,15 @@ const CLIENT: Section = Section {
         super::KEY,
         super::SNI,
         field(
+            "protocol",
+            "`http1` or `http2`",
+            "`\"http2\"` with `proto` or a `GRPC` template, else `\"http1\"`",
+            "HTTP/2 is agreed by ALPN over TLS, and assumed in plain text",
+        ),
+        field("proto", "a file", "server reflection", "the `.proto` file of `GRPC` requests"),
+        field("proto_path", "list of folders", "the file's folder, and those above", "where its imports are"),
+        field("proto_bytes", "`base64` or `text`", "`\"base64\"`", "how `bytes` fields are written in JSON"),
+        field(
             "headers",
             "list of texts",
             "none",
@@ -132,7 +141,13 @@ const CLASSIFY: Section = Section {
 };
 
 const TEMPLATE: &[Field] = &[
-    field("request", "text", "required", "method and path: `GET /kv/{key}`"),
+    field(
+        "request",
+        "text",
+        "required",
+        "method and path: `GET /kv/{key}`, `GRPC package.Service/Method` or `WS /path`",
+    ),
+    field("reply", "text", "any message", "of `WS`: the answer is the next message that contains this text"),
     field("body", "text", "empty", "the body; JSON is announced as `Content-Type: application/json`"),
     field(
         "headers",
@@ -140,12 +155,12 @@ const TEMPLATE: &[Field] = &[
         "none",
         "further header lines; `Host: name` replaces the address as the plan has it",
     ),
-    field("ok", "list of numbers", "`[200, 201, 204]`", "statuses that say that it happened"),
+    field("ok", "list of numbers", "`[200, 201, 204]`, of gRPC `[0]`", "statuses that say that it happened"),
     field(
         "fail",
         "list of numbers",
         "none",
-        "statuses that say that it certainly did not. Of `cas`, 409 and 412 also say that the key held another value",
+        "statuses that say that it certainly did not. Of `cas`, 409, 412 and gRPC's 9 also say that the key held another value",
     ),
     field("classify", "list of tables", "none", "rules that decide the outcome by the body: see below"),
     field("missing", "list of numbers", "none", "statuses that say that there is nothing: no such key, an empty queue"),

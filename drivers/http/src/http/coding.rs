@@ -8,7 +8,7 @@ use super::MAX_BODY;
 
 /// How a body is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Coding {
+pub(crate) enum Coding {
     Identity,
     Gzip,
     Deflate,
@@ -18,14 +18,14 @@ pub(super) enum Coding {
 
 impl Coding {
     /// Browsers ignore a name that they do not know; servers do send `Content-Encoding: UTF-8`.
-    pub(super) fn from_name(name: &[u8]) -> Coding {
+    pub(crate) fn from_name(name: &[u8]) -> Coding {
         use Coding::{Brotli, Deflate, Gzip, Identity, Zstd};
         let known = [("gzip", Gzip), ("x-gzip", Gzip), ("deflate", Deflate), ("br", Brotli), ("zstd", Zstd)];
         known.iter().find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes())).map_or(Identity, |it| it.1)
     }
 
     /// The decompressed body.
-    pub(super) fn decode(self, body: Vec<u8>) -> Result<Vec<u8>, String> {
+    pub(crate) fn decode(self, body: Vec<u8>) -> Result<Vec<u8>, String> {
         if self == Coding::Identity || body.is_empty() {
             return Ok(body);
         }
@@ -38,7 +38,7 @@ impl Coding {
     }
 
     /// As much as can be decompressed of the beginning of a body, up to `limit` bytes.
-    pub(super) fn decode_beginning(self, beginning: Vec<u8>, limit: usize) -> Vec<u8> {
+    pub(crate) fn decode_beginning(self, beginning: Vec<u8>, limit: usize) -> Vec<u8> {
         if self == Coding::Identity || beginning.is_empty() {
             return beginning;
         }

@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 use super::examples;
 use super::values::quoted;
 use crate::http::Response;
+use crate::protocols::{Protocol, REPLY_HEADER};
 use crate::response_match::ResponseMatch;
 use crate::template::{OperationField, TextTemplate};
 use crate::text;
@@ -84,8 +85,11 @@ impl RequestTemplate {
         if body.is_json && !has_type {
             lines.push_str("Content-Type: application/json\r\n");
         }
+        let protocol = request.as_ref().map(|(method, _)| Protocol::from_method(method.as_bytes()));
+        lines.extend(reply_header(table, protocol));
+        let ok: &[u16] = if protocol == Some(Protocol::Grpc) { &[0] } else { &[200, 201, 204] };
         let codes = |key, default: &[u16]| table.or(key, default.to_vec());
-        let (ok, fail, missing) = (codes("ok", &[200, 201, 204]), codes("fail", &[]), codes("missing", &[]));
+        let (ok, fail, missing) = (codes("ok", ok), codes("fail", &[]), codes("missing", &[]));
         let json = pointer(table, "json", table.or("json", String::new()));
         let items = table.or("items", Vec::new()).into_iter().map(|item| pointer(table, "items", item)).collect();
         let rules = expanded.tables("classify").iter().filter_map(rule).collect();
@@ -111,22 +115,22 @@ impl RequestTemplate {
         })
     }
 
+    pub(super) fn protocol(&self) -> Protocol {
+        Protocol::from_method(self.method.as_bytes())
+    }
+
     /// What a response to this function means.
     pub(super) fn classify(&self, function: Function, response: &Response) -> ResponseClass {
         if let Some((_, class)) = self.rules.iter().find(|(condition, _)| condition.matches(response)) {
             return *class;
         }
-        let status = response.status;
-        let error = match status {
-            503 => ErrorKind::Unavailable,
-            429 => ErrorKind::Overloaded,
-            _ => ErrorKind::Other,
-        };
-        // A failed compare-and-set is evidence about the value, so only these two statuses count.
+        let (status, error) = (response.status, response.error_kind());
+        // A failed compare-and-set is evidence about the value, so only these statuses count.
+        // gRPC: 5 is NOT_FOUND, 6 ALREADY_EXISTS and 9 FAILED_PRECONDITION.
         let is_precondition = match function {
-            Function::Cas => matches!(status, 409 | 412),
+            Function::Cas => matches!(status, 9 | 409 | 412),
             Function::Read | Function::Write => false,
-            _ => status < 500 && status != 429,
+            _ => matches!(status, 5 | 6 | 9 | 100..500) && status != 429,
         };
         match status {
             _ if self.missing.contains(&status) => ResponseClass::Missing,
@@ -260,6 +264,9 @@ fn at(whole: &Datum, pointer: &str) -> Option<Datum> {
 fn request_line(table: &Table<'_>, request: &str) -> Option<(String, String)> {
     let words: Vec<&str> = request.split_whitespace().collect();
     match words[..] {
+        ["GRPC", method] if method.trim_start_matches('/').contains('/') => {
+            Some(("GRPC".into(), format!("/{}", method.trim_start_matches('/'))))
+        }
         [method, path] | [method, path, "HTTP/1.0" | "HTTP/1.1"]
             if path.starts_with('/') && method.bytes().all(|byte| byte.is_ascii_alphabetic()) =>
         {
@@ -267,10 +274,23 @@ fn request_line(table: &Table<'_>, request: &str) -> Option<(String, String)> {
         }
         _ => {
             let message = format!("`{request}` is not a request");
-            table.error("request", message, "write it like `GET /kv/{key}`; a space in the path is `%20`");
+            table.error("request", message, "write it like `GET /kv/{key}`, `GRPC package.Service/Method` or `WS /path`; a space in the path is `%20`");
             None
         }
     }
+}
+
+/// The header line for `reply`.
+fn reply_header(table: &Table<'_>, protocol: Option<Protocol>) -> Option<String> {
+    let text: String = table.get("reply")?;
+    if protocol.is_some_and(|it| it != Protocol::WebSocket) || text.contains(char::is_control) {
+        table.error(
+            "reply",
+            "`reply` is one line of text, and only for `WS` requests",
+            "leave it out, or use `classify`",
+        );
+    }
+    Some(format!("{REPLY_HEADER}: {text}\r\n"))
 }
 
 /// The header lines of a plan.

@@ -1,0 +1,303 @@
+//! One WebSocket (RFC 6455), used as requests and responses.
+//!
+//! | method | what it does, after it has opened the socket if need be |
+//! | --- | --- |
+//! | `WS` | sends the body, if there is one, and waits for a message |
+//! | `WS-SEND` | sends the body |
+//! | `WS-OPEN` | nothing more |
+//! | `WS-CLOSE` | closes the socket, if it is open, and waits for the server's close |
+//!
+//! `tungstenite` reads and writes the frames. Masks and the handshake's key follow from a counter,
+//! because the same seed must give the same bytes.
+
+use std::collections::VecDeque;
+use std::io::{self, Read, Write};
+
+use base::NodeId;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use bytes::Bytes;
+use history::ErrorKind;
+use proto::client::Effects;
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use tungstenite::Message;
+use tungstenite::protocol::frame::Frame;
+use tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
+use tungstenite::protocol::{CloseFrame, Role, WebSocketConfig, WebSocketContext};
+
+use super::Reply;
+use super::request::RequestText;
+use crate::http::{self, MAX_HEAD, Response};
+
+/// A request's header that is not sent: `WS` skips messages that do not contain its value.
+pub const REPLY_HEADER: &str = "Assize-Reply";
+
+/// The limit of a frame, of a message, and of all unread messages together.
+const MAX_MESSAGE_BYTES: usize = 16 << 20;
+/// Beyond this, the oldest unread message is dropped.
+const MAX_UNREAD_MESSAGES: usize = 1000;
+/// RFC 6455 §1.3.
+const ACCEPT_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+
+/// The socket of one client to one node.
+pub(super) struct WebSocketLink {
+    node: NodeId,
+    path: String,
+    state: SocketState,
+    /// The headers of the handshake's response, until a response has carried them.
+    head: Vec<u8>,
+    unread: VecDeque<Bytes>,
+    unread_bytes: usize,
+    call: Option<SocketCall>,
+    counter: u64,
+}
+
+enum SocketState {
+    Closed,
+    /// With the expected `Sec-WebSocket-Accept`.
+    Handshake(String),
+    Open(Box<WebSocketContext>),
+}
+
+struct SocketCall {
+    /// The frame that is still to be sent.
+    frame: Option<Frame>,
+    waits_for: Awaited,
+}
+
+enum Awaited {
+    Nothing,
+    /// One that contains this text.
+    Message(String),
+    Close,
+}
+
+impl WebSocketLink {
+    pub fn new(node: NodeId) -> WebSocketLink {
+        let (path, head, unread) = Default::default();
+        WebSocketLink { node, path, state: SocketState::Closed, head, unread, unread_bytes: 0, call: None, counter: 0 }
+    }
+
+    /// Whether it is open, or has messages left.
+    pub fn is_in_use(&self) -> bool {
+        matches!(self.state, SocketState::Open(_)) || !self.unread.is_empty()
+    }
+
+    /// Starts a request, and returns its reply if that is known at once.
+    pub fn start(&mut self, text: &RequestText<'_>, effects: &mut Effects) -> Option<Reply> {
+        let is_binary = text.header("content-type").is_some_and(|kind| kind == "application/octet-stream");
+        let data = if is_binary || str::from_utf8(text.body).is_err() { Data::Binary } else { Data::Text };
+        let message = || Frame::message(text.body.to_vec(), OpCode::Data(data), true);
+        let is_open = matches!(self.state, SocketState::Open(_));
+        let (frame, waits_for) = match text.method {
+            "WS-CLOSE" if !is_open => return Some(self.response(&[])),
+            "WS-CLOSE" => {
+                let close = Frame::close(Some(CloseFrame { code: CloseCode::Normal, reason: "".into() }));
+                self.call = Some(SocketCall { frame: Some(close), waits_for: Awaited::Close });
+                return self.advance(effects);
+            }
+            "WS-OPEN" => (None, Awaited::Nothing),
+            "WS-SEND" => (Some(message()), Awaited::Nothing),
+            _ => (
+                (!text.body.is_empty()).then(message),
+                Awaited::Message(text.header(REPLY_HEADER).unwrap_or("").into()),
+            ),
+        };
+        let only_reads = frame.is_none() && matches!(waits_for, Awaited::Message(_));
+        // A path without a query names the socket that was opened with one.
+        let is_same = self.path == text.path || self.path.split('?').next() == Some(text.path);
+        if is_same && only_reads && !is_open {
+            let unread = self.take_message(text.header(REPLY_HEADER).unwrap_or(""));
+            let closed = || Reply::InDoubt(ErrorKind::Disconnected, "the WebSocket is closed".into());
+            self.path.retain(|_| unread.is_some());
+            return Some(unread.unwrap_or_else(closed));
+        }
+        if !is_same || !is_open {
+            self.begin_handshake(text, effects);
+        }
+        self.call = Some(SocketCall { frame, waits_for });
+        self.advance(effects)
+    }
+
+    /// Returns how many bytes it has used, and the reply if it is complete.
+    pub fn receive(&mut self, bytes: &[u8], effects: &mut Effects) -> (usize, Option<Reply>) {
+        let mut frames = bytes;
+        if let SocketState::Handshake(accept) = &self.state {
+            match read_handshake(bytes, accept) {
+                Ok(None) => return (0, None),
+                Ok(Some(length)) => frames = self.open(bytes, length),
+                Err(reason) => {
+                    self.close(effects);
+                    return (bytes.len(), Some(Reply::NotSent(reason)));
+                }
+            }
+        }
+        let ended = self.read_frames(frames, effects).err();
+        if ended.is_some() {
+            // A request that is still to be sent is not sent now.
+            self.state = SocketState::Closed;
+            effects.close(self.node);
+        }
+        let reply = self.advance(effects).or_else(|| ended.and_then(|(kind, reason)| self.fail(kind, reason)));
+        (bytes.len(), reply)
+    }
+
+    /// The connection has ended.
+    pub fn ended(&mut self) -> Option<Reply> {
+        if matches!(std::mem::replace(&mut self.state, SocketState::Closed), SocketState::Handshake(_)) {
+            self.path.clear();
+            return self.call.take().map(|_| Reply::Unreachable);
+        }
+        self.fail(ErrorKind::Disconnected, "the WebSocket's connection ended".into())
+    }
+
+    /// Drops the connection, the request and all messages.
+    pub fn close(&mut self, effects: &mut Effects) {
+        *self = WebSocketLink { counter: self.counter, ..WebSocketLink::new(self.node) };
+        effects.close(self.node);
+    }
+
+    fn fail(&mut self, kind: ErrorKind, reason: String) -> Option<Reply> {
+        let call = self.call.take()?;
+        self.path.clear();
+        Some(match call {
+            SocketCall { waits_for: Awaited::Close, .. } => {
+                (self.unread, self.unread_bytes) = (VecDeque::new(), 0);
+                self.response(&[])
+            }
+            SocketCall { frame: Some(_), .. } => Reply::NotSent(reason),
+            _ => Reply::InDoubt(kind, reason),
+        })
+    }
+
+    fn begin_handshake(&mut self, text: &RequestText<'_>, effects: &mut Effects) {
+        self.close(effects);
+        let key = BASE64.encode([self.random().to_le_bytes(), self.random().to_le_bytes()].concat());
+        let mut lines = format!(
+            "Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {key}\r\n"
+        );
+        let own = ["host", "content-length", "content-type", "connection", "upgrade", REPLY_HEADER];
+        let kept = text.headers().filter(|(name, _)| !own.iter().any(|own| name.eq_ignore_ascii_case(own)));
+        lines.extend(kept.flat_map(|(name, value)| [name, ": ", value, "\r\n"]));
+        let host = text.header("host").unwrap_or_default();
+        effects.write(self.node, |buffer| http::put_request(buffer, "GET", text.path, host, &lines, b""));
+        let accept = BASE64.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, (key + ACCEPT_SUFFIX).as_bytes()));
+        (self.path, self.state) = (text.path.into(), SocketState::Handshake(accept));
+    }
+
+    /// Completes the handshake whose response has this length, and returns the bytes behind it.
+    fn open<'b>(&mut self, bytes: &'b [u8], length: usize) -> &'b [u8] {
+        let config = WebSocketConfig::default().read_buffer_size(4096);
+        let config = config.max_frame_size(Some(MAX_MESSAGE_BYTES)).max_message_size(Some(MAX_MESSAGE_BYTES));
+        self.state = SocketState::Open(Box::new(WebSocketContext::new(Role::Client, Some(config))));
+        self.head = [b"HTTP/1.1 200", &bytes[b"HTTP/1.1 101".len()..length]].concat();
+        &bytes[length..]
+    }
+
+    /// Queues the messages in these bytes, and answers pings. An error ends the socket.
+    fn read_frames(&mut self, bytes: &[u8], effects: &mut Effects) -> Result<(), (ErrorKind, String)> {
+        let mut input = FrameInput(bytes);
+        while let SocketState::Open(context) = &mut self.state {
+            match context.read(&mut input) {
+                Ok(Message::Ping(data)) => self.send(Frame::pong(data), effects),
+                Ok(Message::Close(frame)) => {
+                    let code = frame.map_or(CloseCode::Status, |frame| frame.code);
+                    return Err((ErrorKind::Disconnected, format!("the server closed the WebSocket with code {code}")));
+                }
+                Ok(message @ (Message::Text(_) | Message::Binary(_))) => {
+                    self.unread_bytes += message.len();
+                    self.unread.push_back(message.into_data());
+                    while self.unread.len() > MAX_UNREAD_MESSAGES || self.unread_bytes > MAX_MESSAGE_BYTES {
+                        self.pop_unread();
+                    }
+                }
+                Ok(_) => {}
+                Err(tungstenite::Error::Io(_)) => break,
+                Err(error) => return Err((ErrorKind::Malformed, format!("WebSocket: {error}"))),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the request's frame once the socket is open, and looks for its reply.
+    fn advance(&mut self, effects: &mut Effects) -> Option<Reply> {
+        let mut call = self.call.take()?;
+        let is_open = matches!(self.state, SocketState::Open(_));
+        if let Some(frame) = call.frame.take_if(|_| is_open) {
+            if matches!(call.waits_for, Awaited::Message(_)) {
+                // What came before the request is not its answer.
+                (self.unread, self.unread_bytes) = (VecDeque::new(), 0);
+            }
+            self.send(frame, effects);
+        }
+        let reply = match &call.waits_for {
+            Awaited::Nothing if is_open => Some(self.response(&[])),
+            Awaited::Message(wanted) if call.frame.is_none() => self.take_message(wanted),
+            _ => None,
+        };
+        self.call = reply.is_none().then_some(call);
+        reply
+    }
+
+    /// The first unread message that contains this text. Those before it are dropped.
+    fn take_message(&mut self, wanted: &str) -> Option<Reply> {
+        let is_wanted = |message: &Bytes| wanted.is_empty() || String::from_utf8_lossy(message).contains(wanted);
+        let message = std::iter::from_fn(|| self.pop_unread()).find(is_wanted)?;
+        Some(self.response(&message))
+    }
+
+    fn pop_unread(&mut self) -> Option<Bytes> {
+        self.unread.pop_front().inspect(|message| self.unread_bytes -= message.len())
+    }
+
+    fn response(&mut self, message: &[u8]) -> Reply {
+        let response = Response { status: 200, body: message.to_vec(), close: false };
+        Reply::Response { head: std::mem::take(&mut self.head), response, length: message.len() as u64 }
+    }
+
+    fn send(&mut self, mut frame: Frame, effects: &mut Effects) {
+        frame.header_mut().mask = Some((self.random() as u32).to_le_bytes());
+        effects.write(self.node, |buffer| _ = frame.format(buffer));
+    }
+
+    fn random(&mut self) -> u64 {
+        self.counter += 1;
+        base::mix(u64::from(self.node.0), self.counter)
+    }
+}
+
+/// The length of the server's handshake; `None` if it is not complete.
+fn read_handshake(bytes: &[u8], accept: &str) -> Result<Option<usize>, String> {
+    let mut headers = [httparse::EMPTY_HEADER; 256];
+    let mut response = httparse::Response::new(&mut headers);
+    let length = match response.parse(bytes) {
+        Ok(httparse::Status::Complete(length)) => length,
+        Ok(httparse::Status::Partial) if bytes.len() <= MAX_HEAD => return Ok(None),
+        _ => return Err("the answer to the WebSocket handshake is not HTTP/1.1".into()),
+    };
+    let found = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("sec-websocket-accept"));
+    match response.code.unwrap_or_default() {
+        101 if found.is_some_and(|header| header.value == accept.as_bytes()) => Ok(Some(length)),
+        101 => Err("the WebSocket handshake has a wrong `Sec-WebSocket-Accept`".into()),
+        status => Err(format!("the WebSocket handshake was answered with status {status}, not 101")),
+    }
+}
+
+/// Received bytes for `tungstenite`. Its own pongs have random masks, so they are discarded.
+struct FrameInput<'a>(&'a [u8]);
+
+impl Read for FrameInput<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.0.is_empty() { Err(io::ErrorKind::WouldBlock.into()) } else { self.0.read(buffer) }
+    }
+}
+
+impl Write for FrameInput<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
