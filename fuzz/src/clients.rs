@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use base::{NodeId, Seed, Time};
 use history::Invocation;
+use http_driver::protocols::{Schema, decode_grpc_response};
 use proto::client::{ConnectionEnd, Effect, Effects};
 use proto::{TimerId, Token};
 use runner::RunPlan;
@@ -32,6 +33,59 @@ step = [{ request = 'POST /', take = { a = '/kvs/0/value', b = 'body' }, check =
 pub const HTTP: Target = (
     |bytes| converse(&[HTTP_PLAN, SCENARIO_PLAN, "system.kind = 'etcd'\nworkload.kind = 'cas-register'"], "", bytes),
     || seeds(3, responses()),
+);
+
+const HTTP2_PLANS: &[&str] = &[
+    "client.protocol = 'http2'\nclient.get.request = 'GET /{key}'\nclient.put.request = 'PUT /{key}/{value}'",
+    "client.get.request = 'GRPC a.B/Get'\nclient.put = { request = 'GRPC a.B/Put', body = '{value}' }",
+];
+
+/// Frames of HTTP/2, and gRPC's reflection.
+pub const HTTP2: Target = (
+    |bytes| converse(HTTP2_PLANS, "client.kind = 'http'", bytes),
+    || {
+        let frame =
+            |kind, flags, payload: &[u8]| [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, 1], payload].concat();
+        let file = b"\0\0\0\0\x0f\x22\x0d\x0a\x0b\x0a\x01f\x12\x01a\x32\x03\x0a\x01B";
+        let response = [frame(1, 4, b"\x88"), frame(0, 0, file), frame(1, 5, b"\0\x0bgrpc-status\x010")].concat();
+        seeds(HTTP2_PLANS.len(), vec![[&b"\0\0\0\x04\0\0\0\0\0"[..], &response].concat()])
+    },
+);
+
+/// The handshake of a WebSocket, and its frames.
+pub const WEBSOCKET: Target = (
+    |bytes| {
+        converse(
+            &["client.get.request = 'WS /{key}'\nclient.put.request = 'WS /{key}/{value}'"],
+            "client.kind = 'http'",
+            bytes,
+        )
+    },
+    || {
+        seeds(
+            1,
+            vec![
+                b"HTTP/1.1 101 \r\nSec-WebSocket-Accept: iZQ6P8Ta7UBt3N04Oql5mx4hxC8=\r\n\r\n\x89\0\x81\x011\x88\0"
+                    .to_vec(),
+            ],
+        )
+    },
+);
+
+/// A `.proto` file, JSON for its method, and a response of that method.
+pub const PROTO: Target = (
+    |bytes| {
+        let parts: Vec<&[u8]> = parts(bytes).collect();
+        let [file, json, response] = parts[..] else { return };
+        if let Ok(schema) = Schema::from_sources(&[("a.proto", &String::from_utf8_lossy(file))]) {
+            let _ = (schema.check("/S/M", Some(json), true), decode_grpc_response(&schema, "/S/M", response));
+        }
+    },
+    || {
+        let file =
+            "syntax='proto3'; service S { rpc M(A) returns (A); } message A { bytes b = 1; map<string, A> m = 2; }";
+        vec![reads(&format!("{file}|{}|\0\0\0\0\x03\x0a\x01b", r#"{"b": "b", "m": {"k": {}}}"#))]
+    },
 );
 
 pub const RESP: Target = (

@@ -3,8 +3,9 @@
 //!
 //! Those that only compare verdicts and figures are the suites of `suites/accept`. The steps here
 //! build something, compare with another program or write a table. Each prints a line per run, and
-//! then whether its promise holds. Everything is run with the release binary, in folders below
-//! `target/accept`. Latencies, and with them `trusted`, need an otherwise idle machine.
+//! then whether its promise holds. Everything is run with the release binary (or the one that
+//! `ASSIZE_BINARY` names), in folders below `target/accept`. Latencies, and with them `trusted`, need
+//! an otherwise idle machine.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -112,6 +113,12 @@ const STEPS: &[Step] = &[
         run: load::run,
     },
     Step {
+        name: "load-cpu",
+        promise: "a request costs at most wrk's CPU, twice h2load's and a fifth of k6's; our store beats etcd over gRPC",
+        runs: 3,
+        run: load::cpu::run,
+    },
+    Step {
         name: "agents",
         promise: "a lost agent or controller leaves an honest verdict and nothing else, and skewed clocks raise no alarm",
         runs: TWENTY,
@@ -150,6 +157,9 @@ const STEPS: &[Step] = &[
     },
 ];
 
+/// Names a binary to use instead of a release build of this checkout.
+const BINARY_VARIABLE: &str = "ASSIZE_BINARY";
+
 /// Runs of a kind that the promises speak of.
 const TWENTY: u64 = 20;
 
@@ -163,7 +173,9 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     let parts_of = |step: &str| -> Vec<String> {
         names.iter().filter_map(|name| Some(name.strip_prefix(step)?.strip_prefix('/')?.into())).collect()
     };
-    if names.iter().any(|name| !["api", "outside", "fixes"].contains(&step_of(name))) || names.is_empty() {
+    let needs_binary =
+        names.iter().any(|name| !["api", "outside", "fixes"].contains(&step_of(name))) || names.is_empty();
+    if needs_binary && std::env::var_os(BINARY_VARIABLE).is_none() {
         step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])?;
     }
     let mut lines = Vec::new();
@@ -289,7 +301,8 @@ impl fmt::Display for Acceptance {
 
 /// The release binary.
 pub fn assize() -> Command {
-    let mut command = Command::new(root().join("target/release/assize"));
+    let mut command =
+        Command::new(root().join(std::env::var_os(BINARY_VARIABLE).unwrap_or("target/release/assize".into())));
     command.current_dir(root()).stdin(Stdio::null());
     command
 }
@@ -365,10 +378,15 @@ fn history(acceptance: &mut Acceptance) -> Result<(), String> {
 }
 
 fn bench(acceptance: &mut Acceptance) -> Result<(), String> {
-    let runs = acceptance.folder("runs")?;
-    let pairs = acceptance.runs.min(6).to_string();
+    compare_with_raft(acceptance, "bench/etcd", acceptance.runs.min(6), &[])
+}
+
+/// Compares a plan of etcd with our Raft, in so many pairs and with these settings.
+fn compare_with_raft(acceptance: &mut Acceptance, etcd: &str, pairs: u64, set: &[&str]) -> Result<(), String> {
+    let (runs, pairs) = (acceptance.folder("runs")?, pairs.to_string());
     let mut command = assize();
-    command.args(["compare", "bench/etcd", "bench/raft-kv", "--json", "--times", &pairs, "--runs"]).arg(runs);
+    command.args(["compare", etcd, "bench/raft-kv", "--json", "--times", &pairs, "--runs"]).arg(runs);
+    command.args(set.iter().flat_map(|set| ["--set", set]));
     let output =
         command.stderr(Stdio::inherit()).output().map_err(|error| format!("assize does not start: {error}"))?;
     let found: Value = serde_json::from_slice(&output.stdout)

@@ -24,6 +24,8 @@ const NEEDS: &[(&str, &str)] = &[
     ("/usr/share/java/zookeeper.jar", "zookeeper"),
     ("/usr/share/java/slf4j-simple.jar", "libslf4j-java"),
     ("/usr/lib/python3/dist-packages/kazoo", "python3-kazoo"),
+    ("/usr/lib/python3/dist-packages/grpc", "python3-grpcio"),
+    ("/usr/lib/python3/dist-packages/websockets", "python3-websockets"),
     ("mfsmaster", "moosefs-master"),
     ("mfschunkserver", "moosefs-chunkserver"),
     ("mfsmount", "moosefs-client"),

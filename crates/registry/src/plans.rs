@@ -61,6 +61,7 @@ built_in! {
     "security/postgres-hardened"
     "bench/raft-kv"
     "bench/etcd"
+    "bench/etcd-grpc"
 }
 
 impl BuiltIn {

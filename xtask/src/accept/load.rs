@@ -8,6 +8,7 @@ use super::Acceptance;
 mod balance;
 mod capacity;
 mod changes;
+pub mod cpu;
 mod engine;
 mod products;
 mod scenarios;

@@ -113,7 +113,7 @@ fn load(rules: &mut ModeRules<'_>) {
     if urls.len() == 1 {
         rules.ignores(&["balance"], "with one URL");
     }
-    if !urls.iter().any(|url| url.to_lowercase().starts_with("https://")) {
+    if !urls.iter().any(|url| ["https://", "grpcs://", "wss://"].iter().any(|it| url.to_lowercase().starts_with(it))) {
         rules.ignores(&["ca", "insecure"], "without an `https://` URL");
     } else if rules.given.has("insecure") {
         rules.ignores(&["ca"], "with `--insecure`");

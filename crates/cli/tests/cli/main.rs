@@ -39,6 +39,7 @@ mod positive_evidence;
 mod postgres;
 mod power;
 mod products;
+mod protocols;
 mod python;
 mod race;
 mod redis;

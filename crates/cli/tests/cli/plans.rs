@@ -44,6 +44,7 @@ const RUN_BY: &[(&str, fn())] = &[
     ("choice", every_store_of_ours_can_be_chosen),
     ("bench/raft-kv", raft_kv_can_be_measured),
     ("bench/etcd", etcd_can_be_measured),
+    ("bench/etcd-grpc", etcd_can_be_measured_over_grpc),
 ];
 
 #[test]
@@ -336,6 +337,12 @@ fn etcd_in_three_regions_needs_a_round_trip_to_a_majority() {
 fn etcd_can_be_measured() {
     testkit::require!(&["etcd"]);
     measured("bench/etcd");
+}
+
+#[test]
+fn etcd_can_be_measured_over_grpc() {
+    testkit::require!(&["etcd"]);
+    measured("bench/etcd-grpc");
 }
 
 const SIMULATED: &str = "testbed=simulated";

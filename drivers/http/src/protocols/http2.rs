@@ -31,6 +31,8 @@ pub(super) struct Http2Link {
     /// Whether the connection has received any byte, and any response.
     has_received: bool,
     has_answered: bool,
+    /// The server has refused a stream. No other is opened until one has ended.
+    is_full: bool,
     waiting: VecDeque<Call>,
     open: Vec<OpenCall>,
     reflection: Reflection,
@@ -70,6 +72,7 @@ impl Http2Link {
             connection: None,
             has_received: false,
             has_answered: false,
+            is_full: false,
             waiting: VecDeque::new(),
             open: Vec::new(),
             reflecting: None,
@@ -136,7 +139,9 @@ impl Http2Link {
             return;
         }
         let mut connection = self.connection.take().unwrap_or_else(PipedConnection::new);
+        self.is_full &= !self.open.is_empty();
         while self.reflecting.is_none()
+            && !self.is_full
             && self.open.len() < connection.requests.current_max_send_streams()
             && matches!(connection.requests.poll_ready(&mut context()), Poll::Ready(Ok(())))
             && let Some(call) = self.waiting.pop_front()
@@ -193,6 +198,9 @@ impl Http2Link {
             let Poll::Ready(result) = self.open[index].stream.poll() else { continue };
             let OpenCall { call, method, .. } = self.open.remove(index);
             self.has_answered |= result.is_ok();
+            self.is_full = matches!(result, Err(StreamError::Refused));
+            // A refusal beside other streams only says that there are too many.
+            let attempts = call.attempts + u8::from(self.is_full && self.open.is_empty());
             let reply = match (result, method) {
                 (Ok(response), None) => response.into_http_reply(call.body_limit),
                 (Ok(response), Some(method)) => {
@@ -200,9 +208,8 @@ impl Http2Link {
                     response.reply(grpc::to_json(&response, wanted, self.settings.text_bytes), call.body_limit)
                 }
                 (Err(StreamError::InDoubt(kind, reason)), _) => Reply::InDoubt(kind, reason),
-                (Err(StreamError::Refused), _) if call.attempts + 1 >= MAX_ATTEMPTS => Reply::Unreachable,
-                (Err(error), _) => {
-                    let attempts = call.attempts + u8::from(matches!(error, StreamError::Refused));
+                (Err(StreamError::Refused), _) if attempts >= MAX_ATTEMPTS => Reply::Unreachable,
+                (Err(_), _) => {
                     self.waiting.push_front(Call { attempts, ..call });
                     continue;
                 }

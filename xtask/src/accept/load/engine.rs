@@ -15,7 +15,8 @@ use testkit::KillOnDrop;
 use super::super::{Acceptance, assize, children_cpu_seconds};
 use crate::{json_output, write};
 
-const ADDRESS: &str = "127.0.0.1:18099";
+pub(super) const ADDRESS: &str = "127.0.0.1:18099";
+pub(super) const HTTP2_ADDRESS: &str = "127.0.0.1:18098";
 /// Processor time of a request in an open loop, at these rates. A program that only waits, sends
 /// and reads needs 17 to 20 us at the lowest: it sleeps before each request, and its caches are
 /// cold when it wakes.
@@ -58,8 +59,11 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     stall(acceptance, &server)
 }
 
-/// What so many turns of each cost, from the least to the most.
-fn measure(turns: u64, all: &mut [&mut dyn FnMut() -> Result<f64, String>]) -> Result<Vec<Vec<f64>>, String> {
+/// What a request costs in so many turns of each, in microseconds.
+pub(super) fn measure(
+    turns: u64,
+    all: &mut [&mut dyn FnMut() -> Result<f64, String>],
+) -> Result<Vec<Vec<f64>>, String> {
     let mut costs = vec![Vec::new(); all.len()];
     for _ in 0..turns {
         for (one, costs) in all.iter_mut().zip(&mut costs) {
@@ -68,12 +72,13 @@ fn measure(turns: u64, all: &mut [&mut dyn FnMut() -> Result<f64, String>]) -> R
             costs.push((children_cpu_seconds()? - before) * 1e6 / requests);
         }
     }
-    costs.iter_mut().for_each(|costs| costs.sort_by(f64::total_cmp));
     Ok(costs)
 }
 
 /// Prints a line; the median.
 fn show(name: &str, costs: &[f64]) -> f64 {
+    let mut costs = costs.to_vec();
+    costs.sort_by(f64::total_cmp);
     let median = costs[costs.len() / 2];
     eprintln!("{name:22} {:>9.1} {median:>9.1} {:>9.1}", costs[0], costs[costs.len() - 1]);
     median
@@ -129,11 +134,11 @@ fn is_near(figure: f64, truth: f64) -> bool {
     (0.9..=1.15).contains(&(figure / truth))
 }
 
-/// One process that answers everything with 64 bytes; ended when dropped.
-struct Nginx(KillOnDrop);
+/// One process that answers `/api` with JSON, and all else with 64 bytes; ended when dropped.
+pub(super) struct Nginx(KillOnDrop);
 
 impl Nginx {
-    fn start(folder: &Path) -> Result<Nginx, String> {
+    pub(super) fn start(folder: &Path) -> Result<Nginx, String> {
         let (file, body) = (folder.join("nginx.conf"), "x".repeat(64));
         let text = format!(
             "daemon off; master_process off; pid {0}/pid; error_log {0}/error.log;
@@ -141,7 +146,11 @@ impl Nginx {
             http {{
                 access_log off; keepalive_requests 1000000000; client_body_temp_path {0}/body; proxy_temp_path {0}/proxy;
                 fastcgi_temp_path {0}/fastcgi; uwsgi_temp_path {0}/uwsgi; scgi_temp_path {0}/scgi;
-                server {{ listen {ADDRESS} backlog=4096; location / {{ return 200 {body}; }} }}
+                server {{
+                    listen {ADDRESS} backlog=4096; listen {HTTP2_ADDRESS} http2;
+                    location / {{ return 200 {body}; }}
+                    location /api {{ return 200 '{{\"session\": \"s1\", \"item\": 7}}'; }}
+                }}
             }}",
             folder.display()
         );
