@@ -42,7 +42,7 @@ struct PlanJob {
 /// The agents of a run. They are started for the first load, so a run without load needs none.
 pub(crate) struct PlanAgents {
     settings: AgentSettings,
-    plan: PortablePlan,
+    pub(crate) plan: PortablePlan,
     effective: String,
     threads: usize,
     folder: Folder,
@@ -159,6 +159,7 @@ fn build_load(
     if options.programs.is_none() && plan.system.deployment.unix_sockets().iter().all(Option::is_none) {
         reach_any(&options.endpoints)?;
     }
+    options.endpoints.extend(runner::further_endpoints(&plan.system)?);
     let tls = runner::tls::handshake_as_driver(&plan.system, &site, &options.endpoints)?;
     plan.generator.keep_rows(shard.first as usize, shard.of as usize);
     let mut load = AgentLoad::new(options, plan.generator, plan.profile, tls);

@@ -385,7 +385,8 @@ impl LocalRun<'_> {
         stages.finish()
     }
 
-    fn engine(&self, options: EngineOptions, recorders: Vec<Recorder>) -> Result<EngineTeam, RunError> {
+    fn engine(&self, mut options: EngineOptions, recorders: Vec<Recorder>) -> Result<EngineTeam, RunError> {
+        options.endpoints.extend(runner::further_endpoints(self.system)?);
         let tls = runner::tls::handshake_as_driver(self.system, self.deployed.site(), &options.endpoints)?;
         let recorders = recorders.into_iter().map(Some).collect();
         let mut engine = EngineTeam::new(options, recorders, self.epoch, tls.as_ref())?;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use agents::{AgentTeam, TeamProgress};
 use base::Time;
 use base::io_error::explain;
-use history::{Answer, Phase};
+use history::{Answer, Datum, Phase};
 use load::{Control, EngineTeam, Stage, StageReport};
 use runner::{EndRecord, Stages};
 use sut::{RunError, Site, System};
@@ -97,6 +97,10 @@ impl Stages for LocalStages<'_> {
             self.send(RunMessage::Load(Box::new(report), usage));
         }
         Ok(self.engine.take_answers())
+    }
+
+    fn share_setup(&mut self, values: &Datum) {
+        self.agents.iter_mut().for_each(|agents| agents.plan.setup_values = values.to_string());
     }
 
     fn now(&self) -> Time {

@@ -156,7 +156,11 @@ impl StoredRun {
         let trust = self.trust();
         let lateness = self.metrics.as_ref().map(|metrics| metrics.lateness.clone()).unwrap_or_default();
         results.measured(&measured, &lateness, &trust);
-        let steps = StepStats::measure(self.timed_history(), self.span(), &self.steps);
+        let mut steps = StepStats::measure(self.timed_history(), self.span(), &self.steps);
+        let sessions = self.plan.generator.sessions();
+        if let Some(sessions) = sessions.filter(|it| (0..self.steps.len()).any(|step| it.marks_iterations(step))) {
+            steps.count_marked(&self.history, self.events()?, sessions);
+        }
         steps.add_to(&mut results);
         results.servers = servers::results(&self.plan.system, self.timed_history(), self.span());
         if self.has_reasons(&results) {

@@ -202,6 +202,10 @@ pub trait Stages {
     /// Begins the measured load, and the fault schedule with it.
     fn begin_load(&mut self) -> Result<(), RunError>;
 
+    /// Passes the values of a workload's setup to the load agents, if there are any. They have not
+    /// started yet.
+    fn share_setup(&mut self, _values: &history::Datum) {}
+
     /// Runs a stage to its end. If the stage is a list of operations, returns the answer to each.
     fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError>;
 

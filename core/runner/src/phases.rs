@@ -17,6 +17,7 @@ use crate::final_reads::{FinalReads, RETRY_PAUSE, describe_error};
 use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
 use crate::tap::Tap;
 
+mod setup;
 mod trial;
 
 /// How long answers are awaited when the load phase ends.
@@ -77,6 +78,7 @@ impl<'a> PhaseRunner<'a> {
             let targets = self.targets(self.system.info().serving_nodes());
             return trial::TrialSender::new(self.generator, stages, tap, targets, self.client.timeout).send_all();
         }
+        self.run_workload_setup(stages)?;
         let runs_jobs = self.system.driver.runs_jobs();
         if runs_jobs { self.run_baseline(stages) } else { self.warm_up(stages) }?;
         stages.begin_load()?;

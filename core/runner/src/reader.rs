@@ -217,7 +217,8 @@ impl Registry {
         let fixture = fixture::read(&root, system.as_mut(), backend);
         let shape = root.table("load").map(|load| LoadShape::from_plan(&load)).unwrap_or_default();
         let mut phases = PhaseSettings::from_plan(&root.section("phases"), system.as_ref(), &shape);
-        let generator = Workload::from_plan(&root.section("workload"), seed.derive("workload"));
+        let read_workload = || crate::sessions::read_workload(&root, seed.derive("workload"), backend);
+        let generator = read_workload();
         let initial = initial(&root.section("workload"), system.as_ref());
         let profile = match generator.as_ref().and_then(|(_, generator)| generator.arrivals()) {
             Some(arrivals) => files::profile(&root, arrivals, phases.warmup),
@@ -227,7 +228,8 @@ impl Registry {
         let mut client = client(&root.section("client"), profile.as_ref(), system.as_ref());
         if let (Some((_, generator)), Some(client)) = (&generator, &mut client) {
             check_users(&root, &**generator, client, profile.as_ref());
-            crate::threads::check(&root.section("client"), client, &**generator, backend.virtual_time);
+            crate::sessions::check(&root, &**generator, profile.as_ref(), system.as_mut(), backend);
+            crate::threads::check(&root.section("client"), client, backend.virtual_time);
         }
         let agents = agent::read(&root, backend, client.as_ref());
         // An unknown system may have any number of nodes, so its faults get no errors for that.
@@ -255,7 +257,7 @@ impl Registry {
             check = check.offline_only(&root.section("check"), workload.name, model(&objectives));
         }
         let client = client?;
-        let again = || Some(Workload::from_plan(&root.section("workload"), seed.derive("workload"))?.1);
+        let again = || Some(read_workload()?.1);
         Some(RunPlan {
             name,
             seed,

@@ -27,7 +27,8 @@ pub(crate) fn read_environment_from(document: &mut Document, lookup: &dyn Fn(&st
         vec!["system", "client", "fixture", "faults.commands", "security", "workload.file", "workload.data"];
     // A data file of this name has the placeholders `{env.COLUMN}` for itself.
     if !document.has("workload.data.env") {
-        paths.extend(["workload.scenario", "workload.audit"]);
+        paths.extend(["workload.scenario", "workload.audit", "workload.setup", "workload.hosts"]);
+        paths.extend(["workload.headers", "workload.basic_auth", "workload.vars"]);
     }
     document.read_environment(&paths, lookup);
 }

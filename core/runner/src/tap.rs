@@ -21,6 +21,12 @@ pub struct Exchange {
     pub transfers: Vec<Transfer>,
     /// How the driver understood it; `None` if it was never sent.
     pub answer: Option<Answer>,
+    /// What the user of a scenario skipped, chose or paused for before it.
+    pub notes_before: Vec<String>,
+    /// The same after it.
+    pub notes_after: Vec<String>,
+    /// Whether its step was sent before, in a loop or a poll.
+    pub is_repeated: bool,
 }
 
 /// Bytes between the client and one node.
@@ -39,6 +45,11 @@ impl Exchange {
     /// Whether the system has answered, and the driver has understood it.
     pub fn is_answered(&self) -> bool {
         self.answer.as_ref().is_some_and(|answer| answer.completion.is_answer())
+    }
+
+    /// Whether it was answered, and passed the checks of its step.
+    pub fn is_success(&self) -> bool {
+        self.is_answered() && self.answer.as_ref().is_some_and(|answer| answer.body.get("wrong").is_none())
     }
 }
 
@@ -65,6 +76,11 @@ impl Tap {
 
     pub(crate) fn add_exchange(&self, exchange: Exchange) {
         self.lock().exchanges.push(exchange);
+    }
+
+    /// Adds notes to the last exchange, if there is one.
+    pub(crate) fn add_notes(&self, notes: &mut Vec<String>) {
+        self.lock().exchanges.last_mut().into_iter().for_each(|last| last.notes_after.append(notes));
     }
 
     pub(crate) fn take_exchanges(&self) -> Vec<Exchange> {

@@ -6,15 +6,12 @@ use workload::{Generator, Shards};
 
 /// Validates the number of threads. In virtual time it is always one, so that a seed determines the
 /// run.
-pub fn check(client: &Table<'_>, settings: &mut Settings, generator: &dyn Generator, virtual_time: bool) {
+pub fn check(client: &Table<'_>, settings: &mut Settings, virtual_time: bool) {
     if virtual_time {
         settings.threads = 1;
     }
     let (threads, processes) = (settings.threads, settings.processes);
-    if let Some((_, data)) = generator.most_users().filter(|_| threads > 1) {
-        let message = format!("each user has values of `{data}` for itself, and threads cannot share them");
-        client.error("threads", message, "take `client.threads` out: one thread runs all users");
-    } else if threads > processes {
+    if threads > processes {
         let message = format!("{threads} threads cannot share {processes} processes");
         client.error(
             "threads",

@@ -60,14 +60,32 @@ pub fn for_driver(tls: Tls, system: &System, site: &Site) -> io::Result<Tls> {
 /// # Errors
 /// As [`handshake_after`] and [`for_driver`].
 pub fn handshake_as_driver(system: &System, site: &Site, endpoints: &[SocketAddr]) -> Result<Option<Tls>, RunError> {
-    let Some(settings) = system.driver.tls(&system.servers(site)) else { return Ok(None) };
-    let tls = for_driver(Tls::new(&settings.names, &authorities(&settings))?, system, site)?;
+    let Some((settings, plain)) = with_further_hosts(system, site) else { return Ok(None) };
+    let tls = for_driver(Tls::new(&settings.names, &authorities(&settings))?, system, site)?.except(plain);
     try_out(tls, &settings, endpoints).map(Some)
 }
 
+/// The driver's settings with the names of the further hosts, and the endpoints without TLS. `None`
+/// if that is all of them.
+fn with_further_hosts(system: &System, site: &Site) -> Option<(TlsSettings, Vec<usize>)> {
+    let (servers, hosts) = (system.servers(site), &system.further_hosts);
+    let (nodes, mut plain) = (servers.endpoints.len(), Vec::new());
+    let mut settings = system.driver.tls(&servers).or_else(|| {
+        plain.extend(0..nodes);
+        let settings = TlsSettings { names: vec!["unused".into(); nodes], ca: None, insecure: false };
+        hosts.iter().any(|host| host.is_secure).then_some(settings)
+    })?;
+    settings.names.extend(hosts.iter().map(|host| host.authority.clone()));
+    plain.extend((nodes..).zip(hosts).filter(|(_, host)| !host.is_secure).map(|(endpoint, _)| endpoint));
+    Some((settings, plain))
+}
+
 fn try_out(tls: Tls, settings: &TlsSettings, endpoints: &[SocketAddr]) -> Result<Tls, RunError> {
-    for (node, (address, name)) in endpoints.iter().zip(&settings.names).enumerate() {
-        tls.try_out(node, *address, CONNECT_TIMEOUT).map_err(|error| connect_error(name, &error, TRUST_HINT))?;
+    for (node, (address, name)) in
+        endpoints.iter().zip(&settings.names).enumerate().filter(|(node, _)| tls.covers(*node))
+    {
+        let hint = if tls.covers(0) { TRUST_HINT } else { "set `SSL_CERT_FILE` to a file with its certificate" };
+        tls.try_out(node, *address, CONNECT_TIMEOUT).map_err(|error| connect_error(name, &error, hint))?;
     }
     Ok(tls)
 }

@@ -43,7 +43,7 @@ pub fn execute(
     done.map_err(Redact::redacted)?;
     let problems = journal.metrics.clone().redacted().problems;
     let trial = Trial { exchanges: tap.take_exchanges(), problems, folder: journal.folder().path().into() };
-    if trial.problems.is_empty() && trial.exchanges.iter().all(Exchange::is_answered) {
+    if trial.problems.is_empty() && trial.exchanges.iter().all(Exchange::is_success) {
         journal.folder().remove_data();
     }
     Ok(trial)

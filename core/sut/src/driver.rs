@@ -13,6 +13,7 @@ use proto::Target;
 use proto::client::Client;
 
 use crate::deployment::{CLIENT_PORT, Deployment, DeploymentInfo, MissingDependency, Site};
+use crate::further_host::FurtherHost;
 use crate::router::StdioProtocol;
 
 /// Turns operations into requests, and responses into outcomes.
@@ -183,12 +184,15 @@ pub struct Servers<'a> {
     pub hosts: Vec<String>,
     /// The facts of the deployment.
     pub info: &'a DeploymentInfo,
+    /// The other servers that scenarios may contact.
+    pub further_hosts: &'a [FurtherHost],
 }
 
 impl<'a> Servers<'a> {
     /// The nodes of a deployment at a site.
     pub fn new(deployment: &'a dyn Deployment, site: &'a Site) -> Servers<'a> {
-        Servers { site, endpoints: deployment.endpoints(site), hosts: deployment.hosts(site), info: deployment.info() }
+        let (endpoints, hosts) = (deployment.endpoints(site), deployment.hosts(site));
+        Servers { site, endpoints, hosts, info: deployment.info(), further_hosts: &[] }
     }
 
     /// Where a node listens, by the name of the port.

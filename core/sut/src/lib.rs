@@ -15,6 +15,7 @@ mod deployment;
 mod driver;
 mod error;
 mod fixture;
+mod further_host;
 mod layout;
 mod links;
 mod node_start;
@@ -30,6 +31,7 @@ pub use deployment::{CLIENT_PORT, Deployment, DeploymentInfo, Launch, MissingDep
 pub use driver::{ClientCertificate, Driver, MakeProgram, Servers, TlsSettings, WorkloadNeeds};
 pub use error::RunError;
 pub use fixture::Fixture;
+pub use further_host::FurtherHost;
 pub use layout::{Layout, NodeAddress, PortSpec};
 pub use links::LinkCounters;
 pub use node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};

@@ -24,12 +24,14 @@ pub struct System {
     pub driver: Arc<dyn Driver>,
     /// What the plan adds to its programs.
     pub fixture: Fixture,
+    /// The other servers that scenarios may contact.
+    pub further_hosts: Vec<crate::FurtherHost>,
 }
 
 impl System {
     /// Joins the two halves.
     pub fn new(deployment: Arc<dyn Deployment>, driver: Arc<dyn Driver>) -> System {
-        System { deployment, driver, fixture: Fixture::default() }
+        System { deployment, driver, further_hosts: Vec::new(), fixture: Fixture::default() }
     }
 
     /// The facts of its deployment.
@@ -52,7 +54,7 @@ impl System {
 
     /// Its nodes as the driver needs to know them.
     pub fn servers<'a>(&'a self, site: &'a Site) -> Servers<'a> {
-        Servers::new(&*self.deployment, site)
+        Servers { further_hosts: &self.further_hosts, ..Servers::new(&*self.deployment, site) }
     }
 
     /// How to prepare a node's empty data folder: as its deployment says, or from a snapshot.

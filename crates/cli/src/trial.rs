@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
+use base::NodeId;
 use history::{Answer, Datum, ErrorKind, Function, Outcome};
 use plan::secret::{Secrets, is_secret_name, redact};
 use run::{Event, PlanSource, RunError, RunRequest};
 use runner::folder::{log_tail, short_path};
 use runner::trial::{Exchange, Transfer, Trial};
+use workload::scenario::POLL_PENDING;
 
 use crate::arguments::Setting;
 use crate::exit::{CliResult, Exit, stop_on_signals};
@@ -24,15 +27,17 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
         return Err(Exit::Usage.error("simulated nodes exchange no bytes; add `--set testbed=loopback`"));
     }
     let _names = parsed.system.use_node_names();
+    let nodes = NodeId::all(parsed.system.info().serving_nodes()).map(|node| node.to_string());
+    let servers = Vec::from_iter(nodes.chain(parsed.system.further_hosts.iter().map(|host| host.authority.clone())));
     let (stop, runs) = (stop_on_signals()?, runs.join("try"));
     let trial = runner::trial::execute(&run::REGISTRY, RunRequest::new(parsed, &runs, &stop), &mut show_event)?;
     register_secrets(&trial);
-    trial.exchanges.iter().for_each(show_exchange);
+    trial.exchanges.iter().for_each(|exchange| show_exchange(exchange, &servers));
     for problem in &trial.problems {
         println!("\n{} {}", problem.node, problem.text);
         problem.evidence.iter().for_each(|line| println!("  {}", printable(line)));
     }
-    let unanswered = trial.exchanges.iter().filter(|exchange| !exchange.is_answered()).count();
+    let unanswered = trial.exchanges.iter().filter(|exchange| !exchange.is_success()).count();
     if unanswered == 0 && trial.problems.iter().all(|problem| problem.survived) {
         println!("\nevery operation was answered; next: assize run {plan}");
         return Ok(Exit::Success);
@@ -71,7 +76,9 @@ fn register_secrets(trial: &Trial) {
     plan::secret::register(secrets);
 }
 
-fn show_exchange(exchange: &Exchange) {
+/// `servers` has the names of the nodes, and after them those of further hosts.
+fn show_exchange(exchange: &Exchange, servers: &[String]) {
+    show_notes(&exchange.notes_before);
     let (request, value) = (exchange.invocation.request, exchange.invocation.value());
     let title = match &exchange.step {
         Some(step) => format!("step `{step}`"),
@@ -80,9 +87,56 @@ fn show_exchange(exchange: &Exchange) {
         None => format!("{} {value}, key {}", request.function, request.key),
     };
     let attempts = if exchange.attempts > 1 { format!(" (attempt {})", exchange.attempts) } else { String::new() };
-    println!("\n{}{attempts}", printable(&title));
-    exchange.transfers.iter().for_each(show_transfer);
-    println!("  understood as: {}", exchange.answer.as_ref().map_or("not sent".into(), |it| printable(&describe(it))));
+    println!("\n{}{}{attempts}", printable(&title), if exchange.is_repeated { " again" } else { "" });
+    let max_lines = if exchange.is_repeated && exchange.is_success() { 1 } else { MAX_LINES };
+    for transfer in &exchange.transfers {
+        let server = servers.get(transfer.node.index()).cloned().unwrap_or_else(|| transfer.node.to_string());
+        show_transfer(transfer, &printable(&server), max_lines);
+    }
+    match &exchange.answer {
+        Some(answer) if exchange.step.is_some() && answer.is_ok() => {
+            show_step(exchange.invocation.body.recorded(), answer)
+        }
+        answer => {
+            println!("  understood as: {}", answer.as_ref().map_or("not sent".into(), |it| printable(&describe(it))))
+        }
+    }
+    show_notes(&exchange.notes_after);
+}
+
+fn show_notes(notes: &[String]) {
+    let shown = notes.iter().take(MAX_LINES).map(|note| printable(note));
+    let more = notes.len().checked_sub(MAX_LINES + 1).map(|more| format!("and {} more", more + 1));
+    if !notes.is_empty() {
+        println!("\n{}", Vec::from_iter(shown.chain(more).map(|note| format!("-- {note}"))).join("\n"));
+    }
+}
+
+/// Shows what a step of a scenario has checked and taken.
+fn show_step(step: &Datum, answer: &Answer) {
+    let (result, until) = (answer.body.recorded(), step.get("until").map(describe_checks));
+    if answer.completion.result == POLL_PENDING {
+        return println!("  not yet: {}", printable(&until.unwrap_or_default().join(", ")));
+    }
+    for (name, value) in result.get("took").map_or(&[][..], Datum::pairs) {
+        println!("  took {}", printable(&format!("{} = {value}", name.text().unwrap_or_default())));
+    }
+    if let Some(wrong) = result.get("wrong").and_then(Datum::text) {
+        return println!("  check failed: {}", printable(wrong));
+    }
+    let others = step.get("checks").map_or(&[][..], Datum::items).iter().flat_map(describe_checks);
+    let checks = Vec::from_iter(until.into_iter().flatten().chain(describe_checks(step)).chain(others));
+    if !checks.is_empty() {
+        println!("  checked {}", printable(&checks.join(", ")));
+    }
+    println!("  understood as: ok");
+}
+
+fn describe_checks(check: &Datum) -> Vec<String> {
+    let keys = ["status", "text", "not_text", "regex", "not_regex", "in", "json"].into_iter();
+    let within = check.get("within_ns").and_then(Datum::integer).map(|nanos| Duration::from_nanos(nanos as u64));
+    let within = within.map(|limit| format!("within {limit:?}"));
+    keys.filter_map(|key| Some(format!("{key} {}", check.get(key)?))).chain(within).collect()
 }
 
 fn describe(answer: &Answer) -> String {
@@ -97,27 +151,30 @@ fn describe(answer: &Answer) -> String {
     }
 }
 
-fn show_transfer(transfer: &Transfer) {
+fn show_transfer(transfer: &Transfer, server: &str, max_lines: usize) {
     let arrow = if transfer.is_request { '>' } else { '<' };
     let chunks = transfer.bytes.utf8_chunks();
     let text =
         redact(&chunks.map(|chunk| format!("{}{}", chunk.valid(), chunk.invalid().escape_ascii())).collect::<String>());
     let lines: Vec<&str> = text.lines().collect();
-    for line in lines.iter().take(MAX_LINES) {
+    let head = lines.iter().position(|line| line.is_empty()).unwrap_or(lines.len());
+    let is_compressed = lines[..head].iter().any(|line| line.to_ascii_lowercase().starts_with("content-encoding:"));
+    let shown = if is_compressed { max_lines.min(head) } else { max_lines };
+    for line in lines.iter().take(shown) {
         let secret_header =
             line.split_once(": ").filter(|(name, _)| !name.contains([' ', '"']) && is_secret_name(name));
         let line =
             secret_header.map_or_else(|| printable(line), |(name, _)| format!("{}: [redacted]", printable(name)));
-        println!("{}", format!("  {} {arrow} {line}", transfer.node).trim_end());
+        println!("{}", format!("  {server} {arrow} {line}").trim_end());
     }
-    if lines.len() > MAX_LINES {
-        println!("  {} {arrow} ({} bytes in all)", transfer.node, transfer.bytes.len());
+    if lines.len() > shown && max_lines > 1 {
+        println!("  {server} {arrow} ({} bytes in all)", transfer.bytes.len());
     }
 }
 
 /// Shows the end of the logs of the nodes and client programs of the operations that failed.
 fn show_logs(trial: &Trial) {
-    let failed = trial.exchanges.iter().filter(|exchange| !exchange.is_answered());
+    let failed = trial.exchanges.iter().filter(|exchange| !exchange.is_success());
     let nodes: BTreeSet<String> =
         failed.flat_map(|exchange| &exchange.transfers).map(|transfer| transfer.node.to_string()).collect();
     for node in nodes {

@@ -375,6 +375,11 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
                 if let Some(log) = &mut self.engine.log {
                     log.reserve(index)?;
                 }
+                let number = self.engine.processes.get(ask.process).number;
+                if let Some(rest) = self.generator.as_mut().and_then(|it| it.prepare(index, number, ask.ready)) {
+                    self.source.rests(ask.process, self.engine.network.now(), rest);
+                    return Ok(());
+                }
                 let invocation = self.invocation(index, ask.process);
                 let target = self.target(index, ask.process, u64::from(invocation.request.key));
                 (invocation, target, None)

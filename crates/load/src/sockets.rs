@@ -141,7 +141,7 @@ impl Transport for Sockets {
             Err(_) => return Ok(DialResult::Refused),
         }
         self.watch(&socket, data)?;
-        Ok(DialResult::Connecting(match &self.tls {
+        Ok(DialResult::Connecting(match self.tls.as_ref().filter(|tls| tls.covers(node.index())) {
             None => Socket::Plain(socket),
             Some(tls) => Socket::Secure(Box::new(tls.session(node.index(), socket)?)),
         }))

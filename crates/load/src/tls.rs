@@ -45,6 +45,8 @@ pub struct Tls {
     /// By node.
     names: Vec<ServerName<'static>>,
     preamble: Preamble,
+    /// The endpoints that are reached without TLS.
+    plain: Vec<usize>,
 }
 
 impl Tls {
@@ -98,7 +100,7 @@ impl Tls {
             ServerName::try_from(name.to_string()).map_err(|_| invalid(format!("`{host}` is not a valid server name")))
         };
         let names = hosts.iter().map(name).collect::<io::Result<_>>()?;
-        Ok(Tls { config: Arc::new(builder.with_no_client_auth()), names, preamble: Preamble::Done })
+        Ok(Tls { config: Arc::new(builder.with_no_client_auth()), names, preamble: Preamble::Done, plain: Vec::new() })
     }
 
     /// The same for a protocol that begins in plain text, if a preamble is given: the client sends
@@ -116,6 +118,17 @@ impl Tls {
     pub fn with_alpn(mut self, protocol: Option<&str>) -> Tls {
         Arc::make_mut(&mut self.config).alpn_protocols = protocol.into_iter().map(Vec::from).collect();
         self
+    }
+
+    /// The same without TLS for the endpoints of these numbers.
+    #[must_use]
+    pub fn except(self, plain: Vec<usize>) -> Tls {
+        Tls { plain, ..self }
+    }
+
+    /// Whether connections to this endpoint use TLS.
+    pub fn covers(&self, endpoint: usize) -> bool {
+        !self.plain.contains(&endpoint)
     }
 
     /// The same for a client that presents a certificate, given its PEM files.

@@ -27,7 +27,7 @@ pub struct StepMetrics {
 pub struct ScenarioMetrics {
     /// How often it was begun.
     pub begun: u64,
-    /// How often its last step was answered.
+    /// How often it ran to its end.
     pub completed: u64,
     /// How long that took from when the first step was due, with all pauses.
     pub duration: Histogram,

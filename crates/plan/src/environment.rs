@@ -83,7 +83,7 @@ impl Document {
         self.environment = environment;
     }
 
-    /// Replaces credentials that are written out in `headers` or a client's `password` by
+    /// Replaces credentials that are written out in `headers`, `basic_auth` or a client's `password` by
     /// placeholders, so that the [effective](Document::effective) plan can be stored:
     /// `Authorization: Bearer abc` becomes `Authorization: Bearer {env.ASSIZE_AUTHORIZATION}`. Call
     /// it when all sections are read.
@@ -102,6 +102,13 @@ impl Document {
                 }
             });
         }
+        let mut secrets = self.secrets.take();
+        self.edit_strings(&mut |setting, _, text| {
+            if setting.ends_with(".basic_auth.password") {
+                *text = hide("password", text, &mut secrets);
+            }
+        });
+        self.secrets.replace(secrets);
     }
 
     /// The secrets that were found so far, taken out.

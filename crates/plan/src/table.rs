@@ -58,6 +58,14 @@ impl<'d> Table<'d> {
         self.entry(key).is_some_and(|entry| matches!(entry.item.value, Value::Table(_) | Value::Array(_)))
     }
 
+    /// Whether the setting is a table, or a list with a table in it.
+    pub fn has_tables(&self, key: &str) -> bool {
+        match self.entry(key).map(|entry| &entry.item.value) {
+            Some(Value::Array(items)) => items.iter().any(|item| matches!(item.value, Value::Table(_))),
+            value => matches!(value, Some(Value::Table(_))),
+        }
+    }
+
     /// The value, if it is set and valid. An invalid value is reported to the document.
     pub fn get<T: FromValue>(&self, key: &str) -> Option<T> {
         self.document.declare(&self.path, key, KeyRole::Value, None);

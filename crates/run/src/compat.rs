@@ -150,11 +150,11 @@ pub mod threads {
     pub fn check(
         client: &::plan::Table<'_>,
         settings: &mut load::Settings,
-        generator: &dyn workload::Generator,
+        _generator: &dyn workload::Generator,
         testbed: TestbedKind,
     ) {
         let virtual_time = matches!(testbed, TestbedKind::Simulated | TestbedKind::Virtual);
-        runner::threads::check(client, settings, generator, virtual_time);
+        runner::threads::check(client, settings, virtual_time);
     }
 }
 

@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
+use base::Time;
 use history::{Answer, Function, Invocation, Request};
 
 use crate::Arrivals;
 use crate::probe::{Access, PROBE_SPACING};
+use crate::scenario::Sessions;
 
 /// What a process does after an operation completes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,6 +112,28 @@ pub trait Generator: Send {
     /// next.
     fn heard(&mut self, _process: u32, _invoked: &Invocation, _answer: &Answer) {}
 
+    /// Called before each [`invocation`](Generator::invocation) of a generator that listens, with
+    /// the time at which it was due. `Some`: the process has nothing to send, and rests instead.
+    fn prepare(&mut self, _index: u64, _process: u32, _due: Time) -> Option<Continuation> {
+        None
+    }
+
+    /// [`heard`](Generator::heard) as the load engine calls it: with the time, and before it records
+    /// the answer, to which the generator may add.
+    fn complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, _now: Time) {
+        self.heard(process, invoked, answer);
+    }
+
+    /// Its users, if it has scenarios.
+    fn sessions(&self) -> Option<&Sessions> {
+        None
+    }
+
+    /// The same, to change them. Of [shards](Generator::shards), those of the first.
+    fn sessions_mut(&mut self) -> Option<&mut Sessions> {
+        None
+    }
+
     /// The think time and the continuation of a process after a [completion](Generator::heard).
     /// Users of a scenario continue with their next step.
     fn rest(&self, _process: u32) -> Continuation {
@@ -133,7 +157,7 @@ pub trait Generator: Send {
     }
 
     /// Keeps every `of`-th of the data rows that users may not share, from `first` on. Each load
-    /// agent has its own.
+    /// agent and each thread has its own.
     fn keep_rows(&mut self, _first: usize, _of: usize) {}
 
     /// Its copies for parallel load threads, if it has any; see [`Shards`](crate::Shards).
@@ -193,6 +217,22 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
         (**self).heard(process, invoked, answer);
+    }
+
+    fn prepare(&mut self, index: u64, process: u32, due: Time) -> Option<Continuation> {
+        (**self).prepare(index, process, due)
+    }
+
+    fn complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, now: Time) {
+        (**self).complete(process, invoked, answer, now);
+    }
+
+    fn sessions(&self) -> Option<&Sessions> {
+        (**self).sessions()
+    }
+
+    fn sessions_mut(&mut self) -> Option<&mut Sessions> {
+        (**self).sessions_mut()
     }
 
     fn rest(&self, process: u32) -> Continuation {

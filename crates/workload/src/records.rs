@@ -233,7 +233,7 @@ impl Column {
 }
 
 /// A UUID of version 4 (RFC 9562).
-fn uuid(rng: &mut Rng) -> String {
+pub(crate) fn uuid(rng: &mut Rng) -> String {
     let [a, b, c, d, e] = [32, 16, 12, 14, 48].map(|bits| rng.below(1 << bits));
     format!("{a:08x}-{b:04x}-4{c:03x}-{:04x}-{e:012x}", 0x8000 | d)
 }

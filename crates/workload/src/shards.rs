@@ -3,8 +3,10 @@
 
 use std::collections::HashSet;
 
+use base::Time;
 use history::{Answer, Function, Invocation, Request};
 
+use crate::scenario::Sessions;
 use crate::{Access, Arrivals, Continuation, Generator, StepName};
 
 /// One workload for several threads: an identical generator for each.
@@ -20,7 +22,9 @@ pub struct Shards {
 impl Shards {
     /// `first`, and as many more as `make` gives.
     pub fn new(first: Box<dyn Generator>, more: impl IntoIterator<Item = Box<dyn Generator>>) -> Shards {
-        Shards { all: std::iter::once(first).chain(more).collect() }
+        let mut shards = Shards { all: std::iter::once(first).chain(more).collect() };
+        shards.keep_rows(0, 1);
+        shards
     }
 }
 
@@ -77,6 +81,22 @@ impl Generator for Shards {
         self.all[0].heard(process, invoked, answer);
     }
 
+    fn prepare(&mut self, index: u64, process: u32, due: Time) -> Option<Continuation> {
+        self.all[0].prepare(index, process, due)
+    }
+
+    fn complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, now: Time) {
+        self.all[0].complete(process, invoked, answer, now);
+    }
+
+    fn sessions(&self) -> Option<&Sessions> {
+        self.all[0].sessions()
+    }
+
+    fn sessions_mut(&mut self) -> Option<&mut Sessions> {
+        self.all[0].sessions_mut()
+    }
+
     fn rest(&self, process: u32) -> Continuation {
         self.all[0].rest(process)
     }
@@ -91,6 +111,11 @@ impl Generator for Shards {
 
     fn most_users(&self) -> Option<(usize, String)> {
         self.all[0].most_users()
+    }
+
+    fn keep_rows(&mut self, first: usize, of: usize) {
+        let threads = self.all.len();
+        self.all.iter_mut().enumerate().for_each(|(thread, one)| one.keep_rows(first + thread * of, of * threads));
     }
 
     fn shards(&mut self) -> &mut [Box<dyn Generator>] {

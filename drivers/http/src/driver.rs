@@ -41,7 +41,8 @@ struct HttpDriver {
 
 impl Driver for HttpDriver {
     fn client(&self, group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
-        let steps = StepExchange::at_site(servers.hosts.clone(), servers.site);
+        let steps =
+            StepExchange::at_site(servers.hosts.clone(), servers.site).with_further_hosts(servers.further_hosts);
         let templates =
             TemplateExchange::new(self.templates.clone(), servers.hosts.clone(), servers.site.prefix.clone());
         Box::new(ProtocolClient::new(

@@ -62,6 +62,19 @@ pub trait Exchange: Send {
     /// An operation begins. The one before may have been given up halfway.
     fn begin(&mut self, _invocation: &Invocation) {}
 
+    /// How many servers beside the nodes it may contact. They are numbered after the nodes.
+    fn extra_endpoints(&self) -> usize {
+        0
+    }
+
+    /// The server that gets the first request of an operation that is meant for `node`.
+    ///
+    /// # Errors
+    /// Why the operation cannot be sent.
+    fn first_node(&self, _invocation: &Invocation, node: NodeId) -> Result<NodeId, String> {
+        Ok(node)
+    }
+
     /// The time on the run's clock, before each request is written and each response is read.
     fn set_time(&mut self, _now: Time) {}
 
@@ -145,14 +158,8 @@ const MAX_ROUTINE_CLOSE_DELAY: Duration = Duration::from_millis(50);
 impl<E: Exchange> HttpClient<E> {
     /// A client of a system of `nodes` servers.
     pub fn new(nodes: usize, exchange: E) -> Self {
-        HttpClient {
-            exchange,
-            nodes,
-            leader: NodeId(0),
-            pending: None,
-            download: None,
-            connections: vec![ConnectionState::default(); nodes],
-        }
+        let connections = vec![ConnectionState::default(); nodes + exchange.extra_endpoints()];
+        HttpClient { exchange, nodes, leader: NodeId(0), pending: None, download: None, connections }
     }
 
     fn after(&self, node: NodeId) -> NodeId {
@@ -214,7 +221,9 @@ impl<E: Exchange> HttpClient<E> {
             completion.outcome = Outcome::Info;
         }
         // After a failure, the next operation without a fixed target goes to another node.
-        self.leader = if completion.is_answer() { pending.node } else { self.after(pending.node) };
+        if pending.node.index() < self.nodes {
+            self.leader = if completion.is_answer() { pending.node } else { self.after(pending.node) };
+        }
         effects.answer(pending.token, answer);
     }
 
@@ -301,7 +310,13 @@ impl<E: Exchange> Client for HttpClient<E> {
         if !self.exchange.serves(invocation) {
             return effects.complete(token, Completion::fail(ErrorKind::Other));
         }
-        let node = target.node_or(self.leader);
+        let node = match self.exchange.first_node(invocation, target.node_or(self.leader)) {
+            Ok(node) => node,
+            Err(reason) => {
+                let completion = Completion::fail(ErrorKind::Other);
+                return effects.answer(token, Answer { completion, body: Datum::from(&*reason) });
+            }
+        };
         let others = if matches!(target, Target::Only(_)) { 0 } else { self.nodes - 1 };
         self.exchange.begin(invocation);
         let pending =
@@ -369,7 +384,7 @@ impl<E: Exchange> Client for HttpClient<E> {
                 return self.on_response(now, pending, &response, effects);
             }
             Some(_) => fail_or_info(&pending.invocation.request, ErrorKind::Disconnected),
-            None if end.unsent && pending.others > 0 => {
+            None if end.unsent && pending.others > 0 && node.index() < self.nodes => {
                 let next = PendingRequest { node: self.after(node), others: pending.others - 1, ..pending };
                 return self.send(now, next, effects);
             }
@@ -380,6 +395,10 @@ impl<E: Exchange> Client for HttpClient<E> {
             None => fail_or_info(&pending.invocation.request, ErrorKind::Disconnected),
         };
         self.finish(&pending, completion.into(), effects);
+    }
+
+    fn extra_endpoints(&self) -> usize {
+        self.exchange.extra_endpoints()
     }
 
     fn timer(&mut self, now: Time, _timer: TimerId, effects: &mut Effects) {

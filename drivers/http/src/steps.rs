@@ -4,15 +4,19 @@
 //! | name in the body | what |
 //! | --- | --- |
 //! | `send` | method, path, header lines and body; a path without a leading `/` is a link on the last page |
-//! | `new_session` | the cookies of earlier operations are dropped |
+//! | `parts` | the body instead, if it has files: texts, and lists of one text in Base64 |
+//! | `absolute` | the path is a URL that must name a node or a further host |
+//! | `new_session`, `session` | the cookies of earlier operations are dropped; the number of a cookie jar that stays |
 //! | `status`, `refused` | the statuses that are expected (200 to 399 if nothing is said), and those that say that it certainly did not happen |
-//! | `text`, `json` | what the body must contain, and values by JSON pointer |
-//! | `take` | what to take, by name: `["json", pointer]`, `["header", name]`, `["cookie", name]`, `["text", before, after]` |
+//! | `text`, `not_text`, `regex`, `not_regex`, `in`, `json`, `within_ns` | a check of the response; `checks` lists further ones |
+//! | `until`, `try` | the check of a poll; the number of this try and of the last. A try that is to be repeated has the result 0 |
+//! | `take` | what to take, by name: `["json", pointer]`, `["header", name]`, `["cookie", name]`, `["text", before, after]`, `["regex", pattern]`, `["css", selector, attribute]`, each perhaps with a map of options |
+//! | `random` | the number that chooses a random match |
 //! | `nonempty` | the names in `take` for which `null` or an empty text will not do |
 //! | `hide`, `secrets` | what must stay out of the history: see `redact` |
 //!
-//! Redirects to our own nodes are followed, unless the plan expects a status, lists the redirect's
-//! status as refused, or takes the header `Location`.
+//! Redirects to known servers are followed as `redirects` says. By default they are, unless the plan
+//! expects a status, lists the redirect's status as refused, or takes the header `Location`.
 //!
 //! An answer has what it `took`, and what is `wrong` with it. Then the step has happened all the
 //! same: `ok` and [`ErrorKind::Unexpected`]. Any other status is `info`, or `fail` of a step that
@@ -21,27 +25,32 @@
 use std::time::SystemTime;
 
 use base::{NodeId, Time};
+use base64::Engine as _;
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Request};
+use sut::{FurtherHost, Site};
+use url::Url;
 
 use crate::http::{self, Response};
 use crate::http_client::{Exchange, fail_or_info};
-use sut::Site;
 
 mod cookies;
+mod extract;
 mod page;
+mod patterns;
 mod redact;
 pub(crate) mod redirect;
 #[cfg(test)]
 mod tests;
 
 use cookies::CookieJar;
+use extract::{StepResponse, Taken};
 use page::ResponseBody;
 use redact::Redactor;
-use redirect::StepRequest;
+use redirect::{KnownServers, StepRequest};
 
 /// Sends the steps of one user at a time, and reads the answers.
 pub struct StepExchange {
-    hosts: Vec<String>,
+    servers: KnownServers,
     jar: CookieJar,
     /// The request that was written last, or is next.
     request: StepRequest,
@@ -51,12 +60,17 @@ pub struct StepExchange {
     needs_body: bool,
     /// The headers of the last response.
     headers: Vec<(String, String)>,
+    /// The time, and when the first request of the step was written.
+    now: Time,
+    began: Time,
 }
 
 /// As many as browsers follow.
 const MAX_REDIRECTS: usize = 20;
 /// Of a body that nobody checks, this much is kept for error messages.
 const EXCERPT_BYTES: usize = 4096;
+/// The result of a try of a poll that is to be repeated.
+const POLL_PENDING: u64 = 0;
 /// When every run in virtual time begins, in seconds of the Unix epoch.
 const VIRTUAL_START: u64 = 1_907_766_400;
 
@@ -79,7 +93,34 @@ impl StepExchange {
 
     fn starting_at(hosts: Vec<String>, unix_seconds: u64) -> StepExchange {
         let (jar, request) = (CookieJar::starting_at(unix_seconds), StepRequest::default());
-        StepExchange { hosts, jar, request, under_way: false, needs_body: false, headers: Vec::new() }
+        let (servers, now) = (KnownServers { hosts, further: Vec::new() }, Time::ZERO);
+        StepExchange {
+            servers,
+            jar,
+            request,
+            under_way: false,
+            needs_body: false,
+            headers: Vec::new(),
+            now,
+            began: now,
+        }
+    }
+
+    /// The same with servers beside the nodes, which are numbered after them.
+    #[must_use]
+    pub fn with_further_hosts(mut self, hosts: &[FurtherHost]) -> StepExchange {
+        for host in hosts {
+            self.servers.hosts.push(host.authority.clone());
+            self.servers
+                .further
+                .push(Url::parse(&host.origin()).map_or_else(|_| url::Origin::new_opaque(), |url| url.origin()));
+        }
+        self
+    }
+
+    /// Whether a cookie of this request belongs to the one site of all nodes.
+    fn is_to_nodes(&self) -> bool {
+        self.request.host.is_none() && self.request.node.index() < self.servers.nodes()
     }
 
     fn headers<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
@@ -89,9 +130,9 @@ impl StepExchange {
     fn store_cookies(&mut self) {
         let set: Vec<String> = self.headers("set-cookie").map(str::to_string).collect();
         let date = self.headers("date").next().map(str::to_string);
-        let Some(url) = set.first().and_then(|_| self.request.url(&self.hosts)) else { return };
+        let Some(url) = set.first().and_then(|_| self.request.url(&self.servers.hosts)) else { return };
         for header in &set {
-            if let Some(name) = self.jar.store(header, &url, date.as_deref(), self.request.host.is_none()) {
+            if let Some(name) = self.jar.store(header, &url, date.as_deref(), self.is_to_nodes()) {
                 self.request.drop_cookie(&name);
             }
         }
@@ -101,99 +142,92 @@ impl StepExchange {
     fn redirect(&self, step: &Datum, status: u16) -> Option<StepRequest> {
         let is_location = |(_, place): &(Datum, Datum)| matches!(words(place)[..], ["header", name] if name.eq_ignore_ascii_case("location"));
         let is_redirect = matches!(status, 301 | 302 | 303 | 307 | 308);
-        if !is_redirect || step.get("status").is_some() || pairs(step, "take").iter().any(is_location) {
+        let has_status = || step.get("status").or_else(|| step.get("until")?.get("status")).is_some();
+        let by_default = || !has_status() && !pairs(step, "take").iter().any(is_location);
+        if !is_redirect || !step.get("redirects").map_or_else(by_default, |flag| flag.text() == Some("true")) {
             return None;
         }
-        self.request.follow(status, self.headers("location").next()?, &self.hosts)
-    }
-
-    /// What the step takes from the response, by name; `None` where it is not there.
-    fn take(&self, step: &Datum, page: &ResponseBody<'_>) -> Vec<(Datum, Option<Datum>)> {
-        let find = |place: &Datum| match words(place)[..] {
-            ["json", ""] => Some(page.whole()),
-            ["json", pointer] => page.at(pointer),
-            ["header", name] => self.headers(name).next().map(Datum::from),
-            ["cookie", name] => self.jar.newest(name).map(Datum::from),
-            ["text", before, after] => page.between(before, after),
-            _ => None,
-        };
-        let nonempty = step.get("nonempty").map_or(&[][..], Datum::items);
-        let take = |(name, place): &(Datum, Datum)| {
-            let will_do = |value: &Datum| !(nonempty.contains(name) && (value.is_nil() || value.text() == Some("")));
-            (name.clone(), find(place).filter(will_do))
-        };
-        pairs(step, "take").iter().map(take).collect()
+        self.request.follow(status, self.headers("location").next()?, &self.servers)
     }
 
     /// What the final response of a step means.
     fn conclude(&self, invocation: &Invocation, response: &Response) -> Answer {
+        let (step, status) = (&invocation.body, response.status);
         let page = ResponseBody::new(&response.body, self.headers("content-type").next());
-        let taken = self.take(&invocation.body, &page);
-        let redactor = Redactor::new(&invocation.body, &self.jar, &taken);
-        let status = response.status;
-        if !lists(&invocation.body, "status", status).unwrap_or((200..400).contains(&status)) {
+        let elapsed = self.now.since(self.began);
+        let response = StepResponse { status, headers: &self.headers, page, jar: &self.jar, elapsed };
+        let taken = response.take(step);
+        let redactor = Redactor::new(step, &self.jar, &taken);
+        let is_polled_status = step.get("until").and_then(|until| lists(until, "status", status));
+        let is_expected =
+            lists(step, "status", status).unwrap_or(is_polled_status.is_some() || (200..400).contains(&status));
+        if !is_expected && is_polled_status != Some(false) {
             let error = match status {
                 503 => ErrorKind::Unavailable,
                 429 => ErrorKind::Overloaded,
                 _ => ErrorKind::Other,
             };
-            return failure(
-                invocation,
-                error,
-                &format!("was answered with status {status}: {}", redactor.excerpt(&page)),
-            );
+            let excerpt = redactor.excerpt(&response.page);
+            return failure(invocation, error, &format!("was answered with status {status}: {excerpt}"));
         }
-        let wrong = first_mismatch(&invocation.body, &page, &taken, &redactor).map(|wrong| Datum::from(&*wrong));
-        let mut completion = Completion::ok(history::NIL);
-        if wrong.is_some() {
-            completion.error = ErrorKind::Unexpected;
-        }
-        let took: Vec<_> = taken.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
-        let recorded: Vec<_> = took.iter().map(|(name, value)| (name.clone(), redactor.taken(name, value))).collect();
-        let body = |took: Vec<(Datum, Datum)>| {
-            let took = (!took.is_empty()).then(|| ("took", Datum::map(took)));
-            let fields: Vec<_> = took.into_iter().chain(wrong.clone().map(|wrong| ("wrong", wrong))).collect();
-            if fields.is_empty() { Datum::Nil } else { Datum::map(fields) }
+        let wrong = match (poll_mismatch(step, &response, &redactor), step.get("try").map_or(&[][..], Datum::items)) {
+            (Some(_), [number, last]) if number < last => return Completion::ok(POLL_PENDING).into(),
+            (Some(why), [number, _]) => Some(format!("`until` did not hold in {number} tries: {why}")),
+            _ => response.first_mismatch(step, &taken, &redactor),
         };
-        Answer { completion, body: if took == recorded { body(took) } else { body(took).recorded_as(body(recorded)) } }
+        success(&taken, wrong.as_deref(), &redactor)
     }
 }
 
-/// The first check that the page fails, or the first value that it lacks, in words.
-fn first_mismatch(
-    step: &Datum,
-    page: &ResponseBody,
-    taken: &[(Datum, Option<Datum>)],
-    redactor: &Redactor,
-) -> Option<String> {
-    let shown = step.recorded();
-    if step.get("text").and_then(Datum::text).is_some_and(|text| !page.contains(text)) {
-        let text = shown.get("text").and_then(Datum::text).unwrap_or_default();
-        return Some(format!("the answer does not contain `{text}`: {}", redactor.excerpt(page)));
+/// Why the check of a poll does not hold.
+fn poll_mismatch(step: &Datum, response: &StepResponse<'_>, redactor: &Redactor) -> Option<String> {
+    let until = step.get("until")?;
+    if lists(until, "status", response.status) == Some(false) {
+        return Some(format!("the status is {}", response.status));
     }
-    for ((pointer, expected), (_, shown)) in pairs(step, "json").iter().zip(pairs(shown, "json")) {
-        let pointer = pointer.text().unwrap_or_default();
-        let found = match page.at(pointer) {
-            Some(found) if page::alike(&found, expected) => continue,
-            Some(_) if shown != expected => "another value".to_string(),
-            Some(found) => format!("`{}`", redactor.text(&found.to_string())),
-            None => "nothing".to_string(),
-        };
-        return Some(format!("expected `{shown}` at `{pointer}`, found {found}"));
+    response.mismatch(until, step.recorded().get("until")?, redactor)
+}
+
+/// The answer of a step that has happened.
+fn success(taken: &Taken, wrong: Option<&str>, redactor: &Redactor) -> Answer {
+    let mut completion = Completion::ok(history::NIL);
+    if wrong.is_some() {
+        completion.error = ErrorKind::Unexpected;
     }
-    let ((name, place), _) = pairs(step, "take").iter().zip(taken).find(|(_, (_, value))| value.is_none())?;
-    let place = match words(place)[..] {
-        ["json", pointer] => format!("value at `{pointer}`"),
-        ["text", before, after] => format!("text `{before}*{after}`"),
-        ref other => other.join(" "),
+    let took: Vec<_> = taken.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
+    let recorded: Vec<_> = took.iter().map(|(name, value)| (name.clone(), redactor.taken(name, value))).collect();
+    let body = |took: Vec<(Datum, Datum)>| {
+        let took = (!took.is_empty()).then(|| ("took", Datum::map(took)));
+        let fields: Vec<_> = took.into_iter().chain(wrong.map(|wrong| ("wrong", wrong.into()))).collect();
+        if fields.is_empty() { Datum::Nil } else { Datum::map(fields) }
     };
-    Some(format!("there is no {place} for `{}`: {}", name.text().unwrap_or_default(), redactor.excerpt(page)))
+    Answer { completion, body: if took == recorded { body(took) } else { body(took).recorded_as(body(recorded)) } }
+}
+
+/// Method, path, header lines and body.
+fn sent(step: &Datum) -> [&str; 4] {
+    let sent = step.get("send").map_or(&[][..], Datum::items);
+    std::array::from_fn(|place| sent.get(place).and_then(Datum::text).unwrap_or_default())
+}
+
+/// Appends the `parts` of a step.
+fn put_parts(step: &Datum, body: &mut Vec<u8>) {
+    for part in step.get("parts").map_or(&[][..], Datum::items) {
+        match part.items().first().and_then(Datum::text) {
+            Some(file) => _ = base64::engine::general_purpose::STANDARD.decode_vec(file, body),
+            None => body.extend_from_slice(part.text().unwrap_or_default().as_bytes()),
+        }
+    }
 }
 
 /// The answer of a step that may or may not have happened.
 fn failure(invocation: &Invocation, error: ErrorKind, what: &str) -> Answer {
-    let step = invocation.body.get("step").and_then(Datum::text).unwrap_or_default();
+    let step = step_name(&invocation.body);
     Answer { completion: fail_or_info(&invocation.request, error), body: Datum::from(&*format!("`{step}` {what}")) }
+}
+
+fn step_name(step: &Datum) -> &str {
+    step.get("step").and_then(Datum::text).unwrap_or_default()
 }
 
 /// Whether the list `name` has this status; `None` if there is no such list.
@@ -212,13 +246,44 @@ fn words(list: &Datum) -> Vec<&str> {
 impl Exchange for StepExchange {
     fn begin(&mut self, invocation: &Invocation) {
         self.under_way = false;
+        self.jar.switch_to(invocation.body.get("session").and_then(Datum::integer));
         if invocation.body.get("new_session").is_some() {
             self.jar.clear();
             self.request = StepRequest::default();
         }
     }
 
+    fn extra_endpoints(&self) -> usize {
+        self.servers.further.len()
+    }
+
+    fn first_node(&self, invocation: &Invocation, node: NodeId) -> Result<NodeId, String> {
+        let step = &invocation.body;
+        let [method, path, headers, _] = sent(step);
+        if path.starts_with('/') {
+            return Ok(node);
+        }
+        let Ok(url) = Url::parse(path) else {
+            // A relative link stays on the server of its page.
+            let is_further = self.request.node.index() >= self.servers.nodes();
+            let error = || format!("`{}` has no valid URL", step_name(step));
+            return if step.get("absolute").is_some() {
+                Err(error())
+            } else {
+                Ok(if is_further { self.request.node } else { node })
+            };
+        };
+        let mut request = StepRequest::first([method, "/", headers, ""], "");
+        request.node = node;
+        // A link to an unknown server is sent to the node.
+        request.server_of(&url, &self.servers).or(step.get("absolute").is_none().then_some(node)).ok_or_else(|| {
+            let origin = url.origin().ascii_serialization();
+            format!("`{}` was not sent: `{origin}` is neither a node nor in `workload.hosts`", step_name(step))
+        })
+    }
+
     fn set_time(&mut self, now: Time) {
+        self.now = now;
         self.jar.set_time(now);
     }
 
@@ -228,25 +293,22 @@ impl Exchange for StepExchange {
 
     fn put_invocation(&mut self, node: NodeId, invocation: &Invocation, buffer: &mut Vec<u8>) {
         if !std::mem::replace(&mut self.under_way, true) {
-            let sent = invocation.body.get("send").map_or(&[][..], Datum::items);
-            let sent = std::array::from_fn(|place| sent.get(place).and_then(Datum::text).unwrap_or_default());
-            self.request = StepRequest::first(sent, &self.request.path);
-            let reads_body = |(_, place): &(Datum, Datum)| matches!(words(place)[..], ["json" | "text", ..]);
-            self.needs_body = ["text", "json"].iter().any(|name| invocation.body.get(name).is_some())
-                || pairs(&invocation.body, "take").iter().any(reads_body);
+            self.request = StepRequest::first(sent(&invocation.body), &self.request.path);
+            put_parts(&invocation.body, &mut self.request.body);
+            (self.needs_body, self.began) = (extract::needs_body(&invocation.body), self.now);
         }
         self.request.node = node;
         let request = &self.request;
-        let url = if self.jar.is_empty() { None } else { request.url(&self.hosts) };
-        let stored = url.map_or(Vec::new(), |url| self.jar.matching(&url, request.host.is_none()));
+        let url = if self.jar.is_empty() { None } else { request.url(&self.servers.hosts) };
+        let stored = url.map_or(Vec::new(), |url| self.jar.matching(&url, self.is_to_nodes()));
         let headers = request.header_lines(&stored);
         http::put_request(
             buffer,
             &request.method,
             &request.path,
-            request.authority(&self.hosts),
+            request.authority(&self.servers.hosts),
             &headers,
-            request.body.as_bytes(),
+            &request.body,
         );
     }
 

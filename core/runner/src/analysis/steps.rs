@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use history::event::Events;
-use history::{History, Phase};
+use history::event::{EventKind, Events};
+use history::{History, Operation, Phase};
 use measure::{Measurement, Objective, ObjectiveInputs, ObjectiveResult, ScenarioMetrics, Span, StepMetrics};
 use report::{RunResults, Scenario, Step};
 use workload::StepName;
+use workload::scenario::{FIRST_MARK, LAST_MARK, Sessions};
 
 use crate::evidence::load::without_refusals;
 
@@ -26,6 +27,39 @@ impl<'a> StepStats<'a> {
         let ranges: Vec<Range<u32>> = scenarios.iter().map(|(_, range)| range.clone()).collect();
         let (steps, metrics) = measure::steps(history.iter().chain(history.never_sent.iter()), span, &ranges);
         StepStats { names, steps, scenarios: scenarios.into_iter().map(|(name, _)| name).zip(metrics).collect() }
+    }
+
+    /// Counts the iterations of scenarios with loops or conditions again, by the marks in the events.
+    /// The keys of their steps do not tell where an iteration begins and ends.
+    pub(crate) fn count_marked(&mut self, history: &History, events: &Events, sessions: &Sessions) {
+        let in_load = |operation: &Operation| operation.phase == Phase::Load;
+        let load_start = history.iter().filter(in_load).map(|operation| operation.sent.0).min().unwrap_or(u64::MAX);
+        let mut by_step = BTreeMap::new();
+        for (place, (_, keys)) in scenarios(self.names).into_iter().enumerate() {
+            if sessions.marks_iterations(keys.start as usize) {
+                let never_sent = history.never_sent.iter().filter(|it| in_load(it) && keys.contains(&it.request.key));
+                self.scenarios[place].1 = ScenarioMetrics { begun: never_sent.count() as u64, ..Default::default() };
+                let names = keys.map(|key| &self.names[key as usize]);
+                by_step.extend(names.map(|name| (format!("{}: {}", name.scenario, name.step), place)));
+            }
+        }
+        // An iteration that began before the load phase is not counted.
+        let mut under_way = BTreeMap::new();
+        for event in events.iter().filter(|event| event.time().is_some_and(|time| time >= load_start)) {
+            let value = event.value();
+            if value.get(FIRST_MARK).is_some()
+                && let Some(&place) = value.get("step").and_then(|step| by_step.get(step.word()?))
+                && event.kind() == EventKind::Invoke
+            {
+                self.scenarios[place].1.begun += 1;
+                under_way.insert(event.process(), place);
+            } else if let Some(nanos) = value.get(LAST_MARK).and_then(|nanos| nanos.integer())
+                && let Some(place) = under_way.remove(&event.process())
+            {
+                self.scenarios[place].1.completed += 1;
+                self.scenarios[place].1.duration.record(nanos as u64);
+            }
+        }
     }
 
     /// Adds the statistics to the results.

@@ -1,9 +1,11 @@
 //! Checks that every step of every HTTP scenario succeeded at least once in the load phase, so that
-//! each of the plan's assertions has run.
+//! each of the plan's assertions has run. A `once` step may have done so in the warm-up. A step that
+//! conditions skipped every time gets a note.
 
-use history::{ErrorKind, Outcome};
+use history::{ErrorKind, Outcome, Phase};
 use report::Verdict;
 use report::checks::STEPS;
+use workload::scenario::POLL_PENDING;
 
 use super::{Evidence, EvidenceSource};
 
@@ -13,6 +15,8 @@ struct StepCounts {
     succeeded: u64,
     /// Answered with a status that the plan lists as `refused`.
     refused: u64,
+    /// Tries of a poll that were to be repeated.
+    pending: u64,
 }
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
@@ -21,20 +25,34 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         return;
     }
     let mut counts = vec![StepCounts::default(); names.len()];
-    for operation in run.load() {
-        let Some(counts) = counts.get_mut(operation.request.key as usize) else { continue };
+    let schedule = |step| run.plan.generator.sessions().map(|sessions| sessions.schedule(step)).unwrap_or_default();
+    for operation in run.history.iter() {
+        let step = operation.request.key as usize;
+        let Some(counts) = counts.get_mut(step) else { continue };
+        if operation.phase != Phase::Load && !schedule(step).is_once {
+            continue;
+        }
         let (outcome, error) = (operation.completion.outcome, operation.completion.error);
         counts.sent += 1;
-        counts.succeeded += u64::from(outcome == Outcome::Ok && error != ErrorKind::Unexpected);
+        let is_pending = outcome == Outcome::Ok && operation.completion.result == POLL_PENDING;
+        counts.pending += u64::from(is_pending);
+        counts.succeeded += u64::from(outcome == Outcome::Ok && error != ErrorKind::Unexpected && !is_pending);
         counts.refused += u64::from(error == ErrorKind::Precondition);
     }
     // If nothing at all succeeds, the plan may be aimed at the wrong place.
     let on_failure = if counts.iter().any(|counts| counts.succeeded > 0) { Verdict::Invalid } else { Verdict::Unknown };
-    let (mut verdict, mut reasons) = (Verdict::Valid, Vec::new());
+    let (mut verdict, mut reasons, mut skipped) = (Verdict::Valid, Vec::new(), Vec::new());
     for (step, (name, counts)) in names.iter().zip(&counts).enumerate() {
         let (of_step, what) = match *counts {
             _ if counts.succeeded > 0 || !run.plan.generator.schedules_step(step) => continue,
+            StepCounts { sent: 0, .. } if schedule(step).is_optional => {
+                skipped.push(format!("`{}: {}`", name.scenario, name.step));
+                continue;
+            }
             StepCounts { sent: 0, .. } => (Verdict::Unknown, "was never sent in the load phase".to_string()),
+            StepCounts { sent, pending, .. } if pending == sent => {
+                (Verdict::Unknown, format!("was still polling when the load ended, after {sent} tries"))
+            }
             StepCounts { sent, refused: 0, .. } => (on_failure, format!("never succeeded in {sent} attempts")),
             StepCounts { sent, refused, .. } => {
                 (Verdict::Unknown, format!("never succeeded: {refused} of {sent} attempts were refused"))
@@ -42,6 +60,11 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         };
         verdict = verdict.max(of_step);
         reasons.push(format!("step `{}: {}` {what}", name.scenario, name.step));
+    }
+    if !skipped.is_empty() {
+        evidence
+            .notes
+            .push(format!("conditional steps that were never sent, and so not checked: {}", skipped.join(", ")));
     }
     evidence.fail(STEPS, verdict, reasons.join("; "));
 }

@@ -8,7 +8,8 @@ use history::{Answer, Function, Invocation, Outcome, Phase};
 use load::{Stage, Work};
 use proto::Target;
 use sut::RunError;
-use workload::{Access, Generator, PROBE_SPACING};
+use workload::scenario::Sessions;
+use workload::{Access, Continuation, Generator, PROBE_SPACING};
 
 use crate::backend::Stages;
 use crate::tap::{Exchange, Tap};
@@ -28,6 +29,10 @@ pub(crate) struct TrialSender<'a> {
     targets: Vec<Target>,
     timeout: Duration,
     retry_until: Time,
+    /// What goes with the next exchange.
+    notes: Vec<String>,
+    /// The keys of the steps that were sent.
+    sent_steps: BTreeSet<u32>,
 }
 
 /// What makes two operations of different kinds: the function, whether a transaction writes, and
@@ -42,16 +47,30 @@ impl<'a> TrialSender<'a> {
         targets: Vec<Target>,
         timeout: Duration,
     ) -> Self {
-        TrialSender { retry_until: stages.now() + RETRY_SPAN, generator, stages, tap, targets, timeout }
+        TrialSender {
+            retry_until: stages.now() + RETRY_SPAN,
+            generator,
+            stages,
+            tap,
+            targets,
+            timeout,
+            notes: Vec::new(),
+            sent_steps: BTreeSet::new(),
+        }
     }
 
     pub(crate) fn send_all(&mut self) -> Result<(), RunError> {
         self.stages.enter("try")?;
         let mut sent = BTreeSet::new();
+        if !self.run_setup()? {
+            return Ok(());
+        }
         for invocation in self.generator.first() {
             self.send_once(&invocation, &mut sent)?;
         }
-        if self.generator.listens() {
+        if let Some(sessions) = self.generator.sessions() {
+            sessions.scheduled_scenarios().into_iter().try_for_each(|scenario| self.run_scenario(scenario))?;
+        } else if self.generator.listens() {
             self.follow_session(&mut sent)?;
         } else {
             for invocation in self.samples() {
@@ -84,9 +103,6 @@ impl<'a> TrialSender<'a> {
 
     /// Acts as one process of a workload whose operations depend on the responses, until one fails.
     fn follow_session(&mut self, sent: &mut BTreeSet<OperationKind>) -> Result<(), RunError> {
-        let steps = self.generator.steps().len();
-        let scheduled: Vec<u32> =
-            (0..steps).filter(|step| self.generator.schedules_step(*step)).map(|it| it as u32).collect();
         let mut continuation = None;
         for fresh in 0..MAX_SESSION_OPERATIONS as u64 {
             let invocation = self.generator.invocation(continuation.unwrap_or(fresh), 0);
@@ -94,12 +110,63 @@ impl<'a> TrialSender<'a> {
             let Some(answer) = self.send(&invocation, is_new)? else { break };
             self.generator.heard(0, &invocation, &answer);
             continuation = self.generator.rest(0).then;
-            let has_all_steps = steps > 0 && scheduled.iter().all(|step| sent.iter().any(|kind| kind.2 == *step));
-            if has_all_steps || !answer.completion.is_answer() {
+            if !answer.completion.is_answer() {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Runs the setup of scenarios, if there is one. Returns whether it succeeded.
+    fn run_setup(&mut self) -> Result<bool, RunError> {
+        self.collect_notes();
+        let Some(index) = self.generator.sessions_mut().and_then(Sessions::begin_setup) else { return Ok(true) };
+        let succeeded = self.run_iteration(index, usize::MAX)?;
+        let values = self.generator.sessions_mut().map(Sessions::end_setup).unwrap_or_default();
+        crate::sessions::share(self.generator, &values);
+        Ok(succeeded)
+    }
+
+    fn run_scenario(&mut self, (number, name): (usize, String)) -> Result<(), RunError> {
+        self.collect_notes();
+        self.notes.push(format!("scenario `{name}`"));
+        self.generator.sessions_mut().into_iter().for_each(|sessions| sessions.begin_scenario(number));
+        self.run_iteration(number as u64, MAX_SESSION_OPERATIONS).map(drop)
+    }
+
+    /// Follows the iteration that process 0 has begun, without its pauses except those of polls.
+    /// Returns whether all its steps succeeded.
+    fn run_iteration(&mut self, index: u64, max_moves: usize) -> Result<bool, RunError> {
+        let (mut succeeded, mut is_over) = (true, false);
+        for _ in 0..max_moves {
+            let mut rest = self.generator.prepare(index, 0, self.stages.now());
+            self.collect_notes();
+            if rest.is_none() {
+                let invocation = self.generator.invocation(index, 0);
+                let Some(answer) = self.send(&invocation, true)? else { return Ok(false) };
+                let step = invocation.request.key as usize;
+                let may_fail = self.generator.sessions().is_some_and(|sessions| sessions.continues_on_error(step));
+                succeeded &= may_fail || super::setup::failure(&answer).is_none();
+                self.generator.heard(0, &invocation, &answer);
+                rest = Some(self.generator.rest(0));
+            }
+            let Continuation { pause, then } = rest.unwrap_or_default();
+            is_over = then.is_none() || self.stages.is_stopped();
+            self.collect_notes();
+            if is_over {
+                break;
+            }
+            if self.generator.sessions().is_some_and(Sessions::is_polling) {
+                self.stages.idle(pause)?;
+            }
+        }
+        self.notes.extend((!is_over).then(|| format!("the trial leaves this scenario after {max_moves} steps")));
+        self.tap.add_notes(&mut self.notes);
+        Ok(succeeded)
+    }
+
+    fn collect_notes(&mut self) {
+        self.notes.extend(self.generator.sessions_mut().map(Sessions::take_notes).unwrap_or_default());
     }
 
     fn kind(&self, invocation: &Invocation) -> OperationKind {
@@ -115,8 +182,16 @@ impl<'a> TrialSender<'a> {
     /// if `is_shown`, or if it gets no answer.
     fn send(&mut self, invocation: &Invocation, is_shown: bool) -> Result<Option<Answer>, RunError> {
         let step = self.generator.steps().get(invocation.request.key as usize).map(|name| name.step.clone());
-        let mut exchange =
-            Exchange { invocation: invocation.clone(), step, attempts: 0, transfers: Vec::new(), answer: None };
+        let mut exchange = Exchange {
+            invocation: invocation.clone(),
+            is_repeated: step.is_some() && !self.sent_steps.insert(invocation.request.key),
+            step,
+            attempts: 0,
+            transfers: Vec::new(),
+            answer: None,
+            notes_before: std::mem::take(&mut self.notes),
+            notes_after: Vec::new(),
+        };
         loop {
             let batch = [(invocation.clone(), self.targets[0])];
             let work = Work::Invocations { invocations: &batch, within: self.timeout };

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use agents::AgentSettings;
+use history::Datum;
 use plan::{Diagnostics, Document, Table};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,8 @@ pub struct PortablePlan {
     attached: BTreeMap<String, String>,
     /// Settings whose text differs for the agent, such as the path of a file.
     pub replaced: BTreeMap<String, String>,
+    /// What the workload's setup took, as JSON.
+    pub setup_values: String,
 }
 
 impl PortablePlan {
@@ -47,6 +50,7 @@ impl PortablePlan {
             generated_secrets: generated.collect(),
             attached: plan.attached.clone(),
             replaced: BTreeMap::new(),
+            setup_values: String::new(),
         }
     }
 }
@@ -67,7 +71,9 @@ impl Registry {
             Ok(Vec::new())
         };
         let source = PlanSource { name: "plan.toml", text: &portable.text, ..PlanSource::default() };
-        self.read_with(&source, &attach, &|security| security.give_up()).map_err(Redact::redacted)
+        let mut plan = self.read_with(&source, &attach, &|security| security.give_up()).map_err(Redact::redacted)?;
+        crate::sessions::share(&mut *plan.generator, &Datum::parse(&portable.setup_values).unwrap_or_default());
+        Ok(plan)
     }
 }
 
@@ -96,6 +102,7 @@ pub(super) fn has_profile(root: &Table<'_>) -> bool {
 /// The texts of the files that workload and clients are built from, by their settings.
 pub(super) fn attached_files(root: &Table<'_>) -> BTreeMap<String, String> {
     let workload = root.section("workload");
+    let uploads = super::files::uploads(&workload);
     let data = workload.keys().contains(&"data").then(|| workload.table("data")).flatten();
     let data_files = data.iter().flat_map(|data| data.keys().into_iter().filter_map(|name| data.table(name)));
     let settings = data_files
@@ -105,5 +112,5 @@ pub(super) fn attached_files(root: &Table<'_>) -> BTreeMap<String, String> {
     let text = |(table, key): (Table<'_>, &str)| {
         Some((format!("{}.{key}", table.path()), table.attached(key)?.ok()?.to_string()))
     };
-    settings.filter_map(text).collect()
+    settings.chain(uploads).filter_map(text).collect()
 }

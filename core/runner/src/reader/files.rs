@@ -1,9 +1,12 @@
 //! Reads the files that a plan refers to: a trace of operations to replay, the data of HTTP
 //! scenarios, and the `.proto` files of gRPC.
 
+use std::collections::BTreeMap;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base64::Engine as _;
 use plan::{Diagnostics, Document, Table};
 use workload::records::Dataset;
 use workload::{Arrivals, Profile, scenario, trace};
@@ -15,6 +18,7 @@ const LAST_RESPONSE_SECONDS: f64 = 0.1;
 /// and paths as TOML, for a plan that is kept elsewhere.
 pub(crate) fn attach(document: &mut Document, plan: &str) -> Result<Vec<(String, String)>, Diagnostics> {
     let trace = attach_trace(document, plan)?.map(|file| ("workload.file".to_string(), file));
+    attach_uploads(document, plan);
     Ok(trace.into_iter().chain(attach_data(document, plan)).chain(attach_proto(document, plan)).collect())
 }
 
@@ -75,6 +79,42 @@ fn attach_data(document: &mut Document, plan: &str) -> Vec<(String, String)> {
         (setting, file)
     });
     attached.collect()
+}
+
+/// The settings of `[workload]` that name files for users to send.
+pub(super) fn uploads<'d>(workload: &Table<'d>) -> Vec<(Table<'d>, &'static str)> {
+    if is_of_kind(workload, scenario::OBJECT) { scenario::upload_settings(workload) } else { Vec::new() }
+}
+
+/// Reads the files that users send, and attaches them in Base64. The stored plan gets their full
+/// paths.
+fn attach_uploads(document: &mut Document, plan: &str) {
+    let read = |(table, key): (Table<'_>, &str)| {
+        let name: String = table.get(key)?;
+        let file = find(plan, &name);
+        let content = read_upload(&file).map_err(|error| base::io_error::at(&file, error).to_string());
+        let is_literal = table.unexpanded().get::<String>(key)? == name;
+        // Symbolic links stay, because the name of the file is sent.
+        let path = std::path::absolute(&file).ok().filter(|_| is_literal);
+        Some((format!("{}.{key}", table.path()), content, path))
+    };
+    let settings = document.root().table("workload").map_or(Vec::new(), |workload| uploads(&workload));
+    let mut paths = BTreeMap::new();
+    for (setting, content, path) in Vec::from_iter(settings.into_iter().filter_map(read)) {
+        document.attach(&setting, content);
+        paths.extend(path.map(|path| (setting, path.display().to_string())));
+    }
+    document
+        .edit_strings(&mut |setting, _, text| paths.get(setting).into_iter().for_each(|path| text.clone_from(path)));
+}
+
+fn read_upload(file: &Path) -> std::io::Result<String> {
+    const MAX_BYTES: u64 = 64 << 20;
+    let mut bytes = Vec::new();
+    if std::fs::File::open(file)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_BYTES {
+        return Err(std::io::Error::other("a file to send may have at most 64 MiB"));
+    }
+    Ok(base64::engine::general_purpose::STANDARD.encode(bytes))
 }
 
 /// Users keep their data in memory, so its size is limited.

@@ -47,6 +47,7 @@ mod run_folder;
 mod run_history;
 mod scenarios;
 mod servers;
+mod sessions;
 mod sim;
 mod simulated;
 mod site;

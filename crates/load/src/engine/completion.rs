@@ -37,10 +37,15 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
             // The reason for an error may quote the system, and the system a secret.
             answer.body = Datum::from(&*plan::secret::redact(reason));
         }
+        let number = self.engine.processes.get(process).number;
+        let mut rest = Continuation::default();
+        if let (Some(generator), Some(asked)) = (&mut self.generator, &operation.asked) {
+            generator.complete(number, asked, &mut answer, done);
+            rest = generator.rest(number);
+        }
         if let (Some(recorder), Some(slot)) = (&mut self.engine.recorder, operation.slot) {
             recorder.complete_with(slot, done, &answer);
         }
-        let number = self.engine.processes.get(process).number;
         let held_until = self.engine.log.as_mut().and_then(|log| log.completed(number, operation.sent, done, &answer));
         if let (Some(balancer), Some(node)) = (&mut self.engine.balancer, operation.balanced) {
             balancer.done(node.index(), done, answered.then(|| done.since(operation.sent)));
@@ -56,11 +61,6 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         if let Some(place) = operation.place {
             self.report.answers[place as usize] = Some(completion);
             self.engine.answers[place as usize] = Some(answer.clone());
-        }
-        let mut rest = Continuation::default();
-        if let (Some(generator), Some(asked)) = (&mut self.generator, &operation.asked) {
-            generator.heard(number, asked, &answer);
-            rest = generator.rest(number);
         }
         if rest.then.is_some() {
             self.engine.network.be_prompt();

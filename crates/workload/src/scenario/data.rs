@@ -189,9 +189,9 @@ impl RowPool {
         if data.share { self.free.get(place as usize).copied() } else { self.free.remove(place as usize) }
     }
 
-    /// Keeps every `of`-th row, from `first` on.
-    pub(super) fn keep(&mut self, first: usize, of: usize) {
-        self.free.retain(|row| row % of == first);
+    /// Has only every `of`-th row of the file, from `first` on.
+    pub(super) fn keep(&mut self, data: &DataFile, first: usize, of: usize) {
+        self.free = (first..data.rows.len()).step_by(of).collect();
     }
 
     /// A user is done with a row.

@@ -35,6 +35,19 @@ const MEANS: Field = field(
     "Which operations on accounts, stock or other objects the step is, so that they can be checked: see [scenarios](../guides/scenarios.md).",
 );
 
+/// The settings of `[workload]` itself.
+pub(super) const OPTIONS: &[Field] = &[
+    field("scenario", "a list of sections", "required", "What users do: see below."),
+    field("audit", "a list of sections", "none", "Requests that are sent before the load and after it: see below."),
+    field("data", "sections by name", "none", "Files with values for users: see below."),
+    field(
+        "draw",
+        "a table of ranges and lists",
+        "none",
+        "Values that are drawn when a scenario begins: `{ amount = \"1..50\", item = [\"tea\", \"mate\"] }`.",
+    ),
+];
+
 /// The sections below `[workload]`.
 pub(crate) const SECTIONS: [Section; 5] = [
     Section {

@@ -5,17 +5,21 @@ use plan::Table;
 
 use super::data::DataFile;
 use super::template::{PlaceholderStyle, StepTemplate};
+use super::values::BuiltIn;
 
 /// What every user has: a number of its own, and one for each time that a scenario begins.
 pub(super) const BUILT_IN_NAMES: [&str; 2] = ["user", "unique"];
 
 /// The names that are known at a step.
+#[derive(Clone)]
 pub(super) struct PlaceholderScope<'a> {
     data: &'a [DataFile],
     /// Drawn values, and those that were taken by earlier steps.
     known: Vec<String>,
     /// What is taken in this scenario, and by which step.
     taken: Vec<(String, String)>,
+    /// For a step without a user: the data whose row it has, if any.
+    only_data: Option<Option<String>>,
 }
 
 impl<'a> PlaceholderScope<'a> {
@@ -24,7 +28,41 @@ impl<'a> PlaceholderScope<'a> {
             data,
             known: drawn.into_iter().chain(BUILT_IN_NAMES.map(str::to_string)).collect(),
             taken: Vec::new(),
+            only_data: None,
         }
+    }
+
+    /// The same for a step that has no user, and at most a row of this data.
+    pub(super) fn without_user(mut self, data: Option<String>) -> PlaceholderScope<'a> {
+        self.only_data = Some(data);
+        self
+    }
+
+    /// The same with the values that later steps take.
+    pub(super) fn with_later_values(&self) -> PlaceholderScope<'a> {
+        let mut scope = self.clone();
+        scope.known.extend(self.taken.iter().map(|(name, _)| name.clone()));
+        scope
+    }
+
+    /// Whether a placeholder that is valid somewhere in the plan has a value here.
+    pub(super) fn has_value(&self, place: &str) -> bool {
+        let has_row =
+            |(data, _): (&str, &str)| self.only_data.as_ref().is_none_or(|only| only.as_deref() == Some(data));
+        let lacks_user = self.only_data.is_some() && self.is_of_user(place);
+        (self.is_known(place) && !lacks_user) || place.split_once('.').is_some_and(has_row)
+    }
+
+    /// Whether it is one of the numbers that only a user has.
+    pub(super) fn is_of_user(&self, place: &str) -> bool {
+        BUILT_IN_NAMES.contains(&place) && self.known.iter().filter(|known| *known == place).count() == 1
+    }
+
+    /// A built-in name is not known if the plan uses it for a value or for data of its own.
+    fn is_known(&self, place: &str) -> bool {
+        let is_data = place.split_once('.').is_some_and(|(name, _)| self.data.iter().any(|data| data.name == name));
+        let is_built_in = BuiltIn::from_name(place).is_some() && !self.is_taken(place) && !is_data;
+        is_built_in || self.known.iter().any(|known| known == place)
     }
 
     /// What the steps of the scenario take.
@@ -45,9 +83,7 @@ impl<'a> PlaceholderScope<'a> {
 
     /// Reports the undefined placeholders in the template of the setting `key`.
     pub(super) fn check(&self, table: &Table<'_>, key: &str, text: &StepTemplate) {
-        for (place, style) in
-            text.styled_placeholders().filter(|(place, _)| !self.known.iter().any(|known| known == place))
-        {
+        for (place, style) in text.styled_placeholders().filter(|(place, _)| !self.is_known(place)) {
             if let Some((message, help)) = self.wrong(place) {
                 table.error(key, message, help);
             } else {
@@ -66,6 +102,11 @@ impl<'a> PlaceholderScope<'a> {
     fn wrong(&self, place: &str) -> Option<(String, String)> {
         if let Some((name, column)) = place.split_once('.') {
             let Some(data) = self.data.iter().find(|data| data.name == name) else {
+                if matches!(name, "now" | "random") {
+                    let help =
+                        "write `{now}`, `{now.s}`, `{now.ms}`, or `{random 1..100}` with the smaller number first";
+                    return Some((format!("nothing gives `{{{place}}}` a value"), help.to_string()));
+                }
                 let near = plan::nearest(name, self.data.iter().map(|data| data.name.as_str()));
                 let help = near.map(|near| format!("did you mean `{{{near}.{column}}}`?"));
                 let help = help.unwrap_or_else(|| format!("add `[workload.data.{name}]` with `file = \"{name}.csv\"`"));

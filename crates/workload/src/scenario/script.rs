@@ -4,30 +4,38 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use base::mix;
-use history::{Datum, Invocation};
+use history::Datum;
+use plan::template::is_name;
 use plan::{FromValue, Item, Scalar, Table, ValueError};
 
 use crate::StepName;
 
 use super::data::DataFile;
+use super::flow::{self, Block, FlowReader, StepSchedule};
+use super::headers::SharedSettings;
 use super::scope::PlaceholderScope;
 use super::secrets::SecretPlaceholders;
-use super::step::{self, Step};
-use super::template::{StepTemplate, Values, typed};
-use crate::percentiles::latency_limits;
+use super::step::Step;
+use super::template::{Replacement, StepTemplate, Values, typed};
+use super::values::{Calendar, between, virtual_calendar};
 
 /// Everything that `[workload]` says of scenarios.
 #[derive(Clone, Debug)]
 pub(super) struct Script {
     pub data: Vec<DataFile>,
     pub draw: Vec<(String, Draw)>,
+    /// The last one is the setup, which may have no steps.
     pub scenarios: Vec<Scenario>,
-    /// The steps of all scenarios, one after another, and then the audits. Records name a step by
-    /// its place here.
+    pub blocks: Vec<Block>,
+    /// The steps of all scenarios, one after another, then the setup and the audits. Records name a
+    /// step by its place here.
     pub steps: Vec<Step>,
     pub audits: Vec<Audit>,
-    /// The values of `{env.NAME}`, by the names of their placeholders.
-    variables: Values,
+    /// The values that all users have: `{env.NAME}`, `vars`, and what the setup took.
+    pub shared: Values,
+    /// Those of them that the history has in another form.
+    pub redacted: Values,
+    pub calendar: Calendar,
     pub secrets: SecretPlaceholders,
 }
 
@@ -35,7 +43,18 @@ pub(super) struct Script {
 #[derive(Clone, Debug)]
 pub(super) struct Scenario {
     pub weight: f64,
+    /// How many users run only this scenario.
+    pub users: Option<usize>,
+    /// The block that has its steps.
+    pub root: usize,
     pub steps: Range<usize>,
+    /// Every iteration sends each step once, so the keys tell where it begins and ends.
+    pub is_linear: bool,
+    pub keeps_cookies: bool,
+    /// The values that a user keeps over its iterations.
+    pub kept_values: Vec<String>,
+    /// The data of which a user keeps its row, because a `once` step uses it.
+    pub kept_data: Vec<usize>,
     /// The data of which it needs a row.
     pub data: Vec<usize>,
 }
@@ -58,7 +77,7 @@ pub(super) enum Draw {
 impl Draw {
     pub(super) fn value(&self, random: u64) -> Datum {
         match self {
-            Draw::Between(least, most) => (least + (random % (most.abs_diff(*least) + 1)) as i64).into(),
+            Draw::Between(least, most) => between(*least, *most, random).into(),
             Draw::OneOf(values) => {
                 values.get((random % values.len().max(1) as u64) as usize).cloned().unwrap_or_default()
             }
@@ -95,71 +114,38 @@ impl FromValue for Draw {
 impl Script {
     /// Reads the section. If the result is `None`, an error has been reported.
     pub(super) fn from_plan(section: &Table<'_>) -> Option<Script> {
-        let files = section.section("data");
+        let data = read_data(section);
         // Each value is escaped for its position when a request is made.
         let section = &section.unexpanded();
-        let texts: Vec<StepTemplate> = section.texts().into_iter().map(StepTemplate::plain).collect();
-        let placeholders: BTreeSet<(&str, &str)> =
-            texts.iter().flat_map(StepTemplate::placeholders).filter_map(|it| it.split_once('.')).collect();
-        let columns =
-            |of: &str| placeholders.iter().filter(|(name, _)| *name == of).map(|it| it.1).collect::<Vec<&str>>();
-        let names = files.keys();
-        let data: Vec<DataFile> =
-            names.iter().map(|name| DataFile::from_plan(name, &files.section(name), &columns(name))).collect();
-        let variables = if names.contains(&"env") { Values::new() } else { variables(section) };
+        let variables = if data.iter().any(|data| data.name == "env") { Values::new() } else { variables(section) };
+        let mut shared = variables.clone();
+        let constants = read_constants(section, &mut shared);
         let draw = section.get::<BTreeMap<String, Draw>>("draw").unwrap_or_default();
-        let tables = section.tables("scenario");
-        if tables.is_empty() && !section.keys().contains(&"scenario") {
-            let help =
-                "add `[[workload.scenario]]` with a `name`, and below it `[[workload.scenario.step]]` with a `request`";
-            section.error("kind", "there is no scenario", help);
-        }
-        let drawn = || draw.keys().chain(variables.keys()).cloned();
-        let mut steps = Vec::new();
-        let mut scenarios: Vec<(String, f64, Range<usize>)> = Vec::new();
-        for (number, table) in (1..).zip(&tables) {
-            let name = table.get("name").unwrap_or_else(|| format!("scenario {number}"));
-            let first = steps.len();
-            if scenarios.iter().any(|(other, ..)| *other == name) {
-                table.error("name", format!("there are two scenarios `{name}`"), "give each a name of its own");
-            }
-            steps.extend(steps_of(&name, table, PlaceholderScope::new(&data, drawn())));
-            let weight = table.get("weight").unwrap_or(1.0);
-            scenarios.push((name, weight, first..steps.len()));
-            if !(0.0..=1e9).contains(&weight) {
-                table.error("weight", "the weight is out of range", "choose 0 or more: 2 is twice as often as 1");
-            }
-        }
-        if !scenarios.is_empty() && scenarios.iter().all(|(_, weight, _)| *weight <= 0.0) {
-            section.error("scenario", "no scenario has a weight", "give one of them a `weight` above 0");
-        }
-        let mut audits = Vec::new();
-        for (number, table) in (1..).zip(section.tables("audit")) {
-            let each = table.get::<String>("each").map(|name| named(&data, &table, &name));
-            let name = table.get("name").unwrap_or_else(|| format!("audit {number}"));
-            let name = StepName { step: name, ..StepName::default() };
-            let step = Step::from_plan(name, &table, &PlaceholderScope::new(&data, variables.keys().cloned()));
-            audits.push(Audit { step: steps.len(), each: each.flatten() });
-            check_audit(&table, step.as_ref(), audits.last().and_then(|audit| data.get(audit.each?)), &variables);
-            steps.push(step);
-        }
+        let (tables, setup) = (section.tables("scenario"), section.tables("setup"));
+        let for_all = PlaceholderScope::new(&data, shared.keys().cloned());
+        let mut after_setup = for_all.clone();
+        after_setup.add(&Vec::from_iter(flow::defined_values(&setup).into_iter().map(|(name, _)| name)));
+        let mut for_users = after_setup.clone();
+        for_users.add(&Vec::from_iter(draw.keys().cloned()));
+        let taken = tables.iter().flat_map(|table| flow::defined_values(&table.tables("step"))).collect();
+        let settings = SharedSettings::from_workload(section, &for_users.clone().with_steps(taken).with_later_values());
+        let mut reader = ScriptReader { data: &data, settings, blocks: Vec::new(), steps: Vec::new() };
+        let mut scenarios = reader.read_scenarios(section, &tables, &for_users);
+        scenarios.push(reader.read_setup(&setup, for_all));
+        let audits = (1..).zip(section.tables("audit"));
+        let audits = audits.map(|(number, table)| reader.read_audit(number, &table, &after_setup)).collect();
+        let ScriptReader { blocks, steps, .. } = reader;
         let mut steps: Vec<Step> = steps.into_iter().collect::<Option<_>>()?;
-        scenarios.iter().for_each(|(.., range)| link(&mut steps[range.clone()]));
-        let secrets = SecretPlaceholders::find(section, &steps, &data, &variables);
-        let with_data = |(_, weight, range): (String, f64, Range<usize>)| {
-            let of_data =
-                |data: &DataFile, place: &str| place.split_once('.').is_some_and(|(name, _)| name == data.name);
-            let placeholders = || steps[range.clone()].iter().flat_map(Step::placeholders);
-            let needs = |at: &usize| placeholders().any(|place| of_data(&data[*at], place));
-            Scenario { weight, data: (0..data.len()).filter(needs).collect(), steps: range.clone() }
-        };
-        let scenarios = scenarios.into_iter().map(with_data).collect();
-        Some(Script { draw: draw.into_iter().collect(), scenarios, audits, steps, data, variables, secrets })
+        scenarios.iter().for_each(|scenario| link(&mut steps[scenario.steps.clone()]));
+        let assignments = Vec::from_iter(constants.iter().chain(blocks.iter().flat_map(Block::assignments)));
+        let secrets = SecretPlaceholders::find(section, &steps, &assignments, &data, &variables);
+        let (draw, redacted, calendar) = (draw.into_iter().collect(), Values::new(), virtual_calendar);
+        Some(Script { draw, scenarios, blocks, audits, steps, data, shared, redacted, calendar, secrets })
     }
 
-    /// The operation of the step at this place, for a user with these values.
-    pub(super) fn invocation(&self, step: usize, values: &Values, redacted: &Values) -> Invocation {
-        self.steps[step].invocation(step as u32, values, redacted, &self.secrets)
+    /// The number of the scenario that is the setup.
+    pub(super) fn setup(&self) -> usize {
+        self.scenarios.len() - 1
     }
 
     /// The scenario that begins with this random number in `[0, 1)`.
@@ -178,7 +164,7 @@ impl Script {
     pub(super) fn values(&self, seed: u64, rows: &[(usize, usize)]) -> Values {
         let drawn = self.draw.iter().zip(0..).map(|((name, draw), place)| (name.clone(), draw.value(mix(seed, place))));
         let of_rows = rows.iter().flat_map(|(data, row)| self.row(*data, *row));
-        drawn.chain(of_rows).chain(self.variables.clone()).collect()
+        drawn.chain(of_rows).collect()
     }
 
     fn row(&self, data: usize, row: usize) -> impl Iterator<Item = (String, Datum)> {
@@ -190,12 +176,158 @@ impl Script {
     /// The values of an audit, once for each time that it runs.
     pub(super) fn rows_of(&self, audit: &Audit) -> Vec<Values> {
         match audit.each {
-            None => vec![self.variables.clone()],
-            Some(data) => (0..self.data[data].rows.len())
-                .map(|row| self.row(data, row).chain(self.variables.clone()).collect())
-                .collect(),
+            None => vec![Values::new()],
+            Some(data) => (0..self.data[data].rows.len()).map(|row| self.row(data, row).collect()).collect(),
         }
     }
+}
+
+/// Collects the blocks and steps of a script.
+struct ScriptReader<'a> {
+    data: &'a [DataFile],
+    /// Those of `[workload]`.
+    settings: SharedSettings,
+    blocks: Vec<Block>,
+    /// `None` for a step with an error.
+    steps: Vec<Option<Step>>,
+}
+
+impl ScriptReader<'_> {
+    fn read_scenarios(&mut self, section: &Table<'_>, tables: &[Table<'_>], scope: &PlaceholderScope) -> Vec<Scenario> {
+        if tables.is_empty() && !section.keys().contains(&"scenario") {
+            let help =
+                "add `[[workload.scenario]]` with a `name`, and below it `[[workload.scenario.step]]` with a `request`";
+            section.error("kind", "there is no scenario", help);
+        }
+        let (mut names, mut scenarios) = (BTreeSet::new(), Vec::new());
+        for (number, table) in (1..).zip(tables) {
+            let name = table.get("name").unwrap_or_else(|| format!("scenario {number}"));
+            if !names.insert(name.clone()) {
+                table.error("name", format!("there are two scenarios `{name}`"), "give each a name of its own");
+            }
+            scenarios.push(self.read_scenario(&name, table, scope.clone()));
+        }
+        if !scenarios.is_empty() && scenarios.iter().all(|it| it.weight <= 0.0 && it.users.unwrap_or(0) == 0) {
+            section.error("scenario", "no scenario has a weight", "give one of them a `weight` above 0");
+        }
+        scenarios
+    }
+
+    fn read_scenario(&mut self, name: &str, table: &Table<'_>, scope: PlaceholderScope) -> Scenario {
+        let steps = table.tables("step");
+        let scope = scope.with_steps(flow::defined_values(&steps));
+        let settings = self.settings.with(table, &scope.with_later_values());
+        let scenario = self.read_steps(name, &steps, &settings, scope);
+        if scenario.steps.is_empty() {
+            let help = "add `[[workload.scenario.step]]` below it, with a `request`";
+            let lack = if steps.is_empty() { "steps" } else { "request" };
+            table.error("step", format!("the scenario `{name}` has no {lack}"), help);
+        }
+        let (weight, users) = (table.get::<f64>("weight"), table.get::<usize>("users"));
+        if weight.is_some_and(|weight| !(0.0..=1e9).contains(&weight)) {
+            table.error("weight", "the weight is out of range", "choose 0 or more: 2 is twice as often as 1");
+        } else if weight.is_some() && users.is_some() {
+            table.error("users", "a scenario has a `weight` or `users`", "leave one of them out");
+        }
+        let keeps_cookies = table.get("keep_cookies").unwrap_or(scenario.keeps_cookies);
+        Scenario { weight: weight.unwrap_or(if users.is_some() { 0.0 } else { 1.0 }), users, keeps_cookies, ..scenario }
+    }
+
+    fn read_setup(&mut self, tables: &[Table<'_>], scope: PlaceholderScope) -> Scenario {
+        // The load must not begin without what the setup takes.
+        let mut settings = self.settings.clone();
+        settings.continues_on_error = false;
+        let scenario = self.read_steps("", tables, &settings, scope.with_steps(flow::defined_values(tables)));
+        for step in self.steps[scenario.steps.clone()].iter_mut().flatten() {
+            step.name.step.insert_str(0, "setup: ");
+        }
+        Scenario { is_linear: true, keeps_cookies: false, kept_values: Vec::new(), kept_data: Vec::new(), ..scenario }
+    }
+
+    /// A scenario of these steps that is never begun.
+    fn read_steps(
+        &mut self,
+        name: &str,
+        tables: &[Table<'_>],
+        settings: &SharedSettings,
+        scope: PlaceholderScope,
+    ) -> Scenario {
+        let (first_block, first_step) = (self.blocks.len(), self.steps.len());
+        let (blocks, steps) = (&mut self.blocks, &mut self.steps);
+        let [names, kept_values, used_once] = Default::default();
+        let mut reader = FlowReader { scenario: name, scope, blocks, steps, names, kept_values, used_once };
+        let children = reader.read_all(tables, settings, StepSchedule::default());
+        let FlowReader { kept_values, used_once, .. } = reader;
+        let (blocks, steps) = (&self.blocks[first_block..], self.steps[first_step..].iter().flatten());
+        let in_blocks = blocks.iter().flat_map(Block::templates).flat_map(StepTemplate::placeholders);
+        let has_control = |block: &Block| block.once || block.is_loop() || block.step.is_none();
+        let may_vary = |step: &Step| step.schedule.is_optional || step.poll.is_some() || step.continues_on_error;
+        let scenario = Scenario {
+            weight: 0.0,
+            users: None,
+            root: self.blocks.len(),
+            steps: first_step..self.steps.len(),
+            is_linear: !blocks.iter().any(has_control) && !steps.clone().any(may_vary),
+            keeps_cookies: blocks.iter().any(|block| block.once),
+            kept_values,
+            kept_data: data_of(self.data, used_once.iter().map(String::as_str)),
+            data: data_of(self.data, steps.flat_map(Step::placeholders).chain(in_blocks)),
+        };
+        self.blocks.push(Block { name: name.into(), children, ..Block::default() });
+        scenario
+    }
+
+    fn read_audit(&mut self, number: usize, table: &Table<'_>, scope: &PlaceholderScope) -> Audit {
+        let each = table.get::<String>("each").and_then(|name| named(self.data, table, &name));
+        let name = table.get("name").unwrap_or_else(|| format!("audit {number}"));
+        let scope = scope.clone().without_user(each.map(|data| self.data[data].name.clone()));
+        let step = Step::from_plan(StepName { step: name, ..StepName::default() }, table, &self.settings, &scope);
+        // Audits have no think time, but released plans may set one.
+        table.get::<plan::DurationRange>("think");
+        step.iter().for_each(|step| check_audit(table, step, &scope));
+        self.steps.push(step);
+        Audit { step: self.steps.len() - 1, each }
+    }
+}
+
+fn read_data(section: &Table<'_>) -> Vec<DataFile> {
+    let files = section.section("data");
+    let texts: Vec<StepTemplate> = section.texts().into_iter().map(StepTemplate::plain).collect();
+    let placeholders: BTreeSet<(&str, &str)> =
+        texts.iter().flat_map(StepTemplate::placeholders).filter_map(|it| it.split_once('.')).collect();
+    let columns = |of: &str| placeholders.iter().filter(|(name, _)| *name == of).map(|it| it.1).collect::<Vec<&str>>();
+    files.keys().iter().map(|name| DataFile::from_plan(name, &files.section(name), &columns(name))).collect()
+}
+
+/// The data files whose columns these placeholders name.
+fn data_of<'p>(data: &[DataFile], placeholders: impl Iterator<Item = &'p str>) -> Vec<usize> {
+    let names: BTreeSet<&str> = placeholders.filter_map(|place| Some(place.split_once('.')?.0)).collect();
+    (0..data.len()).filter(|place| names.contains(&*data[*place].name)).collect()
+}
+
+/// Adds `vars` to the values, and returns their templates. Each may use those above it.
+fn read_constants(section: &Table<'_>, values: &mut Values) -> Vec<(String, StepTemplate)> {
+    let (table, mut constants) = (section.section("vars"), Vec::new());
+    for name in table.keys() {
+        if !is_name(name) {
+            table.error(name, format!("`{name}` cannot be written in braces"), "take letters, digits, `_` and `-`");
+        }
+        if table.is_nested(name) {
+            let items = table.get::<Vec<Scalar>>(name).unwrap_or_default();
+            values.insert(name.into(), Datum::list(items.iter().map(|item| typed(&item.0))));
+            continue;
+        }
+        let template = StepTemplate::plain(&table.get::<Scalar>(name).map_or(String::new(), |text| text.0));
+        if let Some(unknown) = template.placeholders().find(|place| !values.contains_key(*place)) {
+            let help =
+                "`vars` may use `{env.NAME}` and the `vars` above; give a step `set = { name = \"...\" }` instead";
+            table.error(name, format!("`{{{unknown}}}` is no constant"), help);
+        }
+        let value = template.value(&|place| values.get(place).map(Replacement::Value));
+        values.insert(name.into(), value);
+        constants.push((name.to_string(), template));
+    }
+    constants
 }
 
 /// The variables that the section uses. In the plan of a finished run they have no values.
@@ -209,38 +341,7 @@ fn link(steps: &mut [Step]) {
     for place in 0..steps.len() {
         let in_path = |name: &&String| steps[place + 1..].iter().flat_map(Step::segments).any(|it| it == *name);
         steps[place].nonempty = steps[place].takes.iter().filter(in_path).cloned().collect();
-        steps[place].new_session = place == 0;
     }
-}
-
-fn steps_of(name: &str, table: &Table<'_>, scope: PlaceholderScope) -> Vec<Option<Step>> {
-    let tables = table.tables("step");
-    if tables.is_empty() {
-        table.error(
-            "step",
-            format!("the scenario `{name}` has no steps"),
-            "add `[[workload.scenario.step]]` below it, with a `request`",
-        );
-    }
-    let called = |(number, table): (usize, &Table<'_>)| {
-        table.get("name").or_else(|| table.get("request")).unwrap_or_else(|| format!("step {number}"))
-    };
-    // Reports and exports tell steps apart by their names.
-    let mut names: Vec<String> = Vec::new();
-    for name in (1..).zip(&tables).map(called) {
-        let numbered = (2..).map(|number| format!("{name} ({number})"));
-        names.extend(std::iter::once(name.clone()).chain(numbered).find(|name| !names.contains(name)));
-    }
-    let taken = names.iter().zip(&tables);
-    let taken = taken.flat_map(|(name, table)| step::taken(table).into_iter().map(|taken| (taken, name.clone())));
-    let mut scope = scope.with_steps(taken.collect());
-    let read = names.iter().zip(&tables).map(|(step, table)| {
-        let name = StepName { scenario: name.to_string(), step: step.clone(), objectives: latency_limits(table) };
-        let read = Step::from_plan(name, table, &scope);
-        scope.add(&step::taken(table));
-        read
-    });
-    read.collect()
 }
 
 fn named(data: &[DataFile], table: &Table<'_>, name: &str) -> Option<usize> {
@@ -255,10 +356,13 @@ fn named(data: &[DataFile], table: &Table<'_>, name: &str) -> Option<usize> {
 }
 
 /// An audit has no user: it can use the row that it runs for, and nothing else.
-fn check_audit(table: &Table<'_>, step: Option<&Step>, each: Option<&DataFile>, variables: &Values) {
-    let Some(step) = step else { return };
-    let of_row = |place: &str| each.is_some_and(|data| place.split('.').next() == Some(&data.name));
-    if let Some(place) = step.placeholders().find(|place| !of_row(place) && !variables.contains_key(*place)) {
+fn check_audit(table: &Table<'_>, step: &Step, scope: &PlaceholderScope) {
+    if step.poll.is_some() {
+        table.error("until", "an audit cannot poll", "take `until` out");
+    }
+    let lacks_value =
+        |place: &&str| if place.contains('.') { !scope.has_value(place) } else { scope.is_of_user(place) };
+    if let Some(place) = step.placeholders().find(lacks_value) {
         let help = match place.split_once('.') {
             Some((data, _)) => format!("add `each = \"{data}\"`, and it is sent for every row"),
             None => "an audit has no user: take it out".to_string(),

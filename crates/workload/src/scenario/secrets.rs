@@ -13,7 +13,7 @@ use plan::secret::{is_secret_name, pseudonym};
 use super::data::DataFile;
 use super::means::FieldRole;
 use super::step::Step;
-use super::template::{Values, plain_text};
+use super::template::{StepTemplate, Values, plain_text};
 
 /// What is kept out of the history.
 #[derive(Clone, Default)]
@@ -37,15 +37,25 @@ impl SecretPlaceholders {
     pub(super) fn find(
         section: &Table<'_>,
         steps: &[Step],
+        assignments: &[&(String, StepTemplate)],
         data: &[DataFile],
         variables: &Values,
     ) -> SecretPlaceholders {
         let mut names: BTreeSet<String> = variables.keys().cloned().collect();
-        let is_taken = |place: &str| steps.iter().any(|step| step.takes.iter().any(|taken| taken == place));
+        let is_taken = |place: &str| {
+            let taken = steps.iter().flat_map(|step| &step.takes);
+            taken.chain(assignments.iter().map(|(name, _)| name)).any(|taken| taken == place)
+        };
         for step in steps {
             // Drawn values are in the plan for all to see.
             names.extend(step.credentials().into_iter().filter(|place| place.contains('.') || is_taken(place)));
         }
+        names.extend(assignments.iter().map(|(name, _)| name.clone()).filter(|name| is_secret_name(name)));
+        // What a credential is made of is secret.
+        spread(
+            &mut names,
+            assignments.iter().flat_map(|(name, value)| value.placeholders().map(|part| (&**name, part))),
+        );
         let mut known: Vec<String> = variables.values().map(plain_text).collect();
         for data in data {
             for (place, column) in data.columns.iter().flatten().enumerate() {
@@ -56,6 +66,11 @@ impl SecretPlaceholders {
                 }
             }
         }
+        // So is what is made of a secret.
+        spread(
+            &mut names,
+            assignments.iter().flat_map(|(name, value)| value.placeholders().map(|part| (part, &**name))),
+        );
         known[variables.len()..].iter().for_each(|value| section.add_secret(value));
         let roles = steps.iter().flat_map(|step| &step.means).flat_map(|meaning| meaning.roles());
         let hidden_roles = roles.filter(|(role, place)| *role != FieldRole::Amount && names.contains(*place));
@@ -79,5 +94,13 @@ impl SecretPlaceholders {
     /// A field of `means` as the history has it.
     pub(super) fn recorded(&self, role: FieldRole, value: Datum) -> Datum {
         if self.hides(role) { value.pseudonymized(&|value| pseudonym(&self.key, value)) } else { value }
+    }
+}
+
+/// Adds the second name of each pair whose first is secret, until nothing changes.
+fn spread<'n>(names: &mut BTreeSet<String>, pairs: impl Iterator<Item = (&'n str, &'n str)>) {
+    let pairs = Vec::from_iter(pairs);
+    while let Some((_, new)) = pairs.iter().find(|(from, to)| names.contains(*from) && !names.contains(*to)) {
+        names.insert(new.to_string());
     }
 }

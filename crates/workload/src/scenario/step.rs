@@ -1,20 +1,23 @@
 //! One step of a scenario: reads its HTTP request, checks and extractions from the plan, and turns
 //! it into an invocation for a user's values.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use history::{Datum, Function, Invocation};
+use plan::Table;
 use plan::secret::{REDACTED, is_secret_name};
-use plan::{DurationRange, FromValue, Item, Scalar, Table, ValueError};
 
 use crate::StepName;
 
+use super::FIRST_MARK;
+use super::body::Body;
+use super::check::{Check, OneOrMore, Poll, common_statuses, status_list};
+use super::flow::StepSchedule;
+use super::headers::{BasicAuth, SharedSettings};
 use super::means::{FieldRole, Meaning};
 use super::scope::PlaceholderScope;
 use super::secrets::SecretPlaceholders;
 use super::take;
-use super::template::{Lookup, PlaceholderStyle, Replacement, StepTemplate, Values};
+use super::template::{Lookup, PlaceholderStyle, StepTemplate, with_random_placeholders};
+use super::values::Bindings;
 
 /// A step.
 #[derive(Clone, Debug)]
@@ -26,110 +29,82 @@ pub(super) struct Step {
     follows_link: bool,
     /// Each line, and whether it carries a credential.
     headers: Vec<(StepTemplate, bool)>,
-    body: StepTemplate,
-    text: Option<StepTemplate>,
-    json: Vec<(String, StepTemplate)>,
-    /// The statuses that are expected, and those that refuse.
-    statuses: Vec<(&'static str, Datum)>,
+    basic_auth: Option<BasicAuth>,
+    body: Body,
+    checks: Vec<Check>,
+    pub poll: Option<Poll>,
+    /// The fields that are the same for all users: statuses and redirects.
+    fixed: Vec<(&'static str, Datum)>,
     /// The extractions, in the form that the client reads.
     take: Datum,
     /// The names of what is taken.
     pub takes: Vec<String>,
     /// Those of them that a later step needs in its path.
     pub nonempty: Vec<String>,
-    /// It is the first step of its scenario, or an audit.
-    pub new_session: bool,
     pub means: Vec<Meaning>,
-    /// How long the user pauses after the answer.
-    pub think: DurationRange,
+    pub continues_on_error: bool,
+    pub schedule: StepSchedule,
 }
 
-/// One status, or a list of them.
-#[derive(Clone, Debug, Default)]
-struct Statuses(Vec<u16>);
-
-impl FromValue for Statuses {
-    fn kind() -> String {
-        "a status like `200`, or a list of them".to_string()
-    }
-
-    fn from_value(item: &Item) -> Result<Self, ValueError> {
-        let several = || Vec::<u16>::from_value(item).map(Statuses).map_err(|_| ValueError::kind::<Self>(item));
-        u16::from_value(item).map(|one| Statuses(vec![one])).or_else(|_| several())
-    }
-
-    fn literal(&self) -> String {
-        self.0.literal()
-    }
-}
-
-impl Statuses {
-    fn into_datum(self) -> Datum {
-        Datum::list(self.0.into_iter().map(|status| Datum::from(u32::from(status))))
-    }
-}
-
-/// The names that a step takes.
-pub(super) fn taken(table: &Table<'_>) -> Vec<String> {
-    table.get::<BTreeMap<String, String>>("take").unwrap_or_default().into_keys().collect()
+/// Where a user is when it sends a step.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct StepPosition {
+    /// The number of the cookie jar, if the user keeps it over its iterations.
+    pub session: Option<usize>,
+    /// It is the first request of an iteration, or an audit.
+    pub is_first: bool,
+    /// The history must say so, because the step's key does not.
+    pub marks_first: bool,
+    /// The tries of a poll so far.
+    pub tries: u32,
 }
 
 impl Step {
     /// Reads `[[workload.scenario.step]]`. Everything is looked at before anything is given up.
-    pub(super) fn from_plan(name: StepName, table: &Table<'_>, scope: &PlaceholderScope) -> Option<Step> {
+    pub(super) fn from_plan(
+        name: StepName,
+        table: &Table<'_>,
+        shared: &SharedSettings,
+        scope: &PlaceholderScope,
+    ) -> Option<Step> {
         let request = table.need("request").and_then(|request: String| request_line(table, &request));
-        let mut headers = headers(table);
-        let (body, kind) = body(table, &headers);
-        if let Some(kind) = kind.filter(|_| !headers.to_ascii_lowercase().contains("content-type:")) {
-            headers.push_str(&format!("Content-Type: {kind}\r\n"));
-        }
+        request.iter().for_each(|(_, path)| scope.check(table, "request", path));
+        let mut shared = shared.known_in(scope).with(table, scope);
+        let body = Body::from_plan(table, &mut shared, scope);
         let line =
             |line: &str| (StepTemplate::headers(line), is_secret_name(line.split(':').next().unwrap_or_default()));
-        let headers: Vec<(StepTemplate, bool)> = headers.split_inclusive("\r\n").map(line).collect();
-        let takes = taken(table);
-        let take = table.get::<BTreeMap<String, String>>("take").unwrap_or_default();
-        let take = take.iter().filter_map(|(name, text)| Some((name.as_str(), take::from_plan(table, name, text)?)));
-        let take = Datum::map(take.collect::<Vec<_>>());
-        let check = table.section("check");
-        let text = check.get::<String>("text").map(|text| StepTemplate::plain(&text));
-        let json = check.get::<BTreeMap<String, Scalar>>("json").unwrap_or_default();
-        let json: Vec<(String, StepTemplate)> =
-            json.into_iter().map(|(at, is)| (at, StepTemplate::plain(&is.0))).collect();
-        for (pointer, _) in json.iter().filter(|(pointer, _)| !pointer.starts_with('/')) {
-            check.error("json", format!("`{pointer}` is not a JSON pointer"), format!("write `\"/{pointer}\" = ...`"));
-        }
-        let statuses = [("status", check.get::<Statuses>("status")), ("refused", table.get("refused"))];
-        let statuses = statuses.into_iter().filter_map(|(name, some)| Some((name, some?.into_datum()))).collect();
-        let think = table.get("think").unwrap_or(DurationRange { min: Duration::ZERO, max: Duration::ZERO });
+        let (take, takes) = (take::from_plan(table), take::names(table));
+        let checks = Vec::from_iter(table.one_or_more("check").iter().map(|check| Check::from_plan(check, scope)));
+        let (poll, fixed) = (Poll::from_plan(table, scope), fixed_fields(table, &checks, &shared));
         let means = table.one_or_more("means");
         let means = means.iter().filter_map(|means| Meaning::from_plan(means, scope, &takes)).collect();
         let (method, path) = request?;
-        scope.check(table, "request", &path);
-        headers.iter().for_each(|(line, _)| scope.check(table, "headers", line));
-        scope.check(table, if table.keys().contains(&"form") { "form" } else { "body" }, &body);
-        text.iter().for_each(|text| scope.check(&check, "text", text));
-        json.iter().for_each(|(_, is)| scope.check(&check, "json", is));
         let follows_link = path
             .styled_placeholders()
             .any(|(place, style)| style == PlaceholderStyle::Address && scope.is_taken(place));
-        let (nonempty, new_session) = (Vec::new(), true);
         Some(Step {
             name,
             method,
             path,
             follows_link,
-            headers,
+            headers: shared.lines().split_inclusive("\r\n").map(line).collect(),
+            basic_auth: shared.basic_auth,
             body,
-            text,
-            json,
-            statuses,
+            checks,
+            poll,
+            fixed,
             take,
             takes,
-            nonempty,
-            new_session,
+            nonempty: Vec::new(),
             means,
-            think,
+            continues_on_error: shared.continues_on_error,
+            schedule: StepSchedule::default(),
         })
+    }
+
+    /// The same inside blocks with this schedule.
+    pub(super) fn scheduled(self, schedule: StepSchedule) -> Step {
+        Step { schedule, ..self }
     }
 
     /// The function as which it is recorded.
@@ -147,8 +122,9 @@ impl Step {
 
     /// The names of all placeholders that it has.
     pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
-        let texts = [&self.path, &self.body].into_iter().chain(&self.text).chain(self.headers.iter().map(|it| &it.0));
-        let texts = texts.chain(self.json.iter().map(|(_, text)| text));
+        let checks = self.checks.iter().chain(self.poll.iter().map(|poll| &poll.until)).flat_map(Check::templates);
+        let texts = [&self.path].into_iter().chain(self.body.templates()).chain(self.headers.iter().map(|it| &it.0));
+        let texts = texts.chain(checks).chain(self.basic_auth.iter().flat_map(|auth| &auth.0));
         texts.flat_map(StepTemplate::placeholders).chain(self.means.iter().flat_map(Meaning::placeholders))
     }
 
@@ -166,63 +142,71 @@ impl Step {
     pub(super) fn credentials(&self) -> Vec<String> {
         let in_headers =
             self.headers.iter().filter(|(_, is_secret)| *is_secret).flat_map(|(line, _)| line.placeholders());
-        let in_fields = self.path.named_placeholders().chain(self.body.named_placeholders());
-        let in_fields = in_fields.filter(|(field, _)| is_secret_name(field)).map(|(_, place)| place);
+        let in_headers = in_headers.chain(self.basic_auth.iter().flat_map(|auth| auth.0[1].placeholders()));
+        let in_query = self.path.named_placeholders().filter(|(field, _)| is_secret_name(field));
+        let in_fields = in_query.map(|(_, place)| place).chain(self.body.credentials());
         let taken = self.take.pairs().iter().filter(|(name, place)| take::is_secret(name, place));
         in_headers.chain(in_fields).chain(taken.filter_map(|(name, _)| name.text())).map(str::to_string).collect()
     }
 
-    /// The operation. `place` is the step's number in the plan; `redacted` has the recorded form of
-    /// those taken values that differ from it.
-    pub(super) fn invocation(
-        &self,
-        place: u32,
-        values: &Values,
-        redacted: &Values,
-        secrets: &SecretPlaceholders,
-    ) -> Invocation {
-        let real = |name: &str| values.get(name).map(Replacement::Value);
-        let mut fields = self.describe(&real, false);
+    /// The operation. `place` is the step's number in the plan.
+    pub(super) fn invocation(&self, place: u32, values: &Bindings<'_>, position: StepPosition) -> Invocation {
+        let (secrets, redacted) = (values.secrets, values.redacted);
+        let real = |name: &str| values.real(name);
+        let mut fields = self.describe(&real, false, position);
         let means = |record: &dyn Fn(FieldRole, Datum) -> Datum| {
-            let means = Datum::list(self.means.iter().map(|means| means.describe(&real, record)));
-            self.has_meaning().then_some(("means", means))
+            let means = || Datum::list(self.means.iter().map(|means| means.describe(&real, record)));
+            self.has_meaning().then(|| ("means", means()))
         };
         fields.extend(means(&|_, value| value));
-        let has_secrets = secrets.any() || !redacted.is_empty() || self.headers.iter().any(|(_, is_secret)| *is_secret);
-        if !has_secrets {
+        if self.take.pairs().iter().any(|(_, place)| take::is_random(place)) {
+            fields.push(("random", Datum::from((values.seed >> 1) as i64)));
+        }
+        let has_credentials = self.basic_auth.is_some() || self.headers.iter().any(|(_, is_secret)| *is_secret);
+        if !(has_credentials || secrets.any() || !redacted.is_empty() || self.body.has_files()) {
             return Invocation::new(super::OBJECT, self.function(), place, Datum::map(fields));
         }
-        let shown = |name: &str| match secrets.contains(name) || redacted.contains_key(name) {
-            true => Some(Replacement::Verbatim(format!("{{{name}}}"))),
-            false => real(name),
-        };
-        let mut recorded = self.describe(&shown, true);
+        values.rewind();
+        let mut recorded = self.describe(&|name| values.shown(name), true, position);
         recorded.extend(means(&|role, value| secrets.recorded(role, value)));
-        let taken_secrets = redacted.keys().filter(|name| secrets.contains(name)).filter_map(|name| values.get(name));
+        let taken_secrets = redacted.keys().filter(|name| secrets.contains(name)).filter_map(|it| values.stored(it));
         fields.extend([("hide", self.hidden_takes(secrets)), ("secrets", Datum::list(taken_secrets.cloned()))]);
         Invocation::new(super::OBJECT, self.function(), place, Datum::map(fields).recorded_as(Datum::map(recorded)))
     }
 
-    /// What is sent, expected and taken. `for_history`: without the values of credential headers.
-    fn describe(&self, lookup: Lookup<'_, '_>, for_history: bool) -> Vec<(&'static str, Datum)> {
+    /// What is sent, expected and taken. `for_history`: without files and the values of credential
+    /// headers.
+    fn describe(
+        &self,
+        lookup: Lookup<'_, '_>,
+        for_history: bool,
+        position: StepPosition,
+    ) -> Vec<(&'static str, Datum)> {
         let mut path = self.path.render(lookup);
         if !self.follows_link && !path.starts_with('/') && !path.contains("://") {
             path.insert(0, '/');
         }
-        let line = |(line, is_secret): &(StepTemplate, bool)| match line.render(lookup) {
-            line if *is_secret && for_history => {
-                format!("{}: {REDACTED}\r\n", line.split(':').next().unwrap_or_default())
-            }
-            line => line,
-        };
-        let headers: String = self.headers.iter().map(line).collect();
-        let send = [&*self.method, &*path, &*headers, &*self.body.render(lookup)].map(Datum::from);
-        let mut fields = vec![("step", Datum::from(&*self.full_name())), ("send", send.into())];
-        fields.extend(self.new_session.then(|| ("new_session", Datum::Word("true".into()))));
-        fields.extend(self.statuses.iter().cloned());
-        fields.extend(self.text.iter().map(|text| ("text", Datum::from(&*text.render(lookup)))));
-        if !self.json.is_empty() {
-            fields.push(("json", Datum::map(self.json.iter().map(|(at, is)| (at.as_str(), is.value(lookup))))));
+        let headers = self.header_lines(lookup, for_history);
+        let parts = (self.body.has_files() && !for_history).then(|| ("parts", self.body.describe(lookup)));
+        let body = if parts.is_some() { String::new() } else { self.body.render(lookup) };
+        let send = [&*self.method, &*path, &*headers, &*body].map(Datum::from);
+        let mut fields = Vec::with_capacity(8);
+        fields.extend([("step", Datum::from(&*self.full_name())), ("send", send.into())]);
+        fields.extend(parts);
+        fields
+            .extend(position.session.filter(|_| !for_history).map(|session| ("session", Datum::from(session as u32))));
+        fields.extend((position.is_first && position.session.is_none()).then(|| ("new_session", flag(true))));
+        fields.extend(position.marks_first.then(|| (FIRST_MARK, flag(true))));
+        fields.extend(self.fixed.iter().cloned());
+        if let Some((first, others)) = self.checks.split_first() {
+            fields.extend(first.describe(lookup));
+            let others = others.iter().map(|check| Datum::map(check.describe(lookup)));
+            fields.extend((others.len() > 0).then(|| ("checks", Datum::list(others))));
+        }
+        if let Some(Poll { until, max_tries, .. }) = &self.poll {
+            let statuses = until.statuses.as_ref().map(|statuses| ("status", status_list(statuses)));
+            fields.push(("until", Datum::map(until.describe(lookup).into_iter().chain(statuses))));
+            fields.push(("try", [position.tries + 1, *max_tries].map(Datum::from).into()));
         }
         if !self.takes.is_empty() {
             fields.push(("take", self.take.clone()));
@@ -231,6 +215,20 @@ impl Step {
             fields.push(("nonempty", Datum::list(self.nonempty.iter().map(|name| Datum::from(&**name)))));
         }
         fields
+    }
+
+    fn header_lines(&self, lookup: Lookup<'_, '_>, for_history: bool) -> String {
+        let mut lines = String::with_capacity(128);
+        for (line, is_secret) in &self.headers {
+            match *is_secret && for_history {
+                true => lines.push_str(&redacted_line(&line.render(lookup))),
+                false => line.render_into(&mut lines, lookup),
+            }
+        }
+        if let Some(line) = self.basic_auth.as_ref().map(|auth| auth.render(lookup)) {
+            lines.push_str(&if for_history { redacted_line(&line) } else { line });
+        }
+        lines
     }
 
     /// The taken values that the client keeps out of the history, with the key of their pseudonyms
@@ -249,10 +247,12 @@ impl Step {
 
 /// Method and path of `GET /items/{item}`; people also write the version behind it.
 fn request_line(table: &Table<'_>, request: &str) -> Option<(String, StepTemplate)> {
-    let words: Vec<&str> = request.split_whitespace().collect();
+    let spelt = with_random_placeholders(request);
+    let words: Vec<&str> = spelt.split_whitespace().collect();
+    let is_target = |path: &str| ["/", "{", "http://", "https://"].iter().any(|start| path.starts_with(start));
     match words[..] {
         [method, path] | [method, path, "HTTP/1.0" | "HTTP/1.1"]
-            if path.starts_with(['/', '{']) && method.bytes().all(|byte| byte.is_ascii_alphabetic()) =>
+            if is_target(path) && method.bytes().all(|byte| byte.is_ascii_alphabetic()) =>
         {
             Some((method.to_ascii_uppercase(), StepTemplate::path(path)))
         }
@@ -264,36 +264,24 @@ fn request_line(table: &Table<'_>, request: &str) -> Option<(String, StepTemplat
     }
 }
 
-fn headers(table: &Table<'_>) -> String {
-    let mut lines = String::new();
-    for line in table.get::<Vec<String>>("headers").unwrap_or_default() {
-        let (name, value) = line.split_once(':').unwrap_or_default();
-        if name.trim().is_empty() || line.trim().contains(char::is_control) {
-            table.error("headers", format!("`{line}` is not a header"), "write it like `Accept: text/plain`");
-        } else if ["content-length", "transfer-encoding"].contains(&name.to_ascii_lowercase().trim()) {
-            table.error("headers", format!("`{}` is set by assize", name.trim()), "leave it out");
-        } else {
-            lines.push_str(&format!("{}: {}\r\n", name.trim(), value.trim()));
-        }
-    }
-    lines
+fn fixed_fields(table: &Table<'_>, checks: &[Check], shared: &SharedSettings) -> Vec<(&'static str, Datum)> {
+    let refused = table.get::<OneOrMore<u16>>("refused").map(|statuses| statuses.0);
+    let statuses = [("status", common_statuses(table, checks)), ("refused", refused)];
+    let statuses = statuses.into_iter().filter_map(|(name, statuses)| Some((name, status_list(&statuses?))));
+    let has_origin = table.get::<String>("request").is_some_and(|request| absolute_url(&request).is_some());
+    let flags = [("redirects", shared.redirects), ("absolute", has_origin.then_some(true))];
+    statuses.chain(flags.into_iter().filter_map(|(name, value)| Some((name, flag(value?))))).collect()
 }
 
-/// The body, and what it is.
-fn body(table: &Table<'_>, headers: &str) -> (StepTemplate, Option<&'static str>) {
-    let (body, form) = (table.get::<String>("body"), table.get::<BTreeMap<String, Scalar>>("form"));
-    match (body, form) {
-        (Some(_), Some(_)) => {
-            table.error("form", "a request has one body: `body` or `form`", "leave one of them out");
-            (StepTemplate::default(), None)
-        }
-        (None, Some(form)) => {
-            let fields = form.iter().map(|(name, value)| (name.as_str(), value.0.as_str()));
-            (StepTemplate::form(fields), Some("application/x-www-form-urlencoded"))
-        }
-        (body, None) => {
-            let (text, is_json) = StepTemplate::body(&body.unwrap_or_default(), headers);
-            (text, is_json.then_some("application/json"))
-        }
-    }
+/// The URL of a request line, if it has a scheme.
+pub(super) fn absolute_url(request: &str) -> Option<&str> {
+    request.split_whitespace().nth(1).filter(|url| url.starts_with("http://") || url.starts_with("https://"))
+}
+
+fn flag(value: bool) -> Datum {
+    Datum::Word(if value { "true" } else { "false" }.into())
+}
+
+fn redacted_line(line: &str) -> String {
+    format!("{}: {REDACTED}\r\n", line.split(':').next().unwrap_or_default())
 }

@@ -1,30 +1,118 @@
 //! Reads `take` of a scenario step, which extracts a value from the response by JSON pointer,
-//! header, cookie or surrounding text.
+//! CSS selector, regular expression, header, cookie or surrounding text.
 
 use history::Datum;
-use plan::Table;
 use plan::secret::is_secret_name;
 use plan::template::is_name;
+use plan::{Scalar, Table};
 
-/// Reads one entry of `take`, into the form that the client reads: `["json", "/token"]`.
-pub(super) fn from_plan(table: &Table<'_>, name: &str, text: &str) -> Option<Datum> {
-    if !is_name(name) {
-        let help = "take letters, digits, `_` and `-`";
-        table.error("take", format!("`{name}` cannot be written in braces"), help);
+use super::template::typed;
+
+/// The names that a step takes.
+pub(super) fn names(step: &Table<'_>) -> Vec<String> {
+    let mut names = Vec::from_iter(step.section("take").keys().into_iter().map(str::to_string));
+    names.sort();
+    names
+}
+
+/// Reads `take` of a step, into the form that the client reads: `{"t": ["json", "/token"]}`.
+pub(super) fn from_plan(step: &Table<'_>) -> Datum {
+    let table = step.section("take");
+    let read = |name: &String| {
+        if !is_name(name) {
+            table.error(name, format!("`{name}` cannot be written in braces"), "take letters, digits, `_` and `-`");
+        }
+        let place = match table.has_tables(name) {
+            true => long_form(&table.section(name), name),
+            false => short_form(&table, name, name, &table.get::<String>(name)?),
+        };
+        Some((Datum::from(&**name), place?))
+    };
+    Datum::map(names(step).iter().filter_map(read))
+}
+
+/// `{ css = "a", attribute = "href", match = 2 }`. The options follow the place as a map.
+fn long_form(table: &Table<'_>, name: &str) -> Option<Datum> {
+    let kinds = ["json", "css", "regex", "header", "cookie", "text"];
+    let found = Vec::from_iter(kinds.into_iter().filter_map(|kind| Some((kind, table.get::<String>(kind)?))));
+    let [(kind, text)] = &found[..] else {
+        table.error(
+            "",
+            format!("`{name}` needs one place to be taken from"),
+            format!("write one of {}", kinds.join(", ")),
+        );
+        table.give_up();
+        return None;
+    };
+    let mut options = Vec::from_iter(table.get::<Scalar>("default").map(|default| ("default", typed(&default.0))));
+    options.extend(read_match(table).map(|choice| ("match", choice)));
+    let place = match *kind {
+        "css" => css(table, kind, text, &table.get::<String>("attribute").unwrap_or_default())?,
+        "regex" => {
+            let (groups, group) = (regex_groups(table, kind, text), table.get::<u32>("group"));
+            if let Some((groups, group)) = groups.zip(group).filter(|(groups, group)| *group as usize > *groups) {
+                let help = format!("it has {groups} in parentheses, and 0 is the whole match");
+                table.error("group", format!("the regular expression has no group {group}"), help);
+            }
+            options.extend(group.map(|group| ("group", group.into())).into_iter().chain(source(table)));
+            ["regex".into(), (&**text).into()].into()
+        }
+        "json" if text.is_empty() => short_form(table, kind, name, "body")?,
+        "json" => short_form(table, kind, name, text)?,
+        _ => short_form(table, kind, name, &format!("{kind} {text}"))?,
+    };
+    Some(Datum::list(place.items().iter().cloned().chain((!options.is_empty()).then(|| Datum::map(options)))))
+}
+
+fn read_match(table: &Table<'_>) -> Option<Datum> {
+    let Scalar(choice) = table.get("match")?;
+    if !(matches!(&*choice, "random" | "all") || choice.parse::<u32>().is_ok_and(|number| number > 0)) {
+        table.error("match", format!("`{choice}` is no match"), "write a number from 1 on, `\"random\"` or `\"all\"`");
+    }
+    Some(typed(&choice))
+}
+
+/// Reads `in`, as the field that the client reads.
+pub(super) fn source(table: &Table<'_>) -> Option<(&'static str, Datum)> {
+    table.choice("in", &[("body", false), ("headers", true)])?.then(|| ("in", "headers".into()))
+}
+
+/// How many groups a regular expression has. Reports it if it is invalid.
+pub(super) fn regex_groups(table: &Table<'_>, key: &str, pattern: &str) -> Option<usize> {
+    let help = "look-around, back-references, Unicode classes and placeholders are not supported";
+    let report = |error| table.error(key, format!("`{pattern}` is not a regular expression: {error}"), help);
+    regex_lite::Regex::new(pattern).map_err(report).ok().map(|regex| regex.captures_len() - 1)
+}
+
+fn css(table: &Table<'_>, key: &str, selector: &str, attribute: &str) -> Option<Datum> {
+    let help = "use names, `.class`, `#id`, `[name=\"value\"]`, spaces, `>`, `:not`, `:nth-child` and `:nth-of-type`";
+    if let Err(error) = selector.parse::<lol_html::Selector>() {
+        table.error(key, format!("`{selector}` is not a supported CSS selector: {error}"), help);
         return None;
     }
+    Some(["css", selector, attribute].map(Datum::from).into())
+}
+
+/// `css a @href`, in the setting `key`.
+fn short_form(table: &Table<'_>, key: &str, name: &str, text: &str) -> Option<Datum> {
     let (kind, rest) = text.split_once(' ').unwrap_or((text, ""));
     let two = |kind: &str, rest: &str| Some([kind.into(), rest.trim().into()].into());
     match kind {
         "body" if rest.is_empty() => two("json", ""),
         "header" | "cookie" if !rest.trim().is_empty() => two(kind, rest),
+        "regex" if !rest.is_empty() => regex_groups(table, key, rest).map(|_| [kind.into(), rest.into()].into()),
+        "css" => {
+            let split = rest.rsplit_once(" @").filter(|(_, attribute)| !attribute.contains([']', '"', '\'']));
+            let (selector, attribute) = split.unwrap_or((rest, ""));
+            css(table, key, selector.trim(), attribute.trim())
+        }
         "text" => match rest.split_once('*') {
             Some((before, after)) if !before.is_empty() => Some(["text".into(), before.into(), after.into()].into()),
             _ => {
                 let help = format!(
                     "write what stands around it, with a star in its place: `{name} = 'text name=\"csrf\" value=\"*\"'`"
                 );
-                table.error("take", format!("`{text}` does not say where `{name}` is"), help);
+                table.error(key, format!("`{text}` does not say where `{name}` is"), help);
                 None
             }
         },
@@ -32,9 +120,9 @@ pub(super) fn from_plan(table: &Table<'_>, name: &str, text: &str) -> Option<Dat
         _ => {
             let pointer = text.trim_start_matches(['$', '.']).replace('.', "/");
             let help = format!(
-                "write a JSON pointer, `/{pointer}`, or `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`"
+                "write a JSON pointer, `/{pointer}`, or `css SELECTOR`, `regex PATTERN`, `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`"
             );
-            table.error("take", format!("`{text}` does not say where `{name}` is"), help);
+            table.error(key, format!("`{text}` does not say where `{name}` is"), help);
             None
         }
     }
@@ -50,4 +138,9 @@ pub(super) fn is_secret(name: &Datum, place: &Datum) -> bool {
         _ => "",
     };
     is_secret_name(source) || name.text().is_some_and(is_secret_name)
+}
+
+/// Whether the client needs a random number to take from this place.
+pub(super) fn is_random(place: &Datum) -> bool {
+    place.items().last().and_then(|options| options.get("match")?.text()) == Some("random")
 }

@@ -23,10 +23,26 @@ pub(super) enum PlaceholderStyle {
     Segment,
     /// A whole address or path, as a server names it in `Location` or in a link.
     Address,
+    /// A name in quotes in the head of a part of an upload.
+    Quoted,
 }
 
 fn parse(text: &str, style: impl Fn(Placeholder<'_>) -> PlaceholderStyle) -> Template<(String, PlaceholderStyle)> {
-    Template::parse(text, DoubledBraces::Escape, |found| Some((found.name().to_string(), style(found))))
+    let text = with_random_placeholders(text);
+    Template::parse(&text, DoubledBraces::Escape, |found| Some((found.name().to_string(), style(found))))
+}
+
+/// Spells `{random 1..9}` as `{random.1..9}`, which has the syntax of a placeholder.
+pub(super) fn with_random_placeholders(text: &str) -> String {
+    let mut spelt = text.to_string();
+    for (at, word) in text.match_indices("{random ") {
+        let (range, after) = text[at + word.len()..].split_once('}').unwrap_or_default();
+        let is_range = range.contains("..") && range.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | '-'));
+        if is_range && !(text[..at].ends_with('{') && after.starts_with('}')) {
+            spelt.replace_range(at..at + word.len(), "{random.");
+        }
+    }
+    spelt
 }
 
 impl StepTemplate {
@@ -35,18 +51,36 @@ impl StepTemplate {
         StepTemplate(parse(text, |_| PlaceholderStyle::Escaped(Escape::None)))
     }
 
+    /// Text without placeholders.
+    pub(super) fn literal(text: &str) -> StepTemplate {
+        let mut template = Template::default();
+        template.push_text(text);
+        StepTemplate(template)
+    }
+
+    /// The name of a part of an upload, or of its file.
+    pub(super) fn quoted(text: &str) -> StepTemplate {
+        StepTemplate(parse(text, |_| PlaceholderStyle::Quoted).escape_texts(write_quoted))
+    }
+
     /// Header lines.
     pub(super) fn headers(lines: &str) -> StepTemplate {
         StepTemplate(parse(lines, |found| PlaceholderStyle::Escaped(Escape::in_headers(found.before()))))
     }
 
-    /// A path. A placeholder at its beginning holds a path itself.
+    /// A path. A placeholder at its beginning or in the host of a URL holds an address itself.
     pub(super) fn path(text: &str) -> StepTemplate {
         let is_segment = |before: &str, after: &str| {
             before.ends_with('/') && !before.contains('?') && (after.is_empty() || after.starts_with(['/', '?']))
         };
         let style = |found: Placeholder<'_>| match found.before() {
             "" => PlaceholderStyle::Address,
+            before
+                if before.split_once("://").is_some_and(|(_, host)| !host.contains(['/', '?']))
+                    && !before.starts_with('/') =>
+            {
+                PlaceholderStyle::Address
+            }
             before if is_segment(before, found.after()) => PlaceholderStyle::Segment,
             _ => PlaceholderStyle::Escaped(Escape::Url),
         };
@@ -106,6 +140,7 @@ impl StepTemplate {
     pub(super) fn value(&self, lookup: Lookup<'_, '_>) -> Datum {
         match self.whole().map(lookup) {
             Some(Some(Replacement::Value(value))) => value.clone(),
+            Some(Some(Replacement::Made(value))) => value,
             Some(None) => Datum::Nil,
             _ => typed(&self.render(lookup)),
         }
@@ -114,11 +149,17 @@ impl StepTemplate {
     /// The text with its placeholders filled in.
     pub(super) fn render(&self, lookup: Lookup<'_, '_>) -> String {
         let mut out = String::new();
-        self.0.render(&mut out, |out, (name, style)| match lookup(name).unwrap_or(Replacement::Value(&Datum::Nil)) {
+        self.render_into(&mut out, lookup);
+        out
+    }
+
+    /// Appends the same to `out`.
+    pub(super) fn render_into(&self, out: &mut String, lookup: Lookup<'_, '_>) {
+        self.0.render(out, |out, (name, style)| match lookup(name).unwrap_or(Replacement::Value(&Datum::Nil)) {
             Replacement::Value(value) => put(out, value, *style),
+            Replacement::Made(value) => put(out, &value, *style),
             Replacement::Verbatim(text) => out.push_str(&text),
         });
-        out
     }
 }
 
@@ -126,6 +167,8 @@ impl StepTemplate {
 pub(super) enum Replacement<'v> {
     /// A value, which is escaped.
     Value(&'v Datum),
+    /// A built-in value, which is escaped too.
+    Made(Datum),
     /// Text as it is: what the history shows instead of a secret.
     Verbatim(String),
 }
@@ -156,8 +199,14 @@ fn put(out: &mut String, value: &Datum, style: PlaceholderStyle) {
         PlaceholderStyle::Escaped(Escape::JsonValue) => out.push_str(&value.to_string()),
         PlaceholderStyle::Escaped(escape) => escape.write(out, &plain_text(value)),
         PlaceholderStyle::Segment => Escape::Url.write(out, &plain_text(value)),
+        PlaceholderStyle::Quoted => write_quoted(out, &plain_text(value)),
         PlaceholderStyle::Address => write_address(out, plain_text(value).trim().split('#').next().unwrap_or_default()),
     }
+}
+
+/// Escapes as browsers do.
+fn write_quoted(out: &mut String, text: &str) {
+    out.push_str(&text.replace('"', "%22").replace('\r', "%0D").replace('\n', "%0A"));
 }
 
 /// Escapes what cannot stand in a request line.

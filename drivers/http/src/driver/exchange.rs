@@ -62,6 +62,14 @@ impl Exchange for RoutingExchange {
         self.for_function_mut(invocation.request.function).begin(invocation);
     }
 
+    fn extra_endpoints(&self) -> usize {
+        self.steps.extra_endpoints()
+    }
+
+    fn first_node(&self, invocation: &Invocation, node: NodeId) -> Result<NodeId, String> {
+        self.for_function(invocation.request.function).first_node(invocation, node)
+    }
+
     fn set_time(&mut self, now: Time) {
         self.steps.set_time(now);
     }

@@ -30,7 +30,7 @@ pub struct ProtocolClient<E> {
     idle: Vec<usize>,
     streams: usize,
     make_exchange: Option<Box<dyn FnMut() -> E + Send>>,
-    /// By node.
+    /// By node, and then by further host.
     links: Vec<Link>,
     replies: Replies,
     /// The effects of an exchange, before they are translated.
@@ -48,13 +48,14 @@ enum Link {
 impl<E: Exchange> ProtocolClient<E> {
     /// A client of `nodes` servers, with one operation in flight.
     pub fn new(nodes: usize, settings: ProtocolSettings, exchange: E) -> Self {
+        let links = (0..nodes + exchange.extra_endpoints()).map(|_| Link::Http1).collect();
         ProtocolClient {
             settings,
             exchanges: vec![(HttpClient::new(nodes, exchange), None)],
             idle: vec![0],
             streams: 1,
             make_exchange: None,
-            links: (0..nodes).map(|_| Link::Http1).collect(),
+            links,
             replies: Replies::new(),
             scratch: Effects::default(),
             now: Time::ZERO,
@@ -75,7 +76,8 @@ impl<E: Exchange> ProtocolClient<E> {
 
     fn idle_exchange(&mut self) -> Option<usize> {
         self.idle.pop().or_else(|| {
-            self.exchanges.push((HttpClient::new(self.links.len(), self.make_exchange.as_mut()?()), None));
+            let nodes = self.links.len() - self.extra_endpoints();
+            self.exchanges.push((HttpClient::new(nodes, self.make_exchange.as_mut()?()), None));
             Some(self.exchanges.len() - 1)
         })
     }
@@ -242,6 +244,10 @@ impl<E: Exchange> Client for ProtocolClient<E> {
             self.call(0, effects, |client, effects| client.timer(now, timer, effects));
         }
         self.deliver(now, effects);
+    }
+
+    fn extra_endpoints(&self) -> usize {
+        self.exchanges[0].0.extra_endpoints()
     }
 
     fn concurrency(&self) -> usize {

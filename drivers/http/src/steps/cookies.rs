@@ -8,6 +8,7 @@
 //! often expect a proxy in front of them that ends TLS.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::Time;
@@ -18,6 +19,10 @@ use url::Url;
 /// The cookies that a user has, oldest first.
 pub(super) struct CookieJar {
     cookies: Vec<StoredCookie>,
+    /// The session that they belong to, if it outlasts an iteration.
+    session: Option<i64>,
+    /// The cookies of the user's other sessions.
+    parked: BTreeMap<Option<i64>, Vec<StoredCookie>>,
     /// When the run began, in seconds of the Unix epoch.
     start: i64,
     now: Time,
@@ -39,12 +44,27 @@ const MAX_AGE_SECONDS: i64 = 400 * 86_400;
 
 impl CookieJar {
     pub(super) fn starting_at(unix_seconds: u64) -> CookieJar {
-        CookieJar { cookies: Vec::new(), start: unix_seconds as i64, now: Time::ZERO, stored: 0 }
+        CookieJar {
+            cookies: Vec::new(),
+            session: None,
+            parked: BTreeMap::new(),
+            start: unix_seconds as i64,
+            now: Time::ZERO,
+            stored: 0,
+        }
     }
 
     pub(super) fn set_time(&mut self, now: Time) {
         self.now = now;
         self.cookies.retain(|stored| stored.expires > now);
+    }
+
+    /// Puts the cookies aside, and takes up those of another session.
+    pub(super) fn switch_to(&mut self, session: Option<i64>) {
+        if session != self.session {
+            let cookies = std::mem::replace(&mut self.cookies, self.parked.remove(&session).unwrap_or_default());
+            self.parked.insert(std::mem::replace(&mut self.session, session), cookies);
+        }
     }
 
     pub(super) fn clear(&mut self) {

@@ -34,9 +34,12 @@ impl<'a> ResponseBody<'a> {
         self.text.contains(text) || (self.is_markup && decode_html_entities(&*self.text).contains(text))
     }
 
-    /// The text between two others; without `after`, up to the next white space.
-    pub(super) fn between(&self, before: &str, after: &str) -> Option<Datum> {
-        let start = self.text.find(before)? + before.len();
+    /// Each text between two others; without `after`, up to the next white space.
+    pub(super) fn between(&self, before: &str, after: &str) -> impl Iterator<Item = Datum> {
+        self.text.match_indices(before).map_while(move |(at, _)| self.text_from(at + before.len(), after))
+    }
+
+    fn text_from(&self, start: usize, after: &str) -> Option<Datum> {
         let (above, rest) = self.text.split_at(start);
         let end =
             if after.is_empty() { rest.find(char::is_whitespace).unwrap_or(rest.len()) } else { rest.find(after)? };
@@ -54,9 +57,21 @@ impl<'a> ResponseBody<'a> {
         self.json().cloned().unwrap_or_else(|| self.text.trim().into())
     }
 
-    /// What a JSON pointer (RFC 6901) points at.
-    pub(super) fn at(&self, pointer: &str) -> Option<Datum> {
-        pointer.split('/').skip(1).try_fold(self.json()?, crate::text::json_child).cloned()
+    /// What a JSON pointer (RFC 6901) points at. `*` stands for every item of a list, and for every
+    /// value of an object that has no such key.
+    pub(super) fn all_at(&self, pointer: &str) -> Vec<Datum> {
+        let mut found = Vec::from_iter(self.json());
+        for segment in pointer.split('/').skip(1) {
+            for value in std::mem::take(&mut found) {
+                match crate::text::json_child(value, segment) {
+                    None if segment == "*" => {
+                        found.extend(value.items().iter().chain(value.pairs().iter().map(|it| &it.1)))
+                    }
+                    child => found.extend(child),
+                }
+            }
+        }
+        found.into_iter().cloned().collect()
     }
 
     fn json(&self) -> Option<&Datum> {

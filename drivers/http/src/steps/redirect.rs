@@ -1,12 +1,26 @@
 //! Builds the request that follows a redirect, as the Fetch standard specifies ("HTTP-redirect
-//! fetch"). No request leaves for a server that is not one of our nodes.
+//! fetch"). No request leaves for a server that is neither a node nor a further host of the plan.
 
 use std::fmt::Write as _;
 
 use base::NodeId;
-use url::{Host, Position, Url};
+use plan::secret::is_secret_name;
+use url::{Host, Origin, Position, Url};
 
 use crate::http;
+
+/// The servers that steps may contact: the nodes, and after them the further hosts of the plan.
+pub(super) struct KnownServers {
+    /// The `host:port` of each.
+    pub hosts: Vec<String>,
+    pub further: Vec<Origin>,
+}
+
+impl KnownServers {
+    pub(super) fn nodes(&self) -> usize {
+        self.hosts.len() - self.further.len()
+    }
+}
 
 /// One request of a step.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +35,7 @@ pub(super) struct StepRequest {
     headers: Vec<String>,
     /// The step's own cookies: `name=value`.
     cookies: Vec<String>,
-    pub body: String,
+    pub body: Vec<u8>,
     /// How many redirects have led here.
     pub redirects: usize,
 }
@@ -47,6 +61,17 @@ impl StepRequest {
             }
         }
         hop
+    }
+
+    /// The server that an absolute URL names, if it is a known one. `self.node` is where the request
+    /// goes otherwise.
+    pub(super) fn server_of(&self, url: &Url, servers: &KnownServers) -> Option<NodeId> {
+        let nodes = &servers.hosts[..servers.nodes()];
+        let further = servers.further.iter().position(|origin| *origin == url.origin());
+        let further = further.map(|place| NodeId((nodes.len() + place) as u16));
+        let is_on_node = self.node.index() < nodes.len();
+        let same = || (is_on_node && is_server(url, self.authority(&servers.hosts))).then_some(self.node);
+        further.or_else(same).or_else(|| node_of(url, nodes))
     }
 
     /// The value of `Host`.
@@ -77,11 +102,23 @@ impl StepRequest {
     }
 
     /// The request that follows a redirect; `None` if it leads to another site.
-    pub(super) fn follow(&self, status: u16, location: &str, hosts: &[String]) -> Option<StepRequest> {
-        let url = self.url(hosts)?.join(location).ok()?;
+    pub(super) fn follow(&self, status: u16, location: &str, servers: &KnownServers) -> Option<StepRequest> {
+        let (hosts, mut here) = (&servers.hosts, self.url(&servers.hosts)?);
+        let origin = self.node.index().checked_sub(servers.nodes()).map(|further| &servers.further[further]);
+        if let Some(origin) = origin {
+            here = Url::parse(&format!("{}{}", origin.ascii_serialization(), self.path)).ok()?;
+        }
+        let url = here.join(location).ok()?;
         let mut next = StepRequest { path: target(&url).into(), redirects: self.redirects + 1, ..self.clone() };
-        if !is_server(&url, self.authority(hosts)) {
-            (next.node, next.host) = (node_of(&url, hosts)?, None);
+        let is_relative = Url::parse(location).is_err() && url.origin() == here.origin();
+        next.node = if is_relative { self.node } else { self.server_of(&url, servers)? };
+        if !is_relative && (next.node != self.node || !is_server(&url, self.authority(hosts))) {
+            next.host = None;
+        }
+        // Credentials do not follow to another site.
+        if next.node != self.node && next.node.max(self.node).index() >= servers.nodes() {
+            next.headers.retain(|line| !is_secret_name(line.split(':').next().unwrap_or_default()));
+            next.cookies.clear();
         }
         let becomes_get = match status {
             301 | 302 => self.method == "POST",
@@ -89,7 +126,7 @@ impl StepRequest {
             _ => false,
         };
         if becomes_get {
-            (next.method, next.body) = ("GET".into(), String::new());
+            (next.method, next.body) = ("GET".into(), Vec::new());
             next.headers.retain(|line| !line.to_ascii_lowercase().starts_with("content-"));
         }
         Some(next)
@@ -152,10 +189,27 @@ mod tests {
         ["127.0.0.1:80".to_string(), "127.0.0.1:81".to_string()]
     }
 
+    fn servers() -> KnownServers {
+        KnownServers { hosts: hosts().into(), further: Vec::new() }
+    }
+
+    #[test]
+    fn redirects_reach_further_hosts_without_credentials() {
+        let further = vec![Url::parse("https://login.test").unwrap().origin()];
+        let servers = KnownServers { hosts: vec!["127.0.0.1:80".into(), "login.test".into()], further };
+        let hop = StepRequest::first(["GET", "/", "Authorization: a\r\nCookie: b=c\r\nAccept: d\r\n", ""], "");
+        let there = hop.follow(302, "https://login.test:443/in", &servers).unwrap();
+        assert_eq!((there.node, &*there.header_lines(&[])), (NodeId(1), "Accept: d\r\n"));
+        let next = |location| there.follow(302, location, &servers).map(|next| next.node.0);
+        let locations = ["form", "//login.test/a", "http://127.0.0.1/back", "http://login.test/"];
+        assert_eq!(locations.map(next), [Some(1), Some(1), Some(0), None]);
+    }
+
     #[test]
     fn redirects_stay_on_our_own_nodes() {
         let hop = StepRequest::first(["GET", "/a/b/c?d=e", "Host: shop.test\r\n", ""], "");
-        let follow = |location| hop.follow(302, location, &hosts()).map(|next| next.url(&hosts()).unwrap().to_string());
+        let follow =
+            |location| hop.follow(302, location, &servers()).map(|next| next.url(&hosts()).unwrap().to_string());
         for (location, expected) in [
             ("/x?y=1#z", "http://shop.test/x?y=1"),
             ("../x y/ü", "http://shop.test/a/x%20y/%C3%BC"),
@@ -175,8 +229,8 @@ mod tests {
     fn methods_and_bodies_change_as_in_browsers() {
         let after = |method, status| {
             let hop = StepRequest::first([method, "/", "Content-Type: a/b\r\n", "x"], "");
-            let next = hop.follow(status, "/next", &hosts()).unwrap();
-            format!("{} {}{}", next.method, next.header_lines(&[]), next.body)
+            let next = hop.follow(status, "/next", &servers()).unwrap();
+            format!("{} {}{}", next.method, next.header_lines(&[]), next.body.escape_ascii())
         };
         assert_eq!([after("POST", 301), after("POST", 302), after("PUT", 303)], ["GET "; 3]);
         assert_eq!(after("PUT", 302), "PUT Content-Type: a/b\r\nx");

@@ -1,0 +1,92 @@
+//! Tests setup, `once` steps, loops, polls, uploads and further hosts, with `examples/sessions`.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
+use serde_json::Value;
+
+use crate::bench::{Bench, with_settings};
+
+const PLAN: &str = "examples/sessions/plan.toml";
+
+/// How often each step succeeded, and how many iterations were begun and completed.
+fn counts(results: &Value) -> (Vec<u64>, [Option<u64>; 2]) {
+    let steps = results["steps"].as_array().expect("steps").iter().filter_map(|step| step["operations"]["ok"].as_u64());
+    (steps.collect(), ["begun", "completed"].map(|name| results["scenarios"][0][name].as_u64()))
+}
+
+#[test]
+fn users_log_in_once_on_threads_on_agents_and_in_virtual_time() {
+    testkit::require!(&["python3"]);
+    let (bench, mut digests) = (Bench::new(), Vec::new());
+    for setting in ["client.threads=2", "load.agents=['local', 'local']", "testbed=virtual", "testbed=virtual"] {
+        let (code, results) = bench.run_example("sessions/plan", 1, &[setting]);
+        assert_eq!(code, 0, "{setting}: {}", results["reasons"]);
+        assert_eq!(counts(&results), (vec![4, 4, 12, 36, 12, 36], [Some(12); 2]), "{setting}");
+        assert!(results["notes"].to_string().contains("never sent, and so not checked: `visit: report a shortage`"));
+        digests.extend((setting == "testbed=virtual").then(|| bench.digest()));
+    }
+    assert_eq!(digests[0], digests[1]);
+    let secrets = ["d41c0ffee5ecret", "c5rf-9a8b7c6d", "app-secret", "YXBwOmFwcC1zZWNyZXQ", "iVBORw0KGgo", "IHDR"];
+    let mut grep = std::process::Command::new("grep");
+    grep.args(["-rl", "--exclude-dir=nodes"]).args(secrets.iter().flat_map(|secret| ["-e", secret]));
+    assert_eq!(String::from_utf8_lossy(&grep.arg(bench.path("runs")).output().unwrap().stdout), "");
+}
+
+#[test]
+fn a_poll_that_never_holds_is_a_failed_check() {
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
+    let (code, results) =
+        bench.run_example("sessions/plan", 1, &["testbed=virtual", "workload.scenario[0].step[5].max_tries=2"]);
+    assert_eq!((code, counts(&results).1), (1, [Some(12), Some(0)]));
+    assert!(results["anomalies"].to_string().contains("`until` did not hold in 2 tries"), "{}", results["anomalies"]);
+}
+
+#[test]
+fn a_trial_shows_one_pass_and_a_failed_setup_ends_the_run() {
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
+    bench.assize_in_root(&["try", PLAN]).expect(0).says(&[
+        "step `setup: POST /token`",
+        "took token = \"[redacted]\"",
+        "took items = [\"tea\",\"mate\",\"cocoa\"]",
+        "skipped `report a shortage`: `{stock} < 1` is false (`5` < `1`)",
+        "not yet: json {\"/state\":\"done\"}",
+        "checked json {\"/id\":\"tea\"}",
+    ]);
+    let wrong = with_settings(&["run", PLAN], &["workload.setup[0].basic_auth.user=other"]);
+    bench.assize_in_root(&wrong).refuses(69, &["`setup: POST /token` failed", "status 401"]);
+}
+
+/// Gives every request this response, and returns the server's origin.
+fn serve(response: String) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let origin = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+            let _ = (&stream).write_all(response.as_bytes());
+        }
+    });
+    origin
+}
+
+#[test]
+fn only_the_hosts_of_the_plan_are_contacted() {
+    let host = serve("HTTP/1.0 200 OK\r\nContent-Length: 5\r\n\r\nhello".into());
+    let node = serve(format!("HTTP/1.0 302 Found\r\nLocation: {host}/in\r\nContent-Length: 0\r\n\r\n"));
+    let bench = Bench::new();
+    let plan = format!(
+        "system = {{ endpoints = ['{node}'], settle = '0s' }}\nload = {{ profile = 'closed', processes = 1, count = 2 }}\n\
+         [workload]\nkind = 'scenario'\nhosts = ['{host}']\nvars.base = '{}'\n[[workload.scenario]]\n\
+         step = [{{ request = 'GET /', check.text = 'hello' }}, {{ request = 'GET http://{{base}}/', check.text = 'hello' }}]",
+        host.trim_start_matches("http://")
+    );
+    bench.write("plan.toml", &plan);
+    bench.assize(&["run", "plan.toml"]).expect(0);
+    let without = ["workload.hosts=[]", "workload.scenario[0].step[0].check.text=''"];
+    bench.assize(&with_settings(&["try", "plan.toml"], &without)).says(&["is neither a node nor in `workload.hosts`"]);
+    bench.write("plan.toml", &plan.replace("http://{base}", &host));
+    bench.assize(&with_settings(&["run", "plan.toml"], &without)).refuses(65, &["is neither an endpoint nor in"]);
+}

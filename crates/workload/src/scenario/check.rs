@@ -1,0 +1,145 @@
+//! Reads `check` and `until` of a step: what its response must be.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use history::Datum;
+use plan::{FromValue, Item, Scalar, Table, ValueError};
+
+use super::scope::PlaceholderScope;
+use super::take;
+use super::template::{Lookup, StepTemplate};
+
+/// One value, or a list of them.
+#[derive(Clone, Debug)]
+pub(super) struct OneOrMore<T>(pub Vec<T>);
+
+impl<T: FromValue> OneOrMore<T> {
+    /// The values of a setting; none if it is not set.
+    pub(super) fn read(table: &Table<'_>, key: &str) -> Vec<T> {
+        table.get::<OneOrMore<T>>(key).map_or(Vec::new(), |values| values.0)
+    }
+}
+
+impl<T: FromValue> FromValue for OneOrMore<T> {
+    fn kind() -> String {
+        format!("{}, or a list of them", T::kind())
+    }
+
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
+        let several = || Vec::<T>::from_value(item).map_err(|_| ValueError::kind::<Self>(item));
+        T::from_value(item).map(|one| vec![one]).or_else(|_| several()).map(OneOrMore)
+    }
+
+    fn literal(&self) -> String {
+        self.0.literal()
+    }
+}
+
+/// One table of `check`, or `until`.
+#[derive(Clone, Debug)]
+pub(super) struct Check {
+    pub statuses: Option<Vec<u16>>,
+    /// `text` and `not_text`.
+    texts: Vec<(&'static str, Vec<StepTemplate>)>,
+    json: Vec<(String, StepTemplate)>,
+    /// The settings without placeholders, in the form that the client reads.
+    fixed: Vec<(&'static str, Datum)>,
+}
+
+impl Check {
+    pub(super) fn from_plan(table: &Table<'_>, scope: &PlaceholderScope) -> Check {
+        let texts = ["text", "not_text"].map(|key| {
+            let texts = Vec::from_iter(OneOrMore::<String>::read(table, key).iter().map(|it| StepTemplate::plain(it)));
+            texts.iter().for_each(|text| scope.check(table, key, text));
+            (key, texts)
+        });
+        let json = table.get::<BTreeMap<String, Scalar>>("json").unwrap_or_default();
+        let json = Vec::from_iter(json.into_iter().map(|(at, is)| (at, StepTemplate::plain(&is.0))));
+        for (pointer, is) in &json {
+            scope.check(table, "json", is);
+            if !pointer.starts_with('/') {
+                let help = format!("write `\"/{pointer}\" = ...`");
+                table.error("json", format!("`{pointer}` is not a JSON pointer"), help);
+            }
+        }
+        let mut fixed = Vec::new();
+        for key in ["regex", "not_regex"] {
+            let patterns = OneOrMore::<String>::read(table, key);
+            patterns.iter().for_each(|pattern| _ = take::regex_groups(table, key, pattern));
+            fixed.extend((!patterns.is_empty()).then(|| (key, Datum::list(patterns.iter().map(|it| (&**it).into())))));
+        }
+        fixed.extend(take::source(table));
+        fixed.extend(table.get::<Duration>("within").map(|limit| ("within_ns", (limit.as_nanos() as i64).into())));
+        let statuses = table.get::<OneOrMore<u16>>("status").map(|statuses| statuses.0);
+        Check { statuses, texts: texts.into_iter().filter(|(_, texts)| !texts.is_empty()).collect(), json, fixed }
+    }
+
+    pub(super) fn templates(&self) -> impl Iterator<Item = &StepTemplate> {
+        self.texts.iter().flat_map(|(_, texts)| texts).chain(self.json.iter().map(|(_, is)| is))
+    }
+
+    /// All but the statuses, in the form that the client reads.
+    pub(super) fn describe(&self, lookup: Lookup<'_, '_>) -> Vec<(&'static str, Datum)> {
+        let render = |text: &StepTemplate| Datum::from(&*text.render(lookup));
+        let texts = self.texts.iter().map(|(key, texts)| match &texts[..] {
+            [text] => (*key, render(text)),
+            texts => (*key, Datum::list(texts.iter().map(render))),
+        });
+        let mut fields = Vec::from_iter(texts.chain(self.fixed.iter().cloned()));
+        if !self.json.is_empty() {
+            fields.push(("json", Datum::map(self.json.iter().map(|(at, is)| (at.as_str(), is.value(lookup))))));
+        }
+        fields
+    }
+}
+
+/// The statuses that all checks of a step allow; `None` if no check has any.
+pub(super) fn common_statuses(table: &Table<'_>, checks: &[Check]) -> Option<Vec<u16>> {
+    let lists = checks.iter().filter_map(|check| check.statuses.clone());
+    let common = lists.reduce(|common, other| common.into_iter().filter(|it| other.contains(it)).collect())?;
+    if common.is_empty() && checks.len() > 1 {
+        table.error("check", "no status passes all of these checks", "list the statuses in one of them");
+    }
+    Some(common)
+}
+
+/// Statuses in the form that the client reads.
+pub(super) fn status_list(statuses: &[u16]) -> Datum {
+    Datum::list(statuses.iter().map(|status| Datum::from(u32::from(*status))))
+}
+
+/// A request that is repeated until a check holds.
+#[derive(Clone, Debug)]
+pub(super) struct Poll {
+    pub until: Check,
+    pub every: Duration,
+    pub max_tries: u32,
+}
+
+impl Poll {
+    pub(super) fn from_plan(table: &Table<'_>, scope: &PlaceholderScope) -> Option<Poll> {
+        let (every, max_tries) = (table.get("every"), table.get::<u32>("max_tries"));
+        let Some(until) = table.table("until") else {
+            for key in ["every", "max_tries"].into_iter().filter(|key| table.keys().contains(key)) {
+                table.error(key, format!("`{key}` is for polling"), "add `until = { status = 200 }`, or take it out");
+            }
+            return None;
+        };
+        if until.keys().is_empty() {
+            table.error("until", "`until` checks nothing", "write it like `{ json = { \"/state\" = \"done\" } }`");
+        }
+        if max_tries == Some(0) {
+            table.error("max_tries", "a poll needs at least one try", "choose 1 or more");
+        }
+        if table.keys().contains(&"means") {
+            table.error(
+                "means",
+                "a poll is many requests, so it cannot be one operation",
+                "read again in the next step",
+            );
+        }
+        let until = Check::from_plan(&until, scope);
+        Some(Poll { until, every: every.unwrap_or(Duration::from_secs(1)), max_tries: max_tries.unwrap_or(20) })
+    }
+}

@@ -1,0 +1,248 @@
+//! Reads the steps of a scenario as a tree of blocks: requests, pauses and groups, each with its
+//! conditions and its loop.
+
+use std::time::Duration;
+
+use plan::template::is_name;
+use plan::{DurationRange, Scalar, Share, Table};
+
+use super::check::OneOrMore;
+use super::condition::Condition;
+use super::headers::SharedSettings;
+use super::scope::PlaceholderScope;
+use super::step::Step;
+use super::take;
+use super::template::StepTemplate;
+use crate::StepName;
+use crate::percentiles::latency_limits;
+
+/// Groups nest at most this deep.
+const MAX_DEPTH: usize = 32;
+
+/// One table `step` of a plan, or a whole scenario.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Block {
+    pub name: String,
+    /// The number of its request among the steps of the script.
+    pub step: Option<usize>,
+    /// The numbers of the blocks of a group.
+    pub children: Vec<usize>,
+    pub choose: Option<Choice>,
+    pub once: bool,
+    pub conditions: Vec<Condition>,
+    pub chance: Option<f64>,
+    /// The least and the most passes.
+    pub repeat: Option<(i64, i64)>,
+    pub while_conditions: Vec<Condition>,
+    /// The name of the item, and the list.
+    pub for_each: Option<(String, StepTemplate)>,
+    /// The values that each pass begins by setting.
+    pub set: Vec<(String, StepTemplate)>,
+    /// The pause after each pass.
+    pub think: Option<DurationRange>,
+}
+
+/// Which one step of a group runs.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Choice {
+    Random,
+    InTurn,
+}
+
+impl Block {
+    fn from_plan(name: String, table: &Table<'_>, scope: &mut PlaceholderScope) -> Block {
+        let conditions = read_conditions(table, "if", scope);
+        let mut lists = assignments(table, "for_each", scope);
+        let repeat = read_repeat(table);
+        if lists.len() + usize::from(repeat.is_some()) > 1 {
+            table.error("for_each", "a step has one loop: one list, or `repeat`", "put it into a group with the other");
+        }
+        Block {
+            name,
+            once: table.get("once").unwrap_or(false),
+            conditions,
+            chance: table.get::<Share>("chance").map(|share| share.0),
+            repeat,
+            while_conditions: read_conditions(table, "while", scope),
+            for_each: lists.pop(),
+            set: assignments(table, "set", scope),
+            think: table.get("think"),
+            ..Block::default()
+        }
+    }
+
+    pub(super) fn is_loop(&self) -> bool {
+        self.repeat.is_some() || self.for_each.is_some() || !self.while_conditions.is_empty()
+    }
+
+    /// Whether a user may go past it.
+    fn is_optional(&self) -> bool {
+        let has_condition = !(self.conditions.is_empty() && self.while_conditions.is_empty());
+        has_condition || self.chance.is_some() || self.for_each.is_some() || self.repeat.is_some_and(|it| it.0 == 0)
+    }
+
+    /// The names that it gives values, with the templates of those.
+    pub(super) fn assignments(&self) -> impl Iterator<Item = &(String, StepTemplate)> {
+        self.for_each.iter().chain(&self.set)
+    }
+
+    pub(super) fn templates(&self) -> impl Iterator<Item = &StepTemplate> {
+        let sides = self.conditions.iter().chain(&self.while_conditions).flat_map(|condition| &condition.sides);
+        sides.chain(self.assignments().map(|(_, value)| value))
+    }
+
+    /// The pause after a pass, for a random number in `[0, 1)`.
+    pub(super) fn pause(&self, random: f64) -> Duration {
+        self.think.map_or(Duration::ZERO, |think| think.min + think.max.saturating_sub(think.min).mul_f64(random))
+    }
+}
+
+/// When a step is sent, by the blocks around it.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct StepSchedule {
+    /// A condition, a chance or an empty loop may skip it in every iteration.
+    pub is_optional: bool,
+    /// Each user sends it once, which may be in the warm-up.
+    pub is_once: bool,
+}
+
+/// Reads the steps of one scenario, and adds them to those of the script.
+pub(super) struct FlowReader<'a, 's> {
+    pub scenario: &'a str,
+    pub scope: PlaceholderScope<'s>,
+    pub blocks: &'a mut Vec<Block>,
+    /// `None` for a step with an error.
+    pub steps: &'a mut Vec<Option<Step>>,
+    /// The names of its requests so far.
+    pub names: Vec<String>,
+    /// The values that steps with `once` give a user.
+    pub kept_values: Vec<String>,
+    /// The placeholders that those steps use.
+    pub used_once: Vec<String>,
+}
+
+impl FlowReader<'_, '_> {
+    /// Reads a list of steps, and returns the numbers of their blocks.
+    pub(super) fn read_all(
+        &mut self,
+        tables: &[Table<'_>],
+        shared: &SharedSettings,
+        outer: StepSchedule,
+    ) -> Vec<usize> {
+        (1..).zip(tables).map(|(number, table)| self.read(number, table, shared, outer)).collect()
+    }
+
+    fn read(&mut self, number: usize, table: &Table<'_>, shared: &SharedSettings, outer: StepSchedule) -> usize {
+        let mut block = Block::from_plan(step_name(number, table), table, &mut self.scope);
+        let is_optional = outer.is_optional || block.is_optional();
+        let schedule = StepSchedule { is_optional, is_once: outer.is_once || block.once };
+        let has = |key| table.keys().contains(&key);
+        if has("step") {
+            self.read_group(&mut block, table, shared, schedule);
+        } else if has("request") || !(has("think") || has("set")) {
+            self.read_request(&mut block, table, shared, schedule);
+        } else if !block.while_conditions.is_empty() && block.think.is_none() {
+            table.error("while", "this loop neither sends a request nor pauses", "add a `request`, or `think`");
+        }
+        if schedule.is_once {
+            self.kept_values.extend(block.assignments().map(|(name, _)| name.clone()));
+            self.used_once.extend(block.templates().flat_map(StepTemplate::placeholders).map(str::to_string));
+        }
+        self.blocks.push(block);
+        self.blocks.len() - 1
+    }
+
+    fn read_group(&mut self, block: &mut Block, table: &Table<'_>, shared: &SharedSettings, mut inner: StepSchedule) {
+        let tables = table.tables("step");
+        let error = match () {
+            () if table.keys().contains(&"request") => Some(("has a `request` and steps", "make the request a step")),
+            () if tables.is_empty() => Some(("has no steps", "add one, or take the group out")),
+            () if table.path().matches(".step[").count() > MAX_DEPTH => Some(("is nested too deep", "32 is the limit")),
+            () => None,
+        };
+        if let Some((message, help)) = error {
+            table.error("", format!("the group `{}` {message}", block.name), help);
+            return table.give_up();
+        }
+        block.choose = table.choice("choose", &[("random", Choice::Random), ("in-turn", Choice::InTurn)]);
+        inner.is_optional |= block.choose.is_some();
+        block.children = self.read_all(&tables, &shared.with(table, &self.scope.with_later_values()), inner);
+    }
+
+    fn read_request(&mut self, block: &mut Block, table: &Table<'_>, shared: &SharedSettings, schedule: StepSchedule) {
+        // Reports and exports tell steps apart by their names.
+        let numbered = (2..).map(|number| format!("{} ({number})", block.name));
+        let unused = std::iter::once(block.name.clone()).chain(numbered).find(|name| !self.names.contains(name));
+        block.name = unused.unwrap_or_default();
+        self.names.push(block.name.clone());
+        let name =
+            StepName { scenario: self.scenario.into(), step: block.name.clone(), objectives: latency_limits(table) };
+        let step = Step::from_plan(name, table, shared, &self.scope).map(|step| step.scheduled(schedule));
+        self.scope.add(&take::names(table));
+        if let Some(step) = step.as_ref().filter(|_| schedule.is_once) {
+            self.kept_values.extend(step.takes.iter().cloned());
+            self.used_once.extend(step.placeholders().map(str::to_string));
+        }
+        block.step = Some(self.steps.len());
+        self.steps.push(step);
+    }
+}
+
+/// These steps and all below them, each with its name.
+pub(super) fn flatten<'d>(tables: &[Table<'d>]) -> Vec<(String, Table<'d>)> {
+    let with_children = |(number, table): (usize, &Table<'d>)| {
+        let children = if table.keys().contains(&"step") { flatten(&table.tables("step")) } else { Vec::new() };
+        std::iter::once((step_name(number, table), table.clone())).chain(children)
+    };
+    (1..).zip(tables).flat_map(with_children).collect()
+}
+
+/// The values that these steps and those below them take or set, each with the name of its step.
+pub(super) fn defined_values(tables: &[Table<'_>]) -> Vec<(String, String)> {
+    let of_step = |(step, table): (String, Table<'_>)| {
+        let keys = ["take", "set", "for_each"].into_iter().filter(|key| table.keys().contains(key));
+        Vec::from_iter(keys.flat_map(|key| table.section(key).keys()).map(|name| (name.to_string(), step.clone())))
+    };
+    flatten(tables).into_iter().flat_map(of_step).collect()
+}
+
+fn step_name(number: usize, table: &Table<'_>) -> String {
+    table.get("name").or_else(|| table.get("request")).unwrap_or_else(|| format!("step {number}"))
+}
+
+/// A condition may ask for a value that a later step takes, as in a loop.
+fn read_conditions(table: &Table<'_>, key: &str, scope: &PlaceholderScope) -> Vec<Condition> {
+    let texts = OneOrMore::<String>::read(table, key);
+    let conditions = Vec::from_iter(texts.iter().filter_map(|text| Condition::from_plan(table, key, text)));
+    for side in conditions.iter().flat_map(|condition| &condition.sides) {
+        scope.with_later_values().check(table, key, side);
+    }
+    conditions
+}
+
+/// Reads a table of names and values, and adds the names to the scope.
+fn assignments(table: &Table<'_>, key: &str, scope: &mut PlaceholderScope) -> Vec<(String, StepTemplate)> {
+    let section = table.section(key);
+    let read = |name: &str| {
+        if !is_name(name) {
+            section.error(name, format!("`{name}` cannot be written in braces"), "take letters, digits, `_` and `-`");
+        }
+        let value = StepTemplate::plain(&section.get::<Scalar>(name)?.0);
+        scope.check(&section, name, &value);
+        scope.add(&[name.to_string()]);
+        Some((name.to_string(), value))
+    };
+    section.keys().into_iter().filter_map(read).collect()
+}
+
+fn read_repeat(table: &Table<'_>) -> Option<(i64, i64)> {
+    let Scalar(text) = table.get("repeat")?;
+    let (min, max) = text.split_once("..").unwrap_or((&text, &text));
+    let range = min.trim().replace('_', "").parse().ok().zip(max.trim().replace('_', "").parse().ok());
+    let range = range.filter(|(min, max)| 0 <= *min && min <= max);
+    if range.is_none() {
+        table.error("repeat", format!("`{text}` is no number of passes"), "write it like `3` or `\"2..5\"`");
+    }
+    range
+}

@@ -1,0 +1,367 @@
+//! One virtual user: walks through the blocks of its scenario from request to request.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use base::{Time, mix};
+use history::{Answer, Datum, ErrorKind, Invocation};
+
+use super::condition::Condition;
+use super::flow::{Block, Choice};
+use super::script::Script;
+use super::step::StepPosition;
+use super::template::{StepTemplate, Values};
+use super::values::{Bindings, between};
+use super::{LAST_MARK, POLL_PENDING};
+use crate::mix::unit;
+
+/// After this many moves through blocks without a request, a user pauses for at least
+/// [`IDLE_PAUSE`], and twice as long each further time. So a loop that sends nothing cannot keep
+/// the load thread busy.
+const MAX_IDLE_MOVES: u32 = 2000;
+const IDLE_PAUSE: Duration = Duration::from_millis(100);
+const MAX_IDLE_PAUSE: Duration = Duration::from_secs(5);
+
+/// A user, and its iteration if one is under way.
+#[derive(Clone, Debug, Default)]
+pub(super) struct User {
+    /// The operation index of the iteration.
+    pub index: Option<u64>,
+    pub values: Values,
+    /// The taken values that the history has in another form.
+    pub redacted: Values,
+    /// The data and the row that it has for this iteration, and those that it keeps for good.
+    pub rows: Vec<(usize, usize)>,
+    pub kept_rows: Vec<(usize, usize)>,
+    /// How long it pauses before it goes on.
+    pub pause: Duration,
+    /// What it did without a request, if a trial wants to know.
+    pub notes: Option<Vec<String>>,
+    pub now: Time,
+    /// The step that it sends next; `None` while it has to [advance](User::advance).
+    pub step: Option<usize>,
+    iteration: Iteration,
+    /// The blocks that it is in, the innermost last.
+    stack: Vec<Frame>,
+    /// How many iterations it has begun.
+    iterations: u64,
+    idle_moves: u32,
+    idle_pause: Duration,
+    /// The `once` blocks that are done.
+    done: BTreeSet<usize>,
+    /// How often each group with `choose = "in-turn"` has chosen.
+    turns: BTreeMap<usize, usize>,
+    /// By scenario: the values of `once` steps, and their recorded forms.
+    kept: BTreeMap<usize, [Values; 2]>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Iteration {
+    scenario: usize,
+    began: Time,
+    /// The seed of all users.
+    seed: u64,
+    /// How many random numbers it has drawn.
+    draws: u64,
+    requests: u64,
+    /// The tries of the current poll so far.
+    tries: u32,
+    /// The steps that failed or failed a check.
+    failures: u32,
+    /// Whether a step got no answer, or an unexpected status.
+    has_error: bool,
+}
+
+/// A block that a user is in.
+#[derive(Clone, Debug)]
+struct Frame {
+    block: usize,
+    /// The pass of its loop, from 1; 0 before the first.
+    pass: u64,
+    passes: u64,
+    /// The list of `for_each`.
+    items: Datum,
+    /// The children that this pass has yet to run.
+    children: std::ops::Range<usize>,
+    /// The failures of the iteration when the block was entered.
+    failures: u32,
+}
+
+impl User {
+    /// Begins an iteration with these values, beside those that it has kept.
+    pub(super) fn begin(&mut self, script: &Script, scenario: usize, index: u64, seed: u64, values: Values) {
+        (self.index, self.step, self.values, self.redacted) = (Some(index), None, values, script.redacted.clone());
+        if let Some([values, redacted]) = self.kept.remove(&scenario) {
+            self.values.extend(values);
+            self.redacted.extend(redacted);
+        }
+        self.iteration = Iteration { scenario, began: self.now, seed, ..Iteration::default() };
+        self.iterations += 1;
+        self.stack.clear();
+        self.enter(script, script.scenarios[scenario].root);
+    }
+
+    /// Ends the iteration, if there is one.
+    pub(super) fn leave(&mut self, script: &Script) {
+        let names = &script.scenarios[self.iteration.scenario].kept_values;
+        if self.index.take().is_some() && !names.is_empty() {
+            let kept = |values: &mut Values| names.iter().filter_map(|name| values.remove_entry(name)).collect();
+            self.kept.insert(self.iteration.scenario, [kept(&mut self.values), kept(&mut self.redacted)]);
+        }
+        self.step = None;
+    }
+
+    /// Goes on to the next request or to the end of the iteration, and adds up the pauses on the way.
+    pub(super) fn advance(&mut self, script: &Script) {
+        while self.step.is_none() {
+            let Some(frame) = self.stack.last_mut() else { return self.leave(script) };
+            let block = &script.blocks[frame.block];
+            if self.idle_moves == MAX_IDLE_MOVES {
+                self.idle_pause = (2 * self.idle_pause).clamp(IDLE_PAUSE, MAX_IDLE_PAUSE);
+                (self.idle_moves, self.pause) = (0, self.pause.max(self.idle_pause));
+                return;
+            }
+            self.idle_moves += 1;
+            match frame.children.next() {
+                Some(child) => self.enter(script, block.children[child]),
+                None => self.next_pass(script, block),
+            }
+        }
+    }
+
+    /// The operation of its next step.
+    pub(super) fn invocation(&self, script: &Script, step: usize) -> Invocation {
+        let scenario = &script.scenarios[self.iteration.scenario];
+        let is_first = self.iteration.requests == 0;
+        let position = StepPosition {
+            session: scenario.keeps_cookies.then_some(self.iteration.scenario),
+            is_first,
+            marks_first: is_first && !scenario.is_linear,
+            tries: self.iteration.tries,
+        };
+        script.steps[step].invocation(step as u32, &self.bindings(script), position)
+    }
+
+    /// Takes in the answer to its step and goes on. Marks the answer if it completes the iteration.
+    pub(super) fn complete(&mut self, script: &Script, answer: &mut Answer) {
+        let Some(number) = self.step else { return };
+        let step = &script.steps[number];
+        (self.idle_moves, self.idle_pause, self.pause) = Default::default();
+        self.iteration.requests += 1;
+        if let Some(poll) = step.poll.as_ref().filter(|_| answer.completion.result == POLL_PENDING) {
+            (self.iteration.tries, self.pause) = (self.iteration.tries + 1, poll.every);
+            self.iteration.draws += 1;
+            return;
+        }
+        let has_all_values = self.store_taken(answer) == step.takes.len();
+        let is_wrong = answer.completion.error == ErrorKind::Unexpected;
+        self.iteration.failures += u32::from(is_wrong || !answer.is_ok());
+        self.iteration.has_error |= !answer.completion.is_answer();
+        // Later steps depend on a login or a poll, so there a failed check counts as an error.
+        let is_needed = step.schedule.is_once || step.poll.is_some();
+        let has_failed = !answer.is_ok() || !has_all_values || (is_wrong && is_needed);
+        (self.step, self.iteration.tries) = (None, 0);
+        if has_failed && !step.continues_on_error {
+            self.note(|| format!("the iteration ends, because `{}` failed", step.name.step));
+            self.think(script);
+            return self.leave(script);
+        }
+        self.advance(script);
+        let is_complete = self.index.is_none() && !self.iteration.has_error && answer.is_ok();
+        if is_complete && !script.scenarios[self.iteration.scenario].is_linear {
+            let duration = Datum::from(self.now.since(self.iteration.began).as_nanos() as i64);
+            answer.body = with_field(&answer.body, LAST_MARK, &duration);
+        }
+    }
+
+    /// Whether its next request repeats a poll.
+    pub(super) fn is_polling(&self) -> bool {
+        self.step.is_some() && self.iteration.tries > 0
+    }
+
+    /// Stores the values of an answer, and returns how many there are.
+    fn store_taken(&mut self, answer: &Answer) -> usize {
+        let taken = answer.body.get("took").map_or(&[][..], Datum::pairs);
+        let recorded = answer.body.recorded().get("took");
+        for (name, value) in taken.iter().filter_map(|(name, value)| Some((name.text()?, value))) {
+            let recorded = recorded.and_then(|recorded| recorded.get(name)).filter(|recorded| *recorded != value);
+            self.store(name, value.clone(), recorded.cloned());
+        }
+        taken.len()
+    }
+
+    fn store(&mut self, name: &str, value: Datum, recorded: Option<Datum>) {
+        self.values.insert(name.to_string(), value);
+        match recorded {
+            Some(recorded) => self.redacted.insert(name.to_string(), recorded),
+            None => self.redacted.remove(name),
+        };
+    }
+
+    /// Stores a value that comes from a template. It is as secret as those that it is made of.
+    fn assign(&mut self, script: &Script, name: &str, value: Datum, source: &StepTemplate) {
+        let is_hidden = script.secrets.contains(name) || source.placeholders().any(|it| self.redacted.contains_key(it));
+        self.store(name, value, is_hidden.then_some(Datum::Nil));
+    }
+
+    /// Enters a block, unless it is skipped.
+    fn enter(&mut self, script: &Script, number: usize) {
+        let block = &script.blocks[number];
+        if block.once && self.done.contains(&number) {
+            return self.note(|| format!("skipped `{}`: it runs once, and is done", block.name));
+        }
+        if !self.all_hold(script, &block.conditions, || format!("skipped `{}`", block.name)) {
+            return;
+        }
+        if let Some(chance) = block.chance.filter(|chance| unit(self.draw()) >= *chance) {
+            return self.note(|| format!("skipped `{}`: its chance is {:.0}%", block.name, chance * 100.0));
+        }
+        let items = block.for_each.as_ref().map(|(_, list)| as_list(self.evaluate(script, list)));
+        let passes = match (block.repeat, &items) {
+            (Some((min, max)), _) => between(min, max, self.draw()) as u64,
+            (None, Some(items)) => items.items().len() as u64,
+            (None, None) if block.is_loop() => u64::MAX,
+            (None, None) => 1,
+        };
+        if passes == 0 {
+            self.note(|| format!("skipped `{}`: its loop has no pass", block.name));
+        }
+        let (items, failures) = (items.unwrap_or_default(), self.iteration.failures);
+        self.stack.push(Frame { block: number, pass: 0, passes, items, children: 0..0, failures });
+    }
+
+    /// Ends the pass through the innermost block, and begins another or leaves the block.
+    fn next_pass(&mut self, script: &Script, block: &Block) {
+        self.think(script);
+        let Some(frame) = self.stack.last_mut() else { return };
+        frame.pass += 1;
+        let Frame { block: number, pass, passes, failures, .. } = *frame;
+        let item = frame.items.items().get(pass as usize - 1).cloned();
+        if let (Some(item), Some((name, list))) = (item, &block.for_each) {
+            self.assign(script, name, item, list);
+        }
+        let ends = || format!("the loop `{}` ends before pass {pass}", block.name);
+        if pass > passes || !self.all_hold(script, &block.while_conditions, ends) {
+            if block.once && self.iteration.failures == failures {
+                self.done.insert(number);
+            }
+            return drop(self.stack.pop());
+        }
+        for (name, template) in &block.set {
+            let value = self.evaluate(script, template);
+            self.assign(script, name, value, template);
+        }
+        let children = self.children_of_pass(script, number);
+        self.stack.last_mut().into_iter().for_each(|frame| frame.children = children.clone());
+        self.step = block.step;
+        self.iteration.draws += 1;
+    }
+
+    fn children_of_pass(&mut self, script: &Script, number: usize) -> std::ops::Range<usize> {
+        let block = &script.blocks[number];
+        let choice = match block.choose {
+            None => return 0..block.children.len(),
+            Some(Choice::Random) => self.draw() as usize,
+            Some(Choice::InTurn) => *self.turns.entry(number).and_modify(|turn| *turn += 1).or_default(),
+        };
+        let child = choice % block.children.len();
+        self.note(|| format!("`{}` chose `{}`", block.name, script.blocks[block.children[child]].name));
+        child..child + 1
+    }
+
+    /// Adds the pause after a pass through the innermost block.
+    fn think(&mut self, script: &Script) {
+        let Some(frame) = self.stack.last().filter(|frame| frame.pass > 0) else { return };
+        let block = &script.blocks[frame.block];
+        if block.think.is_none() {
+            return;
+        }
+        let random = match block.step.filter(|_| script.scenarios[self.iteration.scenario].is_linear) {
+            Some(step) => mix(self.iteration.seed ^ 2, mix(self.index.unwrap_or(0), step as u64)),
+            None => self.draw(),
+        };
+        let pause = block.pause(unit(random));
+        self.pause = self.pause.saturating_add(pause);
+        self.note(|| format!("a run would pause here for {:.2} s", pause.as_secs_f64()));
+    }
+
+    /// `consequence` says what happens if one of the conditions is false.
+    fn all_hold(&mut self, script: &Script, conditions: &[Condition], consequence: impl Fn() -> String) -> bool {
+        if conditions.is_empty() {
+            return true;
+        }
+        self.iteration.draws += 1;
+        let bindings = self.bindings(script);
+        let Some(failed) = conditions.iter().find(|it| !it.holds(&|name| bindings.real(name))) else { return true };
+        if self.notes.is_some() {
+            bindings.rewind();
+            let values = failed.render(&|name| bindings.shown(name));
+            self.note(|| format!("{}: `{}` is false ({values})", consequence(), failed.text));
+        }
+        false
+    }
+
+    fn evaluate(&mut self, script: &Script, template: &StepTemplate) -> Datum {
+        self.iteration.draws += 1;
+        let bindings = self.bindings(script);
+        template.value(&|name| bindings.real(name))
+    }
+
+    fn draw(&mut self) -> u64 {
+        self.iteration.draws += 1;
+        self.random()
+    }
+
+    fn random(&self) -> u64 {
+        mix(mix(self.iteration.seed ^ 3, self.index.unwrap_or(0)), self.iteration.draws)
+    }
+
+    /// The values at the end of its pause.
+    pub(super) fn bindings<'a>(&'a self, script: &'a Script) -> Bindings<'a> {
+        let innermost = self.stack.iter().rfind(|frame| script.blocks[frame.block].is_loop());
+        Bindings {
+            own: &self.values,
+            shared: &script.shared,
+            redacted: &self.redacted,
+            secrets: &script.secrets,
+            calendar: script.calendar,
+            now: self.now,
+            ahead: self.pause,
+            iteration: self.iterations,
+            pass: innermost.map_or(1, |frame| frame.pass),
+            seed: self.random(),
+            draws: Cell::new(0),
+            date: Cell::new(None),
+        }
+    }
+
+    fn note(&mut self, text: impl FnOnce() -> String) {
+        if let Some(notes) = &mut self.notes {
+            notes.push(text());
+        }
+    }
+}
+
+/// Nothing is an empty list, a text may be a list in JSON, and any other value is one item.
+fn as_list(value: Datum) -> Datum {
+    match (&value, value.text().map(Datum::parse)) {
+        (Datum::List(_), _) => value,
+        (_, Some(Ok(list @ Datum::List(_)))) => list,
+        _ if value.is_nil() || value.text() == Some("") => Datum::list([]),
+        _ => Datum::list([value]),
+    }
+}
+
+/// The body of an answer with one more field, also in its recorded form.
+fn with_field(body: &Datum, name: &str, value: &Datum) -> Datum {
+    let extended = |body: &Datum| {
+        let pairs = body.pairs().iter().filter(|(key, _)| !key.is_nil()).cloned();
+        Datum::map(pairs.chain([(name.into(), value.clone())]))
+    };
+    if std::ptr::eq(body, body.recorded()) {
+        extended(body)
+    } else {
+        extended(body).recorded_as(extended(body.recorded()))
+    }
+}

@@ -1,0 +1,126 @@
+//! Finds the value of a placeholder for one user: its own values, those that all users share, and
+//! the built-in ones such as `{uuid}` and `{now}`.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use base::{Seed, Time, mix};
+use history::Datum;
+
+use super::secrets::SecretPlaceholders;
+use super::template::{Replacement, Values};
+
+/// Turns the time of a run into the time since the Unix epoch.
+pub type Calendar = fn(Time) -> Duration;
+
+/// The calendar of a run in virtual time, which always begins at the same instant.
+pub(super) fn virtual_calendar(now: Time) -> Duration {
+    Duration::from_secs(1_907_766_400) + now.since(Time::ZERO)
+}
+
+/// A value that exists without being taken. A plan's own value of the same name wins.
+#[derive(Clone, Copy)]
+pub(super) enum BuiltIn {
+    Uuid,
+    Now,
+    NowSeconds,
+    NowMillis,
+    Random(i64, i64),
+    Iteration,
+    Loop,
+}
+
+impl BuiltIn {
+    /// Templates spell `{random 1..9}` as `random.1..9`.
+    pub(super) fn from_name(name: &str) -> Option<BuiltIn> {
+        Some(match name {
+            "uuid" => BuiltIn::Uuid,
+            "now" => BuiltIn::Now,
+            "now.s" => BuiltIn::NowSeconds,
+            "now.ms" => BuiltIn::NowMillis,
+            "iteration" => BuiltIn::Iteration,
+            "loop" => BuiltIn::Loop,
+            _ => {
+                let (min, max) = name.strip_prefix("random.")?.split_once("..")?;
+                let (min, max) = (min.trim().parse().ok()?, max.trim().parse().ok()?);
+                (min <= max).then_some(BuiltIn::Random(min, max))?
+            }
+        })
+    }
+}
+
+/// Everything that placeholders stand for at one moment.
+pub(super) struct Bindings<'a> {
+    pub own: &'a Values,
+    /// Variables, constants, and what the setup took.
+    pub shared: &'a Values,
+    /// The taken values that the history has in another form.
+    pub redacted: &'a Values,
+    pub secrets: &'a SecretPlaceholders,
+    pub calendar: Calendar,
+    pub now: Time,
+    /// The pause that lies between now and the use of the values.
+    pub ahead: Duration,
+    pub iteration: u64,
+    /// The pass of the innermost loop.
+    pub pass: u64,
+    pub seed: u64,
+    /// How many random values were made of the seed.
+    pub draws: Cell<u64>,
+    /// The calendar is read once, so that a request and its record agree.
+    pub date: Cell<Option<Duration>>,
+}
+
+impl<'a> Bindings<'a> {
+    /// The value that is sent.
+    pub(super) fn real(&self, name: &str) -> Option<Replacement<'a>> {
+        match self.stored(name) {
+            Some(value) => Some(Replacement::Value(value)),
+            None => Some(Replacement::Made(self.built_in(BuiltIn::from_name(name)?))),
+        }
+    }
+
+    /// The value that is recorded: a secret keeps its placeholder.
+    pub(super) fn shown(&self, name: &str) -> Option<Replacement<'a>> {
+        // Also for a secret, so that both forms draw the same random values.
+        let real = self.real(name);
+        let is_hidden = self.secrets.contains(name) || self.redacted.contains_key(name);
+        if is_hidden { Some(Replacement::Verbatim(format!("{{{name}}}"))) } else { real }
+    }
+
+    pub(super) fn stored(&self, name: &str) -> Option<&'a Datum> {
+        self.own.get(name).or_else(|| self.shared.get(name))
+    }
+
+    /// The next random values repeat those so far.
+    pub(super) fn rewind(&self) {
+        self.draws.set(0);
+    }
+
+    fn built_in(&self, built_in: BuiltIn) -> Datum {
+        let random = || mix(self.seed, self.draws.replace(self.draws.get() + 1));
+        match built_in {
+            BuiltIn::Uuid => Datum::from(&*crate::records::uuid(&mut Seed(random()).rng())),
+            BuiltIn::Random(min, max) => between(min, max, random()).into(),
+            BuiltIn::NowSeconds => (self.date().as_secs() as i64).into(),
+            BuiltIn::NowMillis => (self.date().as_millis() as i64).into(),
+            BuiltIn::Now => {
+                let time = jiff::Timestamp::from_millisecond(self.date().as_millis() as i64).unwrap_or_default();
+                Datum::from(&*format!("{time:.3}"))
+            }
+            BuiltIn::Iteration => (self.iteration as i64).into(),
+            BuiltIn::Loop => (self.pass as i64).into(),
+        }
+    }
+
+    fn date(&self) -> Duration {
+        let date = self.date.get().unwrap_or_else(|| (self.calendar)(self.now).saturating_add(self.ahead));
+        self.date.set(Some(date));
+        date
+    }
+}
+
+/// A number from `min` to `max`, both included.
+pub(super) fn between(min: i64, max: i64, random: u64) -> i64 {
+    min.wrapping_add_unsigned(max.abs_diff(min).checked_add(1).map_or(random, |count| random % count))
+}

@@ -1,0 +1,179 @@
+//! Takes values from a response, and applies the checks of a step to it.
+
+use std::time::Duration;
+
+use history::Datum;
+
+use super::cookies::CookieJar;
+use super::page::{self, ResponseBody};
+use super::patterns::{css_matches, regex_matches};
+use super::redact::Redactor;
+use super::{pairs, words};
+
+/// The final response of a step.
+pub(super) struct StepResponse<'a> {
+    pub status: u16,
+    pub headers: &'a [(String, String)],
+    pub page: ResponseBody<'a>,
+    pub jar: &'a CookieJar,
+    /// Since the first request of the step.
+    pub elapsed: Duration,
+}
+
+/// What a step takes, by name; `None` where it is not there.
+pub(super) type Taken = Vec<(Datum, Option<Datum>)>;
+
+impl StepResponse<'_> {
+    pub(super) fn take(&self, step: &Datum) -> Taken {
+        let nonempty = step.get("nonempty").map_or(&[][..], Datum::items);
+        let take = |(name, place): &(Datum, Datum)| {
+            let will_do = |value: &Datum| !(nonempty.contains(name) && (value.is_nil() || value.text() == Some("")));
+            let found = self.find(place, step).filter(will_do);
+            (name.clone(), found.or_else(|| option(place, "default").cloned()))
+        };
+        pairs(step, "take").iter().map(take).collect()
+    }
+
+    fn find(&self, place: &Datum, step: &Datum) -> Option<Datum> {
+        let choice = option(place, "match").unwrap_or(&Datum::Integer(1));
+        let mut found = self.matches(place, choice.integer().map_or(usize::MAX, |number| number as usize));
+        let position = match choice.text() {
+            _ if found.is_empty() => return None,
+            Some("all") => return Some(Datum::list(found)),
+            // One number for the whole step, so that values of one row are taken together.
+            Some(_) => step.get("random")?.integer()? as usize % found.len(),
+            None => (choice.integer()? as usize).checked_sub(1)?,
+        };
+        (position < found.len()).then(|| found.swap_remove(position))
+    }
+
+    /// At least the first `limit` values at a place.
+    fn matches(&self, place: &Datum, limit: usize) -> Vec<Datum> {
+        let page = &self.page;
+        match words(place)[..] {
+            ["json", ""] => vec![page.whole()],
+            ["json", pointer] => page.all_at(pointer),
+            ["header", name] => {
+                let named = self.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
+                named.map(|(_, value)| Datum::from(&**value)).collect()
+            }
+            ["cookie", name] => self.jar.newest(name).map(Datum::from).into_iter().collect(),
+            ["text", before, after] => page.between(before, after).take(limit).collect(),
+            ["css", selector, attribute] => {
+                css_matches(selector, attribute, &page.text, limit).iter().map(|text| Datum::from(&**text)).collect()
+            }
+            ["regex", pattern] => {
+                let group = option(place, "group").and_then(Datum::integer).map(|group| group as usize);
+                let headers = option(place, "in").map(|_| self.header_lines());
+                let text = headers.as_deref().unwrap_or(&page.text);
+                regex_matches(pattern, group, text, limit).into_iter().map(Datum::from).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The first check of a step that fails, or the first value that is missing, in words.
+    pub(super) fn first_mismatch(&self, step: &Datum, taken: &Taken, redactor: &Redactor) -> Option<String> {
+        let others = items(step, "checks").iter().zip(items(step.recorded(), "checks"));
+        let mut checks = [(step, step.recorded())].into_iter().chain(others);
+        if let Some(wrong) = checks.find_map(|(check, shown)| self.mismatch(check, shown, redactor)) {
+            return Some(wrong);
+        }
+        let ((name, place), _) = pairs(step, "take").iter().zip(taken).find(|(_, (_, value))| value.is_none())?;
+        let number = option(place, "match").and_then(Datum::integer).map(|number| format!(" (match {number})"));
+        let place = match words(place)[..] {
+            ["json", pointer] => format!("value at `{pointer}`"),
+            ["text", before, after] => format!("text `{before}*{after}`"),
+            ["css", selector, ""] => format!("element `{selector}`"),
+            ["css", selector, attribute] => format!("element `{selector}` with `{attribute}`"),
+            ["regex", pattern] => format!("match of `{pattern}`"),
+            ref other => other.join(" "),
+        } + &number.unwrap_or_default();
+        Some(format!("there is no {place} for `{}`: {}", name.text().unwrap_or_default(), redactor.excerpt(&self.page)))
+    }
+
+    /// Why one check fails, its statuses apart. `shown` is the same check without secrets.
+    pub(super) fn mismatch(&self, check: &Datum, shown: &Datum, redactor: &Redactor) -> Option<String> {
+        self.text_mismatch(check, shown, redactor).or_else(|| self.json_mismatch(check, shown, redactor)).or_else(
+            || {
+                let limit = Duration::from_nanos(check.get("within_ns")?.integer()? as u64);
+                (self.elapsed > limit)
+                    .then(|| format!("expected the answer within {limit:?}, not {:.1?}", self.elapsed))
+            },
+        )
+    }
+
+    fn text_mismatch(&self, check: &Datum, shown: &Datum, redactor: &Redactor) -> Option<String> {
+        const RULES: [(&str, bool, &str); 4] = [
+            ("text", true, "does not contain"),
+            ("not_text", false, "contains"),
+            ("regex", true, "does not match"),
+            ("not_regex", false, "matches"),
+        ];
+        let headers = check.get("in").map(|_| self.header_lines());
+        RULES.into_iter().find_map(|(key, is_wanted, verb)| {
+            let is_found = |text: &str| match &headers {
+                _ if key.ends_with("regex") => {
+                    !regex_matches(text, Some(0), headers.as_deref().unwrap_or(&self.page.text), 1).is_empty()
+                }
+                Some(headers) => headers.contains(text),
+                None => self.page.contains(text),
+            };
+            let fails = |text: &Datum| is_found(text.text().unwrap_or_default()) != is_wanted;
+            let text = items(shown, key).get(items(check, key).iter().position(fails)?).and_then(Datum::text);
+            let text = text.unwrap_or_default();
+            Some(match headers {
+                Some(_) => format!("the head of the answer {verb} `{text}`"),
+                None => format!("the answer {verb} `{text}`: {}", redactor.excerpt(&self.page)),
+            })
+        })
+    }
+
+    fn json_mismatch(&self, check: &Datum, shown: &Datum, redactor: &Redactor) -> Option<String> {
+        pairs(check, "json").iter().zip(pairs(shown, "json")).find_map(|((pointer, expected), (_, shown))| {
+            let pointer = pointer.text().unwrap_or_default();
+            let found = self.page.all_at(pointer);
+            let found = match found.first() {
+                _ if found.iter().any(|found| page::alike(found, expected)) => return None,
+                Some(_) if shown != expected => "another value".to_string(),
+                Some(found) => format!("`{}`", redactor.text(&found.to_string())),
+                None => "nothing".to_string(),
+            };
+            Some(format!("expected `{shown}` at `{pointer}`, found {found}"))
+        })
+    }
+
+    fn header_lines(&self) -> String {
+        self.headers.iter().flat_map(|(name, value)| [name, ": ", value, "\n"]).collect()
+    }
+}
+
+/// Whether a step looks at the body of its answer.
+pub(super) fn needs_body(step: &Datum) -> bool {
+    let reads_body = |check: &Datum| {
+        check.pairs().iter().any(|(key, _)| match key.text() {
+            Some("text" | "not_text" | "regex" | "not_regex") => check.get("in").is_none(),
+            key => key == Some("json"),
+        })
+    };
+    let takes_from_body = |(_, place): &(Datum, Datum)| {
+        !matches!(place.items().first().and_then(Datum::text), Some("header" | "cookie"))
+            && option(place, "in").is_none()
+    };
+    [step].into_iter().chain(items(step, "checks")).chain(step.get("until")).any(reads_body)
+        || pairs(step, "take").iter().any(takes_from_body)
+}
+
+/// The options of a place are a map at its end.
+fn option<'a>(place: &'a Datum, name: &str) -> Option<&'a Datum> {
+    place.items().last()?.get(name)
+}
+
+/// A field that is one value or a list.
+fn items<'a>(check: &'a Datum, name: &str) -> &'a [Datum] {
+    match check.get(name) {
+        Some(Datum::List(items)) => items,
+        Some(one) => std::slice::from_ref(one),
+        None => &[],
+    }
+}
