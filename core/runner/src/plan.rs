@@ -99,7 +99,8 @@ impl RunPlan {
 
     /// The options of the load engine for the system at this site.
     pub fn engine_options(&self, site: &Site) -> EngineOptions {
-        let (settings, servers) = (&self.client, self.system.servers(site));
+        let (settings, mut servers) = (&self.client, self.system.servers(site));
+        servers.transcript = self.tap.as_ref().map(|tap| tap.transcript());
         // Built in advance, because the engine's factory may not borrow the system.
         let groups = settings.connections.unwrap_or(settings.processes).min(settings.processes) as u32;
         let tapped = |client| if let Some(tap) = &self.tap { tap.wrap(client) } else { client };

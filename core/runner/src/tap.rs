@@ -61,6 +61,8 @@ pub(crate) struct Tap(Arc<Mutex<Recording>>);
 struct Recording {
     /// Those of the current operation.
     transfers: Vec<Transfer>,
+    /// The client reports the current operation as text, so its bytes are left out.
+    is_transcribed: bool,
     exchanges: Vec<Exchange>,
 }
 
@@ -70,7 +72,20 @@ impl Tap {
         Box::new(TappedClient { inner, tap: self.clone(), unconsumed: Vec::new() })
     }
 
+    /// For clients of binary protocols.
+    pub(crate) fn transcript(&self) -> sut::Transcript {
+        let tap = self.clone();
+        Arc::new(move |node, is_request, text| {
+            let mut recording = tap.lock();
+            if !std::mem::replace(&mut recording.is_transcribed, true) {
+                recording.transfers.clear();
+            }
+            recording.transfers.push(Transfer { node, is_request, bytes: text.to_vec() });
+        })
+    }
+
     pub(crate) fn take_transfers(&self) -> Vec<Transfer> {
+        self.lock().is_transcribed = false;
         std::mem::take(&mut self.lock().transfers)
     }
 
@@ -88,8 +103,9 @@ impl Tap {
     }
 
     fn record(&self, node: NodeId, is_request: bool, bytes: &[u8]) {
-        let transfers = &mut self.lock().transfers;
+        let Recording { transfers, is_transcribed, .. } = &mut *self.lock();
         match transfers.last_mut() {
+            _ if *is_transcribed => {}
             Some(last) if (last.node, last.is_request) == (node, is_request) => last.bytes.extend_from_slice(bytes),
             _ if bytes.is_empty() => {}
             _ => transfers.push(Transfer { node, is_request, bytes: bytes.to_vec() }),

@@ -48,7 +48,7 @@ pub fn handshake_after(
 /// # Errors
 /// If the certificate cannot be read.
 pub fn for_driver(tls: Tls, system: &System, site: &Site) -> io::Result<Tls> {
-    let tls = tls.with_preamble(system.driver.tls_preamble()).with_alpn(system.driver.alpn());
+    let tls = tls.with_preamble(system.driver.tls_preamble()).with_alpn(system.driver.alpn(), system.nodes());
     match system.driver.client_certificate(&system.servers(site)) {
         Some(files) => tls.with_certificate(&files.cert, &files.key),
         None => Ok(tls),

@@ -130,7 +130,7 @@ pub trait Driver: Send + Sync {
         None
     }
 
-    /// The protocol that servers must agree to in the TLS handshake (ALPN), such as `h2`.
+    /// The protocol that nodes must agree to in the TLS handshake (ALPN), such as `h2`.
     fn alpn(&self) -> Option<&'static str> {
         None
     }
@@ -186,13 +186,18 @@ pub struct Servers<'a> {
     pub info: &'a DeploymentInfo,
     /// The other servers that scenarios may contact.
     pub further_hosts: &'a [FurtherHost],
+    /// Set in a trial. A client of a binary protocol reports its messages here.
+    pub transcript: Option<Transcript>,
 }
+
+/// Takes a message as text, with its node and whether it is a request.
+pub type Transcript = Arc<dyn Fn(NodeId, bool, &[u8]) + Send + Sync>;
 
 impl<'a> Servers<'a> {
     /// The nodes of a deployment at a site.
     pub fn new(deployment: &'a dyn Deployment, site: &'a Site) -> Servers<'a> {
         let (endpoints, hosts) = (deployment.endpoints(site), deployment.hosts(site));
-        Servers { site, endpoints, hosts, info: deployment.info(), further_hosts: &[] }
+        Servers { site, endpoints, hosts, info: deployment.info(), further_hosts: &[], transcript: None }
     }
 
     /// Where a node listens, by the name of the port.

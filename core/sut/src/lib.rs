@@ -28,7 +28,7 @@ mod system;
 mod template;
 
 pub use deployment::{CLIENT_PORT, Deployment, DeploymentInfo, Launch, MissingDependency, Role, Site, find_program};
-pub use driver::{ClientCertificate, Driver, MakeProgram, Servers, TlsSettings, WorkloadNeeds};
+pub use driver::{ClientCertificate, Driver, MakeProgram, Servers, TlsSettings, Transcript, WorkloadNeeds};
 pub use error::RunError;
 pub use fixture::Fixture;
 pub use further_host::FurtherHost;

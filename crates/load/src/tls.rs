@@ -47,6 +47,8 @@ pub struct Tls {
     preamble: Preamble,
     /// The endpoints that are reached without TLS.
     plain: Vec<usize>,
+    /// The protocol to offer, and to how many of the endpoints.
+    alpn: Option<(&'static str, usize)>,
 }
 
 impl Tls {
@@ -100,7 +102,13 @@ impl Tls {
             ServerName::try_from(name.to_string()).map_err(|_| invalid(format!("`{host}` is not a valid server name")))
         };
         let names = hosts.iter().map(name).collect::<io::Result<_>>()?;
-        Ok(Tls { config: Arc::new(builder.with_no_client_auth()), names, preamble: Preamble::Done, plain: Vec::new() })
+        Ok(Tls {
+            config: Arc::new(builder.with_no_client_auth()),
+            names,
+            preamble: Preamble::Done,
+            plain: Vec::new(),
+            alpn: None,
+        })
     }
 
     /// The same for a protocol that begins in plain text, if a preamble is given: the client sends
@@ -113,11 +121,11 @@ impl Tls {
         }
     }
 
-    /// The same for a client that offers only this protocol (ALPN), if one is given.
+    /// The same for a client that offers only this protocol (ALPN), if one is given, to the
+    /// first `nodes` endpoints.
     #[must_use]
-    pub fn with_alpn(mut self, protocol: Option<&str>) -> Tls {
-        Arc::make_mut(&mut self.config).alpn_protocols = protocol.into_iter().map(Vec::from).collect();
-        self
+    pub fn with_alpn(self, protocol: Option<&'static str>, nodes: usize) -> Tls {
+        Tls { alpn: protocol.map(|protocol| (protocol, nodes)), ..self }
     }
 
     /// The same without TLS for the endpoints of these numbers.
@@ -179,19 +187,25 @@ impl Tls {
                 if cause == Some(&refusal) { self.lacks_protocol() } else { error }
             })?;
         }
-        if connection.alpn_protocol().is_none() && !self.config.alpn_protocols.is_empty() {
+        if connection.alpn_protocol().is_none() && self.protocol_for(node).is_some() {
             return Err(self.lacks_protocol());
         }
         Ok(())
     }
 
+    fn protocol_for(&self, node: usize) -> Option<&str> {
+        self.alpn.filter(|(_, nodes)| node < *nodes).map(|(protocol, _)| protocol)
+    }
+
     fn lacks_protocol(&self) -> io::Error {
-        let offered = self.config.alpn_protocols.concat();
-        io::Error::other(format!("it does not agree to the protocol `{}` (ALPN)", offered.escape_ascii()))
+        let (offered, _) = self.alpn.unwrap_or_default();
+        io::Error::other(format!("it does not agree to the protocol `{offered}` (ALPN)"))
     }
 
     fn connection(&self, node: usize) -> io::Result<ClientConnection> {
-        ClientConnection::new(Arc::clone(&self.config), self.names[node].clone()).map_err(io::Error::other)
+        let protocols = self.protocol_for(node).into_iter().map(Vec::from).collect();
+        ClientConnection::new_with_alpn(Arc::clone(&self.config), self.names[node].clone(), protocols)
+            .map_err(io::Error::other)
     }
 
     /// A session with a node whose bytes the caller carries.

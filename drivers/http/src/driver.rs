@@ -47,7 +47,7 @@ impl Driver for HttpDriver {
             TemplateExchange::new(self.templates.clone(), servers.hosts.clone(), servers.site.prefix.clone());
         Box::new(ProtocolClient::new(
             servers.hosts.len(),
-            self.protocols.clone(),
+            self.protocols.for_servers(servers),
             RoutingExchange {
                 templates: templates.of_process(group),
                 steps,

@@ -19,6 +19,7 @@ use std::sync::{Arc, OnceLock};
 
 use history::ErrorKind;
 use plan::Table;
+use sut::{Servers, Transcript};
 
 use crate::http::Response;
 
@@ -52,6 +53,9 @@ pub struct ProtocolSettings {
     pub schema: Option<Schema>,
     /// Whether `bytes` fields are plain text in JSON, instead of base64.
     pub text_bytes: bool,
+    /// Whether each further host uses TLS. HTTP requests to them use HTTP/1.1.
+    further_tls: Vec<bool>,
+    transcript: Option<Transcript>,
     reflected: reflection::SchemaCache,
     first_error: Arc<OnceLock<String>>,
 }
@@ -71,6 +75,13 @@ impl ProtocolSettings {
         let http2 = client.choice("protocol", &[("http1", false), ("http2", true)]).unwrap_or(has_grpc || has_proto);
         let text_bytes = client.choice("proto_bytes", &[("base64", false), ("text", true)]).unwrap_or(false);
         ProtocolSettings { http2, tls, schema, text_bytes, ..ProtocolSettings::default() }
+    }
+
+    /// The same for a client of these servers.
+    #[must_use]
+    pub fn for_servers(&self, servers: &Servers<'_>) -> ProtocolSettings {
+        let further_tls = servers.further_hosts.iter().map(|host| host.is_secure).collect();
+        ProtocolSettings { further_tls, transcript: servers.transcript.clone(), ..self.clone() }
     }
 
     /// The protocol to offer in TLS handshakes.

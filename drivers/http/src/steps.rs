@@ -7,7 +7,7 @@
 //! | `parts` | the body instead, if it has files: texts, and lists of one text in Base64 |
 //! | `absolute` | the path is a URL that must name a node or a further host |
 //! | `new_session`, `session` | the cookies of earlier operations are dropped; the number of a cookie jar that stays |
-//! | `status`, `refused` | the statuses that are expected (200 to 399 if nothing is said), and those that say that it certainly did not happen |
+//! | `status`, `refused` | the statuses that are expected (200 to 399 or gRPC's 0 if nothing is said), and those that say that it certainly did not happen |
 //! | `text`, `not_text`, `regex`, `not_regex`, `in`, `json`, `within_ns` | a check of the response; `checks` lists further ones |
 //! | `until`, `try` | the check of a poll; the number of this try and of the last. A try that is to be repeated has the result 0 |
 //! | `take` | what to take, by name: `["json", pointer]`, `["header", name]`, `["cookie", name]`, `["text", before, after]`, `["regex", pattern]`, `["css", selector, attribute]`, each perhaps with a map of options |
@@ -152,7 +152,7 @@ impl StepExchange {
 
     /// What the final response of a step means.
     fn conclude(&self, invocation: &Invocation, response: &Response) -> Answer {
-        let (step, status) = (&invocation.body, response.status);
+        let (step, status, error) = (&invocation.body, response.status, response.error_kind());
         let page = ResponseBody::new(&response.body, self.headers("content-type").next());
         let elapsed = self.now.since(self.began);
         let response = StepResponse { status, headers: &self.headers, page, jar: &self.jar, elapsed };
@@ -160,13 +160,8 @@ impl StepExchange {
         let redactor = Redactor::new(step, &self.jar, &taken);
         let is_polled_status = step.get("until").and_then(|until| lists(until, "status", status));
         let is_expected =
-            lists(step, "status", status).unwrap_or(is_polled_status.is_some() || (200..400).contains(&status));
+            lists(step, "status", status).unwrap_or(is_polled_status.is_some() || Response::is_good_status(status));
         if !is_expected && is_polled_status != Some(false) {
-            let error = match status {
-                503 => ErrorKind::Unavailable,
-                429 => ErrorKind::Overloaded,
-                _ => ErrorKind::Other,
-            };
             let excerpt = redactor.excerpt(&response.page);
             return failure(invocation, error, &format!("was answered with status {status}: {excerpt}"));
         }

@@ -239,7 +239,9 @@ impl Driver for EtcdDriver {
     fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
         let gateway = Gateway::new(servers.hosts.clone(), servers.site.prefix.clone(), self.serializable);
         let (nodes, gateway) = (servers.hosts.len(), gateway.with_login(self.login.as_ref()));
-        let Some(settings) = self.grpc.clone() else { return Box::new(HttpClient::new(nodes, gateway)) };
+        let Some(settings) = self.grpc.as_ref().map(|it| it.for_servers(servers)) else {
+            return Box::new(HttpClient::new(nodes, gateway));
+        };
         Box::new(ProtocolClient::multiplexed(nodes, settings, MAX_STREAMS, move || gateway.clone().over_grpc()))
     }
 

@@ -325,7 +325,7 @@ fn engine_options(
 
 fn tls(config: &LoadConfig<'_>, extras: &LoadExtras, targets: &[&LoadTarget]) -> std::io::Result<Tls> {
     let names: Vec<String> = targets.iter().map(|target| extras.sni.as_ref().unwrap_or(&target.host).clone()).collect();
-    let tls = Tls::new(&names, &config.authorities)?.with_alpn(extras.protocol.settings.alpn());
+    let tls = Tls::new(&names, &config.authorities)?.with_alpn(extras.protocol.settings.alpn(), names.len());
     match &extras.certificate {
         Some((cert, key)) => tls.with_certificate(cert, key),
         None => Ok(tls),

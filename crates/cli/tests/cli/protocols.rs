@@ -25,10 +25,12 @@ fn a_grpc_store_is_valid_and_its_twin_is_not() {
 }
 
 #[test]
-fn a_websocket_store_is_valid() {
+fn websocket_works_in_templates_and_scenarios() {
     require!(&[WEBSOCKETS]);
-    let (code, results) = Bench::new().run_example("grpc/websocket", 1, &[SHORT]);
-    assert_eq!(code, 0, "{results}");
+    for plan in ["grpc/websocket", "grpc/scenario"] {
+        let (code, results) = Bench::new().run_example(plan, 1, &[SHORT]);
+        assert_eq!(code, 0, "{results}");
+    }
 }
 
 #[test]
@@ -40,6 +42,7 @@ fn the_proto_file_reaches_agents_and_is_not_needed_afterwards() {
     bench.write("plan.toml", plan.split("[[faults").next().unwrap());
     bench.write("kv.proto", &format!("\u{feff}{}", read("kv.proto").replace('\n', "\r\n")));
     bench.assize(&["run", "plan.toml", "--set", "client.get.request=GRPC kv.Store/Got"]).says(&["`kv.Store/Get`?"]);
+    bench.assize(&["try", "plan.toml"]).expect(0).says(&["> GRPC /kv.Store/Put", "< status 0 OK"]);
     bench.assize(&["run", "plan.toml", "--set", "phases.load=1s", "--set", "load.agents=['local']"]).expect(0);
     std::fs::remove_file(bench.path("kv.proto")).unwrap();
     bench.assize(&["check", "runs/latest"]).expect(0);

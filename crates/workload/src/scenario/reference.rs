@@ -6,7 +6,7 @@ const REQUEST: Field = field(
     "request",
     "text",
     "required",
-    "Method and path: `GET /items/{item}`. Values are escaped, unless one is the whole path: `GET {next}`. Redirects are followed on our own nodes, unless \
+    "Method and path: `GET /items/{item}`, `GRPC package.Service/Method` or `WS /path`. Values are escaped, unless one is the whole path: `GET {next}`. Redirects are followed on our own nodes, unless \
      `check.status` is set, `refused` lists their status or `take` has the header `Location`.",
 );
 const HEADERS: Field = field(
@@ -83,6 +83,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
             field("form", "a table", "none", "The fields of a form, in place of a body."),
             TAKE,
             CHECK,
+            field("reply", "text", "any message", "Of `WS`: the response is the next message that contains this text."),
             field(
                 "refused",
                 "a status, or a list of them",

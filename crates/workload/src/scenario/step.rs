@@ -78,6 +78,7 @@ impl Step {
         let (poll, fixed) = (Poll::from_plan(table, scope), fixed_fields(table, &checks, &shared));
         let means = table.one_or_more("means");
         let means = means.iter().filter_map(|means| Meaning::from_plan(means, scope, &takes)).collect();
+        let reply = reply_header(table, request.as_ref().map(|(method, _)| &**method), scope);
         let (method, path) = request?;
         let follows_link = path
             .styled_placeholders()
@@ -87,7 +88,7 @@ impl Step {
             method,
             path,
             follows_link,
-            headers: shared.lines().split_inclusive("\r\n").map(line).collect(),
+            headers: shared.lines().split_inclusive("\r\n").map(line).chain(reply.map(|line| (line, false))).collect(),
             basic_auth: shared.basic_auth,
             body,
             checks,
@@ -251,6 +252,12 @@ fn request_line(table: &Table<'_>, request: &str) -> Option<(String, StepTemplat
     let words: Vec<&str> = spelt.split_whitespace().collect();
     let is_target = |path: &str| ["/", "{", "http://", "https://"].iter().any(|start| path.starts_with(start));
     match words[..] {
+        ["GRPC", method] if method.contains('/') && !is_target(method) => {
+            Some(("GRPC".into(), StepTemplate::path(&format!("/{method}"))))
+        }
+        [method @ ("WS-OPEN" | "WS-SEND" | "WS-CLOSE"), path] if is_target(path) => {
+            Some((method.into(), StepTemplate::path(path)))
+        }
         [method, path] | [method, path, "HTTP/1.0" | "HTTP/1.1"]
             if is_target(path) && method.bytes().all(|byte| byte.is_ascii_alphabetic()) =>
         {
@@ -258,10 +265,21 @@ fn request_line(table: &Table<'_>, request: &str) -> Option<(String, StepTemplat
         }
         _ => {
             let message = format!("`{request}` is not a request");
-            table.error("request", message, "write it like `GET /items/{item}`; a space in the path is `%20`");
+            table.error("request", message, "write it like `GET /items/{item}`, `GRPC package.Service/Method` or `WS /path`; a space in the path is `%20`");
             None
         }
     }
+}
+
+/// `reply`, as the header that the driver reads and does not send.
+fn reply_header(table: &Table<'_>, method: Option<&str>, scope: &PlaceholderScope) -> Option<StepTemplate> {
+    let text: String = table.get("reply")?;
+    if method.is_some_and(|method| method != "WS") || text.contains(char::is_control) {
+        table.error("reply", "`reply` is one line of text, and only for `WS` requests", "leave it out, or use `check`");
+    }
+    let line = StepTemplate::headers(&format!("Assize-Reply: {text}\r\n"));
+    scope.check(table, "reply", &line);
+    Some(line)
 }
 
 fn fixed_fields(table: &Table<'_>, checks: &[Check], shared: &SharedSettings) -> Vec<(&'static str, Datum)> {

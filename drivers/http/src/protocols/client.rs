@@ -10,7 +10,7 @@ use proto::{Target, TimerId, Token};
 use super::http2::Http2Link;
 use super::request::RequestText;
 use super::websocket::WebSocketLink;
-use super::{Protocol, ProtocolSettings, Replies, Reply};
+use super::{Protocol, ProtocolSettings, Replies, Reply, grpc_status_name};
 use crate::http_client::{Exchange, HttpClient};
 use crate::steps;
 
@@ -36,6 +36,8 @@ pub struct ProtocolClient<E> {
     /// The effects of an exchange, before they are translated.
     scratch: Effects,
     now: Time,
+    /// Where the last request went, for the transcript.
+    last_node: NodeId,
 }
 
 enum Link {
@@ -59,6 +61,7 @@ impl<E: Exchange> ProtocolClient<E> {
             replies: Replies::new(),
             scratch: Effects::default(),
             now: Time::ZERO,
+            last_node: NodeId(0),
         }
     }
 
@@ -113,6 +116,7 @@ impl<E: Exchange> ProtocolClient<E> {
         if let Err(reason) = self.choose_link(node, Protocol::from_method(text), effects) {
             return self.replies.push_back((exchange, Reply::NotSent(reason.into())));
         }
+        self.transcribe_request(node, text);
         match &mut self.links[node.index()] {
             Link::Http1 => effects.write(node, |buffer| buffer.extend_from_slice(text)),
             Link::Http2(link) => {
@@ -129,15 +133,21 @@ impl<E: Exchange> ProtocolClient<E> {
 
     /// Makes the node's link one for this protocol.
     fn choose_link(&mut self, node: NodeId, protocol: Protocol, effects: &mut Effects) -> Result<(), &'static str> {
-        let ProtocolSettings { http2, tls, .. } = self.settings;
+        let nodes = self.links.len() - self.extra_endpoints();
+        let further = node.index().checked_sub(nodes).and_then(|index| self.settings.further_tls.get(index));
+        let (http2, tls) = further.map_or((self.settings.http2, self.settings.tls), |tls| (false, *tls));
         let is_http2 = protocol == Protocol::Grpc || (protocol == Protocol::Http && http2);
         let link = match (protocol, &self.links[node.index()]) {
-            (Protocol::Grpc, _) if tls && !http2 => return Err("gRPC over TLS needs `client.protocol = \"http2\"`"),
+            (Protocol::Grpc, _) if tls && !http2 => {
+                return Err("gRPC over TLS needs a node, and `client.protocol = \"http2\"`");
+            }
             (Protocol::WebSocket, _) if tls && http2 => {
                 return Err("WebSocket over TLS needs `client.protocol = \"http1\"`");
             }
             (_, Link::Http2(_)) if is_http2 => return Ok(()),
-            _ if is_http2 => Link::Http2(Box::new(Http2Link::new(node, self.settings.clone()))),
+            _ if is_http2 => {
+                Link::Http2(Box::new(Http2Link::new(node, ProtocolSettings { tls, ..self.settings.clone() })))
+            }
             (Protocol::WebSocket, Link::WebSocket(_)) | (Protocol::Http, Link::Http1) => return Ok(()),
             (Protocol::WebSocket, _) => Link::WebSocket(Box::new(WebSocketLink::new(node))),
             _ => Link::Http1,
@@ -154,6 +164,7 @@ impl<E: Exchange> ProtocolClient<E> {
             if let Reply::NotSent(reason) | Reply::InDoubt(_, reason) = &reply {
                 self.settings.first_error.get_or_init(|| reason.clone());
             }
+            self.transcribe_response(&reply);
             self.call(exchange, effects, |client, effects| match reply {
                 Reply::Response { head, response, length } => {
                     client.on_translated(now, &head, &response, length, effects)
@@ -163,6 +174,25 @@ impl<E: Exchange> ProtocolClient<E> {
                 Reply::InDoubt(kind, reason) => client.on_error(Some(kind), &reason, effects),
             });
         }
+    }
+
+    /// A trial shows the bytes of HTTP/1.1 itself.
+    fn transcribe_request(&mut self, node: NodeId, text: &[u8]) {
+        self.last_node = node;
+        if let (Some(transcript), Link::Http2(_) | Link::WebSocket(_)) =
+            (&self.settings.transcript, &self.links[node.index()])
+        {
+            transcript(node, true, String::from_utf8_lossy(text).replacen(" HTTP/1.1", "", 1).as_bytes());
+        }
+    }
+
+    fn transcribe_response(&self, reply: &Reply) {
+        let (Some(transcript), Reply::Response { head, response, .. }) = (&self.settings.transcript, reply) else {
+            return;
+        };
+        let headers = head.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
+        let status = format!("status {} {}\r\n", response.status, grpc_status_name(response.status).unwrap_or(""));
+        transcript(self.last_node, false, &[status.as_bytes(), headers, &response.body].concat());
     }
 
     /// A user's WebSocket steps stay with the node of its socket, and a new session has no socket.
