@@ -226,6 +226,8 @@ impl TeamMember {
     /// Its report of the stage. That of a lost agent has only what its ticks have told.
     pub(crate) fn end(&mut self, stage: &RunningStage<'_>, agents: usize) -> StageReport {
         let StageOrder { start_ns, length, .. } = stage.order;
+        // A load that ends by a count is shorter than its limit.
+        let length = length.min(self.now().since(Time(start_ns)));
         if let Some(loss) = &mut self.results.lost {
             let sent_for = self.horizon.since(Time(start_ns)).min(length);
             let arrivals = stage.profile.asked_by(length).zip(stage.profile.asked_by(sent_for));
