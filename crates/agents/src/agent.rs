@@ -11,9 +11,7 @@ use std::time::{Duration, Instant};
 
 use base::Time;
 use history::Phase;
-use load::{
-    Control, EngineOptions, EngineTeam, Limit, OperationLog, ServerReport, Shard, Stage, StageReport, Tls, Work,
-};
+use load::{Control, EngineOptions, EngineTeam, Limit, OperationLog, Shard, Stage, Tls, Work};
 use remote::Channel;
 use workload::{Generator, LoadShape, Profile};
 
@@ -21,7 +19,7 @@ use crate::clock::{ClockBounds, ClockSample};
 use crate::job::Job;
 use crate::log::{AgentLog, Outbox};
 use crate::protocol::{
-    self, Assignment, ClockState, Counters, Inbox, Poll, PollReply, Readiness, Received, StageOrder,
+    self, Assignment, ClockState, Counters, Inbox, Poll, PollReply, Readiness, Received, StageEnd, StageOrder,
 };
 
 /// What an agent builds from its job. Everything describes the whole load, not the agent's share.
@@ -60,8 +58,6 @@ impl AgentLoad {
         }
     }
 }
-
-type StageEnd = Result<(StageReport, Vec<ServerReport>, u64), String>;
 
 /// Is an agent on the standard streams until the controller is gone. `build` gets the job, and which
 /// of the agents this is. Its error goes to the controller.

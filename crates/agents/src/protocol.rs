@@ -70,9 +70,12 @@ pub(crate) struct PollReply {
     pub ticks: Vec<(usize, Tick, Histogram)>,
     /// Since the stage began. They come with ticks, and at the end.
     pub counters: Option<Counters>,
-    /// The stage's report, that of each server, and the next unused index, once it is over.
-    pub end: Option<Result<(StageReport, Vec<load::ServerReport>, u64), String>>,
+    /// Set once the stage is over.
+    pub end: Option<StageEnd>,
 }
+
+/// The report of a stage, that of each server, and the next unused index.
+pub(crate) type StageEnd = Result<(StageReport, Vec<load::ServerReport>, u64), String>;
 
 /// What an agent knows about the controller's clock.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]

@@ -141,7 +141,7 @@ impl AgentTeam {
             if self.now().since(last_tick) >= TICK {
                 on_progress(TeamProgress::Tick(&self.tick(&stage)));
                 stage.window.clear();
-                last_tick = last_tick + TICK;
+                last_tick += TICK;
             }
         }
         Ok(self.merge_reports(&stage))
