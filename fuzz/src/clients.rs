@@ -26,6 +26,12 @@ workload.kind = 'scenario'
 name = 'page'
 step = [{ request = 'GET /a/b', take = { a = 'text value=\"*\"', b = 'header Location', c = 'cookie s' } }]
 [[workload.scenario]]
+name = 'patterns'
+[[workload.scenario.step]]
+request = 'GET /'
+until = { not_regex = 'a+b', in = 'headers' }
+take = { a = 'css p > a @href', b = { css = 'h1', match = 'all' }, c = { regex = 'v(.?)', match = 'random' }, d = '/kvs/*' }
+[[workload.scenario]]
 name = 'json'
 step = [{ request = 'POST /', take = { a = '/kvs/0/value', b = 'body' }, check = { json = { '/value' = 1 } } }]";
 

@@ -176,7 +176,9 @@ impl<'a> Journal<'a> {
 
     /// The load phase is over.
     pub fn load_ended(&mut self, report: &StageReport) {
-        self.load_lasted(report.lasted());
+        // The engines start a moment after the phase has begun.
+        let delay = self.record.load_start_ns.map(|start| report.started.since(Time(start))).unwrap_or_default();
+        self.load_lasted(delay + report.lasted());
         if self.record.stopped_ns.is_some() {
             self.record.load_length_ns = report.ended.since(report.started).as_nanos() as u64;
             if report.asked == 0 {

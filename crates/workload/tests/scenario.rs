@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use base::Seed;
+use base::{Seed, Time};
 use expect_test::{Expect, expect};
 use history::{Answer, Completion, Datum, ErrorKind, Invocation};
 use plan::Document;
@@ -45,7 +45,8 @@ means = { function = "withdraw", account = "{customers.email}", amount = "{amoun
 /// Method, path, headers and body.
 fn sent(invoked: &Invocation) -> String {
     let words = invoked.body.get("send").map_or(&[][..], Datum::items).iter().filter_map(Datum::text);
-    words.map(str::trim_end).collect::<Vec<_>>().join(" | ").replace("\r\n", " ; ")
+    let agent = concat!("User-Agent: assize/", env!("CARGO_PKG_VERSION"), "\r\n");
+    words.map(|word| word.replace(agent, "").trim_end().replace("\r\n", " ; ")).collect::<Vec<_>>().join(" | ")
 }
 
 fn answer(json: &str) -> Answer {
@@ -57,7 +58,7 @@ fn a_user_goes_through_the_steps_with_its_values() {
     let mut users = read(SHOP).unwrap_or_else(|wrong| panic!("{wrong}"));
     let log_in = users.invocation(7, 0);
     let kind = "Content-Type: application/x-www-form-urlencoded";
-    assert_eq!(sent(&log_in), format!("POST | /login | {kind} | password=a%26b&user=ann%40x.org"));
+    assert_eq!(sent(&log_in), format!("POST | /login | {kind} | user=ann%40x.org&password=a%26b"));
     users.heard(0, &log_in, &answer(r#"{"took": {"token": "t \"1\""}}"#));
     let rest = users.rest(0);
     assert_eq!((rest.then, rest.pause.as_millis()), (Some(7), 10));
@@ -83,7 +84,9 @@ fn a_user_goes_through_the_steps_with_its_values() {
 #[test]
 fn a_scenario_ends_with_an_answer_that_lacks_something_and_its_row_is_free_again() {
     let mut users = read(SHOP).unwrap_or_else(|wrong| panic!("{wrong}"));
-    let row = |invoked: &Invocation| sent(invoked).rsplit("user=").next().unwrap_or_default().to_string();
+    let row = |invoked: &Invocation| {
+        sent(invoked).split("user=").nth(1).and_then(|rest| rest.split('&').next()).unwrap_or_default().to_string()
+    };
     let first = [users.invocation(1, 0), users.invocation(2, 1)];
     assert_eq!(first.each_ref().map(row), ["ann%40x.org", "ben%40x.org"], "one user at a time");
     users.heard(0, &first[0], &answer(r#"{"wrong": "there is no value at `/token`"}"#));
@@ -277,4 +280,122 @@ fn a_plan_without_steps_says_what_is_missing() {
               = help: say what the answer means: `means = { function = "read", account = ..., value = "{balance}" }`
         "#]],
     );
+}
+
+/// What one user sends and how long it pauses, until it has begun so many iterations or sent twelve
+/// requests. `respond` gives the answer to a request.
+fn walk(plan: &str, iterations: u64, respond: impl Fn(&str) -> Answer) -> String {
+    let mut users = read(plan).unwrap_or_else(|wrong| panic!("{wrong}"));
+    let (mut lines, mut index) = (Vec::new(), 0);
+    while index < iterations && lines.len() < 12 {
+        let rest = users.prepare(index, 0, Time::ZERO).unwrap_or_else(|| {
+            let invoked = users.invocation(index, 0);
+            lines.push(sent(&invoked).trim_end_matches([' ', '|']).to_string());
+            users.heard(0, &invoked, &respond(&sent(&invoked)));
+            users.rest(0)
+        });
+        lines.extend((!rest.pause.is_zero()).then(|| format!("pause {:?}", rest.pause)));
+        index += u64::from(rest.then.is_none());
+    }
+    lines.join("\n")
+}
+
+#[test]
+fn loops_conditions_and_choices_decide_what_is_sent() {
+    let plan = r#"
+        vars = { sizes = ["s", "m"], next = 1 }
+        [[workload.scenario]]
+        step = [
+            { think = "1s" },
+            { for_each = { size = "{sizes}" }, step = [{ request = "GET /{size}/{loop}", if = "{size} != s" }] },
+            { request = "GET /page/{next}", take.next = "/next", while = ["{next} < 10", "{iteration} == 1"] },
+            { choose = "in-turn", repeat = 2, step = [{ request = "GET /a" }, { request = "GET /b" }, { request = "GET /c" }] },
+            { request = "GET /never", chance = "0%" },
+        ]"#;
+    let respond = |sent: &str| match sent.split(' ').nth(2) {
+        Some("/page/1") => answer(r#"{"took": {"next": 9}}"#),
+        Some("/page/9") => answer(r#"{"took": {"next": 10}}"#),
+        _ => answer("null"),
+    };
+    let expected = "pause 1s,/m/2,/page/1,/page/9,/a,/b,pause 1s,/m/2,/c,/a";
+    assert_eq!(walk(plan, 2, respond).replace("GET | ", "").replace('\n', ","), expected);
+}
+
+#[test]
+fn a_login_is_repeated_until_it_succeeds_and_its_token_and_row_stay() {
+    let plan = r#"
+        data.customers.file = "customers.csv"
+        headers = ["X-Id: {id}", "User-Agent:"]
+        [[workload.scenario]]
+        step = [{ once = true, request = "GET /in/{iteration}/{customers.email}", take.id = "/id" }, { request = "GET /{customers.email}" }]"#;
+    let respond = |sent: &str| match sent.split('/').nth(2) {
+        Some("1") => Completion::fail(ErrorKind::Other).into(),
+        Some(_) => answer(r#"{"took": {"id": 7}}"#),
+        None => answer("null"),
+    };
+    expect![[r#"
+        GET | /in/1/ann%40x.org
+        GET | /in/2/ann%40x.org
+        GET | /ann%40x.org | X-Id: 7
+        GET | /ann%40x.org | X-Id: 7"#]]
+    .assert_eq(&walk(plan, 3, respond));
+}
+
+#[test]
+fn a_loop_without_requests_pauses_longer_and_longer() {
+    let plan =
+        "[[workload.scenario]]\nstep = [{ while = '{user} == 0', step = [{ request = 'GET /', chance = '0%' }] }]";
+    assert!(walk(plan, 1, |_| answer("null")).starts_with("pause 100ms\npause 200ms\npause 400ms"));
+    let plan = "[[workload.scenario]]\nstep = [{ request = 'GET /', once = true }]";
+    assert!(walk(plan, u64::MAX, |_| answer("null")).ends_with("pause 5s"));
+}
+
+#[test]
+fn built_in_values_are_seeded_and_give_way_to_those_of_the_plan() {
+    let plan =
+        "[[workload.scenario]]\nstep = [{ request = 'POST /{uuid}/{uuid}', body = '{now} {now.s} {random 5..5}' }]";
+    let sent = walk(plan, 1, |_| answer("null"));
+    let ids = Vec::from_iter(sent.split(['/', ' ']).filter(|word| word.len() == 36));
+    assert!(ids[0] != ids[1] && sent.ends_with("2030-06-15T15:06:40.000Z 1907766400 5"), "{sent}");
+    assert_eq!(sent, walk(plan, 1, |_| answer("null")));
+    assert!(walk(&format!("draw.uuid = ['own']\n{plan}"), 1, |_| answer("null")).contains("/own/own"));
+}
+
+#[test]
+fn what_is_made_of_a_secret_is_recorded_with_its_placeholder() {
+    let plan = r#"
+        data.customers.file = "customers.csv"
+        [[workload.scenario]]
+        [[workload.scenario.step]]
+        request = "POST /{copy}/{uuid}"
+        set.copy = "{customers.password}"
+        basic_auth = { user = "ann", password = "{customers.password}" }
+        multipart = { pin = "{customers.email}", tag = ["a", "b"] }"#;
+    let invoked = read(plan).unwrap_or_else(|wrong| panic!("{wrong}")).invocation(0, 0);
+    let (real, recorded) = (sent(&invoked), invoked.body.recorded().to_string());
+    for secret in ["a%26b", "YW5uOmEmYg==", "ann@x.org"] {
+        assert!(real.contains(secret) && !recorded.contains(secret), "{secret}: {real}\n{recorded}");
+    }
+    assert!(recorded.contains(&real.split(['/', ' ']).find(|word| word.len() == 36).expect("a UUID").to_string()));
+}
+
+#[test]
+fn mistakes_in_sessions_are_named() {
+    for (step, message) in [
+        ("if = '{user}'", "is not a condition"),
+        ("if = '{user} == 1 && {user} == 2'", "more than one comparison"),
+        ("while = '{nobody} == 1'", "nothing gives `{nobody}` a value"),
+        ("repeat = '5..2'", "no number of passes"),
+        ("every = '1s'", "is for polling"),
+        ("take.a = 'css a + b'", "not a supported CSS selector"),
+        ("take.a = { regex = 'a(b)', group = 2 }", "has no group 2"),
+        ("take.a = { css = 'a', match = 0 }", "is no match"),
+        ("check.regex = '(?=a)'", "is not a regular expression"),
+        ("check = [{ status = 200 }, { status = 201 }]", "no status passes"),
+        ("multipart.a = { type = 'a/b' }", "needs either `file` or `text`"),
+        ("step = [{ request = 'GET /' }]", "has a `request` and steps"),
+    ] {
+        let wrong = read(&format!("[[workload.scenario]]\nstep = [{{ request = 'GET /', {step} }}]")).err();
+        assert!(wrong.as_ref().is_some_and(|wrong| wrong.contains(message)), "{step}: {wrong:?}");
+    }
 }

@@ -258,23 +258,20 @@ impl Exchange for StepExchange {
         if path.starts_with('/') {
             return Ok(node);
         }
-        let Ok(url) = Url::parse(path) else {
-            // A relative link stays on the server of its page.
-            let is_further = self.request.node.index() >= self.servers.nodes();
-            let error = || format!("`{}` has no valid URL", step_name(step));
-            return if step.get("absolute").is_some() {
-                Err(error())
-            } else {
-                Ok(if is_further { self.request.node } else { node })
-            };
-        };
         let mut request = StepRequest::first([method, "/", headers, ""], "");
         request.node = node;
-        // A link to an unknown server is sent to the node.
-        request.server_of(&url, &self.servers).or(step.get("absolute").is_none().then_some(node)).ok_or_else(|| {
-            let origin = url.origin().ascii_serialization();
-            format!("`{}` was not sent: `{origin}` is neither a node nor in `workload.hosts`", step_name(step))
-        })
+        let named = Url::parse(path).map(|url| request.server_of(&url, &self.servers).ok_or(url));
+        let is_further = |server: &NodeId| server.index() >= self.servers.nodes();
+        let not_sent = |why: String| format!("`{}` was not sent: {why}", step_name(step));
+        match named {
+            // A link stays with the user's node, unless it leads to a further host or stays on one.
+            Ok(named) if step.get("absolute").is_none() => Ok(named.ok().filter(is_further).unwrap_or(node)),
+            Err(_) if step.get("absolute").is_none() => Ok(Some(self.request.node).filter(is_further).unwrap_or(node)),
+            Ok(named) => named.map_err(|url| {
+                not_sent(format!("`{}` is neither a node nor in `workload.hosts`", url.origin().ascii_serialization()))
+            }),
+            Err(error) => Err(not_sent(format!("its URL is invalid ({error})"))),
+        }
     }
 
     fn set_time(&mut self, now: Time) {

@@ -5,9 +5,17 @@ use std::net::TcpListener;
 
 use serde_json::Value;
 
-use crate::bench::{Bench, with_settings};
+use crate::bench::{Bench, root, with_settings};
 
 const PLAN: &str = "examples/sessions/plan.toml";
+
+/// The path of a copy of the example with one change.
+fn changed_plan(bench: &Bench, from: &str, to: &str) -> String {
+    let plan =
+        std::fs::read_to_string(root().join(PLAN)).unwrap().replace("picture.png", "examples/sessions/picture.png");
+    bench.write("changed.toml", &plan.replace(from, to));
+    bench.path("changed.toml").display().to_string()
+}
 
 /// How often each step succeeded, and how many iterations were begun and completed.
 fn counts(results: &Value) -> (Vec<u64>, [Option<u64>; 2]) {
@@ -37,9 +45,10 @@ fn users_log_in_once_on_threads_on_agents_and_in_virtual_time() {
 fn a_poll_that_never_holds_is_a_failed_check() {
     testkit::require!(&["python3"]);
     let bench = Bench::new();
-    let (code, results) =
-        bench.run_example("sessions/plan", 1, &["testbed=virtual", "workload.scenario[0].step[5].max_tries=2"]);
-    assert_eq!((code, counts(&results).1), (1, [Some(12), Some(0)]));
+    let plan = changed_plan(&bench, "every = \"20ms\"", "max_tries = 2");
+    bench.assize_in_root(&["run", &plan, "--set", "testbed=virtual"]).expect(1);
+    let results = bench.results();
+    assert_eq!(counts(&results).1, [Some(12), Some(0)]);
     assert!(results["anomalies"].to_string().contains("`until` did not hold in 2 tries"), "{}", results["anomalies"]);
 }
 
@@ -55,8 +64,8 @@ fn a_trial_shows_one_pass_and_a_failed_setup_ends_the_run() {
         "not yet: json {\"/state\":\"done\"}",
         "checked json {\"/id\":\"tea\"}",
     ]);
-    let wrong = with_settings(&["run", PLAN], &["workload.setup[0].basic_auth.user=other"]);
-    bench.assize_in_root(&wrong).refuses(69, &["`setup: POST /token` failed", "status 401"]);
+    let wrong = changed_plan(&bench, "app-secret", "another-secret");
+    bench.assize_in_root(&["run", &wrong]).refuses(69, &["`setup: POST /token` failed", "status 401"]);
 }
 
 /// Gives every request this response, and returns the server's origin.
@@ -85,7 +94,7 @@ fn only_the_hosts_of_the_plan_are_contacted() {
     );
     bench.write("plan.toml", &plan);
     bench.assize(&["run", "plan.toml"]).expect(0);
-    let without = ["workload.hosts=[]", "workload.scenario[0].step[0].check.text=''"];
+    let without = ["workload.hosts=[]", "workload.on_error=continue"];
     bench.assize(&with_settings(&["try", "plan.toml"], &without)).says(&["is neither a node nor in `workload.hosts`"]);
     bench.write("plan.toml", &plan.replace("http://{base}", &host));
     bench.assize(&with_settings(&["run", "plan.toml"], &without)).refuses(65, &["is neither an endpoint nor in"]);

@@ -2,22 +2,34 @@
 
 use plan::reference::{Field, Section, field};
 
+const NAME: Field = field("name", "text", "its number", "The name in reports.");
 const REQUEST: Field = field(
     "request",
     "text",
     "required",
-    "Method and path: `GET /items/{item}`, `GRPC package.Service/Method` or `WS /path`. Values are escaped, unless one is the whole path: `GET {next}`. Redirects are followed on our own nodes, unless \
-     `check.status` is set, `refused` lists their status or `take` has the header `Location`.",
+    "Method and path: `GET /items/{item}`, `GRPC package.Service/Method` or `WS /path`. Values are escaped, unless one is the whole path: `GET {next}`. An absolute URL must name a node or one of \
+     `workload.hosts`.",
 );
 const HEADERS: Field = field(
     "headers",
     "a list of texts",
-    "none",
-    "Further header lines. Credentials belong into the environment: `\"Authorization: Bearer {env.TOKEN}\"`.",
+    "inherited",
+    "Header lines. Each replaces one of that name from further out, and without a value removes it. Credentials belong into the environment: \
+     `\"Authorization: Bearer {env.TOKEN}\"`.",
 );
+const BASIC_AUTH: Field =
+    field("basic_auth", "a table", "inherited", "`{ user = \"ann\", password = \"{env.PASSWORD}\" }`.");
+const REDIRECTS: Field = field(
+    "redirects",
+    "`true` or `false`",
+    "inherited",
+    "Whether redirects are followed. If it is set nowhere, they are, unless the step checks the status or takes the header `Location`.",
+);
+const ON_ERROR: Field =
+    field("on_error", "`end` or `continue`", "inherited, or `end`", "Whether an iteration ends when a step fails.");
 const CHECK: Field = field(
     "check",
-    "a section",
+    "a section, or a list of them",
     "a status from 200 to 399",
     "What the answer must be: see below. Anything else makes the run `invalid`.",
 );
@@ -25,8 +37,14 @@ const TAKE: Field = field(
     "take",
     "a table",
     "none",
-    "Values of the answer, by the names that they get: a JSON pointer (`\"/items/0/id\"`), `\"header Location\"`, `\"cookie sid\"`, `\"body\"`, or the text \
-     around it with a star in its place (`'text name=\"csrf\" value=\"*\"'`).",
+    "Values of the answer, by the names that they get: a JSON pointer (`\"/items/0/id\"`), `\"css a.next @href\"`, `'regex id=(\\d+)'`, `\"header Location\"`, \
+     `\"cookie sid\"`, `\"body\"`, the text around it with a star in its place (`'text id=\"*\"'`), or a table: see below.",
+);
+const IN: Field = field(
+    "in",
+    "`body` or `headers`",
+    "\"body\"",
+    "Where texts and regular expressions are looked for. Headers are lines like `Name: value`.",
 );
 const MEANS: Field = field(
     "means",
@@ -38,6 +56,7 @@ const MEANS: Field = field(
 /// The settings of `[workload]` itself.
 pub(super) const OPTIONS: &[Field] = &[
     field("scenario", "a list of sections", "required", "What users do: see below."),
+    field("setup", "a list of sections", "none", "Steps that run once, before the load. All users get what they take."),
     field("audit", "a list of sections", "none", "Requests that are sent before the load and after it: see below."),
     field("data", "sections by name", "none", "Files with values for users: see below."),
     field(
@@ -46,17 +65,45 @@ pub(super) const OPTIONS: &[Field] = &[
         "none",
         "Values that are drawn when a scenario begins: `{ amount = \"1..50\", item = [\"tea\", \"mate\"] }`.",
     ),
+    field("vars", "a table", "none", "Constants, and lists for `for_each`: `{ api = \"/v2\" }` gives `{api}`."),
+    field(
+        "hosts",
+        "a list of origins",
+        "none",
+        "Servers beside the nodes that users may contact: `[\"https://login.test:8443\"]`.",
+    ),
+    field("compression", "`true` or `false`", "`false`", "Whether requests ask for gzip and Brotli."),
+    HEADERS,
+    BASIC_AUTH,
+    REDIRECTS,
+    ON_ERROR,
 ];
 
 /// The sections below `[workload]`.
-pub(crate) const SECTIONS: [Section; 5] = [
+pub(crate) const SECTIONS: [Section; 6] = [
     Section {
         path: "workload.scenario[]",
         when: None,
         about: "What one kind of user does: one table `[[workload.scenario]]` each ([scenarios](../guides/scenarios.md)).",
         fields: &[
-            field("name", "text", "its number", "The name in reports."),
+            NAME,
             field("weight", "a number", "1", "How often it is begun, beside the others."),
+            field(
+                "users",
+                "a whole number",
+                "none",
+                "Instead of a weight: so many users of a closed loop run only this scenario.",
+            ),
+            field(
+                "keep_cookies",
+                "`true` or `false`",
+                "whether it has a `once` step",
+                "Whether a user's cookies stay over its iterations.",
+            ),
+            HEADERS,
+            BASIC_AUTH,
+            REDIRECTS,
+            ON_ERROR,
             field(
                 "step",
                 "a list of sections",
@@ -68,19 +115,26 @@ pub(crate) const SECTIONS: [Section; 5] = [
     Section {
         path: "workload.scenario[].step[]",
         when: None,
-        about: "One request of a user. `{name}` stands for a value that an earlier step took or that was drawn, `{customers.email}` for a column of the row that the user has, \
-                `{env.NAME}` for an environment variable, `{unique}` for a number that no other scenario has, `{user}` for the number of the process.",
+        about: "A request, a pause, or a group of steps; also a step of `[[workload.setup]]`. The [guide](../guides/scenarios.md#values) lists the placeholders.",
         fields: &[
             field("name", "text", "the request", "The name in reports."),
             REQUEST,
             HEADERS,
+            BASIC_AUTH,
             field(
                 "body",
                 "text",
                 "empty",
-                "The body; JSON is announced as such. Values are escaped in JSON, XML and forms. In JSON, a place outside quotes takes a whole value.",
+                "The body. Its shape gives the default `Content-Type`. Values are escaped in JSON, XML and forms. In JSON, a place outside quotes takes a whole value.",
             ),
-            field("form", "a table", "none", "The fields of a form, in place of a body."),
+            field("form", "a table", "none", "The fields of a form, in their order. A list repeats a field."),
+            field(
+                "multipart",
+                "a table",
+                "none",
+                "The parts of an upload: values, tables like `{ file = \"a.png\" }` or `{ text = \"...\" }` with an optional `filename` and `type`, or lists of either.",
+            ),
+            field("body_file", "a path", "none", "A file that is sent as the body, unchanged."),
             TAKE,
             CHECK,
             field("reply", "text", "any message", "Of `WS`: the response is the next message that contains this text."),
@@ -91,11 +145,45 @@ pub(crate) const SECTIONS: [Section; 5] = [
                 "Statuses that say no: the step certainly changed nothing, and the scenario ends. `409` when all is sold, say.",
             ),
             MEANS,
+            REDIRECTS,
+            ON_ERROR,
+            field("until", "a section like `check`", "none", "The request is repeated until this holds."),
+            field("every", "a duration", "\"1s\"", "The pause between the tries of `until`."),
+            field(
+                "max_tries",
+                "a whole number",
+                "20",
+                "If `until` does not hold in the last try, that is a failed check.",
+            ),
+            field(
+                "step",
+                "a list of sections",
+                "none",
+                "The steps of a group, in place of a request. Groups nest up to 32 deep.",
+            ),
+            field("choose", "`random` or `in-turn`", "all steps", "Each pass of a group runs only one of its steps."),
+            field(
+                "once",
+                "`true` or `false`",
+                "`false`",
+                "Each user runs it until it has succeeded once, and keeps its values.",
+            ),
+            field(
+                "if",
+                "a condition, or a list of them",
+                "none",
+                "It is skipped unless all hold: `\"{role} == admin\"`.",
+            ),
+            field("chance", "a share", "\"100%\"", "How often it is not skipped."),
+            field("repeat", "a whole number, or a range like `2..5`", "1", "How many passes it has."),
+            field("while", "a condition, or a list of them", "none", "It has another pass as long as all hold."),
+            field("for_each", "a table", "none", "It has a pass for each item of a list: `{ item = \"{items}\" }`."),
+            field("set", "a table", "none", "Values that each pass begins by setting: `{ id = \"{uuid}\" }`."),
             field(
                 "think",
                 "a duration, or a range",
                 "\"0ms\"",
-                "How long the user pauses after the answer: `\"1s..3s\"`.",
+                "How long the user pauses after each pass: `\"1s..3s\"`. A step with nothing else is a pause.",
             ),
             field("p50", "a duration", "none", "An objective: at most this median latency of the step."),
             field("p90", "a duration", "none", "The same of the 90th percentile."),
@@ -115,7 +203,12 @@ pub(crate) const SECTIONS: [Section; 5] = [
         about: "What the answer to a step must be.",
         fields: &[
             field("status", "a status, or a list of them", "200 to 399", "Any other is an error."),
-            field("text", "text", "none", "What the body must contain."),
+            field("text", "text, or a list", "none", "What the body must contain."),
+            field("not_text", "text, or a list", "none", "What it must not contain."),
+            field("regex", "text, or a list", "none", "Regular expressions that it must match."),
+            field("not_regex", "text, or a list", "none", "Those that it must not match."),
+            IN,
+            field("within", "a duration", "none", "The longest time from sending to the answer, with redirects."),
             field(
                 "json",
                 "a table",
@@ -125,12 +218,30 @@ pub(crate) const SECTIONS: [Section; 5] = [
         ],
     },
     Section {
+        path: "workload.scenario[].step[].take.NAME",
+        when: None,
+        about: "The long form of a value to take. It has one of the first six settings.",
+        fields: &[
+            field("json", "a JSON pointer", "none", "`*` stands for every item: `/items/*/id`."),
+            field("css", "a CSS selector", "none", "The text of an element, or its `attribute`."),
+            field("regex", "a regular expression", "none", "One `group` of a match."),
+            field("header", "a name", "none", "A header of the response."),
+            field("cookie", "a name", "none", "A cookie of the user."),
+            field("text", "text", "none", "The text around the value, with a star in its place."),
+            field("attribute", "a name", "the text", "What to take of an element."),
+            field("group", "a whole number", "the first, if there is one", "0 is the whole match."),
+            IN,
+            field("match", "a number, `random` or `all`", "1", "Which match. `all` gives a list, for `for_each`."),
+            field("default", "a value", "none", "The value if nothing matches, which is then no error."),
+        ],
+    },
+    Section {
         path: "workload.audit[]",
         when: None,
         about: "A request that is sent once before the load and again when it is over and all faults are healed, as `[[workload.audit]]`: balances, stock. An audit has no \
                 user, so it can only use the row that it is sent for.",
         fields: &[
-            field("name", "text", "its number", "The name in reports."),
+            NAME,
             field("each", "the name of data", "sent once", "The request is sent for every row of this data."),
             REQUEST,
             HEADERS,

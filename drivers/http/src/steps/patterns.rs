@@ -98,12 +98,9 @@ mod tests {
     #[test]
     fn skipping_to_the_prefix_changes_no_match() {
         let text = "ab id=1, aid=22 b idd=3 é";
-        for pattern in [r"id=\d+", "idd?=", "ab*", "x|b", r"\bid", "d{0,2}=", "", "é?", "^a", "a(?i)B", "id+"] {
+        for pattern in [r"id=\d+", "idd?=", "ab*", "x|b", r"\bid", "d{0,2}=", "", "é", "^a", "a(?i)B", "id+"] {
             let expected = Vec::from_iter(Regex::new(pattern).unwrap().find_iter(text).map(|found| found.as_str()));
-            let mut found = regex_matches(pattern, Some(0), text, usize::MAX);
-            // An empty match right after another one counts here.
-            found.truncate(if pattern == "é?" { expected.len() } else { usize::MAX });
-            assert_eq!(found, expected, "{pattern}");
+            assert_eq!(regex_matches(pattern, Some(0), text, usize::MAX), expected, "{pattern}");
         }
     }
 

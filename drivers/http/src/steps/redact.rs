@@ -50,10 +50,11 @@ impl<'a> Redactor<'a> {
     pub(super) fn excerpt(&self, page: &ResponseBody<'_>) -> String {
         const MAX_CHARS: usize = 80;
         let text = page.text.trim();
+        let quote = |text: &str| format!("`{}`", Vec::from_iter(self.text(text).split_whitespace()).join(" "));
         match text.char_indices().nth(MAX_CHARS) {
             _ if text.is_empty() => "it is empty".to_string(),
-            Some((end, _)) => format!("`{}`", self.text(&format!("{}...", &text[..end]))),
-            None => format!("`{}`", self.text(text)),
+            Some((end, _)) => quote(&format!("{}...", &text[..end])),
+            None => quote(text),
         }
     }
 

@@ -64,6 +64,30 @@ fn an_answer_is_taken_apart() {
 }
 
 #[test]
+fn checks_polls_and_matches_read_the_answer() {
+    let result = |fields: &str, answer| {
+        let step = step(Function::Visit, &format!(r#"{{"send": ["GET", "/", "", ""], {fields}}}"#));
+        run_step(&step, &[answer]).1.value().to_string()
+    };
+    let page = "200 OK\nX-Id: 7\n\n<a href=1>a</a> <a href=2>b</a>";
+    for (fields, expected) in [
+        (r#""take": {"a": ["css", "a", "href", {"match": "all"}]}"#, r#"{"a":["1","2"]}"#),
+        (r#""take": {"a": ["css", "a", "", {"match": "random"}]}, "random": 3"#, r#"{"a":"b"}"#),
+        (r#""take": {"a": ["regex", "f=(.)", {"match": 3, "default": "no"}]}"#, r#"{"a":"no"}"#),
+        (r#""take": {"a": ["regex", "Id: (.)", {"in": "headers"}]}"#, r#"{"a":"7"}"#),
+        (
+            r#""text": ["a", "b"], "checks": [{"not_regex": ["Id"], "in": "headers"}]"#,
+            "the head of the answer matches `Id`",
+        ),
+        (r#""within_ns": 1000000"#, "expected the answer within 1ms, not 10.0ms"),
+        (r#""until": {"status": [201]}, "try": [2, 2]"#, "`until` did not hold in 2 tries: the status is 200"),
+    ] {
+        assert!(result(fields, page).contains(expected), "{fields}: {}", result(fields, page));
+    }
+    assert_eq!(result(r#""until": {"status": [200]}, "try": [1, 2]"#, "404 Not Found"), POLL_PENDING.to_string());
+}
+
+#[test]
 fn redirects_are_followed_unless_the_plan_wants_them() {
     let answers = ["303 See Other\nLocation: /home\nSet-Cookie: sid=1", "200 OK\n\nHello"];
     let log_in = r#"{"send": ["POST", "/login", "Content-Type: a/b\r\n", "x"], "text": "Hello""#;
