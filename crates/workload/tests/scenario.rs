@@ -183,21 +183,21 @@ means = { function = "transfer", from = 1 }
                |
                = help: take it from the answer of an earlier step: `take = { colour = "/colour" }`; braces as such are `{{colour}}`
 
-            error: `token` does not say where `id` is
-              --> my.toml:16:8
-               |
-            16 | take = { token = "$.token", id = "token" }
-               |        ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
-               |
-               = help: write a JSON pointer, `/token`, or `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`
-
             error: `$.token` does not say where `token` is
-              --> my.toml:16:8
+              --> my.toml:16:18
                |
             16 | take = { token = "$.token", id = "token" }
-               |        ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
+               |                  ^^^^^^^^^
                |
-               = help: write a JSON pointer, `/token`, or `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`
+               = help: write a JSON pointer, `/token`, or `css SELECTOR`, `regex PATTERN`, `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`
+
+            error: `token` does not say where `id` is
+              --> my.toml:16:34
+               |
+            16 | take = { token = "$.token", id = "token" }
+               |                                  ^^^^^^^
+               |
+               = help: write a JSON pointer, `/token`, or `css SELECTOR`, `regex PATTERN`, `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`
 
             error: there is no checker for `sel`
               --> my.toml:17:22

@@ -19,7 +19,7 @@ mod head;
 pub use body::BodyReader;
 pub(crate) use coding::Coding;
 pub use head::ResponseHead;
-pub(crate) use head::{Framing, headers};
+pub(crate) use head::{Framing, headers, put_header_lines};
 
 /// One response, its body copied out of the connection's bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]

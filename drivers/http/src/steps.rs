@@ -58,8 +58,8 @@ pub struct StepExchange {
     under_way: bool,
     /// Whether the step looks at the body of its answer.
     needs_body: bool,
-    /// The headers of the last response.
-    headers: Vec<(String, String)>,
+    /// The header lines of the last response.
+    headers: String,
     /// The time, and when the first request of the step was written.
     now: Time,
     began: Time,
@@ -100,7 +100,7 @@ impl StepExchange {
             request,
             under_way: false,
             needs_body: false,
-            headers: Vec::new(),
+            headers: String::new(),
             now,
             began: now,
         }
@@ -124,13 +124,13 @@ impl StepExchange {
     }
 
     fn headers<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
+        extract::header_values(&self.headers, name)
     }
 
     fn store_cookies(&mut self) {
         let set: Vec<String> = self.headers("set-cookie").map(str::to_string).collect();
-        let date = self.headers("date").next().map(str::to_string);
         let Some(url) = set.first().and_then(|_| self.request.url(&self.servers.hosts)) else { return };
+        let date = self.headers("date").next().map(str::to_string);
         for header in &set {
             if let Some(name) = self.jar.store(header, &url, date.as_deref(), self.is_to_nodes()) {
                 self.request.drop_cookie(&name);
@@ -325,7 +325,8 @@ impl Exchange for StepExchange {
     }
 
     fn heed(&mut self, _invocation: &Invocation, answer: &[u8]) {
-        self.headers = http::headers(http::final_head(answer));
+        self.headers.clear();
+        http::put_header_lines(http::final_head(answer), &mut self.headers);
     }
 
     fn answer(&mut self, invocation: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {

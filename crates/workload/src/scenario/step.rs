@@ -164,15 +164,23 @@ impl Step {
             fields.push(("random", Datum::from((values.seed >> 1) as i64)));
         }
         let has_credentials = self.basic_auth.is_some() || self.headers.iter().any(|(_, is_secret)| *is_secret);
-        if !(has_credentials || secrets.any() || !redacted.is_empty() || self.body.has_files()) {
-            return Invocation::new(super::OBJECT, self.function(), place, Datum::map(fields));
+        let hides = has_credentials || self.body.has_files() || self.placeholders().any(|name| values.is_hidden(name));
+        let hides = hides || (self.has_meaning() && secrets.any());
+        let fields = Datum::map(fields);
+        if !hides && redacted.is_empty() && !self.takes.iter().any(|name| secrets.contains(name)) {
+            return Invocation::new(super::OBJECT, self.function(), place, fields);
         }
-        values.rewind();
-        let mut recorded = self.describe(&|name| values.shown(name), true, position);
-        recorded.extend(means(&|role, value| secrets.recorded(role, value)));
+        let recorded = hides.then(|| {
+            values.rewind();
+            let mut recorded = self.describe(&|name| values.shown(name), true, position);
+            recorded.extend(means(&|role, value| secrets.recorded(role, value)));
+            Datum::map(recorded)
+        });
         let taken_secrets = redacted.keys().filter(|name| secrets.contains(name)).filter_map(|it| values.stored(it));
-        fields.extend([("hide", self.hidden_takes(secrets)), ("secrets", Datum::list(taken_secrets.cloned()))]);
-        Invocation::new(super::OBJECT, self.function(), place, Datum::map(fields).recorded_as(Datum::map(recorded)))
+        let for_client =
+            [("hide".into(), self.hidden_takes(secrets)), ("secrets".into(), Datum::list(taken_secrets.cloned()))];
+        let body = Datum::map(fields.pairs().iter().cloned().chain(for_client));
+        Invocation::new(super::OBJECT, self.function(), place, body.recorded_as(recorded.unwrap_or(fields)))
     }
 
     /// What is sent, expected and taken. `for_history`: without files and the values of credential
@@ -194,8 +202,7 @@ impl Step {
         let mut fields = Vec::with_capacity(8);
         fields.extend([("step", Datum::from(&*self.full_name())), ("send", send.into())]);
         fields.extend(parts);
-        fields
-            .extend(position.session.filter(|_| !for_history).map(|session| ("session", Datum::from(session as u32))));
+        fields.extend(position.session.map(|session| ("session", Datum::from(session as u32))));
         fields.extend((position.is_first && position.session.is_none()).then(|| ("new_session", flag(true))));
         fields.extend(position.marks_first.then(|| (FIRST_MARK, flag(true))));
         fields.extend(self.fixed.iter().cloned());

@@ -84,8 +84,11 @@ impl<'a> Bindings<'a> {
     pub(super) fn shown(&self, name: &str) -> Option<Replacement<'a>> {
         // Also for a secret, so that both forms draw the same random values.
         let real = self.real(name);
-        let is_hidden = self.secrets.contains(name) || self.redacted.contains_key(name);
-        if is_hidden { Some(Replacement::Verbatim(format!("{{{name}}}"))) } else { real }
+        if self.is_hidden(name) { Some(Replacement::Verbatim(format!("{{{name}}}"))) } else { real }
+    }
+
+    pub(super) fn is_hidden(&self, name: &str) -> bool {
+        self.secrets.contains(name) || self.redacted.contains_key(name)
     }
 
     pub(super) fn stored(&self, name: &str) -> Option<&'a Datum> {

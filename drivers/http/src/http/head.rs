@@ -68,6 +68,16 @@ pub(crate) fn headers(head: &[u8]) -> Vec<(String, String)> {
     parse(head, |response, _| response.headers.iter().map(owned).collect()).ok().flatten().unwrap_or_default()
 }
 
+/// Appends the same as lines like `Name: value`, without an allocation for each.
+pub(crate) fn put_header_lines(head: &[u8], lines: &mut String) {
+    let put = |header: &Header<'_>| {
+        let value = String::from_utf8_lossy(header.value);
+        let value = if value.contains('\n') { value.replace(['\r', '\n'], " ").into() } else { value };
+        lines.extend([header.name, ": ", &value, "\n"]);
+    };
+    let _ = parse(head, |response, _| response.headers.iter().for_each(put));
+}
+
 /// Parses one head as leniently as browsers do, and hands it to `read` with its length.
 fn parse<T>(bytes: &[u8], read: impl FnOnce(&httparse::Response<'_, '_>, usize) -> T) -> Result<Option<T>, String> {
     let mut config = ParserConfig::default();

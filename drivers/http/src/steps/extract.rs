@@ -13,7 +13,8 @@ use super::{pairs, words};
 /// The final response of a step.
 pub(super) struct StepResponse<'a> {
     pub status: u16,
-    pub headers: &'a [(String, String)],
+    /// Lines like `Name: value`.
+    pub headers: &'a str,
     pub page: ResponseBody<'a>,
     pub jar: &'a CookieJar,
     /// Since the first request of the step.
@@ -53,10 +54,7 @@ impl StepResponse<'_> {
         match words(place)[..] {
             ["json", ""] => vec![page.whole()],
             ["json", pointer] => page.all_at(pointer),
-            ["header", name] => {
-                let named = self.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
-                named.map(|(_, value)| Datum::from(&**value)).collect()
-            }
+            ["header", name] => header_values(self.headers, name).map(Datum::from).collect(),
             ["cookie", name] => self.jar.newest(name).map(Datum::from).into_iter().collect(),
             ["text", before, after] => page.between(before, after).take(limit).collect(),
             ["css", selector, attribute] => {
@@ -64,8 +62,7 @@ impl StepResponse<'_> {
             }
             ["regex", pattern] => {
                 let group = option(place, "group").and_then(Datum::integer).map(|group| group as usize);
-                let headers = option(place, "in").map(|_| self.header_lines());
-                let text = headers.as_deref().unwrap_or(&page.text);
+                let text = if option(place, "in").is_some() { self.headers } else { &page.text };
                 regex_matches(pattern, group, text, limit).into_iter().map(Datum::from).collect()
             }
             _ => Vec::new(),
@@ -110,11 +107,11 @@ impl StepResponse<'_> {
             ("regex", true, "does not match"),
             ("not_regex", false, "matches"),
         ];
-        let headers = check.get("in").map(|_| self.header_lines());
+        let headers = check.get("in").map(|_| self.headers);
         RULES.into_iter().find_map(|(key, is_wanted, verb)| {
-            let is_found = |text: &str| match &headers {
+            let is_found = |text: &str| match headers {
                 _ if key.ends_with("regex") => {
-                    !regex_matches(text, Some(0), headers.as_deref().unwrap_or(&self.page.text), 1).is_empty()
+                    !regex_matches(text, Some(0), headers.unwrap_or(&self.page.text), 1).is_empty()
                 }
                 Some(headers) => headers.contains(text),
                 None => self.page.contains(text),
@@ -142,10 +139,14 @@ impl StepResponse<'_> {
             Some(format!("expected `{shown}` at `{pointer}`, found {found}"))
         })
     }
+}
 
-    fn header_lines(&self) -> String {
-        self.headers.iter().flat_map(|(name, value)| [name, ": ", value, "\n"]).collect()
-    }
+/// The values of a header in lines like `Name: value`.
+pub(super) fn header_values<'a>(lines: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
+    lines.split('\n').filter_map(move |line| {
+        let (known, rest) = line.split_at_checked(name.len())?;
+        rest.strip_prefix(": ").filter(|_| known.eq_ignore_ascii_case(name))
+    })
 }
 
 /// Whether a step looks at the body of its answer.
