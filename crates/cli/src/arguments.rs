@@ -197,6 +197,8 @@ pub enum Command {
         /// The shell
         shell: Shell,
     },
+    /// Write a plan from a HAR file, curl commands or a JMeter test plan
+    Import(crate::import::ImportArguments),
     /// Print the test data that a plan generates
     Data(crate::data::DataOptions),
     /// Run one node of a reference protocol (started by the testbed)

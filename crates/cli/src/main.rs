@@ -41,6 +41,7 @@ mod exit;
 mod export;
 mod hashing;
 mod help;
+mod import;
 mod list;
 mod load;
 mod maelstrom;
@@ -112,6 +113,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
         Some(Command::Capacity { plan, options }) => capacity::command(&plan, &options),
         Some(Command::Load { urls, options }) => load::command(&urls, &options),
         Some(Command::Data(options)) => data::command(&options),
+        Some(Command::Import(arguments)) => import::command(&arguments),
         Some(Command::Proxy(options)) => proxy::command(&options),
         Some(Command::Maelstrom { command }) => maelstrom::command(&command),
         Some(Command::Balance(options)) => balance::command(&options),

@@ -50,7 +50,7 @@ fn unknown_product(name: &str) -> CliError {
 }
 
 /// Writes a file that must not exist yet.
-fn create(file: &Path, text: &str) -> Result<(), CliError> {
+pub fn create(file: &Path, text: &str) -> Result<(), CliError> {
     let created = OpenOptions::new().write(true).create_new(true).open(file);
     created.and_then(|mut out| out.write_all(text.as_bytes())).map_err(|error| creation_error(file, error))
 }

@@ -1,0 +1,86 @@
+//! `assize import`: writes a plan from a HAR file, curl commands or a JMeter test plan.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use ::import::{ImportOptions, ImportedPlan, MAX_INPUT_BYTES};
+
+use crate::exit::{CliResult, Exit};
+
+/// The arguments of `assize import`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct ImportArguments {
+    /// A browser's HAR file, a JMeter `.jmx` file, or a file with curl commands; `-` is standard input
+    file: PathBuf,
+    /// The plan to write; `-` prints it [default: FILE with the ending `.toml`]
+    #[arg(short, long, value_name = "PLAN")]
+    output: Option<PathBuf>,
+    /// An origin of a HAR file to import, the main one first [default: that of the first page]
+    #[arg(long, value_name = "URL")]
+    origin: Vec<String>,
+    /// Import the images, styles, scripts and fonts of a HAR file too
+    #[arg(long)]
+    assets: bool,
+    /// A JMeter property, for `${__P(NAME)}`
+    #[arg(short = 'J', long, value_name = "NAME=VALUE", value_parser = property)]
+    property: Vec<(String, String)>,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  assize import session.har
+  assize import shop.jmx -J threads=50
+  assize import - -o api.toml < curl.txt";
+
+fn property(text: &str) -> Result<(String, String), String> {
+    text.split_once('=').map(|(name, value)| (name.into(), value.into())).ok_or("write it like `threads=50`".into())
+}
+
+pub fn command(arguments: &ImportArguments) -> CliResult {
+    let (file, dash) = (arguments.file.as_path(), Path::new("-"));
+    let limit = MAX_INPUT_BYTES as u64 + 1;
+    let text = if file == dash { read(io::stdin(), limit) } else { File::open(file).and_then(|it| read(it, limit)) };
+    let text = text.map_err(|error| {
+        let exit = if error.kind() == io::ErrorKind::InvalidData { Exit::BadData } else { Exit::NoInput };
+        exit.error(base::io_error::at(file, error))
+    })?;
+    let mut options = ImportOptions::default();
+    (options.origins, options.assets) = (arguments.origin.clone(), arguments.assets);
+    options.properties = arguments.property.clone();
+    let name = if file == dash { "stdin".into() } else { file.file_name().unwrap_or_default().to_string_lossy() };
+    let plan = ::import::import(&name, &text, &options, &|data| first_line(&file.with_file_name("").join(data)))
+        .map_err(|error| Exit::BadData.error(format!("{}, {error}", file.display())))?;
+    let output =
+        arguments.output.clone().unwrap_or(if file == dash { dash.into() } else { file.with_extension("toml") });
+    if output == dash {
+        print!("{}", plan.text);
+    } else {
+        crate::new::create(&output, &plan.text)?;
+    }
+    report(&plan, Some(&*output).filter(|output| *output != dash));
+    Ok(Exit::Success)
+}
+
+fn read(source: impl Read, limit: u64) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    source.take(limit).read_to_end(&mut bytes)?;
+    base::text::decode(bytes)
+}
+
+/// Empty if the file is no text. Only regular files are opened: a pipe could block.
+fn first_line(path: &Path) -> Option<String> {
+    let text = read(path.is_file().then(|| File::open(path).ok())??, 1 << 16).unwrap_or_default();
+    Some(text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().into())
+}
+
+fn report(plan: &ImportedPlan, output: Option<&Path>) {
+    plan.notes.iter().for_each(|note| eprintln!("{note}"));
+    plan.variables.iter().for_each(|(name, about)| eprintln!("set the variable {name}: {about}"));
+    if let Some(output) = output.map(Path::display) {
+        let plural = if plan.requests == 1 { "" } else { "s" };
+        println!("wrote {output}: {} request{plural} to {}", plan.requests, plan.origins.join(", "));
+        println!("read it, point it at a system that you may load, then: assize try {output}");
+    }
+}

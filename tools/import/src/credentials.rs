@@ -1,0 +1,186 @@
+//! Replaces the credentials of requests by `{env.NAME}`.
+//!
+//! A credential is found by its place: a header, parameter, field or XML element with a secret
+//! name, basic auth, or the shape of a JSON Web Token. Its value is then also replaced wherever
+//! else it stands, unless it is a plain word: the password `admin` must not change `/admin/`.
+
+use std::sync::LazyLock;
+
+use base64::Engine;
+use plan::secret::Secrets;
+use regex_lite::{Captures, Regex};
+
+use crate::request::{Body, HttpRequest, decode, has_placeholder, literal, split_user};
+
+/// Values with their names, as JSON, XML and queries write them: (prefix, name, value, suffix).
+static NAMED_VALUES: LazyLock<[Regex; 4]> = LazyLock::new(|| {
+    [
+        r#"("([^"\\]+)"\s*:\s*")((?:[^"\\]|\\.)+)(")"#,
+        r#"(\b([\w-]+)(?:\\"|')?\s*:\s*(?:\\"|'))([^"'\\]+)(\\"|')"#,
+        r"(<([\w:.-]+)(?:\s[^<>]*)?>)([^<]+)(</)",
+        r#"("((?i:pin|otp|cvc|cvv|password|passcode))"\s*:\s*)(\d+)()"#,
+    ]
+    .map(|pattern| Regex::new(pattern).expect("a valid pattern"))
+});
+static PARAMETER: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#"((?:^|[?&;])([\w.%\[\]-]+)=)([^&;"]+)"#).expect("a valid pattern"));
+static JWT: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"eyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*").expect("a valid pattern"));
+
+/// Whether a header, parameter or field of this name holds a credential.
+pub(crate) fn is_secret(name: &str) -> bool {
+    let lower = name.to_lowercase();
+    let is_about_one = ["type", "tokens", "url", "uri", "method", "length"].iter().any(|end| lower.ends_with(end));
+    let is_key = matches!(&*lower, "sig" | "signature" | "appid") || lower.ends_with("-key") || lower.ends_with("pwd");
+    (plan::secret::is_secret_name(name) && !is_about_one) || (is_key && !lower.contains("idempotency"))
+}
+
+/// The variables of a plan.
+#[derive(Debug, Default)]
+pub(crate) struct Credentials {
+    /// Name, what it stands for, and the value that the input has.
+    variables: Vec<(String, String, String)>,
+    secrets: Secrets,
+}
+
+impl Credentials {
+    /// The placeholder for the value of the field `name`.
+    pub(crate) fn variable(&mut self, name: &str, value: &str, line: usize) -> String {
+        let stem = variable_name(name);
+        let is_same = |known: &&(String, String, String)| known.2 == value && known.0.starts_with(&stem);
+        if let Some((known, ..)) = self.variables.iter().find(is_same) {
+            return format!("{{env.{known}}}");
+        }
+        let mut variable = stem.clone();
+        for number in 2.. {
+            if self.variables.iter().all(|(known, ..)| *known != variable) {
+                break;
+            }
+            variable = format!("{stem}_{number}");
+        }
+        let placeholder = format!("{{env.{variable}}}");
+        if value.len() >= 16 || (value.len() >= 6 && !value.chars().all(char::is_alphabetic) && !is_short_number(value))
+        {
+            self.secrets.add(value, &placeholder);
+        }
+        self.variables.push((variable, format!("`{name}` of line {line}"), value.into()));
+        placeholder
+    }
+
+    /// The placeholder for a variable that the input itself reads.
+    pub(crate) fn external(&mut self, name: &str, line: usize) -> String {
+        let is_valid = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') && plan::template::is_name(name);
+        let variable = if is_valid { name.to_string() } else { variable_name(name) };
+        if self.variables.iter().all(|(known, ..)| *known != variable) {
+            self.variables.push((variable.clone(), format!("`{name}` of line {line}"), String::new()));
+        }
+        format!("{{env.{variable}}}")
+    }
+
+    /// Replaces what has the place of a credential.
+    pub(crate) fn replace_in(&mut self, request: &mut HttpRequest) {
+        let line = request.line;
+        if let Some(pair) = request.header("authorization").and_then(basic_auth) {
+            request.basic_auth = Some(pair);
+            request.remove_header("authorization");
+        }
+        if let Some((user, password)) = &mut request.basic_auth {
+            // Many APIs take a key as the user, without a password.
+            if password.is_empty() { self.field("api_key", user, line) } else { self.field("password", password, line) }
+        }
+        request.headers.iter_mut().for_each(|(name, value)| self.header(name, value, line));
+        request.target = self.parameters(&request.target, line);
+        match &mut request.body {
+            Body::None | Body::File(_) => {}
+            Body::Text(text) => *text = self.document(text, line),
+            Body::Form(fields) => fields.iter_mut().for_each(|(name, value)| self.field(name, value, line)),
+            Body::Multipart(parts) => parts.iter_mut().for_each(|part| self.field(&part.name, &mut part.text, line)),
+        }
+    }
+
+    fn header(&mut self, name: &str, value: &mut String, line: usize) {
+        if name.eq_ignore_ascii_case("cookie") && has_placeholder(value) {
+            let cookie = |cookie: &str| match cookie.trim().split_once('=') {
+                Some((name, value)) if !has_placeholder(value) => {
+                    format!("{name}={}", self.variable(name, value, line))
+                }
+                _ => cookie.trim().to_string(),
+            };
+            *value = Vec::from_iter(value.split(';').map(cookie)).join("; ");
+        } else if let Some((scheme, token)) = value.split_once(' ').filter(|(scheme, token)| {
+            name.to_lowercase().ends_with("authorization")
+                && scheme.chars().all(char::is_alphabetic)
+                && !has_placeholder(token)
+        }) {
+            *value = format!("{scheme} {}", self.variable("token", token.trim(), line));
+        } else {
+            self.field(name, value, line);
+        }
+    }
+
+    fn field(&mut self, name: &str, value: &mut String, line: usize) {
+        *value = match is_secret(name) && is_literal(value) {
+            true => self.variable(name, value, line),
+            false => self.document(value, line),
+        };
+    }
+
+    fn parameters(&mut self, text: &str, line: usize) -> String {
+        let text = PARAMETER.replace_all(text, |found: &Captures<'_>| {
+            let (name, value) = (decode(&found[2]), &found[3]);
+            match (is_secret(&name) || (name == "key" && value.len() >= 16)) && is_literal(value) {
+                true => format!("{}{}", &found[1], self.variable(&name, &decode(value), line)),
+                false => found[0].to_string(),
+            }
+        });
+        JWT.replace_all(&text, |found: &Captures<'_>| self.variable("token", &found[0], line)).into_owned()
+    }
+
+    fn document(&mut self, text: &str, line: usize) -> String {
+        let mut text = text.to_string();
+        for pattern in NAMED_VALUES.iter() {
+            let replace = |found: &Captures<'_>| {
+                let (name, value) = (found[2].rsplit(':').next().unwrap_or_default(), &found[3]);
+                if !is_secret(name) || !is_literal(value) {
+                    return found[0].to_string();
+                }
+                let value = serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.to_string());
+                format!("{}{}{}", &found[1], self.variable(name, &value, line), &found[4])
+            };
+            text = pattern.replace_all(&text, replace).into_owned();
+        }
+        self.parameters(&text, line)
+    }
+
+    /// The text without the credentials that were found elsewhere.
+    pub(crate) fn redact(&self, text: &str) -> String {
+        self.secrets.redact(text)
+    }
+
+    /// Each variable with what it stands for.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.variables.iter().map(|(name, about, _)| (&**name, &**about))
+    }
+}
+
+fn is_literal(value: &str) -> bool {
+    !matches!(value.trim(), "" | "true" | "false" | "null") && !has_placeholder(value)
+}
+
+/// Such a number is also part of timestamps and ids.
+fn is_short_number(value: &str) -> bool {
+    value.len() < 12 && value.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn variable_name(name: &str) -> String {
+    let words = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !matches!(*word, "" | "x" | "X"));
+    let name = Vec::from_iter(words).join("_").to_ascii_uppercase();
+    // The shell sets `PWD`, so a run would not notice that it is missing.
+    if name.starts_with(char::is_alphabetic) && name != "PWD" { name } else { format!("SECRET_{name}") }
+}
+
+fn basic_auth(header: &str) -> Option<(String, String)> {
+    let (_, encoded) = header.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
+    let decoded = String::from_utf8(base64::engine::general_purpose::STANDARD.decode(encoded.trim()).ok()?).ok()?;
+    decoded.contains(':').then(|| split_user(&literal(&decoded)))
+}

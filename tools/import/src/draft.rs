@@ -1,0 +1,206 @@
+//! A plan in the making, and how it is written: notes first, shared headers once, no credentials.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use crate::ImportedPlan;
+use crate::credentials::Credentials;
+use crate::notes::{Notes, printable};
+use crate::request::{HttpRequest, Pairs, header_lines};
+use crate::toml::{Edit, Settings, Value, key};
+
+/// The sections of a plan.
+#[derive(Debug, Default)]
+pub(crate) struct Draft {
+    /// The endpoint. Without one, it is the origin with the most requests.
+    pub main_origin: Option<String>,
+    /// Origins of a recording that the plan only names in a comment.
+    pub other_origins: Vec<String>,
+    pub client: Settings,
+    pub workload: Settings,
+    pub data: Vec<(String, Settings)>,
+    pub setup: Vec<Step>,
+    pub scenarios: Vec<Step>,
+    pub load: Settings,
+    pub phases: Settings,
+    pub objectives: Settings,
+    pub notes: Notes,
+    pub credentials: Credentials,
+}
+
+/// A request, a pause, or a group of steps. A scenario is written like a group.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Step {
+    pub name: String,
+    /// When and how often it runs: `if`, `repeat`, `once`, ...
+    pub control: Settings,
+    pub request: Option<HttpRequest>,
+    /// What follows the request: `take`, `check`, `think`, ...
+    pub settings: Settings,
+    pub steps: Vec<Step>,
+}
+
+impl Step {
+    pub(crate) fn from_request(request: HttpRequest) -> Step {
+        Step { request: Some(request), ..Step::default() }
+    }
+
+    pub(crate) fn group(name: &str, control: Settings, steps: Vec<Step>) -> Step {
+        Step { name: name.into(), control, steps, ..Step::default() }
+    }
+
+    /// The requests of this step and of those in it.
+    pub(crate) fn requests(&mut self) -> Vec<&mut HttpRequest> {
+        self.request.iter_mut().chain(self.steps.iter_mut().flat_map(Step::requests)).collect()
+    }
+}
+
+impl Draft {
+    /// One user who goes through these steps for a while: the origin may be in production.
+    pub(crate) fn set_single_user(&mut self, steps: Vec<Step>) {
+        self.scenarios = vec![Step::group("", Settings::default(), steps)];
+        self.load = Settings::of("profile", "closed").with("processes", 1).with("think", "1s");
+        self.phases = Settings::of("warmup", "0s").with("load", "1m");
+        self.objectives = Settings::of("error_share", "1%");
+    }
+
+    pub(crate) fn finish(mut self, file_name: &str) -> ImportedPlan {
+        let mut requests: Vec<_> = self.setup.iter_mut().chain(&mut self.scenarios).flat_map(Step::requests).collect();
+        for request in &mut requests {
+            request.remove_implied_headers();
+            self.credentials.replace_in(request);
+        }
+        let mut origins = by_frequency(requests.iter().map(|request| request.origin.clone()));
+        origins.sort_by_key(|origin| Some(origin) != self.main_origin.as_ref());
+        let count = requests.len();
+        share_headers(requests, &mut self.workload);
+        for scenario in &mut self.scenarios {
+            let mut shared = Settings::default();
+            share_headers(scenario.requests(), &mut shared);
+            scenario.settings.0.append(&mut shared.0);
+        }
+        let redact = |text: &str| self.credentials.redact(text);
+        let stem = file_name.rsplit_once('.').map_or(file_name, |(stem, _)| stem);
+        let sections = self.sections(stem, &origins, &redact);
+        let mut notes = self.notes.0.clone();
+        notes.iter_mut().for_each(|note| note.message = printable(&redact(&note.message)));
+        notes.sort_by_key(|note| (note.kind, note.lines[0]));
+        let used = self.credentials.variables().filter(|(name, _)| sections.contains(&format!("{{env.{name}}}")));
+        let variables: Pairs = used.map(|(name, about)| (name.into(), printable(about))).collect();
+        let mut text = format!("# Imported from {}.\n", printable(file_name));
+        notes.iter().for_each(|note| _ = writeln!(text, "# {note}"));
+        variables.iter().for_each(|(name, about)| _ = writeln!(text, "# set the variable {name}: {about}"));
+        let origins = origins.iter().map(|origin| printable(&redact(origin))).collect();
+        ImportedPlan { text: text + "\n" + &sections, requests: count, origins, notes, variables }
+    }
+
+    fn sections(&self, name: &str, origins: &[String], edit: Edit<'_>) -> String {
+        let (main_origin, hosts) = origins.split_first().map_or(("", origins), |(main, hosts)| (main, hosts));
+        let mut writer = PlanWriter { out: String::new(), main_origin, edit };
+        let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+        Settings::of("name", name).write(&mut writer.out, edit);
+        writer.section("system", &Settings::of("endpoints", Value::list([main_origin])));
+        writer.section("client", &self.client);
+        writer.section("load", &self.load);
+        writer.section("phases", &self.phases);
+        writer.section("objectives", &self.objectives);
+        let mut workload = Settings::of("kind", "scenario");
+        if !hosts.is_empty() {
+            workload.set("hosts", Value::list(hosts.iter().cloned()));
+        }
+        workload.0.extend(self.workload.0.iter().cloned());
+        writer.section("workload", &workload);
+        if !self.other_origins.is_empty() {
+            let mut hosts = String::new();
+            Settings::of("hosts", Value::list(self.other_origins.iter().cloned())).write(&mut hosts, edit);
+            hosts.lines().for_each(|line| _ = writeln!(writer.out, "# {line}"));
+        }
+        self.data.iter().for_each(|(name, data)| writer.section(&format!("workload.data.{}", key(name)), data));
+        writer.steps("workload.setup", &self.setup, &mut BTreeMap::new());
+        let mut names = BTreeMap::new();
+        for scenario in &self.scenarios {
+            writer.step("workload.scenario", scenario, &mut names);
+            writer.steps("workload.scenario.step", &scenario.steps, &mut BTreeMap::new());
+        }
+        writer.out
+    }
+}
+
+struct PlanWriter<'a> {
+    out: String,
+    main_origin: &'a str,
+    edit: Edit<'a>,
+}
+
+/// How often each name was given. Steps of one scenario need different names.
+type NameCounts = BTreeMap<String, usize>;
+
+impl PlanWriter<'_> {
+    fn section(&mut self, path: &str, settings: &Settings) {
+        if !settings.is_empty() {
+            _ = writeln!(self.out, "\n[{path}]");
+            settings.write(&mut self.out, self.edit);
+        }
+    }
+
+    fn steps(&mut self, path: &str, steps: &[Step], names: &mut NameCounts) {
+        for step in steps {
+            self.step(path, step, names);
+            self.steps(&format!("{path}.step"), &step.steps, names);
+        }
+    }
+
+    fn step(&mut self, path: &str, step: &Step, names: &mut NameCounts) {
+        _ = writeln!(self.out, "\n[[{path}]]");
+        let request = step.request.as_ref().map(|request| request.settings(self.main_origin)).unwrap_or_default();
+        let default_name = match request.get("request") {
+            Some(Value::Text(request)) => request.as_str(),
+            _ => "",
+        };
+        // Names are often the request, whose query may have credentials.
+        let name = printable(if step.name.trim().is_empty() { default_name } else { &step.name });
+        let mut name = name.split(['?', ';']).next().unwrap_or_default().trim().to_string();
+        let count = names.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
+        if *count > 1 && !name.is_empty() {
+            name = format!("{name} ({count})");
+        }
+        if name != default_name {
+            Settings::of("name", name).write(&mut self.out, self.edit);
+        }
+        [&step.control, &request, &step.settings].iter().for_each(|part| part.write(&mut self.out, self.edit));
+    }
+}
+
+/// Moves each header that all requests have to `shared`, with its most frequent value.
+fn share_headers(mut requests: Vec<&mut HttpRequest>, shared: &mut Settings) {
+    let mut common = Pairs::new();
+    let names: Vec<String> = requests.iter().take(1).flat_map(|it| &it.headers).map(|it| it.0.clone()).collect();
+    for name in names {
+        let has_one = |request: &&mut HttpRequest| {
+            request.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(&name)).count() == 1
+        };
+        if requests.len() < 2 || !requests.iter().all(has_one) {
+            continue;
+        }
+        let value = by_frequency(requests.iter().filter_map(|it| it.header(&name)).map(String::from)).remove(0);
+        // What a step takes, or a row has, is not there for every step.
+        let is_constant = plan::template::placeholders(&value).all(|found| found.variable().is_some());
+        let mut equal: Vec<_> = requests.iter_mut().filter(|it| it.header(&name) == Some(&value)).collect();
+        if is_constant && equal.len() > 1 {
+            equal.iter_mut().for_each(|request| request.remove_header(&name));
+            common.push((name, value));
+        }
+    }
+    if !common.is_empty() {
+        shared.set("headers", header_lines(&common));
+    }
+}
+
+/// The distinct texts, the most frequent first; else in their order.
+pub(crate) fn by_frequency(texts: impl Iterator<Item = String>) -> Vec<String> {
+    let mut counts: BTreeMap<String, (usize, usize)> = BTreeMap::new();
+    texts.enumerate().for_each(|(first, text)| counts.entry(text).or_insert((0, first)).0 += 1);
+    let mut counts = Vec::from_iter(counts);
+    counts.sort_by_key(|(_, (count, first))| (std::cmp::Reverse(*count), *first));
+    counts.into_iter().map(|(text, _)| text).collect()
+}

@@ -1,0 +1,281 @@
+//! Correlation: a value that a request sends, and that an earlier response had, becomes a `take`.
+//!
+//! Only tokens and ids are correlated. Other values are equal by chance too often. The latest
+//! response with the value is its source, and in it the most exact place: a hidden input, JSON, a
+//! header, a cookie, a link, and last the text before the value.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use regex_lite::{Captures, Regex};
+use serde_json::Value as Json;
+
+use super::entry::Entry;
+use super::page;
+use crate::credentials::is_secret;
+use crate::request::{Body, HttpRequest, decode, placeholder_name};
+use crate::toml::{Settings, Value};
+
+/// A JSON string or whole number, with its key if it has one.
+static JSON_VALUE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"((?:"([^"\\]*)"\s*:\s*)?)(?:"((?:[^"\\]|\\.)*)"|(-?[\d.eE+]+))"#).expect("a valid pattern")
+});
+
+/// How many of the latest responses are searched as text.
+const SEARCHED_PAGES: usize = 10;
+
+/// Where a response has a value.
+#[derive(Clone, Debug, PartialEq)]
+struct Source {
+    step: usize,
+    /// The name that the response has for it.
+    name: String,
+    /// As `take` writes it.
+    place: Value,
+}
+
+/// A `take`, whose name is reserved from its step to its last use.
+struct Take {
+    source: Source,
+    name: String,
+    last_use: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Correlator<'a> {
+    /// The final response of each step so far.
+    responses: Vec<&'a Entry>,
+    sources: BTreeMap<String, Source>,
+    /// What the user typed. A response that repeats it is not its source.
+    typed: BTreeSet<String>,
+    takes: Vec<Take>,
+}
+
+impl<'a> Correlator<'a> {
+    /// Replaces the values of the next step's request that earlier responses had.
+    pub(super) fn replace_in(&mut self, request: &mut HttpRequest) {
+        request.target = self.target(&request.target);
+        for (name, value) in &mut request.headers {
+            let lower = name.to_ascii_lowercase();
+            if lower.starts_with("x-") || lower == "if-match" || is_secret(name) {
+                let (scheme, token) = value.split_at(value.rfind(' ').map_or(0, |space| space + 1));
+                *value =
+                    self.placeholder(name, token).map_or_else(|| value.clone(), |taken| format!("{scheme}{taken}"));
+            }
+        }
+        let mut field = |name: &str, value: &mut String| {
+            *value = self.placeholder(name, value).unwrap_or_else(|| value.clone());
+        };
+        match &mut request.body {
+            Body::Form(fields) => fields.iter_mut().for_each(|(name, value)| field(name, value)),
+            Body::Multipart(parts) => parts.iter_mut().for_each(|part| field(&part.name, &mut part.text)),
+            Body::Text(text) if text.trim_start().starts_with(['{', '[']) => *text = self.json(text),
+            _ => {}
+        }
+    }
+
+    fn target(&mut self, target: &str) -> String {
+        let (path, query) = target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
+        let mut segments: Vec<String> = path.split('/').map(String::from).collect();
+        for (at, segment) in segments.iter_mut().enumerate() {
+            if segment.contains(|c: char| c.is_ascii_digit()) && (is_token(segment) || segment.parse::<u64>().is_ok()) {
+                let link = self.link(path, at).map(|source| self.take(source));
+                *segment = link.or_else(|| self.placeholder("id", segment)).unwrap_or_else(|| segment.clone());
+            }
+        }
+        let parameter = |pair: &str| {
+            let taken =
+                pair.split_once('=').and_then(|(name, value)| Some((name, self.placeholder(name, &decode(value))?)));
+            taken.map_or_else(|| pair.to_string(), |(name, taken)| format!("{name}={taken}"))
+        };
+        let query = query.map(|query| format!("?{}", Vec::from_iter(query.split('&').map(parameter)).join("&")));
+        segments.join("/") + &query.unwrap_or_default()
+    }
+
+    fn json(&mut self, text: &str) -> String {
+        let replace = |found: &Captures<'_>| {
+            let name = found.get(2).map_or("", |name| name.as_str());
+            let (quote, value) = match found.get(3) {
+                Some(text) => ("\"", serde_json::from_str(&format!("\"{}\"", text.as_str())).unwrap_or_default()),
+                None => ("", found[4].to_string()),
+            };
+            let taken = self.placeholder(name, &value);
+            taken.map_or_else(|| found[0].to_string(), |taken| format!("{}{quote}{taken}{quote}", &found[1]))
+        };
+        JSON_VALUE.replace_all(text, replace).into_owned()
+    }
+
+    /// The placeholder for the value of the field `name`, if a response had it.
+    fn placeholder(&mut self, name: &str, value: &str) -> Option<String> {
+        if value.is_empty() || self.typed.contains(value) {
+            return None;
+        }
+        let fits = |source: &&Source| {
+            is_token(value) || (is_id(name) && is_id(&source.name)) || (is_secret(name) && is_secret(&source.name))
+        };
+        let source = self.sources.get(value).filter(fits).cloned();
+        let Some(source) = source.or_else(|| self.in_text(name, value)) else {
+            self.typed.extend(is_token(value).then(|| value.to_string()));
+            return None;
+        };
+        Some(self.take(source))
+    }
+
+    fn take(&mut self, source: Source) -> String {
+        let (stem, now) = (placeholder_name(&source.name), self.responses.len());
+        // A name is free unless another value is taken under it, or still used, after this take.
+        let is_free = |name: &String| {
+            self.takes.iter().all(|it| it.name != *name || it.source == source || it.last_use <= source.step)
+        };
+        let numbered = (2..).map(|number| format!("{stem}_{number}"));
+        let name = std::iter::once(stem.clone()).chain(numbered).find(is_free).expect("names never run out");
+        self.takes.retain(|take| take.name != name || take.source != source);
+        self.takes.push(Take { source, name: name.clone(), last_use: now });
+        format!("{{{name}}}")
+    }
+
+    fn latest_responses(&self) -> impl Iterator<Item = (usize, &'a Entry)> {
+        self.responses.iter().copied().enumerate().rev().take(SEARCHED_PAGES)
+    }
+
+    /// Finds the segment number `at` of a path in the links and forms of a page.
+    fn link(&self, path: &str, at: usize) -> Option<Source> {
+        let segments: Vec<&str> = path.split('/').collect();
+        let pattern = |(index, segment): (usize, &&str)| match segment.parse::<u64>() {
+            Ok(_) if index == at => r"(\d+)".to_string(),
+            Ok(_) => r"\d+".to_string(),
+            Err(_) if index == at => r#"([\w.~-]*\d[\w.~-]*)"#.to_string(),
+            Err(_) => regex_lite::escape(segment),
+        };
+        let pattern = Vec::from_iter(segments.iter().enumerate().map(pattern)).join("/") + r#"["?]"#;
+        let regex = Regex::new(&pattern).ok()?;
+        let mut pages = self.latest_responses().filter(|(_, page)| page.is_html() && page.content.contains(path));
+        pages.find_map(|(step, page)| {
+            let number = regex.captures_iter(&page.content).position(|found| &found[1] == segments[at])?;
+            let name = format!("{}_id", segments[at.saturating_sub(1)]);
+            Some(Source { step, name, place: nth("regex", &pattern, number) })
+        })
+    }
+
+    /// Finds a long token by the text before it, as in a script of the page.
+    fn in_text(&self, name: &str, value: &str) -> Option<Source> {
+        let is_part = |c: char| c.is_ascii_alphanumeric() || "_+/=.:-".contains(c);
+        if value.len() < 16 || !is_token(value) || !value.chars().all(is_part) {
+            return None;
+        }
+        self.latest_responses().find_map(|(step, page)| {
+            let before = &page.content[..page.content.find(value)?];
+            // The name before the value, without other values that may change.
+            let context = before.chars().rev().take(24).take_while(|c| !c.is_ascii_digit() && !"\n,;&?{<".contains(*c));
+            let context = &before[before.len() - context.map(char::len_utf8).sum::<usize>()..];
+            let pattern = format!(r"{}([\w+/=.:-]+)", regex_lite::escape(context.trim_start()));
+            let number =
+                Regex::new(&pattern).ok()?.captures_iter(&page.content).position(|found| &found[1] == value)?;
+            let name = if name.is_empty() { "value" } else { name };
+            (context.len() >= 4).then(|| Source { step, name: name.into(), place: nth("regex", &pattern, number) })
+        })
+    }
+
+    /// Learns the values of a step's responses: its redirects, and the final one.
+    pub(super) fn add_responses(&mut self, chain: &'a [Entry]) {
+        let Some(last) = chain.last() else { return };
+        let mut found: Vec<(String, String, Value)> = Vec::new();
+        for (name, value) in chain.iter().flat_map(Entry::set_cookies) {
+            found.push((value.into(), name.into(), format!("cookie {name}").into()));
+        }
+        for (name, value) in &last.headers {
+            let lower = name.to_ascii_lowercase();
+            if lower.starts_with("x-") || lower == "etag" || (is_secret(name) && lower != "set-cookie") {
+                found.push((value.clone(), lower, format!("header {name}").into()));
+            }
+        }
+        if last.is_html() {
+            found.extend(hidden_values(&last.content).into_iter().rev());
+        } else if let Ok(json) = serde_json::from_str::<Json>(&last.content) {
+            let mut leaves = Vec::new();
+            json_leaves(&json, "", "value", &mut leaves);
+            // Of equal values the last one counts: the least nested, and of those the first.
+            leaves.sort_by_key(|(_, _, pointer)| pointer.matches('/').count());
+            found.extend(leaves.into_iter().rev().map(|(value, name, pointer)| (value, name, pointer.into())));
+        }
+        let step = self.responses.len();
+        for (value, name, place) in found {
+            // A short value can only be correlated by its name.
+            if is_token(&value) || is_id(&name) || is_secret(&name) {
+                // A list has an id at another position in each run; the answer that made it does not.
+                let is_listed =
+                    matches!(&place, Value::Text(it) if it.split('/').any(|key| key.parse::<u64>().is_ok()));
+                if !is_listed || !self.sources.contains_key(&value) {
+                    self.sources.insert(value, Source { step, name, place });
+                }
+            }
+        }
+        self.responses.push(last);
+    }
+
+    /// The `take` of a step.
+    pub(super) fn takes(&self, step: usize) -> Settings {
+        let own = self.takes.iter().filter(|take| take.source.step == step);
+        Settings(own.map(|take| (take.name.clone(), take.source.place.clone())).collect())
+    }
+}
+
+/// The place of the match with this index.
+fn nth(kind: &str, pattern: &str, index: usize) -> Value {
+    match index {
+        0 => format!("{kind} {pattern}").into(),
+        _ => Settings::of(kind, pattern).with("match", index as u64 + 1).into(),
+    }
+}
+
+/// Value, name and place of each hidden input and `meta` tag.
+fn hidden_values(html: &str) -> Vec<(String, String, Value)> {
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    let value = |tag: &page::Tag| {
+        let name = tag.get("name").filter(|name| !name.contains(['"', '\\']))?;
+        let is_word = name.chars().all(|c| c.is_ascii_alphabetic() || c == '_');
+        let selector = format!("{}[name={}]", tag.name, if is_word { name.into() } else { format!("\"{name}\"") });
+        let count = *counts.entry(selector.clone()).and_modify(|count| *count += 1).or_insert(1);
+        let attribute = if tag.name == "meta" { "content" } else { "value" };
+        let value = tag.get(attribute).filter(|_| tag.name == "meta" || tag.get("type") == Some("hidden"))?;
+        let place = match count {
+            1 => format!("css {selector} @{attribute}").into(),
+            _ => Settings::of("css", selector).with("attribute", attribute).with("match", count).into(),
+        };
+        Some((value.to_string(), name.to_string(), place))
+    };
+    page::tags(html).iter().filter_map(value).collect()
+}
+
+/// Value, key and pointer of each string and number.
+fn json_leaves(json: &Json, pointer: &str, name: &str, out: &mut Vec<(String, String, String)>) {
+    match json {
+        Json::Object(fields) => {
+            for (key, value) in fields {
+                json_leaves(value, &format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1")), key, out);
+            }
+        }
+        Json::Array(items) => {
+            items.iter().enumerate().for_each(|(at, item)| json_leaves(item, &format!("{pointer}/{at}"), name, out));
+        }
+        _ if pointer.is_empty() => {}
+        Json::String(text) => out.push((text.clone(), name.into(), pointer.into())),
+        Json::Number(number) => out.push((number.to_string(), name.into(), pointer.into())),
+        _ => {}
+    }
+}
+
+/// Whether a machine has probably made the value.
+fn is_token(value: &str) -> bool {
+    let has_digit = value.contains(|c: char| c.is_ascii_digit());
+    let has_mixed_case =
+        value.chars().filter(char::is_ascii_uppercase).count() >= 4 && value.contains(char::is_lowercase);
+    let is_text = value.contains(char::is_whitespace) || value.starts_with('/') || value.contains("://");
+    !is_text && ((value.len() >= 8 && has_digit) || (value.len() >= 16 && has_mixed_case))
+}
+
+fn is_id(name: &str) -> bool {
+    let name = name.trim_end_matches('s');
+    let lower = name.to_ascii_lowercase();
+    matches!(&*lower, "id" | "pk") || ["_id", "-id"].iter().any(|end| lower.ends_with(end)) || name.ends_with("Id")
+}

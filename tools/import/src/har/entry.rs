@@ -1,0 +1,170 @@
+//! The entries of a HAR file: each request with its response.
+
+use base64::Engine;
+use regex_lite::Regex;
+use serde_json::Value as Json;
+
+use super::multipart;
+use crate::notes::{ImportError, LineIndex};
+use crate::request::{Body, FORM_TYPE, HttpRequest, Pairs, Part, decode, literal, split_url};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Entry {
+    /// Its origin is empty if the URL is not HTTP.
+    pub request: HttpRequest,
+    pub url: String,
+    pub started_ms: i64,
+    pub ended_ms: i64,
+    /// Chromium's kind of request: `document`, `image`, `fetch`, ...
+    pub resource_type: String,
+    /// The names of the cookies that it sent.
+    pub sent_cookies: Vec<String>,
+    /// 0 without a response.
+    pub status: u64,
+    pub headers: Pairs,
+    pub content_type: String,
+    pub content: String,
+}
+
+/// The entries in order of time.
+pub(super) fn entries(text: &str) -> Result<Vec<Entry>, ImportError> {
+    let help = "in the browser's network panel, choose \"Save all as HAR\" or \"Export HAR\"";
+    let json: Json = serde_json::from_str(text).map_err(|error| {
+        let help = if error.is_eof() { "the file is cut off: save it again" } else { help };
+        ImportError::new(error.line(), format!("the file is not JSON: {error}"), help)
+    })?;
+    let Some(entries) = json["log"]["entries"].as_array() else {
+        return Err(ImportError::new(1, "this JSON is no HAR file: it has no `log.entries`", help));
+    };
+    // Inside a string the quotes would be escaped, so these are keys.
+    let (index, start) = (LineIndex::new(text), Regex::new(r"^\s*:\s*\{").expect("a valid pattern"));
+    let keys = text.match_indices("\"request\"").filter(|(at, key)| start.is_match(&text[at + key.len()..]));
+    let lines = keys.map(|(at, _)| index.line(at)).chain(std::iter::repeat(1));
+    let entry = |(number, (json, line)): (usize, (&Json, usize))| {
+        let message = format!("entry {} has no `request.method` or `request.url`", number + 1);
+        Entry::from_json(json, line).ok_or_else(|| ImportError::new(line, message, help))
+    };
+    let mut entries = entries.iter().zip(lines).enumerate().map(entry).collect::<Result<Vec<_>, _>>()?;
+    entries.sort_by_key(|entry| entry.started_ms);
+    Ok(entries)
+}
+
+impl Entry {
+    fn from_json(json: &Json, line: usize) -> Option<Entry> {
+        let (sent, response) = (&json["request"], &json["response"]);
+        let url = sent["url"].as_str()?.split('#').next()?.to_string();
+        let (origin, target, _) = split_url(&url).unwrap_or_default();
+        let mut request = HttpRequest {
+            line,
+            method: sent["method"].as_str()?.to_ascii_uppercase(),
+            origin,
+            target: literal(&target),
+            headers: pairs(&sent["headers"]).into_iter().map(|(name, value)| (name, literal(&value))).collect(),
+            ..HttpRequest::default()
+        };
+        if let Some(kind) = sent["postData"]["mimeType"].as_str().filter(|kind| !kind.is_empty()) {
+            request.default_header("Content-Type", kind);
+        }
+        request.body = body(&sent["postData"], request.header("content-type").unwrap_or_default());
+        let cookies = request.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("cookie"));
+        let cookies = cookies.flat_map(|(_, line)| line.split(';')).filter_map(|cookie| cookie.split_once('='));
+        let started = string(&json["startedDateTime"]).parse::<jiff::Timestamp>();
+        let started_ms = started.map_or(0, |time| time.as_millisecond());
+        let mut headers = pairs(&response["headers"]);
+        headers.push(("location".into(), string(&response["redirectURL"])));
+        headers
+            .extend(pairs(&response["cookies"]).iter().map(|it| ("set-cookie".into(), format!("{}={}", it.0, it.1))));
+        Some(Entry {
+            sent_cookies: cookies.map(|(name, _)| name.trim().to_string()).collect(),
+            request,
+            url,
+            started_ms,
+            ended_ms: started_ms.saturating_add(json["time"].as_f64().unwrap_or(0.0) as i64),
+            resource_type: string(&json["_resourceType"]),
+            status: response["status"].as_u64().unwrap_or(0),
+            headers,
+            content_type: string(&response["content"]["mimeType"]).to_ascii_lowercase(),
+            content: content(&response["content"]).unwrap_or_default(),
+        })
+    }
+
+    fn header_values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        let named = self.headers.iter().filter(move |(known, _)| known.eq_ignore_ascii_case(name));
+        // Firefox joins the lines of one name.
+        named.flat_map(|(_, value)| value.lines())
+    }
+
+    /// The cookies that the response sets.
+    pub(super) fn set_cookies(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.header_values("set-cookie").filter_map(|line| line.split(';').next()?.trim().split_once('='))
+    }
+
+    /// The URL to which the response redirects.
+    pub(super) fn redirect(&self) -> Option<String> {
+        let location =
+            self.header_values("location").next().filter(|_| matches!(self.status, 301..=303 | 307 | 308))?;
+        self.resolve(location)
+    }
+
+    /// The absolute form of a link in the response.
+    pub(super) fn resolve(&self, link: &str) -> Option<String> {
+        let mut url = url::Url::parse(&self.url).ok()?.join(link).ok()?;
+        url.set_fragment(None);
+        Some(url.into())
+    }
+
+    pub(super) fn is_html(&self) -> bool {
+        self.content_type.contains("html")
+    }
+
+    /// Whether it fetches an image, style, script or font.
+    pub(super) fn is_asset(&self) -> bool {
+        const TYPES: [&str; 7] = ["image/", "font", "text/css", "javascript", "ecmascript", "video/", "audio/"];
+        const ENDINGS: [&str; 11] =
+            [".css", ".js", ".map", ".ico", ".png", ".jpg", ".gif", ".svg", ".webp", ".woff", ".woff2"];
+        let path = self.request.target.split('?').next().unwrap_or_default();
+        let is_asset = match &*self.resource_type {
+            "image" | "stylesheet" | "script" | "font" | "media" | "manifest" => true,
+            "document" | "xhr" | "fetch" => false,
+            _ => TYPES.iter().any(|it| self.content_type.contains(it)) || ENDINGS.iter().any(|it| path.ends_with(it)),
+        };
+        is_asset && self.request.method == "GET"
+    }
+}
+
+fn string(json: &Json) -> String {
+    json.as_str().unwrap_or_default().into()
+}
+
+fn pairs(json: &Json) -> Pairs {
+    json.as_array().into_iter().flatten().map(|pair| (string(&pair["name"]), string(&pair["value"]))).collect()
+}
+
+fn content(json: &Json) -> Option<String> {
+    let text = json["text"].as_str()?;
+    if json["encoding"] != "base64" {
+        return Some(text.into());
+    }
+    String::from_utf8(base64::engine::general_purpose::STANDARD.decode(text).ok()?).ok()
+}
+
+fn body(json: &Json, content_type: &str) -> Body {
+    let text = literal(&string(&json["text"]));
+    let parameters = json["params"].as_array().map_or(&[][..], Vec::as_slice);
+    let part = |json: &Json| Part {
+        filename: json["fileName"].as_str().map(literal),
+        content_type: json["contentType"].as_str().map(literal),
+        ..Part::field(string(&json["name"]), literal(&string(&json["value"])))
+    };
+    let is_form = content_type.starts_with(FORM_TYPE);
+    match multipart::parts(content_type, &text) {
+        Some(parts) => Body::Multipart(parts),
+        None if !text.is_empty() && is_form => Body::from_encoded(&text),
+        None if !text.is_empty() => Body::Text(text),
+        None if parameters.is_empty() => Body::None,
+        None if is_form => {
+            Body::Form(pairs(&json["params"]).iter().map(|it| (decode(&it.0), literal(&it.1))).collect())
+        }
+        None => Body::Multipart(parameters.iter().map(part).collect()),
+    }
+}

@@ -1,0 +1,118 @@
+//! What an import tells its user: notes about what was not translated, and errors.
+
+use std::fmt;
+
+/// How a part of the input differs from the plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum NoteKind {
+    /// The plan lacks it.
+    NotTranslated,
+    /// The plan has something similar.
+    Approximate,
+    /// Worth knowing; no mistake of the translation.
+    Info,
+}
+
+/// One thing that the user should know about the translation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Note {
+    /// How bad it is.
+    pub kind: NoteKind,
+    /// The lines of the input that it is about.
+    pub lines: Vec<usize>,
+    /// What it is. It has no credential and no control character.
+    pub message: String,
+}
+
+impl fmt::Display for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = match self.kind {
+            NoteKind::NotTranslated => "not translated",
+            NoteKind::Approximate => "approximate",
+            NoteKind::Info => "note",
+        };
+        let lines: Vec<String> = self.lines.iter().map(usize::to_string).collect();
+        let plural = if lines.len() == 1 { "" } else { "s" };
+        write!(f, "{kind}: {} (line{plural} {})", self.message, lines.join(", "))
+    }
+}
+
+/// The notes of an import. Equal messages are one note with several lines.
+#[derive(Debug, Default)]
+pub(crate) struct Notes(pub Vec<Note>);
+
+impl Notes {
+    pub(crate) fn not_translated(&mut self, line: usize, message: impl Into<String>) {
+        self.add(NoteKind::NotTranslated, line, message.into());
+    }
+
+    pub(crate) fn approximate(&mut self, line: usize, message: impl Into<String>) {
+        self.add(NoteKind::Approximate, line, message.into());
+    }
+
+    pub(crate) fn info(&mut self, line: usize, message: impl Into<String>) {
+        self.add(NoteKind::Info, line, message.into());
+    }
+
+    fn add(&mut self, kind: NoteKind, line: usize, message: String) {
+        match self.0.iter_mut().find(|note| note.kind == kind && note.message == message) {
+            Some(note) => {
+                if let Err(at) = note.lines.binary_search(&line) {
+                    note.lines.insert(at, line);
+                }
+            }
+            None => self.0.push(Note { kind, lines: vec![line], message }),
+        }
+    }
+}
+
+/// Why a file gives no plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ImportError {
+    /// The line, from 1.
+    pub line: usize,
+    /// What is wrong.
+    pub message: String,
+    /// What to do about it.
+    pub help: String,
+}
+
+impl ImportError {
+    pub(crate) fn new(line: usize, message: impl AsRef<str>, help: impl AsRef<str>) -> ImportError {
+        ImportError { line, message: printable(message.as_ref()), help: printable(help.as_ref()) }
+    }
+
+    /// The error for an input of more than `limit` bytes.
+    pub fn too_large(limit: usize) -> ImportError {
+        ImportError::new(1, format!("the file is larger than {} MiB", limit >> 20), "split it, or record less")
+    }
+}
+
+impl fmt::Display for ImportError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}: {}\n  help: {}", self.line, self.message, self.help)
+    }
+}
+
+impl std::error::Error for ImportError {}
+
+/// The text on one line, safe for a terminal and for a comment.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+/// Finds the line of a byte offset.
+pub(crate) struct LineIndex(Vec<usize>);
+
+impl LineIndex {
+    pub(crate) fn new(text: &str) -> LineIndex {
+        LineIndex(text.match_indices('\n').map(|(at, _)| at).collect())
+    }
+
+    pub(crate) fn line(&self, offset: usize) -> usize {
+        self.0.partition_point(|end| *end < offset) + 1
+    }
+}

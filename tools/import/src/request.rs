@@ -1,0 +1,212 @@
+//! An HTTP request as all three formats describe it. Its texts are templates: `{name}` is a
+//! placeholder, and [`literal`] protects text that only looks like one.
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+use crate::toml::{Settings, Value};
+
+pub(crate) const FORM_TYPE: &str = "application/x-www-form-urlencoded";
+
+/// Names with their values, in order.
+pub(crate) type Pairs = Vec<(String, String)>;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HttpRequest {
+    /// Where the input has it.
+    pub line: usize,
+    pub method: String,
+    /// `https://host:port`.
+    pub origin: String,
+    /// The path with its query.
+    pub target: String,
+    pub headers: Pairs,
+    /// User and password.
+    pub basic_auth: Option<(String, String)>,
+    pub body: Body,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Body {
+    #[default]
+    None,
+    Text(String),
+    File(String),
+    Form(Pairs),
+    Multipart(Vec<Part>),
+}
+
+/// A part of a multipart body.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Part {
+    pub name: String,
+    pub text: String,
+    /// The file whose bytes are sent instead of `text`.
+    pub file: Option<String>,
+    pub filename: Option<String>,
+    pub content_type: Option<String>,
+}
+
+impl Part {
+    pub(crate) fn field(name: String, text: String) -> Part {
+        Part { name, text, ..Part::default() }
+    }
+
+    fn value(&self) -> Value {
+        let mut table = match &self.file {
+            Some(file) => Settings::of("file", &**file),
+            None if self.filename.is_none() && self.content_type.is_none() => return Value::from(&*self.text),
+            None => Settings::of("text", &*self.text),
+        };
+        self.filename.iter().for_each(|name| table.set("filename", &**name));
+        self.content_type.iter().for_each(|kind| table.set("type", &**kind));
+        table.into()
+    }
+}
+
+impl Body {
+    /// A form if the text is one that can be written field by field.
+    pub(crate) fn from_encoded(text: &str) -> Body {
+        let field = |pair: &str| {
+            let (name, value) = pair.split_once('=').filter(|(name, _)| !name.contains(['{', '"', '<', ' ']))?;
+            let is_utf8 = percent_decode_str(pair).decode_utf8().is_ok();
+            is_utf8.then(|| (decode(name), decode_template(value)))
+        };
+        text.split('&').map(field).collect::<Option<Pairs>>().map_or_else(|| Body::Text(text.into()), Body::Form)
+    }
+}
+
+impl HttpRequest {
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| &**value)
+    }
+
+    pub(crate) fn remove_header(&mut self, name: &str) {
+        self.headers.retain(|(known, _)| !known.eq_ignore_ascii_case(name));
+    }
+
+    /// Adds a header, unless there is one of that name.
+    pub(crate) fn default_header(&mut self, name: &str, value: &str) {
+        if self.header(name).is_none() {
+            self.headers.push((name.into(), value.into()));
+        }
+    }
+
+    /// Removes the headers that assize sets by itself.
+    pub(crate) fn remove_implied_headers(&mut self) {
+        self.remove_header("content-length");
+        self.remove_header("transfer-encoding");
+        let is_implied = match self.body {
+            Body::Form(_) => self.header("content-type") == Some(FORM_TYPE),
+            Body::Multipart(_) => true,
+            _ => false,
+        };
+        if is_implied {
+            self.remove_header("content-type");
+        }
+    }
+
+    /// The settings of its step, in a plan whose endpoint is `main_origin`.
+    pub(crate) fn settings(&self, main_origin: &str) -> Settings {
+        let origin = if self.origin == main_origin { "" } else { &self.origin };
+        let target = self.target.trim().replace(char::is_control, "");
+        let mut settings = Settings::of("request", format!("{} {origin}{}", self.method, escape_spaces(&target)));
+        if !self.headers.is_empty() {
+            settings.set("headers", header_lines(&self.headers));
+        }
+        if let Some((user, password)) = &self.basic_auth {
+            settings.set("basic_auth", Settings::of("user", &**user).with("password", &**password));
+        }
+        let mut fields = Settings::default();
+        match &self.body {
+            Body::None => {}
+            Body::Text(text) => settings.set("body", &**text),
+            Body::File(file) => settings.set("body_file", &**file),
+            Body::Form(pairs) => {
+                pairs.iter().for_each(|(name, value)| fields.append(name, &**value));
+                settings.set("form", fields);
+            }
+            Body::Multipart(parts) => {
+                parts.iter().for_each(|part| fields.append(&part.name, part.value()));
+                settings.set("multipart", fields);
+            }
+        }
+        settings
+    }
+}
+
+pub(crate) fn header_lines(headers: &Pairs) -> Value {
+    let line = |(name, value): &(String, String)| format!("{name}: {value}").trim().replace(char::is_control, " ");
+    Value::list(headers.iter().map(line))
+}
+
+/// Escapes the spaces outside placeholders.
+fn escape_spaces(target: &str) -> String {
+    outside_placeholders(target, |text| text.replace(' ', "%20"))
+}
+
+/// Edits the text between the placeholders of a template.
+pub(crate) fn outside_placeholders(template: &str, edit: impl Fn(&str) -> String) -> String {
+    let (mut out, mut copied) = (String::new(), 0);
+    for found in plan::template::placeholders(template) {
+        out += &edit(&template[copied..found.before().len()]);
+        out += found.as_str();
+        copied = found.before().len() + found.as_str().len();
+    }
+    out + &edit(&template[copied..])
+}
+
+/// A template that stands for exactly this text.
+pub(crate) fn literal(text: &str) -> String {
+    let (mut out, mut copied) = (String::new(), 0);
+    for found in plan::template::placeholders(text) {
+        out.extend([&text[copied..found.before().len()], "{", found.as_str(), "}"]);
+        copied = found.before().len() + found.as_str().len();
+    }
+    out + &text[copied..]
+}
+
+pub(crate) fn has_placeholder(template: &str) -> bool {
+    plan::template::placeholders(template)
+        .any(|found| !(found.before().ends_with('{') && found.after().starts_with('}')))
+}
+
+/// A name that can stand in braces.
+pub(crate) fn placeholder_name(text: &str) -> String {
+    let name = text.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    let name = name.trim_matches('_');
+    let is_built_in = matches!(name, "user" | "unique" | "uuid" | "now" | "iteration" | "loop" | "random" | "env");
+    if plan::template::is_name(name) && !is_built_in { name.into() } else { format!("my_{name}") }
+}
+
+/// The origin and the target of an absolute URL, and what stands before an `@` in it.
+pub(crate) fn split_url(url: &str) -> Option<(String, String, Option<&str>)> {
+    let (scheme, rest) = url.split('#').next()?.split_once("://")?;
+    let scheme = scheme.to_ascii_lowercase();
+    let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    let (user, host) = authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
+    let host = host.strip_suffix(if scheme == "https" { ":443" } else { ":80" }).unwrap_or(host);
+    let slash = if target.starts_with('/') { "" } else { "/" };
+    let is_valid = matches!(&*scheme, "http" | "https") && !host.is_empty() && !host.contains(char::is_whitespace);
+    is_valid.then(|| (format!("{scheme}://{host}"), format!("{slash}{target}"), user))
+}
+
+/// User and password of `user:password`.
+pub(crate) fn split_user(text: &str) -> (String, String) {
+    let (user, password) = text.split_once(':').unwrap_or((text, ""));
+    (user.into(), password.into())
+}
+
+/// Decodes a name or value of a form.
+pub(crate) fn decode(text: &str) -> String {
+    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
+}
+
+fn decode_template(template: &str) -> String {
+    outside_placeholders(template, |text| literal(&decode(text)))
+}
+
+/// Encodes a name or value of a form.
+pub(crate) fn encode(text: &str) -> String {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'*');
+    utf8_percent_encode(text, RESERVED).to_string().replace("%20", "+")
+}

@@ -1,0 +1,174 @@
+//! Writes TOML as a person would: settings in their given order, short values on one line.
+
+use std::fmt::Write;
+
+/// Longer lists get a line for each element, and longer tables a line for each key.
+const MAX_LINE: usize = 110;
+
+/// The value of a setting.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Value {
+    Text(String),
+    Number(u64),
+    Bool(bool),
+    List(Vec<Value>),
+    Table(Settings),
+}
+
+impl From<&str> for Value {
+    fn from(text: &str) -> Value {
+        Value::Text(text.into())
+    }
+}
+
+impl From<String> for Value {
+    fn from(text: String) -> Value {
+        Value::Text(text)
+    }
+}
+
+impl From<u64> for Value {
+    fn from(number: u64) -> Value {
+        Value::Number(number.min(i64::MAX as u64))
+    }
+}
+
+impl From<bool> for Value {
+    fn from(value: bool) -> Value {
+        Value::Bool(value)
+    }
+}
+
+impl From<Settings> for Value {
+    fn from(settings: Settings) -> Value {
+        Value::Table(settings)
+    }
+}
+
+impl Value {
+    pub(crate) fn list<T: Into<Value>>(items: impl IntoIterator<Item = T>) -> Value {
+        Value::List(items.into_iter().map(Into::into).collect())
+    }
+
+    /// Milliseconds as a duration.
+    pub(crate) fn duration(ms: u64) -> Value {
+        Value::Text(duration(ms))
+    }
+
+    fn inline(&self, edit: Edit<'_>) -> String {
+        match self {
+            Value::Text(text) => quoted(&edit(text)),
+            Value::Number(number) => number.to_string(),
+            Value::Bool(value) => value.to_string(),
+            Value::List(items) => format!("[{}]", Vec::from_iter(items.iter().map(|it| it.inline(edit))).join(", ")),
+            Value::Table(settings) if settings.is_empty() => "{}".into(),
+            Value::Table(settings) => {
+                let pair = |(name, value): &(String, Value)| format!("{} = {}", key(&edit(name)), value.inline(edit));
+                format!("{{ {} }}", Vec::from_iter(settings.0.iter().map(pair)).join(", "))
+            }
+        }
+    }
+
+    fn write(&self, out: &mut String, path: &str, edit: Edit<'_>) {
+        let inline = self.inline(edit);
+        let fits = path.len() + inline.len() <= MAX_LINE;
+        match self {
+            Value::Text(text) if is_block(text) => _ = writeln!(out, "{path} = '''\n{}'''", edit(text)),
+            Value::List(items) if !fits && items.iter().all(|item| !matches!(item, Value::Number(_))) => {
+                let lines: String = items.iter().map(|item| format!("  {},\n", item.inline(edit))).collect();
+                _ = writeln!(out, "{path} = [\n{lines}]");
+            }
+            Value::Table(settings) if !fits && !path.contains('.') => {
+                for (name, value) in &settings.0 {
+                    value.write(out, &format!("{path}.{}", key(&edit(name))), edit);
+                }
+            }
+            _ => _ = writeln!(out, "{path} = {inline}"),
+        }
+    }
+}
+
+/// Changes each text before it is quoted.
+pub(crate) type Edit<'a> = &'a dyn Fn(&str) -> String;
+
+/// The settings of a table, in order.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Settings(pub Vec<(String, Value)>);
+
+impl Settings {
+    pub(crate) fn of(name: &str, value: impl Into<Value>) -> Settings {
+        Settings::default().with(name, value)
+    }
+
+    pub(crate) fn with(mut self, name: &str, value: impl Into<Value>) -> Settings {
+        self.set(name, value);
+        self
+    }
+
+    /// Adds a setting, or replaces its value.
+    pub(crate) fn set(&mut self, name: &str, value: impl Into<Value>) {
+        match self.0.iter_mut().find(|(known, _)| known == name) {
+            Some((_, old)) => *old = value.into(),
+            None => self.0.push((name.into(), value.into())),
+        }
+    }
+
+    /// Adds a value to a setting, which becomes a list with the second.
+    pub(crate) fn append(&mut self, name: &str, value: impl Into<Value>) {
+        match self.0.iter_mut().find(|(known, _)| known == name) {
+            Some((_, Value::List(items))) => items.push(value.into()),
+            Some((_, first)) => *first = Value::List(vec![first.clone(), value.into()]),
+            None => self.0.push((name.into(), value.into())),
+        }
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Value> {
+        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn write(&self, out: &mut String, edit: Edit<'_>) {
+        self.0.iter().for_each(|(name, value)| value.write(out, &key(name), edit));
+    }
+}
+
+/// Milliseconds in the largest unit that divides them.
+pub(crate) fn duration(ms: u64) -> String {
+    match ms {
+        _ if ms > 0 && ms.is_multiple_of(60_000) => format!("{}m", ms / 60_000),
+        _ if ms.is_multiple_of(1000) => format!("{}s", ms / 1000),
+        _ => format!("{ms}ms"),
+    }
+}
+
+pub(crate) fn key(name: &str) -> String {
+    let is_bare = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
+    if is_bare { name.into() } else { quoted(name) }
+}
+
+/// Whether the text has several lines, and can stand between `'''` as it is.
+fn is_block(text: &str) -> bool {
+    let needs_escape = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
+    text.trim_end().contains('\n') && !text.contains("'''") && !text.contains(needs_escape)
+}
+
+fn quoted(text: &str) -> String {
+    if text.contains(['"', '\\']) && !text.contains(|c: char| c == '\'' || c.is_control()) {
+        return format!("'{text}'");
+    }
+    let mut out = String::from('"');
+    for c in text.chars() {
+        match c {
+            '"' | '\\' => out.extend(['\\', c]),
+            '\n' => out.push_str("\\n"),
+            '\r' => out.push_str("\\r"),
+            '\t' => out.push_str("\\t"),
+            _ if c.is_control() => _ = write!(out, "\\u{:04X}", u32::from(c)),
+            _ => out.push(c),
+        }
+    }
+    out + "\""
+}
