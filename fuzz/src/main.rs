@@ -59,6 +59,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("recording", simulator::RECORDING),
     ("script", simulator::SCRIPT),
     ("compose", tools::COMPOSE),
+    ("plan-import", tools::PLAN_IMPORT),
     ("suite", tools::SUITE),
     ("argument", tools::ARGUMENT),
     ("log-text", tools::LOG_TEXT),

@@ -20,6 +20,16 @@ pub const COMPOSE: Target = (
     },
 );
 
+/// HAR files, curl commands and JMeter test plans.
+pub const PLAN_IMPORT: Target = (
+    |bytes| with_text(bytes, plan_import),
+    || [".har", ".jmx", ".curl"].map(|ending| files("tools/import/testdata", ending)).concat(),
+);
+
+fn plan_import(text: &str) {
+    drop(import::import("input", text, &import::ImportOptions::default(), &|_| None));
+}
+
 pub const SUITE: Target = (
     |bytes| drop(suite::Suite::read(&scratch_file("suite.toml", bytes)).map_err(|error| error.to_string())),
     || files("suites", ".toml"),

@@ -597,6 +597,8 @@ pub enum ExportFormat {
     Edn,
     /// For spreadsheets: one operation a line, times in microseconds
     Csv,
+    /// JMeter's results file, as CSV: one operation of the load a line
+    Jtl,
     /// Latencies as HdrHistogram's interval log: a line a second of the load, and one for each
     /// function
     Hlog,

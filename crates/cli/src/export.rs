@@ -15,6 +15,8 @@ use runner::analysis;
 use crate::arguments::ExportFormat;
 use crate::exit::{CliResult, Exit};
 
+mod jtl;
+
 /// Prints the history in this format.
 pub fn command(history: &Path, format: ExportFormat) -> CliResult {
     let mut out = io::BufWriter::new(io::stdout().lock());
@@ -33,6 +35,7 @@ fn export(path: &Path, format: ExportFormat, out: &mut impl Write) -> CliResult<
         ExportFormat::Jsonl => as_history(path, Notation::JsonLines, out),
         ExportFormat::Edn => as_history(path, Notation::Edn, out),
         ExportFormat::Csv => Ok(history::csv::export(&with_times(path)?, out)),
+        ExportFormat::Jtl => Ok(jtl::export(path, &with_times(path)?, out)),
         ExportFormat::Hlog => Ok(out.write_all(hlog(path)?.as_bytes())),
         ExportFormat::Openmetrics => Ok(out.write_all(openmetrics(path)?.as_bytes())),
         ExportFormat::Parquet => crate::python::export(path).map(|_| Ok(())),

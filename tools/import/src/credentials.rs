@@ -38,32 +38,33 @@ pub(crate) fn is_secret(name: &str) -> bool {
 /// The variables of a plan.
 #[derive(Debug, Default)]
 pub(crate) struct Credentials {
-    /// Name, what it stands for, and the value that the input has.
-    variables: Vec<(String, String, String)>,
+    pub variables: Vec<EnvVariable>,
     secrets: Secrets,
+}
+
+/// An environment variable, and the first field of the input that it stands for.
+#[derive(Debug)]
+pub(crate) struct EnvVariable {
+    pub name: String,
+    pub field: String,
+    pub line: usize,
+    value: String,
 }
 
 impl Credentials {
     /// The placeholder for the value of the field `name`.
     pub(crate) fn variable(&mut self, name: &str, value: &str, line: usize) -> String {
         let stem = variable_name(name);
-        let is_same = |known: &&(String, String, String)| known.2 == value && known.0.starts_with(&stem);
-        if let Some((known, ..)) = self.variables.iter().find(is_same) {
-            return format!("{{env.{known}}}");
+        if let Some(known) = self.variables.iter().find(|known| known.value == value && known.name.starts_with(&stem)) {
+            return format!("{{env.{}}}", known.name);
         }
-        let mut variable = stem.clone();
-        for number in 2.. {
-            if self.variables.iter().all(|(known, ..)| *known != variable) {
-                break;
-            }
-            variable = format!("{stem}_{number}");
-        }
+        let mut names = std::iter::once(stem.clone()).chain((2..).map(|number| format!("{stem}_{number}")));
+        let variable = names.find(|name| !self.has(name)).expect("names never run out");
         let placeholder = format!("{{env.{variable}}}");
-        if value.len() >= 16 || (value.len() >= 6 && !value.chars().all(char::is_alphabetic) && !is_short_number(value))
-        {
+        if is_distinctive(value) {
             self.secrets.add(value, &placeholder);
         }
-        self.variables.push((variable, format!("`{name}` of line {line}"), value.into()));
+        self.variables.push(EnvVariable { name: variable, field: name.into(), line, value: value.into() });
         placeholder
     }
 
@@ -71,10 +72,14 @@ impl Credentials {
     pub(crate) fn external(&mut self, name: &str, line: usize) -> String {
         let is_valid = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') && plan::template::is_name(name);
         let variable = if is_valid { name.to_string() } else { variable_name(name) };
-        if self.variables.iter().all(|(known, ..)| *known != variable) {
-            self.variables.push((variable.clone(), format!("`{name}` of line {line}"), String::new()));
+        if !self.has(&variable) {
+            self.variables.push(EnvVariable { name: variable.clone(), field: name.into(), line, value: String::new() });
         }
         format!("{{env.{variable}}}")
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.variables.iter().any(|known| known.name == name)
     }
 
     /// Replaces what has the place of a credential.
@@ -156,20 +161,16 @@ impl Credentials {
     pub(crate) fn redact(&self, text: &str) -> String {
         self.secrets.redact(text)
     }
-
-    /// Each variable with what it stands for.
-    pub(crate) fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.variables.iter().map(|(name, about, _)| (&**name, &**about))
-    }
 }
 
 fn is_literal(value: &str) -> bool {
     !matches!(value.trim(), "" | "true" | "false" | "null") && !has_placeholder(value)
 }
 
-/// Such a number is also part of timestamps and ids.
-fn is_short_number(value: &str) -> bool {
-    value.len() < 12 && value.bytes().all(|byte| byte.is_ascii_digit())
+/// Whether the value cannot be an ordinary word or number of another request.
+fn is_distinctive(value: &str) -> bool {
+    let is_ordinary = value.chars().all(char::is_alphabetic) || value.chars().all(char::is_numeric);
+    value.len() >= 12 || (value.len() >= 6 && !is_ordinary)
 }
 
 fn variable_name(name: &str) -> String {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use crate::ImportedPlan;
-use crate::credentials::Credentials;
+use crate::credentials::{Credentials, EnvVariable};
 use crate::notes::{Notes, printable};
 use crate::request::{HttpRequest, Pairs, header_lines};
 use crate::toml::{Edit, Settings, Value, key};
@@ -25,6 +25,8 @@ pub(crate) struct Draft {
     pub phases: Settings,
     pub objectives: Settings,
     pub notes: Notes,
+    /// The places in the input are entries of a recording, and not lines.
+    pub counts_entries: bool,
     pub credentials: Credentials,
 }
 
@@ -78,15 +80,21 @@ impl Draft {
             let mut shared = Settings::default();
             share_headers(scenario.requests(), &mut shared);
             scenario.settings.0.append(&mut shared.0);
+            share_redirects(scenario);
         }
         let redact = |text: &str| self.credentials.redact(text);
         let stem = file_name.rsplit_once('.').map_or(file_name, |(stem, _)| stem);
-        let sections = self.sections(stem, &origins, &redact);
+        // Drafts spell `{random 1..9}` with a dot, which makes it a placeholder like any other.
+        let sections = self.sections(stem, &origins, &|text| redact(text).replace("{random.", "{random "));
         let mut notes = self.notes.0.clone();
-        notes.iter_mut().for_each(|note| note.message = printable(&redact(&note.message)));
+        for note in &mut notes {
+            (note.message, note.counts_entries) = (printable(&redact(&note.message)), self.counts_entries);
+        }
         notes.sort_by_key(|note| (note.kind, note.lines[0]));
-        let used = self.credentials.variables().filter(|(name, _)| sections.contains(&format!("{{env.{name}}}")));
-        let variables: Pairs = used.map(|(name, about)| (name.into(), printable(about))).collect();
+        let unit = if self.counts_entries { "entry" } else { "line" };
+        let used = self.credentials.variables.iter().filter(|it| sections.contains(&format!("{{env.{}}}", it.name)));
+        let about = |it: &EnvVariable| (it.name.clone(), format!("`{}` of {unit} {}", printable(&it.field), it.line));
+        let variables: Pairs = used.map(about).collect();
         let mut text = format!("# Imported from {}.\n", printable(file_name));
         notes.iter().for_each(|note| _ = writeln!(text, "# {note}"));
         variables.iter().for_each(|(name, about)| _ = writeln!(text, "# set the variable {name}: {about}"));
@@ -183,16 +191,28 @@ fn share_headers(mut requests: Vec<&mut HttpRequest>, shared: &mut Settings) {
             continue;
         }
         let value = by_frequency(requests.iter().filter_map(|it| it.header(&name)).map(String::from)).remove(0);
-        // What a step takes, or a row has, is not there for every step.
-        let is_constant = plan::template::placeholders(&value).all(|found| found.variable().is_some());
         let mut equal: Vec<_> = requests.iter_mut().filter(|it| it.header(&name) == Some(&value)).collect();
-        if is_constant && equal.len() > 1 {
+        if equal.len() > 1 {
             equal.iter_mut().for_each(|request| request.remove_header(&name));
             common.push((name, value));
         }
     }
     if !common.is_empty() {
         shared.set("headers", header_lines(&common));
+    }
+}
+
+/// Moves `redirects` to the scenario if all its requests have the same.
+fn share_redirects(scenario: &mut Step) {
+    fn of_requests(step: &mut Step) -> Vec<&mut Settings> {
+        let own = step.request.is_some().then_some(&mut step.settings);
+        own.into_iter().chain(step.steps.iter_mut().flat_map(of_requests)).collect()
+    }
+    let mut all = of_requests(scenario);
+    let Some(first) = all.first().and_then(|settings| settings.get("redirects")).cloned() else { return };
+    if all.len() > 1 && all.iter().all(|settings| settings.get("redirects") == Some(&first)) {
+        all.iter_mut().for_each(|settings| settings.0.retain(|(name, _)| name != "redirects"));
+        scenario.settings.set("redirects", first);
     }
 }
 

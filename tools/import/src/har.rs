@@ -33,6 +33,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
     let entries = entry::entries(text)?;
     let origins = origins(&entries, options)?;
     let mut draft = Draft { main_origin: origins.first().cloned(), ..Draft::default() };
+    draft.counts_entries = entry::counts_entries(text);
     draft.client.set("timeout", "30s");
     let mut known_cookies = BTreeSet::new();
     let mut kept = Vec::new();
@@ -198,7 +199,7 @@ fn follow_endpoint(request: &mut HttpRequest, draft: &mut Draft) {
 
 /// The settings that follow the request of the step number `at`.
 fn after_request(chains: &[Chain], at: usize, takes: Settings) -> Settings {
-    let (first, last) = (&chains[at][0], &chains[at][chains[at].len() - 1]);
+    let last = &chains[at][chains[at].len() - 1];
     let mut settings = Settings::default();
     if !takes.is_empty() {
         settings.set("take", takes);
@@ -208,22 +209,27 @@ fn after_request(chains: &[Chain], at: usize, takes: Settings) -> Settings {
         if chains[at].len() > 1 {
             settings.set("redirects", true);
         }
-    } else if let Some(title) = page::title(&last.content).filter(|_| first.request.method == "POST") {
-        // A form that is rejected comes back with status 200. The next page's title tells them apart.
-        let form_page = chains[..at].iter().rev().find_map(|chain| page::title(&chain.last()?.content));
-        let words = title.split_whitespace().filter(|word| word.len() > 3);
-        let is_typed = |word| matches!(&first.request.body, Body::Form(it) if it.iter().any(|it| it.1.contains(word)));
-        if form_page != Some(title)
-            && !title.contains(char::is_numeric)
-            && !words.clone().any(is_typed)
-            && !title.is_empty()
-        {
-            settings.set("check", Settings::of("text", literal(title)));
-        }
+    } else if let Some(title) = title_after_form(chains, at) {
+        settings.set("check", Settings::of("text", literal(title)));
     }
     let pause_ms = chains.get(at + 1).map_or(0, |next| next[0].started_ms.saturating_sub(last.ended_ms));
     if pause_ms >= 500 {
         settings.set("think", Value::duration(((pause_ms as u64 + 500) / 1000).min(MAX_THINK_S) * 1000));
     }
     settings
+}
+
+/// A form that is rejected often comes back with status 200. The title of the next page tells the
+/// two apart, unless it is the form's own or depends on the data.
+fn title_after_form(chains: &[Chain], at: usize) -> Option<&str> {
+    let values: Vec<&str> = match &chains[at][0].request.body {
+        _ if chains[at][0].request.method != "POST" => return None,
+        Body::Form(fields) => fields.iter().map(|(_, value)| &**value).collect(),
+        Body::Multipart(parts) => parts.iter().map(|part| &*part.text).collect(),
+        _ => Vec::new(),
+    };
+    let title = page::title(&chains[at].last()?.content).filter(|title| !title.is_empty())?;
+    let form_title = chains[..at].iter().rev().find_map(|chain| page::title(&chain.last()?.content));
+    let has_data = title.contains(char::is_numeric) || values.iter().any(|it| it.len() > 5 && title.contains(it));
+    (form_title != Some(title) && !has_data).then_some(title)
 }

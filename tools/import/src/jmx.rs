@@ -55,8 +55,9 @@ fn role(element: Element<'_>) -> Role {
         "ConfigTestElement" if !element.attribute("guiclass").contains("Login") => Role::Scoped,
         _ if controller::is_timer(kind) || data::is_data(kind) => Role::Scoped,
         _ if response::is_assertion(kind) || response::is_extractor(kind) => Role::Scoped,
-        "Summariser" | "BackendListener" | "ResultSaver" | "ProxyControl" | "HttpMirrorControl" => Role::Listener,
-        _ if kind.ends_with("Collector") || kind.starts_with("Debug") => Role::Listener,
+        "Summariser" | "ResultSaver" | "ProxyControl" | "HttpMirrorControl" => Role::Listener,
+        "JSR223Listener" | "BeanShellListener" | "BSFListener" => Role::Unknown,
+        _ if kind.ends_with("Listener") || kind.ends_with("Collector") || kind.starts_with("Debug") => Role::Listener,
         "DNSCacheManager"
             if !element.flag("DNSCacheManager.isCustomResolver")
                 && element.items(&["DNSCacheManager.hosts"]).is_empty() =>
@@ -68,6 +69,11 @@ fn role(element: Element<'_>) -> Role {
         _ if kind.ends_with("Controller") || kind == "ParallelSampler" => Role::Controller,
         _ => Role::Unknown,
     }
+}
+
+/// Whether the element runs in the order of the tree.
+fn is_ordered(element: Element<'_>) -> bool {
+    matches!(role(element), Role::Sampler | Role::Controller)
 }
 
 /// The state of a walk over the tree.
@@ -85,6 +91,10 @@ struct Translator<'a> {
     unread_data: Vec<String>,
     vars: Settings,
     draws: Settings,
+    /// The variables that functions in the current sampler set.
+    results: Settings,
+    /// The line of the endless loop that ends the current thread group.
+    endless_loop: Option<usize>,
     /// The line of each sampler, with its response and connect timeouts in milliseconds.
     timeouts: Vec<(usize, [Option<u64>; 2])>,
     steps: usize,
@@ -93,15 +103,17 @@ struct Translator<'a> {
 
 pub(crate) fn read(text: &str, options: &ImportOptions, first_line: FirstLine<'_>) -> Result<Draft, ImportError> {
     // An XML declaration must come first, but people paste it after an empty line.
-    let blank = &text[..text.len() - text.trim_start().len()];
-    let text = &text.trim_start().replacen("?>", &format!("?>{blank}"), 1);
+    let (blank, rest) = text.split_at(text.len() - text.trim_start().len());
+    let text = &if rest.starts_with("<?xml") { rest.replacen("?>", &format!("?>{blank}"), 1) } else { text.into() };
     let lines = LineIndex::new(text);
     let document = element::parse(text, &lines)?;
     let root = Element::root(&document, &lines);
-    let Some(test_plan) = root.children().into_iter().find(|element| element.kind() == "TestPlan") else {
-        let message = format!("this XML is no JMeter test plan: `<{}>` has no `<TestPlan>`", root.kind());
+    if root.kind() != "jmeterTestPlan" {
+        let message = format!("this XML is no JMeter test plan: it begins with `<{}>`", root.kind());
         return Err(ImportError::new(root.line(), message, "in JMeter, choose File > Save Test Plan as"));
-    };
+    }
+    // A saved selection has only a part of the tree.
+    let test_plan = root.children().into_iter().find(|element| element.kind() == "TestPlan").unwrap_or(root);
     let extractors = test_plan.descendants().into_iter().filter(|element| response::is_extractor(element.kind()));
     let translator = Translator {
         options,
@@ -114,6 +126,8 @@ pub(crate) fn read(text: &str, options: &ImportOptions, first_line: FirstLine<'_
         unread_data: Vec::new(),
         vars: Settings::default(),
         draws: Settings::default(),
+        results: Settings::default(),
+        endless_loop: None,
         timeouts: Vec::new(),
         steps: 0,
         module_depth: 0,
@@ -128,15 +142,7 @@ impl<'a> Translator<'a> {
         for element in plan.descendants().into_iter().filter(|element| element.kind() == "Arguments") {
             self.define_constants(element.items(&["Arguments.arguments"]));
         }
-        let (children, scope) = self.enter(plan, &[]);
-        let mut loads = Vec::new();
-        for child in children {
-            if role(child) == Role::ThreadGroup {
-                loads.extend(self.thread_group(child, &scope));
-            } else if child.kind() != "TestFragmentController" {
-                self.draft.notes.not_translated(child.line(), format!("{} is in no thread group", child.label()));
-            }
-        }
+        let loads = self.thread_groups();
         if self.steps > MAX_STEPS {
             return Err(ImportError::new(plan.line(), format!("the plan has more than {MAX_STEPS} steps"), "split it"));
         }
@@ -161,6 +167,25 @@ impl<'a> Translator<'a> {
         Ok(self.draft)
     }
 
+    /// Adds the scenarios, and returns the load of each.
+    fn thread_groups(&mut self) -> Vec<GroupLoad> {
+        let plan = self.test_plan;
+        if plan.kind() != "TestPlan" && plan.children().into_iter().all(|it| role(it) != Role::ThreadGroup) {
+            self.draft.notes.info(plan.line(), "there is no thread group, so one user goes through the steps once");
+            return self.thread_group(plan, &[]).into_iter().collect();
+        }
+        let (children, scope) = self.enter(plan, &[]);
+        let mut loads = Vec::new();
+        for child in children {
+            if role(child) == Role::ThreadGroup {
+                loads.extend(self.thread_group(child, &scope));
+            } else if child.kind() != "TestFragmentController" {
+                self.draft.notes.not_translated(child.line(), format!("{} is in no thread group", child.label()));
+            }
+        }
+        loads
+    }
+
     /// Adds a scenario and returns its load, or adds steps to the setup.
     fn thread_group(&mut self, group: Element<'a>, outer: &[Element<'a>]) -> Option<GroupLoad> {
         if group.kind() == "PostThreadGroup" {
@@ -168,13 +193,14 @@ impl<'a> Translator<'a> {
             return None;
         }
         let before = (self.variables.clone(), self.unread_data.clone());
-        let steps = merge_pauses(self.children(group, outer).concat());
+        let steps = self.iteration(group, outer);
         (self.variables, self.unread_data) = before;
         let mut scenario = Step::group(group.name(), Settings::default(), steps);
         if scenario.requests().is_empty() {
             return None;
         }
-        let load = self.group_load(group);
+        let mut load = self.group_load(group);
+        load.iterations = load.iterations.filter(|_| self.endless_loop.is_none());
         if group.kind() == "SetupThreadGroup" {
             if !load.is_single_pass() {
                 self.draft.notes.approximate(group.line(), format!("{} runs once, with one user", group.label()));
@@ -196,11 +222,25 @@ impl<'a> Translator<'a> {
         Some(load)
     }
 
+    /// The steps of a thread group. If it ends in an endless loop, each pass of that is an
+    /// iteration, and the steps before it run once.
+    fn iteration(&mut self, group: Element<'a>, outer: &[Element<'a>]) -> Vec<Step> {
+        let last = group.children().into_iter().rfind(|child| child.is_enabled() && is_ordered(*child));
+        let is_endless = |it: &Element<'_>| it.kind() == "LoopController" && it.text("LoopController.loops") == "-1";
+        self.endless_loop = last.filter(is_endless).map(Element::line);
+        let mut steps = merge_pauses(self.children(group, outer).concat());
+        let Some(repeated) = steps.pop_if(|_| self.endless_loop.is_some()) else { return steps };
+        let once = (!steps.is_empty()).then(|| Step::group("before the loop", Settings::of("once", true), steps));
+        once.into_iter().chain(repeated.steps).collect()
+    }
+
     /// Applies the group's managers of cookies and of the cache.
     fn set_sessions(&mut self, group: Element<'a>, outer: &[Element<'a>], load: &GroupLoad, scenario: &mut Step) {
         let elements = [group.descendants(), outer.to_vec()].concat();
         let find = |kind: &str| elements.iter().copied().find(|element| element.kind() == kind);
+        let is_endless = self.endless_loop.is_some();
         let is_kept = |manager: Element<'_>, by_group: &str, clears: &str| match manager.flag(by_group) {
+            _ if is_endless => true,
             true => group.text("ThreadGroup.same_user_on_next_iteration") != "false",
             false => !manager.flag(clears),
         };
@@ -275,6 +315,9 @@ impl<'a> Translator<'a> {
             scope.iter().filter(|it| is_kind(it.kind())).for_each(|it| self.expect(*it, &mut expectations));
         }
         let mut step = Step { name: element.name().into(), ..Step::from_request(request) };
+        if !self.results.is_empty() {
+            step.control.set("set", std::mem::take(&mut self.results));
+        }
         if !expectations.take.is_empty() {
             step.settings.set("take", expectations.take.clone());
         }

@@ -20,8 +20,10 @@ pub enum NoteKind {
 pub struct Note {
     /// How bad it is.
     pub kind: NoteKind,
-    /// The lines of the input that it is about.
+    /// The lines of the input that it is about, from 1.
     pub lines: Vec<usize>,
+    /// The input is a HAR file on one line, so `lines` has the numbers of its entries.
+    pub counts_entries: bool,
     /// What it is. It has no credential and no control character.
     pub message: String,
 }
@@ -33,9 +35,13 @@ impl fmt::Display for Note {
             NoteKind::Approximate => "approximate",
             NoteKind::Info => "note",
         };
-        let lines: Vec<String> = self.lines.iter().map(usize::to_string).collect();
-        let plural = if lines.len() == 1 { "" } else { "s" };
-        write!(f, "{kind}: {} (line{plural} {})", self.message, lines.join(", "))
+        let mut lines: Vec<String> = self.lines.iter().map(usize::to_string).collect();
+        if self.kind == NoteKind::Info && lines.len() > 10 {
+            lines.truncate(5);
+            lines.push(format!("and {} more", self.lines.len() - 5));
+        }
+        let units = if self.counts_entries { ["entry", "entries"] } else { ["line", "lines"] };
+        write!(f, "{kind}: {} ({} {})", self.message, units[usize::from(lines.len() > 1)], lines.join(", "))
     }
 }
 
@@ -63,7 +69,7 @@ impl Notes {
                     note.lines.insert(at, line);
                 }
             }
-            None => self.0.push(Note { kind, lines: vec![line], message }),
+            None => self.0.push(Note { kind, lines: vec![line], counts_entries: false, message }),
         }
     }
 }

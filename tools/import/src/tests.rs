@@ -1,1 +1,187 @@
+//! Each file in `testdata/` stands beside the plan that it gives.
 
+use expect_test::{expect, expect_file};
+
+use super::*;
+
+const SAMPLES: [(&str, &str); 3] = [
+    ("api.curl", include_str!("../testdata/api.curl")),
+    ("shop.har", include_str!("../testdata/shop.har")),
+    ("shop.jmx", include_str!("../testdata/shop.jmx")),
+];
+
+fn plan(name: &str, text: &str) -> String {
+    let imported = import(name, text, &ImportOptions::default(), &|_| Some("id,name".into()));
+    imported.map_or_else(|error| error.to_string(), |plan| plan.text)
+}
+
+/// The notes and the steps of a plan.
+fn notes_and_steps(text: &str) -> String {
+    let plan = plan("t", text);
+    let notes = plan.lines().skip(1).take_while(|line| !line.is_empty());
+    let steps = plan.lines().skip_while(|line| *line != "[[workload.scenario.step]]");
+    notes.chain(steps).filter(|line| !line.is_empty()).map(|line| format!("{line}\n")).collect()
+}
+
+/// A JMeter element with its properties and children, on one line.
+fn element(kind: &str, properties: &[(&str, &str)], children: &str) -> String {
+    let property = |(name, value): &(&str, &str)| format!("<stringProp name=\"{name}\">{value}</stringProp>");
+    format!("\n<{kind}>{}</{kind}><hashTree>{children}</hashTree>", String::from_iter(properties.iter().map(property)))
+}
+
+fn sampler(path: &str, children: &str) -> String {
+    let url = format!("http://shop.test{path}");
+    let flags = ["HTTPSampler.use_keepalive", "HTTPSampler.follow_redirects"].map(|name| (name, "true"));
+    element("HTTPSamplerProxy", &[("HTTPSampler.path", &url), flags[0], flags[1]], children)
+}
+
+fn test_plan(elements: &[String]) -> String {
+    let plan = element("TestPlan", &[], &element("ThreadGroup", &[], &elements.concat()));
+    format!("<jmeterTestPlan><hashTree>{plan}</hashTree></jmeterTestPlan>")
+}
+
+#[test]
+fn samples_give_their_plans_without_credentials() {
+    for (name, text) in SAMPLES {
+        let written = plan(name, text);
+        expect_file![format!("../testdata/{name}.toml")].assert_eq(&written);
+        assert!(!written.contains("s3cret") && !written.contains("0123456789"), "{written}");
+        assert_eq!(plan(name, &format!("\u{feff}{}", text.replace('\n', "\r\n"))), written);
+    }
+}
+
+#[test]
+fn a_command_for_cmd_is_that_for_a_shell() {
+    let cmd = "curl ^\"http://a.test/?a=1^&b=^%^20^\" ^\r\n  --data-raw ^\"^{^\\^\"a^\\^\":^\\^\"$b^\\^\"^}^\"";
+    assert_eq!(plan("t", cmd), plan("t", r#"curl 'http://a.test/?a=1&b=%20' --data-raw '{"a":"$b"}'"#));
+}
+
+#[test]
+fn credentials_are_found_by_their_place() {
+    let commands = r#"curl -L admin:admin@a.test/admin/ -H 'Content-Type: text/xml' -d '<a><x:Password>pw</x:Password></a>'
+        curl -L a.test/t/eyJhbGciOiJI.eyJzdWIiOiIx.c2ln -H 'Authorization: Basic YTpi' --json '{"max_tokens": "5", "pin": 1234}'"#;
+    expect![[r##"
+        # set the variable PASSWORD: `password` of line 1
+        # set the variable PASSWORD_2: `Password` of line 1
+        # set the variable PASSWORD_3: `password` of line 2
+        # set the variable TOKEN: `token` of line 2
+        # set the variable PIN: `pin` of line 2
+        [[workload.scenario.step]]
+        request = "POST /admin/"
+        headers = ["Content-Type: text/xml"]
+        basic_auth = { user = "admin", password = "{env.PASSWORD}" }
+        body = "<a><x:Password>{env.PASSWORD_2}</x:Password></a>"
+        [[workload.scenario.step]]
+        request = "POST /t/{env.TOKEN}"
+        headers = ["Content-Type: application/json", "Accept: application/json"]
+        basic_auth = { user = "a", password = "{env.PASSWORD_3}" }
+        body = '{"max_tokens": "5", "pin": {env.PIN}}'
+    "##]]
+    .assert_eq(&notes_and_steps(commands));
+}
+
+#[test]
+fn timers_and_assertions_apply_to_every_sampler_in_their_scope() {
+    let timer = element("UniformRandomTimer", &[("ConstantTimer.delay", "1000"), ("RandomTimer.range", "500")], "");
+    let own_timer = element("ConstantTimer", &[("ConstantTimer.delay", "2000")], "");
+    let within = element("DurationAssertion", &[("DurationAssertion.duration", "300")], "");
+    let inner = element("GenericController", &[], &(sampler("/b", &own_timer) + &sampler("/c", "") + &within));
+    expect![[r#"
+        [[workload.scenario.step]]
+        think = "1s..1500ms"
+        [[workload.scenario.step]]
+        request = "GET /a"
+        think = "3s..3500ms"
+        [[workload.scenario.step]]
+        request = "GET /b"
+        check = { within = "300ms" }
+        think = "1s..1500ms"
+        [[workload.scenario.step]]
+        request = "GET /c"
+        check = { within = "300ms" }
+    "#]]
+    .assert_eq(&notes_and_steps(&test_plan(&[sampler("/a", ""), inner, timer])));
+}
+
+#[test]
+fn an_endless_loop_becomes_the_iteration() {
+    let json = |path| [("JSONPostProcessor.referenceNames", "id"), ("JSONPostProcessor.jsonPathExprs", path)];
+    let login = sampler("/login", &element("JSONPostProcessor", &json("$.items[*]['id']"), ""));
+    let read = sampler("/items/${id}?n=${__Random(1,9)}&amp;t=${__time(,t)}", "");
+    let endless = element("LoopController", &[("LoopController.loops", "-1")], &read);
+    expect![[r##"
+        # note: JMeter runs this until it is stopped; the plan until `phases.load` (line 3)
+        [[workload.scenario.step]]
+        name = "before the loop"
+        once = true
+        [[workload.scenario.step.step]]
+        request = "GET /login"
+        take = { id = { json = "/items/*/id", match = "random", default = "" } }
+        [[workload.scenario.step]]
+        name = "GET /items/{id}"
+        set = { t = "{now.ms}" }
+        request = "GET /items/{id}?n={random 1..9}&t={t}"
+    "##]]
+    .assert_eq(&notes_and_steps(&test_plan(&[login, endless])));
+}
+
+#[test]
+fn what_has_no_translation_is_listed_with_its_line() {
+    let look_ahead = element("RegexExtractor", &[("RegexExtractor.regex", "a(?=b)")], "");
+    let elements = [
+        sampler("/${__digest(MD5,a)}", &(look_ahead + &element("JSR223PostProcessor", &[], ""))),
+        element("IfController", &[("IfController.condition", "a() || b()")], &element("JDBCSampler", &[], "")),
+    ];
+    expect![[r##"
+        # not translated: the function `__digest`; the plan has its call as text (line 4)
+        # not translated: RegexExtractor ``: its pattern is invalid, or has look-around or back-references (line 5)
+        # not translated: JSR223PostProcessor `` (line 6)
+        # not translated: IfController ``: its steps run once in each iteration, in order (line 7)
+        # not translated: JDBCSampler `` (line 8)
+        [[workload.scenario.step]]
+        request = "GET /${__digest(MD5,a)}"
+    "##]]
+    .assert_eq(&notes_and_steps(&test_plan(&elements)));
+}
+
+#[test]
+fn bad_input_gets_its_line_and_a_hint() {
+    let inputs = [
+        "wget http://a.test/",
+        "curl -H 'a: b'\n  http://a.test/",
+        "curl \\\n 'http://a.test/",
+        "{\"log\":\n{\"entries\": [",
+        "{\"log\": {\"entries\": []}}",
+        "{\"openapi\": \"3\"}",
+        "<html/>",
+        "<a>\n</b>",
+        "\n<!DOCTYPE a [<!ENTITY b SYSTEM \"b.txt\">]><a>&b;</a>",
+        &"<a b='/>'>\n".repeat(100_000),
+        &test_plan(&[element("JDBCSampler", &[], "")]),
+    ];
+    expect![[r#"
+        line 1: this is no HAR file, JMeter test plan or curl command
+          help: import a browser's `.har` file, a JMeter `.jmx` file, or a text file with a curl command
+        line 1: the command has no URL
+          help: if the command has several lines, end each but the last with `\`
+        line 2: the quote `'` is never closed
+          help: copy the whole command
+        line 2: the file is not JSON: EOF while parsing a list at line 2 column 13
+          help: the file is cut off: save it again
+        line 1: the recording has no request to import
+          help: record while the network panel is open; `--origin` and `--assets` choose what is imported
+        line 1: this JSON is no HAR file: it has no `log.entries`
+          help: in the browser's network panel, choose "Save all as HAR" or "Export HAR"
+        line 1: this XML is no JMeter test plan: it begins with `<html>`
+          help: in JMeter, choose File > Save Test Plan as
+        line 2: the file is not well-formed XML: expected 'a' tag, not 'b' at 2:1
+          help: mend it there, or save the file again with JMeter
+        line 1: the XML has a `<!DOCTYPE>`, which is not read
+          help: remove it; JMeter writes none
+        line 101: the XML nests more than 100 elements deep
+          help: is it a file that JMeter has saved?
+        line 2: the test plan sends no HTTP request that can be imported
+          help: not translated: JDBCSampler `` (line 4)
+    "#]]
+    .assert_eq(&inputs.map(|text| plan("t", text) + "\n").concat());
+}

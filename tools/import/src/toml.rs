@@ -73,7 +73,7 @@ impl Value {
         let inline = self.inline(edit);
         let fits = path.len() + inline.len() <= MAX_LINE;
         match self {
-            Value::Text(text) if is_block(text) => _ = writeln!(out, "{path} = '''\n{}'''", edit(text)),
+            Value::Text(text) if text.trim_end().contains('\n') => _ = writeln!(out, "{path} = {}", block(&edit(text))),
             Value::List(items) if !fits && items.iter().all(|item| !matches!(item, Value::Number(_))) => {
                 let lines: String = items.iter().map(|item| format!("  {},\n", item.inline(edit))).collect();
                 _ = writeln!(out, "{path} = [\n{lines}]");
@@ -149,26 +149,34 @@ pub(crate) fn key(name: &str) -> String {
     if is_bare { name.into() } else { quoted(name) }
 }
 
-/// Whether the text has several lines, and can stand between `'''` as it is.
-fn is_block(text: &str) -> bool {
-    let needs_escape = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
-    text.trim_end().contains('\n') && !text.contains("'''") && !text.contains(needs_escape)
+/// A text of several lines, which stay lines.
+fn block(text: &str) -> String {
+    if !text.contains("'''") && !text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t')) {
+        return format!("'''\n{text}'''");
+    }
+    let is_plain = |c: char| matches!(c, '\n' | '\t') || (c == '"' && !text.contains(r#"""""#));
+    let mut out = String::new();
+    text.chars().for_each(|c| if is_plain(c) { out.push(c) } else { escape(&mut out, c) });
+    format!("\"\"\"\n{out}\"\"\"")
 }
 
 fn quoted(text: &str) -> String {
-    if text.contains(['"', '\\']) && !text.contains(|c: char| c == '\'' || c.is_control()) {
-        return format!("'{text}'");
+    if text.contains(['"', '\\']) && !text.contains(char::is_control) && !text.contains("'''") {
+        let quote = if text.contains('\'') { "'''" } else { "'" };
+        return format!("{quote}{text}{quote}");
     }
     let mut out = String::from('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => out.extend(['\\', c]),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            _ if c.is_control() => _ = write!(out, "\\u{:04X}", u32::from(c)),
-            _ => out.push(c),
-        }
-    }
+    text.chars().for_each(|c| escape(&mut out, c));
     out + "\""
+}
+
+fn escape(out: &mut String, c: char) {
+    match c {
+        '"' | '\\' => out.extend(['\\', c]),
+        '\n' => out.push_str("\\n"),
+        '\r' => out.push_str("\\r"),
+        '\t' => out.push_str("\\t"),
+        _ if c.is_control() => _ = write!(out, "\\u{:04X}", u32::from(c)),
+        _ => out.push(c),
+    }
 }

@@ -18,6 +18,7 @@ mod compose;
 mod exhaustive;
 mod fixtures;
 mod hosts;
+mod import;
 mod imported;
 mod io_errors;
 mod jobs_and_files;

@@ -45,7 +45,10 @@ struct Take {
 pub(super) struct Correlator<'a> {
     /// The final response of each step so far.
     responses: Vec<&'a Entry>,
+    /// By value.
     sources: BTreeMap<String, Source>,
+    /// By name and value. Small ids are equal by chance, so a field of the same name comes first.
+    named_sources: BTreeMap<(String, String), Source>,
     /// What the user typed. A response that repeats it is not its source.
     typed: BTreeSet<String>,
     takes: Vec<Take>,
@@ -58,6 +61,7 @@ impl<'a> Correlator<'a> {
         for (name, value) in &mut request.headers {
             let lower = name.to_ascii_lowercase();
             if lower.starts_with("x-") || lower == "if-match" || is_secret(name) {
+                let name = if lower == "authorization" { "token" } else { name };
                 let (scheme, token) = value.split_at(value.rfind(' ').map_or(0, |space| space + 1));
                 *value =
                     self.placeholder(name, token).map_or_else(|| value.clone(), |taken| format!("{scheme}{taken}"));
@@ -75,12 +79,17 @@ impl<'a> Correlator<'a> {
     }
 
     fn target(&mut self, target: &str) -> String {
+        if let Some(link) = self.sources.get(target).cloned() {
+            return self.take(link);
+        }
         let (path, query) = target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
         let mut segments: Vec<String> = path.split('/').map(String::from).collect();
         for (at, segment) in segments.iter_mut().enumerate() {
             if segment.contains(|c: char| c.is_ascii_digit()) && (is_token(segment) || segment.parse::<u64>().is_ok()) {
-                let link = self.link(path, at).map(|source| self.take(source));
-                *segment = link.or_else(|| self.placeholder("id", segment)).unwrap_or_else(|| segment.clone());
+                let parent = Vec::from_iter(path.split('/').take(at + 1)).join("/");
+                let taken = self.link(path, at, r#"["?]"#).or_else(|| self.in_json(segment));
+                let taken = taken.or_else(|| self.link(&parent, at, r#"["?/]"#)).map(|source| self.take(source));
+                *segment = taken.or_else(|| self.placeholder("id", segment)).unwrap_or_else(|| segment.clone());
             }
         }
         let parameter = |pair: &str| {
@@ -107,13 +116,14 @@ impl<'a> Correlator<'a> {
 
     /// The placeholder for the value of the field `name`, if a response had it.
     fn placeholder(&mut self, name: &str, value: &str) -> Option<String> {
-        if value.is_empty() || self.typed.contains(value) {
+        if matches!(value, "" | "0" | "-1") || self.typed.contains(value) {
             return None;
         }
         let fits = |source: &&Source| {
             is_token(value) || (is_id(name) && is_id(&source.name)) || (is_secret(name) && is_secret(&source.name))
         };
-        let source = self.sources.get(value).filter(fits).cloned();
+        let source = self.named_sources.get(&(name.into(), value.into())).or_else(|| self.sources.get(value));
+        let source = source.filter(fits).cloned();
         let Some(source) = source.or_else(|| self.in_text(name, value)) else {
             self.typed.extend(is_token(value).then(|| value.to_string()));
             return None;
@@ -138,8 +148,15 @@ impl<'a> Correlator<'a> {
         self.responses.iter().copied().enumerate().rev().take(SEARCHED_PAGES)
     }
 
-    /// Finds the segment number `at` of a path in the links and forms of a page.
-    fn link(&self, path: &str, at: usize) -> Option<Source> {
+    /// The source of an id, if that is JSON.
+    fn in_json(&self, id: &str) -> Option<Source> {
+        let is_json = |source: &&Source| matches!(&source.place, Value::Text(place) if place.starts_with('/'));
+        self.sources.get(id).filter(is_json).filter(|source| is_id(&source.name)).cloned()
+    }
+
+    /// Finds the segment number `at` of a path in the links and forms of a page. `end` matches what
+    /// follows the path.
+    fn link(&self, path: &str, at: usize, end: &str) -> Option<Source> {
         let segments: Vec<&str> = path.split('/').collect();
         let pattern = |(index, segment): (usize, &&str)| match segment.parse::<u64>() {
             Ok(_) if index == at => r"(\d+)".to_string(),
@@ -147,7 +164,7 @@ impl<'a> Correlator<'a> {
             Err(_) if index == at => r#"([\w.~-]*\d[\w.~-]*)"#.to_string(),
             Err(_) => regex_lite::escape(segment),
         };
-        let pattern = Vec::from_iter(segments.iter().enumerate().map(pattern)).join("/") + r#"["?]"#;
+        let pattern = Vec::from_iter(segments.iter().enumerate().map(pattern)).join("/") + end;
         let regex = Regex::new(&pattern).ok()?;
         let mut pages = self.latest_responses().filter(|(_, page)| page.is_html() && page.content.contains(path));
         pages.find_map(|(step, page)| {
@@ -160,7 +177,7 @@ impl<'a> Correlator<'a> {
     /// Finds a long token by the text before it, as in a script of the page.
     fn in_text(&self, name: &str, value: &str) -> Option<Source> {
         let is_part = |c: char| c.is_ascii_alphanumeric() || "_+/=.:-".contains(c);
-        if value.len() < 16 || !is_token(value) || !value.chars().all(is_part) {
+        if value.len() < 16 || value.starts_with('/') || !is_token(value) || !value.chars().all(is_part) {
             return None;
         }
         self.latest_responses().find_map(|(step, page)| {
@@ -206,7 +223,9 @@ impl<'a> Correlator<'a> {
                 let is_listed =
                     matches!(&place, Value::Text(it) if it.split('/').any(|key| key.parse::<u64>().is_ok()));
                 if !is_listed || !self.sources.contains_key(&value) {
-                    self.sources.insert(value, Source { step, name, place });
+                    let source = Source { step, name: name.clone(), place };
+                    self.sources.insert(value.clone(), source.clone());
+                    self.named_sources.extend((name != "id").then_some(((name, value), source)));
                 }
             }
         }
@@ -270,7 +289,7 @@ fn is_token(value: &str) -> bool {
     let has_digit = value.contains(|c: char| c.is_ascii_digit());
     let has_mixed_case =
         value.chars().filter(char::is_ascii_uppercase).count() >= 4 && value.contains(char::is_lowercase);
-    let is_text = value.contains(char::is_whitespace) || value.starts_with('/') || value.contains("://");
+    let is_text = value.contains(char::is_whitespace) || value.contains("://");
     !is_text && ((value.len() >= 8 && has_digit) || (value.len() >= 16 && has_mixed_case))
 }
 

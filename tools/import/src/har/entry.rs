@@ -26,6 +26,11 @@ pub(super) struct Entry {
     pub content: String,
 }
 
+/// Whether the file is one line, so that places in it are the numbers of its entries.
+pub(super) fn counts_entries(text: &str) -> bool {
+    !text.trim().contains('\n')
+}
+
 /// The entries in order of time.
 pub(super) fn entries(text: &str) -> Result<Vec<Entry>, ImportError> {
     let help = "in the browser's network panel, choose \"Save all as HAR\" or \"Export HAR\"";
@@ -40,9 +45,11 @@ pub(super) fn entries(text: &str) -> Result<Vec<Entry>, ImportError> {
     let (index, start) = (LineIndex::new(text), Regex::new(r"^\s*:\s*\{").expect("a valid pattern"));
     let keys = text.match_indices("\"request\"").filter(|(at, key)| start.is_match(&text[at + key.len()..]));
     let lines = keys.map(|(at, _)| index.line(at)).chain(std::iter::repeat(1));
+    let counts_entries = counts_entries(text);
     let entry = |(number, (json, line)): (usize, (&Json, usize))| {
         let message = format!("entry {} has no `request.method` or `request.url`", number + 1);
-        Entry::from_json(json, line).ok_or_else(|| ImportError::new(line, message, help))
+        Entry::from_json(json, if counts_entries { number + 1 } else { line })
+            .ok_or_else(|| ImportError::new(line, message, help))
     };
     let mut entries = entries.iter().zip(lines).enumerate().map(entry).collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(|entry| entry.started_ms);

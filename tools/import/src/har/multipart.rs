@@ -4,7 +4,12 @@ use crate::notes::Notes;
 use crate::request::Part;
 
 /// What is uploaded instead of a file whose bytes were not recorded.
-pub(super) const SUBSTITUTE_TEXT: &str = "a file of a load test";
+const SUBSTITUTE_TEXT: &str = "a file of a load test";
+
+/// The part for an upload of which nothing was recorded.
+pub(super) fn substitute_file(name: &str) -> Part {
+    Part { filename: Some("upload.txt".into()), ..Part::field(name.into(), SUBSTITUTE_TEXT.into()) }
+}
 
 /// The parts, if the body is a multipart form.
 pub(crate) fn parts(content_type: &str, body: &str) -> Option<Vec<Part>> {

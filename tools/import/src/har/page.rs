@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex_lite::Regex;
 
 use super::entry::Entry;
-use super::multipart::SUBSTITUTE_TEXT;
+use super::multipart::substitute_file;
 use crate::request::{Pairs, Part, literal};
 
 static TAG: LazyLock<Regex> = LazyLock::new(|| {
@@ -63,8 +63,7 @@ pub(super) fn submitted_form(page: &Entry, url: &str) -> Option<Vec<Part>> {
         let value = tag.get("value").unwrap_or(if tag.name == "textarea" { tag.text.trim() } else { "" });
         let value = match tag.get("type").unwrap_or(if tag.name == "button" { "submit" } else { &tag.name }) {
             "file" => {
-                let filename = Some("upload.txt".into());
-                parts.push(Part { filename, ..Part::field(name.into(), SUBSTITUTE_TEXT.into()) });
+                parts.push(substitute_file(name));
                 continue;
             }
             "submit" if !std::mem::replace(&mut has_button, true) => value,

@@ -19,11 +19,20 @@ impl<'a> Translator<'a> {
             "GenericController" | "RecordingController" | "TransactionController" | "TestFragmentController" => {
                 Some(Settings::default())
             }
+            "LoopController" if Some(element.line()) == self.endless_loop => {
+                let steps = merge_pauses(self.children(element, outer).concat());
+                return vec![Step::group(element.name(), Settings::default(), steps)];
+            }
             "LoopController" => self.count(element, "LoopController.loops").map(|count| match count {
                 1 => Settings::default(),
                 _ => Settings::of("repeat", count),
             }),
             "OnceOnlyController" => Some(Settings::of("once", true)),
+            "SwitchController" => {
+                let choices = element.children().into_iter().filter(|it| it.is_enabled() && super::is_ordered(*it));
+                let any = format!("{{random.0..{}}}", choices.count().saturating_sub(1));
+                (self.setting(element, "SwitchController.value") == any).then(|| Settings::of("choose", "random"))
+            }
             "RandomController" => Some(Settings::of("choose", "random")),
             "InterleaveControl" => Some(Settings::of("choose", "in-turn")),
             "IfController" => self.condition(element, "IfController.condition").map(|it| Settings::of("if", it)),
@@ -41,6 +50,13 @@ impl<'a> Translator<'a> {
         });
         if control.get("repeat") == Some(&Value::Number(0)) {
             return Vec::new();
+        }
+        if ["repeat", "while", "for_each"].iter().any(|name| control.get(name).is_some()) {
+            for data in element.descendants().into_iter().filter(|it| super::data::is_data(it.kind())) {
+                let message =
+                    format!("{} gives new values in each iteration, not in each pass of the loop", data.label());
+                self.draft.notes.approximate(data.line(), message);
+            }
         }
         let children = self.children(element, outer);
         let steps = match control.get("choose") {
@@ -113,7 +129,7 @@ impl<'a> Translator<'a> {
         let (mut min, mut max) = (fixed_ms as f64, fixed_ms as f64);
         for timer in scope.iter().filter(|element| is_timer(element.kind())) {
             let delay = self.setting(*timer, "ConstantTimer.delay");
-            let drawn = delay.strip_prefix("{random ").and_then(|it| it.strip_suffix('}')?.split_once(".."));
+            let drawn = delay.strip_prefix("{random.").and_then(|it| it.strip_suffix('}')?.split_once(".."));
             let (low, high) = match drawn.and_then(|(low, high)| low.parse().ok().zip(high.parse().ok())) {
                 Some(range) => range,
                 None => self.number(*timer, "ConstantTimer.delay").map_or((0.0, 0.0), |delay| (delay, delay)),

@@ -98,7 +98,10 @@ impl<'a> Element<'a> {
 
     /// Its class and name, for notes.
     pub(super) fn label(self) -> String {
-        format!("{} `{}`", self.kind(), self.name().split(['?', ';']).next().unwrap_or_default())
+        match self.name().split(['?', ';']).next().unwrap_or_default() {
+            "" => self.kind().into(),
+            name => format!("{} `{name}`", self.kind()),
+        }
     }
 
     pub(super) fn is_enabled(self) -> bool {

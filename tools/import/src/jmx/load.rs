@@ -50,7 +50,7 @@ impl Translator<'_> {
         if is_scheduled && ms("ThreadGroup.delay").is_some() {
             self.draft.notes.not_translated(line, format!("the startup delay of {}", group.label()));
         }
-        if !matches!(group.kind(), "ThreadGroup" | "SetupThreadGroup") {
+        if !matches!(group.kind(), "ThreadGroup" | "SetupThreadGroup" | "jmeterTestPlan") {
             let message = format!("the schedule of {}; write it as `load.stages` or as a rate", group.label());
             self.draft.notes.not_translated(line, message);
         }

@@ -6,6 +6,7 @@ use super::Translator;
 use super::element::Element;
 use crate::credentials::is_secret;
 use crate::request::{has_placeholder, literal, placeholder_name};
+use crate::toml::Value;
 
 /// Variables that are defined by each other can double in size with each definition.
 const MAX_VALUE_BYTES: usize = 1 << 20;
@@ -43,6 +44,12 @@ impl Translator<'_> {
             {
                 let message = format!("the variable `{name}` gets a new value at each use; JMeter computes it once");
                 self.draft.notes.approximate(line, message);
+            }
+            // No step could set the variables for the results of its functions.
+            for (result, template) in std::mem::take(&mut self.results).0 {
+                let Value::Text(template) = template else { continue };
+                value = value.replace(&format!("{{{result}}}"), &template);
+                self.variables.insert(result, Variable::Constant(template));
             }
             self.variables.insert(name.into(), Variable::Constant(value));
         }
@@ -131,28 +138,40 @@ impl Translator<'_> {
             Some(Variable::Constant(value)) => Some(Piece::Constant(inner.trim().into(), value.clone())),
             Some(Variable::Placeholder(name)) => Some(Piece::Placeholder(format!("{{{name}}}"))),
             None if inner.starts_with("__") => {
-                let (name, arguments) = inner.split_once('(').unwrap_or((inner, ""));
-                let arguments = split_arguments(arguments.trim_end().strip_suffix(')').unwrap_or(arguments));
-                let arguments = arguments.iter().map(|text| join(&self.pieces(text, line, depth + 1), &str::to_string));
-                let arguments: Vec<String> = arguments.collect();
-                let found = self.function(name, &Vec::from_iter(arguments.iter().map(|it| it.trim())), line);
-                if found.is_none() {
-                    self.draft
-                        .notes
-                        .not_translated(line, format!("the function `{name}`; the plan has its call as text"));
-                }
-                found.map(|value| if value.contains('{') { Piece::Placeholder(value) } else { Piece::Text(value) })
+                let value = self.call(inner, line, depth)?;
+                Some(if value.contains('{') { Piece::Placeholder(value) } else { Piece::Text(value) })
             }
             None => {
                 if let Some(data) = self.unread_data.last() {
                     return Some(Piece::Placeholder(format!("{{{data}.{inner}}}")));
                 }
-                self.draft
-                    .notes
-                    .not_translated(line, format!("nothing gives `${{{inner}}}` a value here; it is sent as text"));
+                // JMeter does the same, unless an element that has a note of its own sets the variable.
+                self.draft.notes.info(line, format!("nothing gives `${{{inner}}}` a value here, so it is text"));
                 None
             }
         }
+    }
+
+    /// The template for `__name(arguments)`.
+    fn call(&mut self, call: &str, line: usize, depth: usize) -> Option<String> {
+        let (name, arguments) = call.split_once('(').unwrap_or((call, ""));
+        let arguments = split_arguments(arguments.trim_end().strip_suffix(')').unwrap_or(arguments));
+        let arguments = arguments.iter().map(|text| join(&self.pieces(text, line, depth + 1), &str::to_string));
+        let arguments: Vec<String> = arguments.collect();
+        let mut arguments = Vec::from_iter(arguments.iter().map(|argument| argument.trim()));
+        // The last argument of some functions names a variable for the result.
+        let variable = match (name, arguments.len()) {
+            ("__time" | "__counter", 2) | ("__Random" | "__RandomString", 3) => arguments.pop(),
+            _ => None,
+        };
+        let Some(value) = self.function(name, &arguments, line) else {
+            self.draft.notes.not_translated(line, format!("the function `{name}`; the plan has its call as text"));
+            return None;
+        };
+        let Some(variable) = variable.filter(|variable| !variable.is_empty()) else { return Some(value) };
+        let variable = self.define(variable);
+        self.results.set(&variable, value);
+        Some(format!("{{{variable}}}"))
     }
 
     /// The template for the result of a function.
@@ -161,7 +180,6 @@ impl Translator<'_> {
             self.draft.notes.approximate(line, format!("`{name}` is `{placeholder}`, {difference}"));
             placeholder.to_string()
         };
-        let is_number = |text: &str| text.parse::<i64>().is_ok();
         Some(match (name, arguments) {
             ("__P", [name, default @ ..]) | ("__property", [name, _, default @ ..]) => {
                 self.property(name, default, line)
@@ -169,17 +187,17 @@ impl Translator<'_> {
             ("__property", [name]) => self.property(name, &[], line),
             ("__env", [name, ..]) => self.draft.credentials.external(name, line),
             ("__UUID", _) => "{uuid}".into(),
-            ("__time", [""] | ["", ""]) => "{now.ms}".into(),
-            ("__time", ["/1000"] | ["/1000", ""]) => "{now.s}".into(),
-            ("__Random", [min, max] | [min, max, ""]) if is_number(min) && is_number(max) => {
-                format!("{{random {min}..{max}}}")
+            ("__time", [""]) => "{now.ms}".into(),
+            ("__time", ["/1000"]) => "{now.s}".into(),
+            ("__Random", [min, max]) if min.parse::<i64>().ok()? <= max.parse().ok()? => {
+                format!("{{random.{min}..{max}}}")
             }
             ("__threadNum", _) => approximate("{user}", "which counts from 0 over all scenarios"),
-            ("__counter", [per_user] | [per_user, ""]) if per_user.eq_ignore_ascii_case("true") => {
+            ("__counter", [per_user]) if per_user.eq_ignore_ascii_case("true") => {
                 approximate("{iteration}", "which counts iterations and not calls")
             }
-            ("__counter", [_] | [_, ""]) => approximate("{unique}", "which does not begin at 1"),
-            ("__RandomString", [_] | [_, _] | [_, _, ""]) => approximate("{unique}", "a number of up to ten digits"),
+            ("__counter", [_]) => approximate("{unique}", "which does not begin at 1"),
+            ("__RandomString", [_] | [_, _]) => approximate("{unique}", "a number of up to ten digits"),
             // Values are escaped for their place anyway.
             ("__urlencode", [value]) if has_placeholder(value) => value.to_string(),
             _ => return None,

@@ -1,0 +1,75 @@
+//! Tests that imported plans run and send what their source describes, and the export as JTL.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+use expect_test::expect;
+
+use crate::bench::{Bench, CommandOutput, root};
+
+/// A shop on loopback. It reports each request, with its cookies and its body.
+fn serve() -> (u16, Receiver<String>) {
+    let (listener, (sender, requests)) = (TcpListener::bind("127.0.0.1:0").unwrap(), channel());
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let sender = sender.clone();
+            std::thread::spawn(move || {
+                let mut reader = BufReader::new(stream);
+                while answer(&mut reader, &sender).is_some() {}
+            });
+        }
+    });
+    (port, requests)
+}
+
+fn answer(reader: &mut BufReader<TcpStream>, requests: &Sender<String>) -> Option<()> {
+    let head: Vec<String> = reader.lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
+    let mut body = vec![0; header("Content-Length: ").map_or(0, |length| length.parse().unwrap())];
+    reader.read_exact(&mut body).ok()?;
+    let request = head.first()?.trim_end_matches(" HTTP/1.1");
+    let line = format!("{request} [{}] {}", header("Cookie: ").unwrap_or_default(), String::from_utf8_lossy(&body));
+    requests.send(format!("{}\n", line.trim())).ok()?;
+    let status = match request {
+        "POST /login" => "302 Found\r\nLocation: /home\r\nSet-Cookie: sid=abc",
+        "GET /items/9" => "404 Not Found",
+        _ => "200 OK",
+    };
+    let page = r#"Welcome <input name="csrf" value="t0k3n"> <a data-id="7"> <a data-id="9">"#;
+    write!(reader.get_mut(), "HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{page}", page.len()).ok()
+}
+
+fn sample(name: &str) -> String {
+    std::fs::read_to_string(root().join("tools/import/testdata").join(name)).unwrap()
+}
+
+fn run(bench: &Bench, arguments: &[&str]) -> CommandOutput {
+    let variables = ["PASSWORD", "API_KEY"].map(|name| (name, "new-word"));
+    CommandOutput::of(bench.command(arguments).envs(variables).output().unwrap())
+}
+
+#[test]
+fn a_jmeter_plan_sends_its_requests_and_its_results_are_jtl() {
+    let (bench, (port, requests)) = (Bench::new(), serve());
+    ["shop.jmx", "items.csv"].iter().for_each(|name| bench.write(name, &sample(name)));
+    bench.assize(&["import", "shop.jmx", "-J", &format!("port={port}")]).expect(0).says(&["wrote shop.toml"]);
+    bench.assize(&["import", "shop.jmx"]).refuses(64, &["exists already"]);
+    run(&bench, &["run", "shop.toml", "--set", "system.settle=0s"]).expect(0);
+    expect![[""]].assert_eq(&String::from_iter(requests.try_iter()));
+    let jtl = bench.assize(&["export", "--format", "jtl"]).expect(0).out;
+    let rows: Vec<Vec<&str>> = jtl.lines().map(|line| line.split(',').collect()).collect();
+    assert!(rows[1][0].parse::<u64>().unwrap() > 1_700_000_000_000, "{jtl}");
+    let columns = |row: &Vec<&str>| [2, 3, 7, 12].map(|column| row[column]).join(",") + "\n";
+    expect![[""]].assert_eq(&String::from_iter(rows.iter().take(7).map(columns)));
+}
+
+#[test]
+fn the_plan_of_a_recording_is_accepted() {
+    let (bench, (port, requests)) = (Bench::new(), serve());
+    bench.write("shop.har", &sample("shop.har").replace("https://shop.test", &format!("http://127.0.0.1:{port}")));
+    bench.assize(&["import", "shop.har"]).expect(0);
+    run(&bench, &["try", "shop.toml"]).says(&["GET /login"]);
+    assert_eq!(requests.try_recv().unwrap(), "GET /login []\n");
+}
