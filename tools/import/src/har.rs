@@ -144,6 +144,11 @@ fn request(entry: &Entry, earlier: &[Chain], draft: &mut Draft) -> HttpRequest {
                 let message = "the body of an upload was not recorded; it is made from the page's form, with `test` in empty fields and a short text as the file";
                 draft.notes.approximate(line, message);
                 request.body = Body::Multipart(parts);
+            } else if is_multipart {
+                let message =
+                    "the body of an upload was not recorded; the plan guesses one part `file` with a short text";
+                draft.notes.approximate(line, message);
+                request.body = Body::Multipart(vec![multipart::substitute_file("file")]);
             } else {
                 draft
                     .notes
