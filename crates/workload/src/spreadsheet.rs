@@ -93,7 +93,7 @@ fn filled(cells: &[String]) -> impl Iterator<Item = &str> {
 }
 
 /// The rows that are not empty: all, or a sample, in which a quote may stay open.
-fn parse(text: &str, separator: u8, sample: Option<usize>) -> Result<Vec<Row>, String> {
+pub(crate) fn parse(text: &str, separator: u8, sample: Option<usize>) -> Result<Vec<Row>, String> {
     let (text, lines) = normalize(text, separator, sample)?;
     let mut reader =
         csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(&text[..]);

@@ -7,6 +7,7 @@
 //! | `parts` | the body instead, if it has files: texts, and lists of one text in Base64 |
 //! | `absolute` | the path is a URL that must name a node or a further host |
 //! | `new_session`, `session` | the cookies of earlier operations are dropped; the number of a cookie jar that stays |
+//! | `cookies` | `false`: the cookies of the response are not stored |
 //! | `status`, `refused` | the statuses that are expected (200 to 399 or gRPC's 0 if nothing is said), and those that say that it certainly did not happen |
 //! | `text`, `not_text`, `regex`, `not_regex`, `in`, `json`, `within_ns` | a check of the response; `checks` lists further ones |
 //! | `until`, `try` | the check of a poll; the number of this try and of the last. A try that is to be repeated has the result 0 |
@@ -330,7 +331,9 @@ impl Exchange for StepExchange {
     }
 
     fn answer(&mut self, invocation: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
-        self.store_cookies();
+        if invocation.body.get("cookies").and_then(Datum::text) != Some("false") {
+            self.store_cookies();
+        }
         let status = response.status;
         let answer = if lists(&invocation.body, "refused", status) == Some(true) {
             Completion::fail(ErrorKind::Precondition).into()

@@ -41,7 +41,9 @@ impl DataFile {
         let random = table.choice("order", &[("in-order", false), ("random", true)]).unwrap_or(false);
         let share = table.get("share").unwrap_or(false);
         let secret: Vec<String> = table.get("secret").unwrap_or_default();
-        let content = match table.attached("file").map(|text| text.map(|text| read(text, wanted))) {
+        let layout = CsvLayout::from_plan(table);
+        let read = |text| layout.as_ref().map_or_else(|| read(text, wanted), |it| Ok((it.read(text)?, Vec::new())));
+        let content = match table.attached("file").map(|text| text.map(read)) {
             None => DataFile::default(),
             Some(Ok(Ok((content, skipped)))) => {
                 for skipped in skipped.iter().take(3) {
@@ -93,6 +95,37 @@ impl DataFile {
             let message = format!("{}: `{column}` is no plain number, so it is sent as a string", at(row));
             table.warning(key, message, "write numbers like `1234.5`, or put the placeholder in quotes");
         }
+    }
+}
+
+/// A CSV file whose columns the plan names. Nothing about it is guessed.
+struct CsvLayout {
+    columns: Vec<String>,
+    separator: u8,
+    skip_header: bool,
+}
+
+impl CsvLayout {
+    fn from_plan(table: &Table<'_>) -> Option<CsvLayout> {
+        let columns = table.get("columns")?;
+        let separators = [(",", b','), (";", b';'), ("|", b'|'), ("tab", b'\t')];
+        let separator = table.choice("separator", &separators).unwrap_or(b',');
+        Some(CsvLayout { columns, separator, skip_header: table.get("skip_header").unwrap_or(false) })
+    }
+
+    /// Cells beyond the named columns are left out.
+    fn read(&self, text: &str) -> Result<DataFile, String> {
+        let mut data = DataFile { columns: Some(self.columns.clone()), ..DataFile::default() };
+        let rows = spreadsheet::parse(text.trim_start_matches('\u{feff}'), self.separator, None)?;
+        for (line, cells) in rows.into_iter().skip(usize::from(self.skip_header)) {
+            let (has, names) = (cells.len(), self.columns.len());
+            let cells = cells
+                .get(..names)
+                .ok_or(format!("line {line}: {has} cells for {names} `columns`; set `separator`?"))?;
+            data.rows.push(cells.iter().map(|cell| typed(cell)).collect());
+            data.origins.push(format!("line {line}"));
+        }
+        if data.rows.is_empty() { Err("it holds no rows".to_string()) } else { Ok(data) }
     }
 }
 

@@ -17,6 +17,7 @@ pub(super) struct SharedSettings {
     headers: Vec<(String, Option<String>)>,
     pub basic_auth: Option<BasicAuth>,
     pub redirects: Option<bool>,
+    pub cookies: Option<bool>,
     pub continues_on_error: bool,
 }
 
@@ -61,6 +62,7 @@ impl SharedSettings {
             below.headers.push((name, Some(value).filter(|value| !(value.is_empty() && has_default))));
         }
         below.redirects = table.get("redirects").or(self.redirects);
+        below.cookies = table.get("cookies").or(self.cookies);
         let continues = table.choice("on_error", &[("end", false), ("continue", true)]);
         below.continues_on_error = continues.unwrap_or(self.continues_on_error);
         below

@@ -261,6 +261,14 @@ pub(crate) const SECTIONS: [Section; 6] = [
                 "required",
                 "CSV with a row that names the columns, or JSON Lines; beside the plan or where assize is started. `{data.NAME}` is [generated](../guides/test-data.md).",
             ),
+            field(
+                "columns",
+                "a list of names",
+                "those in the file",
+                "Names the first columns of a CSV file that has no header.",
+            ),
+            field("separator", "`,`, `;`, `|` or `tab`", "\",\"", "With `columns`: what stands between the cells."),
+            field("skip_header", "`true` or `false`", "`false`", "With `columns`: whether the first row is left out."),
             field("order", "`in-order` or `random`", "\"in-order\"", "Which free row the next user gets."),
             field("share", "`true` or `false`", "`false`", "Whether several users may have the same row at once."),
             field(

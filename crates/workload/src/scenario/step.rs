@@ -294,7 +294,8 @@ fn fixed_fields(table: &Table<'_>, checks: &[Check], shared: &SharedSettings) ->
     let statuses = [("status", common_statuses(table, checks)), ("refused", refused)];
     let statuses = statuses.into_iter().filter_map(|(name, statuses)| Some((name, status_list(&statuses?))));
     let has_origin = table.get::<String>("request").is_some_and(|request| absolute_url(&request).is_some());
-    let flags = [("redirects", shared.redirects), ("absolute", has_origin.then_some(true))];
+    let flags =
+        [("redirects", shared.redirects), ("cookies", shared.cookies), ("absolute", has_origin.then_some(true))];
     statuses.chain(flags.into_iter().filter_map(|(name, value)| Some((name, flag(value?))))).collect()
 }
 

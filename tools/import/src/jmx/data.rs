@@ -35,6 +35,9 @@ impl Translator<'_> {
         } else {
             let columns = split(&names, if names.contains(',') { "," } else { &delimiter });
             data.set("columns", Value::list(columns.iter().cloned()));
+            if delimiter != "," {
+                data.set("separator", delimiter.replace('\t', "tab"));
+            }
             if element.flag("ignoreFirstLine") {
                 data.set("skip_header", true);
             }

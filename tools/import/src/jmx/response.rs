@@ -187,6 +187,8 @@ impl Translator<'_> {
             number => place.set("match", number as u64),
         }
         let default = match self.variables.get(name) {
+            // A loop over no matches has no pass.
+            _ if place.get("match") == Some(&"all".into()) => "",
             Some(Variable::Constant(initial)) if default.is_empty() && !initial.contains('{') => initial,
             _ => default,
         };

@@ -145,6 +145,11 @@ impl Translator<'_> {
                 if let Some(data) = self.unread_data.last() {
                     return Some(Piece::Placeholder(format!("{{{data}.{inner}}}")));
                 }
+                if self.assigned.contains(inner) {
+                    let message = format!("`${{{inner}}}` is used where it was not extracted yet, so it is text");
+                    self.draft.notes.not_translated(line, message);
+                    return None;
+                }
                 // JMeter does the same, unless an element that has a note of its own sets the variable.
                 self.draft.notes.info(line, format!("nothing gives `${{{inner}}}` a value here, so it is text"));
                 None
