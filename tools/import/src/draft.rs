@@ -60,7 +60,7 @@ impl Step {
 impl Draft {
     /// One user who goes through these steps for a while: the origin may be in production.
     pub(crate) fn set_single_user(&mut self, steps: Vec<Step>) {
-        self.scenarios = vec![Step::group("", Settings::default(), steps)];
+        self.scenarios = vec![Step::group("user", Settings::default(), steps)];
         self.load = Settings::of("profile", "closed").with("processes", 1).with("think", "1s");
         self.phases = Settings::of("warmup", "0s").with("load", "1m");
         self.objectives = Settings::of("error_share", "1%");

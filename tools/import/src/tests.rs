@@ -134,10 +134,10 @@ fn what_has_no_translation_is_listed_with_its_line() {
     ];
     expect![[r##"
         # not translated: the function `__digest`; the plan has its call as text (line 4)
-        # not translated: RegexExtractor ``: its pattern is invalid, or has look-around or back-references (line 5)
-        # not translated: JSR223PostProcessor `` (line 6)
-        # not translated: IfController ``: its steps run once in each iteration, in order (line 7)
-        # not translated: JDBCSampler `` (line 8)
+        # not translated: RegexExtractor: its pattern is invalid, or has look-around or back-references (line 5)
+        # not translated: JSR223PostProcessor (line 6)
+        # not translated: IfController: its steps run once in each iteration, in order (line 7)
+        # not translated: JDBCSampler (line 8)
         [[workload.scenario.step]]
         request = "GET /${__digest(MD5,a)}"
     "##]]
@@ -176,12 +176,12 @@ fn bad_input_gets_its_line_and_a_hint() {
           help: in JMeter, choose File > Save Test Plan as
         line 2: the file is not well-formed XML: expected 'a' tag, not 'b' at 2:1
           help: mend it there, or save the file again with JMeter
-        line 1: the XML has a `<!DOCTYPE>`, which is not read
+        line 2: the XML has a `<!DOCTYPE>`, which is not read
           help: remove it; JMeter writes none
         line 101: the XML nests more than 100 elements deep
           help: is it a file that JMeter has saved?
         line 2: the test plan sends no HTTP request that can be imported
-          help: not translated: JDBCSampler `` (line 4)
+          help: not translated: JDBCSampler (line 4)
     "#]]
     .assert_eq(&inputs.map(|text| plan("t", text) + "\n").concat());
 }

@@ -4,9 +4,21 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use expect_test::expect;
-
 use crate::bench::{Bench, CommandOutput, root};
+
+/// Two iterations of `shop.jmx`.
+const SHOP_REQUESTS: &str = r#"GET /login []
+POST /login [] user=ann%20b&password=new-word&csrf=t0k3n
+GET /home [sid=abc]
+GET /api/v2/search?q=green%20tea&tag=a%26b [sid=abc]
+GET /items/7 [sid=abc]
+GET /items/9 [sid=abc]
+POST /api/v2/orders [sid=abc] {"item": "green tea", "count": 1, "note": "{gift}"}
+GET /api/v2/search?q=mate&tag=a%26b [sid=abc]
+GET /items/7 [sid=abc]
+GET /items/9 [sid=abc]
+POST /api/v2/orders [sid=abc] {"item": "mate", "count": 2, "note": "{gift}"}
+"#;
 
 /// A shop on loopback. It reports each request, with its cookies and its body.
 fn serve() -> (u16, Receiver<String>) {
@@ -57,12 +69,14 @@ fn a_jmeter_plan_sends_its_requests_and_its_results_are_jtl() {
     bench.assize(&["import", "shop.jmx", "-J", &format!("port={port}")]).expect(0).says(&["wrote shop.toml"]);
     bench.assize(&["import", "shop.jmx"]).refuses(64, &["exists already"]);
     run(&bench, &["run", "shop.toml", "--set", "system.settle=0s"]).expect(0);
-    expect![[""]].assert_eq(&String::from_iter(requests.try_iter()));
+    assert_eq!(String::from_iter(requests.try_iter()), SHOP_REQUESTS);
     let jtl = bench.assize(&["export", "--format", "jtl"]).expect(0).out;
     let rows: Vec<Vec<&str>> = jtl.lines().map(|line| line.split(',').collect()).collect();
     assert!(rows[1][0].parse::<u64>().unwrap() > 1_700_000_000_000, "{jtl}");
-    let columns = |row: &Vec<&str>| [2, 3, 7, 12].map(|column| row[column]).join(",") + "\n";
-    expect![[""]].assert_eq(&String::from_iter(rows.iter().take(7).map(columns)));
+    let columns = |row: &Vec<&str>| [2, 3, 7, 12].map(|column| row[column]).join(",");
+    let rows: Vec<String> = rows.iter().map(columns).collect();
+    assert_eq!(rows[..2], ["label,responseCode,success,allThreads", "Buyers: Form,OK,true,1"], "{jtl}");
+    assert_eq!((&*rows[5], rows.len()), ("Buyers: Item,404,false,1", 11), "{jtl}");
 }
 
 #[test]

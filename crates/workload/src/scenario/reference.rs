@@ -19,6 +19,8 @@ const HEADERS: Field = field(
 );
 const BASIC_AUTH: Field =
     field("basic_auth", "a table", "inherited", "`{ user = \"ann\", password = \"{env.PASSWORD}\" }`.");
+const COOKIES: Field =
+    field("cookies", "`true` or `false`", "`true`", "Whether the cookies that responses set are stored.");
 const REDIRECTS: Field = field(
     "redirects",
     "`true` or `false`",
@@ -76,6 +78,7 @@ pub(super) const OPTIONS: &[Field] = &[
     HEADERS,
     BASIC_AUTH,
     REDIRECTS,
+    COOKIES,
     ON_ERROR,
 ];
 
@@ -103,6 +106,7 @@ pub(crate) const SECTIONS: [Section; 6] = [
             HEADERS,
             BASIC_AUTH,
             REDIRECTS,
+            COOKIES,
             ON_ERROR,
             field(
                 "step",
@@ -146,6 +150,7 @@ pub(crate) const SECTIONS: [Section; 6] = [
             ),
             MEANS,
             REDIRECTS,
+            COOKIES,
             ON_ERROR,
             field("until", "a section like `check`", "none", "The request is repeated until this holds."),
             field("every", "a duration", "\"1s\"", "The pause between the tries of `until`."),
