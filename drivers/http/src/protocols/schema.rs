@@ -93,7 +93,7 @@ struct Sources(Vec<(String, String)>);
 impl FileResolver for Sources {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {
         match self.0.iter().find(|(known, _)| known == name) {
-            Some((_, text)) => File::from_source(name, text),
+            Some((_, text)) => File::from_source(name, text.trim_start_matches('\u{feff}')),
             None => GoogleFileResolver::new().open_file(name),
         }
     }
