@@ -89,4 +89,5 @@ def content(part: Message) -> bytes:
     return payload if isinstance(payload, bytes) else b""
 
 
-ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+host, port = sys.argv[1].rsplit(":", 1)
+ThreadingHTTPServer((host, int(port)), Handler).serve_forever()
