@@ -29,7 +29,17 @@ fn filled(template: &str) -> (String, String) {
     let layout = Layout::new(NodeId::all(3).map(address).collect());
     let (info, site) = (info(), Site { layout, folder: "/my runs".into(), prefix: String::new(), seed: Seed(1) });
     let endpoints = NodeId::all(3).map(|node| site.address(node, CLIENT_PORT)).collect();
-    let templates = NodeTemplates::new(&Servers { site: &site, info: &info, endpoints, hosts: Vec::new() }, NodeId(1));
+    let templates = NodeTemplates::new(
+        &Servers {
+            site: &site,
+            info: &info,
+            endpoints,
+            hosts: Vec::new(),
+            further_hosts: Default::default(),
+            transcript: Default::default(),
+        },
+        NodeId(1),
+    );
     assert_eq!(NodeTemplates::check(template, &info, NodeId(1)), Ok(()));
     (templates.command(template), templates.text(template))
 }
