@@ -14,15 +14,17 @@ pub fn quantile(name: &str) -> Option<f64> {
     let decimal = match digits.split_once('.').unwrap_or((digits, "")) {
         _ if number == 100.0 => return Some(1.0),
         (whole, fraction) if number < 100.0 => format!("0.{:02}{fraction}", whole.parse::<u8>().ok()?),
-        (whole, "") if whole.starts_with("99") => format!("0.{whole}"),
+        (whole, "") => format!("0.{whole}"),
         _ => return None,
     };
-    decimal.parse().ok().filter(|quantile| *quantile > 0.0)
+    decimal.parse().ok()
 }
 
 /// The quantile and the limit of each such setting of a table, in ascending order.
 pub fn latency_limits(table: &Table<'_>) -> Vec<(f64, Duration)> {
-    let others = table.keys().into_iter().filter(|key| !USUAL.contains(key) && quantile(key).is_some());
+    // `p9` is more likely a slip for `p99` than the ninth percentile, which is `p09`.
+    let others =
+        table.keys().into_iter().filter(|key| key.len() > 2 && !USUAL.contains(key) && quantile(key).is_some());
     let mut limits = Vec::new();
     for key in USUAL.into_iter().chain(others) {
         // Without quotes, TOML reads `p99.9` as the key `9` of a table.
@@ -44,11 +46,11 @@ mod tests {
 
     #[test]
     fn any_percentile_is_read_as_people_write_it() {
-        let text = "p95 = '1s'\np99.9 = '2s'\np9999 = '3s'\n'p97.5' = '4s'\np5 = '5s'\np100 = '6s'";
+        let text = "p95 = '1s'\np99.9 = '2s'\np9999 = '3s'\n'p97.5' = '4s'\np05 = '5s'\np100 = '6s'";
         let document = plan::Document::parse("plan.toml", text).unwrap();
         let limits = latency_limits(&document.root()).into_iter().map(|(quantile, limit)| (quantile, limit.as_secs()));
         assert_eq!(Vec::from_iter(limits), [(0.05, 5), (0.95, 1), (0.975, 4), (0.999, 2), (0.9999, 3), (1.0, 6)]);
         document.finish().unwrap();
-        assert_eq!(["p", "p0", "p150", "p1.2.3", "q9"].map(quantile), [None; 5]);
+        assert_eq!(["p975", "p", "p150.5", "p1.2.3", "q9"].map(quantile), [Some(0.975), None, None, None, None]);
     }
 }

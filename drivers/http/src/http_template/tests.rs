@@ -76,7 +76,7 @@ fn requests_are_as_the_plan_has_them() {
 #[test]
 fn one_mistake_gives_one_message() {
     let quoted = |client: &str| read(client).1;
-    expect!["`/kv/{key}` is not a request; write it like `GET /kv/{key}`; a space in the path is `%20`\n"]
+    expect!["`/kv/{key}` is not a request; write it like `GET /kv/{key}`, `GRPC package.Service/Method` or `WS /path`; a space in the path is `%20`\n"]
         .assert_eq(&quoted("get = { request = '/kv/{key}' }"));
     expect!["`value` is not a JSON pointer; write `/value`\n"]
         .assert_eq(&quoted("get = { request = 'GET /{key}', json = 'value' }"));
