@@ -12,6 +12,7 @@ use proto::client::Client;
 use crate::deployment::{Deployment, DeploymentInfo, MissingDependency, Site};
 use crate::driver::{Driver, MakeProgram, Servers};
 use crate::fixture::Fixture;
+use crate::further_host::FurtherHost;
 use crate::node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
 
 /// A system under test.
@@ -25,7 +26,7 @@ pub struct System {
     /// What the plan adds to its programs.
     pub fixture: Fixture,
     /// The other servers that scenarios may contact.
-    pub further_hosts: Vec<crate::FurtherHost>,
+    pub further_hosts: Vec<FurtherHost>,
 }
 
 impl System {

@@ -261,7 +261,7 @@ fn a_plan_without_steps_says_what_is_missing() {
             4 | step = [{ request = '/x' }]
               |                     ^^^^
               |
-              = help: write it like `GET /items/{item}`; a space in the path is `%20`
+              = help: write it like `GET /items/{item}`, `GRPC package.Service/Method` or `WS /path`; a space in the path is `%20`
 
             error: nothing gives `{user}` a value in an audit
              --> my.toml:6:11
