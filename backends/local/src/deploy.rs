@@ -132,7 +132,12 @@ impl DeployedSystem {
     pub(crate) fn start(&self, system: &System, node: NodeId) -> Result<Vec<testbed::Evidence>, RunError> {
         let Some(mut testbed) = self.testbed() else { return Ok(Vec::new()) };
         let context = self.starts().next_start(node);
-        Ok(vec![testbed.nodes().start_programs(node, &system.node_programs(node, &self.site, &context))?])
+        let mut programs = system.node_programs(node, &self.site, &context);
+        for program in &mut programs {
+            let file = self.site.folder.join(runner::oracles::create_assertion_file(&self.site.folder, node)?);
+            program.spec.env.push((runner::oracles::ASSERTION_VARIABLE.into(), file.display().to_string()));
+        }
+        Ok(vec![testbed.nodes().start_programs(node, &programs)?])
     }
 
     /// How each node is to be started next.

@@ -3,20 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use base::NodeId;
+pub use runner::folder::node_logs as all_logs;
 use runner::folder::{log_tail, short_path};
 use runner::record::NodeProblem;
 use sut::RunError;
+use testbed::{Finding, FindingKind};
 
 /// How many lines of each log are shown.
 const TAIL_LINES: usize = 8;
-
-/// A node's main log, followed by those of its further programs.
-pub fn all_logs(log: &Path) -> Vec<PathBuf> {
-    let further = std::fs::read_dir(log.with_file_name("logs")).into_iter().flatten().flatten();
-    let mut further: Vec<PathBuf> = further.map(|entry| entry.path()).collect();
-    further.sort();
-    [vec![log.to_path_buf()], further].concat()
-}
 
 /// The last lines of each of a node's logs. Those of further programs begin with the program's name.
 fn tails(log: &Path) -> Vec<String> {
@@ -58,16 +52,19 @@ pub fn problem_in_logs(
     exit: Option<String>,
     excused: impl Fn(&Path, u64) -> bool,
 ) -> Option<NodeProblem> {
-    let (mut evidence, mut survived) = (Vec::new(), true);
+    let (mut evidence, mut survived, mut has_memory_error) = (Vec::new(), true, false);
     for file in all_logs(log) {
-        for found in testbed::scan_log(&file).unwrap_or_default().iter().filter(|found| !excused(&file, found.line)) {
+        let counts = |found: &&Finding| is_memory_error(found) || !excused(&file, found.line);
+        for found in testbed::scan_log(&file).unwrap_or_default().iter().filter(counts) {
+            has_memory_error |= is_memory_error(found);
             evidence.push(format!("{}:{}: {}", short_path(&file), found.line, found.text));
-            survived &= found.kind == testbed::FindingKind::Exception;
+            survived &= found.kind == FindingKind::Exception;
         }
     }
     let node = node.to_string();
     if let Some(exit) = exit {
-        let starved = is_disk_full(log);
+        let is_segfault = exit.contains("signal 11") || exit.contains("SIGSEGV");
+        let starved = !has_memory_error && !is_segfault && is_disk_full(log);
         let why = if starved { ", when the disk was full" } else { "" };
         evidence.extend(tails(log).iter().map(|line| format!("{node} {line}")));
         let text = format!("{} with {exit}{why}", report::Problem::NODE_EXIT);
@@ -76,4 +73,10 @@ pub fn problem_in_logs(
     let what = if survived { "an exception" } else { "a panic" };
     let text = format!("has {what} in its log");
     (!evidence.is_empty()).then_some(NodeProblem { node, text, evidence, survived, starved: false })
+}
+
+/// A program may give up when its disk is full or fails, but must not corrupt its memory.
+fn is_memory_error(found: &Finding) -> bool {
+    let is_segfault = |line: &String| line.contains("SIGSEGV") || line.contains("Segmentation fault");
+    found.kind == FindingKind::Sanitizer || std::iter::once(&found.text).chain(&found.context).any(is_segfault)
 }

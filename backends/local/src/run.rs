@@ -82,7 +82,7 @@ pub fn run_nodes(
     let mut options = plan.engine_options(deployed.site());
     options.programs = plan.system.client_programs(deployed.site()).map(load::Programs::new);
     let agents = PlanAgents::from_plan(plan, deployed, journal.folder())?;
-    let scheduler = FaultScheduler::new(&plan.faults, &plan.admin);
+    let scheduler = FaultScheduler::from_plan(plan);
     let online_checker = plan.online_checker();
     let threads = if agents.is_some() { 1 } else { plan.client.threads as u16 };
     let (check, initial, restarts) = (plan.check, plan.initial, !plan.faults.is_empty());

@@ -168,7 +168,7 @@ impl Backend for SimulatedBackend {
             (0..plan.client.processes).map(|_| SimulatedProcess { client: world.add_client(), turn: 0 }).collect();
         let mut run = SimulatedRun {
             nodes: SimulatedCluster::new(world, plan.system.nodes()),
-            scheduler: FaultScheduler::new(&plan.faults, &plan.admin),
+            scheduler: FaultScheduler::from_plan(plan),
             journal,
             stop,
             recorder,

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use fault::{FaultAction, FileDamage, MachineRule};
+use fault::{EventKind, FaultAction, FileDamage, MachineRule, Trigger, TriggerHit};
 use history::{AdminAction, AdminOperation, Completion, ErrorKind};
 use load::AdminClient;
 use proto::{Target, Token};
@@ -52,8 +52,12 @@ pub(crate) struct VirtualCluster<'a> {
     admin_count: u32,
     /// The nodes whose disks fail.
     failing: BTreeSet<NodeId>,
+    /// The nodes whose disks are full, and how many calls have failed under earlier rules since then.
+    full: BTreeMap<NodeId, u64>,
     /// The log lines that nodes wrote during a disk fault, when a panic is legitimate.
     without_disk: Vec<(PathBuf, Range<u64>)>,
+    /// The first exit of each node that no fault caused, and that a later restart would hide.
+    hidden_exits: BTreeMap<NodeId, NodeProblem>,
 }
 
 /// The connect timeout of the admin client.
@@ -83,7 +87,9 @@ impl<'a> VirtualCluster<'a> {
             pending_admin: None,
             admin_count: 0,
             failing: BTreeSet::new(),
+            full: BTreeMap::new(),
             without_disk: Vec::new(),
+            hidden_exits: BTreeMap::new(),
         }
     }
 
@@ -182,30 +188,65 @@ impl<'a> VirtualCluster<'a> {
         self.leaders.gauges()
     }
 
-    /// Finds exits that no fault caused, panics in the logs, and violations of the stdio protocol.
+    /// Finds crashes, exits that no fault caused, panics in the logs, and violations of the stdio protocol.
     pub(crate) fn problems(&self) -> Vec<NodeProblem> {
         let shared = self.shared.borrow();
-        let problem = |node: NodeId| {
-            let exit = self.exit(node).filter(|_| !self.leaders.is_down(node)).map(|(name, exit)| match name {
-                Some(name) => format!("{} of its program `{name}`", describe_exit(exit)),
-                None => describe_exit(exit),
-            });
-            let excused =
-                |log: &Path, line| self.without_disk.iter().any(|(other, lines)| other == log && lines.contains(&line));
-            local_backend::logs::problem_in_logs(node, &self.log(node), exit, excused)
-        };
+        let problem =
+            |node| self.crash(node).or_else(|| self.hidden_exits.get(&node).cloned()).or_else(|| self.problem(node));
         let violation =
             |(node, text): (NodeId, String)| NodeProblem { node: node.to_string(), text, ..NodeProblem::default() };
         let violations = shared.stdio.iter().flat_map(|stdio| stdio.router.violations());
         NodeId::all(self.running.len()).filter_map(problem).chain(violations.map(violation)).collect()
     }
 
+    fn problem(&self, node: NodeId) -> Option<NodeProblem> {
+        let exit = self.exit(node).filter(|_| !self.leaders.is_down(node)).map(|(name, exit)| match name {
+            Some(name) => format!("{} of its program `{name}`", describe_exit(exit)),
+            None => describe_exit(exit),
+        });
+        let excused =
+            |log: &Path, line| self.without_disk.iter().any(|(other, lines)| other == log && lines.contains(&line));
+        local_backend::logs::problem_in_logs(node, &self.log(node), exit, excused)
+    }
+
+    /// The first crash of any process of a node. No fault excuses it.
+    fn crash(&self, node: NodeId) -> Option<NodeProblem> {
+        let shared = self.shared.borrow();
+        let crash = shared.world.world()?.crashes().iter().find(|crash| crash.node == node.index())?;
+        let other = self.hidden_exits.get(&node).cloned().or_else(|| self.problem(node)).unwrap_or_default();
+        let first = format!("`{}` had {} at {:.3} s", crash.program, crash.cause, crash.at.seconds());
+        let text = match other.text.contains(report::Problem::NODE_EXIT) && !other.starved {
+            true => other.text,
+            false => format!("has a process that crashed with {}", crash.cause),
+        };
+        let evidence = [vec![first], other.evidence].concat();
+        Some(NodeProblem { node: node.to_string(), text, evidence, ..NodeProblem::default() })
+    }
+
+    /// Call before a fault stops a node or takes its disk: it may have ended by itself already. An
+    /// earlier disk fault excuses that.
+    fn note_hidden_exit(&mut self, node: NodeId) {
+        let log = self.log(node);
+        let lacks_disk = self.without_disk.iter().any(|(other, lines)| *other == log && lines.end == u64::MAX);
+        if self.exit(node).is_some()
+            && !self.leaders.is_down(node)
+            && !lacks_disk
+            && !self.hidden_exits.contains_key(&node)
+        {
+            self.hidden_exits.extend(self.problem(node).map(|problem| (node, problem)));
+        }
+    }
+
     fn log(&self, node: NodeId) -> PathBuf {
         self.node_folder(node).join("log")
     }
 
-    /// Records that a node's disk has become unusable, or usable again.
-    fn note_disk(&mut self, node: NodeId, usable: bool) {
+    /// Call when a node's disk may have become unusable, or usable again.
+    fn note_disk(&mut self, node: NodeId) {
+        let usable = !self.failing.contains(&node) && !self.full.contains_key(&node);
+        if !usable {
+            self.note_hidden_exit(node);
+        }
         for log in local_backend::logs::all_logs(&self.log(node)) {
             let lines = testbed::count_lines(&log).unwrap_or(0);
             let open = self.without_disk.iter_mut().find(|(other, lines)| *other == log && lines.end == u64::MAX);
@@ -258,9 +299,12 @@ impl<'a> VirtualCluster<'a> {
     /// because its disk was full is restarted once there is room, as an operator would do.
     fn change_machine(&mut self, node: NodeId, rule: MachineRule) -> FaultEvidence {
         let stats = self.shared.borrow_mut().world.set_machine(node.index(), rule);
-        self.note_disk(node, !rule.full);
+        // An overlapping fault replaces the rule while the disk stays full.
+        let failed = self.full.remove(&node).unwrap_or(0) + stats.map_or(0, |stats| stats.failed);
+        self.full.extend(rule.full.then_some((node, failed)));
+        self.note_disk(node);
         let exit = self.exit(node);
-        if exit.is_some() && !rule.full && !self.leaders.is_down(node) && stats.is_some_and(|stats| stats.failed > 0) {
+        if exit.is_some() && !rule.full && !self.leaders.is_down(node) && failed > 0 {
             let started = self.start(node);
             let how = started.map_or_else(|error| format!("does not start: {error}"), |()| "was started again".into());
             return FaultEvidence::new(true, format!("{node} had ended because its disk was full, and {how}"));
@@ -275,7 +319,7 @@ impl<'a> VirtualCluster<'a> {
     /// operator would do.
     fn change_disk(&mut self, node: NodeId, fails: bool) -> FaultEvidence {
         self.shared.borrow_mut().world.fail_disk(node.index(), fails);
-        self.note_disk(node, !fails);
+        self.note_disk(node);
         let exit = self.exit(node);
         if fails || exit.is_none() || self.leaders.is_down(node) {
             let text = format!("{node}: its disk {}", if fails { "fails" } else { "works again" });
@@ -419,6 +463,25 @@ impl Cluster for VirtualCluster<'_> {
 
     fn leader_changes(&mut self) -> Vec<LeaderRecord> {
         self.leaders.take_changes()
+    }
+
+    fn arm(&mut self, id: u32, trigger: &Trigger) -> bool {
+        let shared = self.shared.borrow();
+        let is_traced = shared.world.world().is_some() && trigger.event != EventKind::LeaderChange;
+        if is_traced {
+            shared.events.borrow_mut().armed.arm(id, trigger.clone());
+        }
+        is_traced
+    }
+
+    fn disarm(&mut self, id: u32) {
+        self.shared.borrow().events.borrow_mut().armed.disarm(id);
+    }
+
+    fn take_trigger_hit(&mut self) -> Option<TriggerHit> {
+        let shared = &mut *self.shared.borrow_mut();
+        let id = shared.world.world_mut()?.take_breakpoint()?;
+        shared.events.borrow_mut().hits.remove(&id)
     }
 
     fn administer(&mut self, action: AdminAction, deadline: Time) {

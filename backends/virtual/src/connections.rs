@@ -12,6 +12,7 @@ use base::Time;
 use load::{Readiness, TlsCodec};
 use tracer::{ConnectionId, Event};
 
+use crate::events::EventWatcher;
 use crate::host::ProgramHost;
 use crate::stdio::StdioLinks;
 
@@ -49,11 +50,17 @@ pub(crate) struct SharedState {
     /// The longest round trip from the clients' region to a node. The timeouts of probes allow for
     /// it.
     pub(crate) client_round_trip: Duration,
+    pub(crate) events: Rc<RefCell<EventWatcher>>,
+    /// When a replay ends.
+    pub(crate) stop_at: Time,
 }
 
 impl SharedState {
-    pub(crate) fn new(world: ProgramHost, stdio: Option<StdioLinks>) -> SharedState {
-        SharedState { world, connections: BTreeMap::new(), ready: Vec::new(), stdio, client_round_trip: Duration::ZERO }
+    pub(crate) fn new(mut world: ProgramHost, stdio: Option<StdioLinks>) -> SharedState {
+        let events = Rc::default();
+        world.world_mut().into_iter().for_each(|world| EventWatcher::attach(&events, world));
+        let (connections, ready) = (BTreeMap::new(), Vec::new());
+        SharedState { world, connections, ready, stdio, client_round_trip: Duration::ZERO, events, stop_at: Time::MAX }
     }
 
     /// Connects to a node.

@@ -54,7 +54,8 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
     /// Advances time to `until`. With `wake_load`, returns as soon as the load has an event.
     pub(crate) fn advance(&mut self, until: Time, wake_load: bool) -> Result<(), RunError> {
         loop {
-            if self.stop.is_set() {
+            let stop_at = self.shared.borrow().stop_at;
+            if self.stop.is_set() || self.nodes.now() >= stop_at {
                 let folder = self.journal.folder().path().display().to_string();
                 return Err(RunError::Interrupted { folder });
             }
@@ -67,7 +68,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
                 self.write_messages()?;
                 return self.write_output();
             }
-            let next = until.min(self.scheduler.next()).min(self.nodes.next_probe()).max(Time(now.0 + 1));
+            let next = until.min(self.scheduler.next()).min(self.nodes.next_probe()).min(stop_at).max(Time(now.0 + 1));
             let mut shared = self.shared.borrow_mut();
             shared.run_until(next)?;
             if let Some(why) = shared.stdio.as_ref().and_then(|stdio| stdio.router.fatal_error()) {

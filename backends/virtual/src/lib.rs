@@ -42,6 +42,7 @@ mod determinism;
 pub mod digest;
 mod environment;
 mod event_loop;
+pub mod events;
 mod host;
 mod launcher;
 mod network;
@@ -66,6 +67,7 @@ pub const BACKEND: BackendKind = {
         Box::new(section.map(|table| VirtualSettings::from_plan(&table)).unwrap_or_default())
     });
     (kind.sections, kind.virtual_time, kind.supports_regions) = (&[SECTION], true, true);
+    kind.traces_programs = true;
     (kind.transports, kind.default_for) = (&[Transport::Sockets, Transport::Stdio], Some(Transport::Stdio));
     kind
 };
@@ -106,6 +108,12 @@ const SECTION: Section = Section {
             "`\"in-turn\"`",
             "whether threads take turns, or the seed chooses after every call which thread continues, which finds races",
         ),
+        field(
+            "stop_at",
+            "duration",
+            "none",
+            "ends the run at this time, and keeps each node's files and latest system calls; `assize replay --until` sets it",
+        ),
     ],
 };
 
@@ -136,6 +144,7 @@ struct VirtualSettings {
     base: VirtualBackend,
     disk: DiskModel,
     date: Option<SystemTime>,
+    stop_at: Option<Duration>,
 }
 
 impl VirtualSettings {
@@ -144,6 +153,7 @@ impl VirtualSettings {
             base: VirtualBackend::from_plan(table),
             disk: table.choice_or("disk", &[("ext4", DiskModel::Ext4), ("posix", DiskModel::Posix)], "ext4"),
             date: date::read(table),
+            stop_at: table.get("stop_at"),
         }
     }
 }
@@ -278,11 +288,31 @@ fn run(
         .map(|protocol| StdioLinks::new(protocol.router(plan.client.timeout, plan.seed)));
     let shared = Rc::new(RefCell::new(SharedState::new(world, stdio)));
     shared.borrow_mut().client_round_trip = plan.client_round_trip();
+    shared.borrow_mut().stop_at = settings.stop_at.map_or(Time::MAX, |span| Time::ZERO + span);
     let outcome = run_phases(plan, stop, journal, &site, &shared, recorder);
+    if settings.stop_at.is_some() {
+        write_recent_calls(&shared.borrow().world, plan.system.nodes(), journal.folder())?;
+    }
     // The checkpoints are useful however the run ended.
     let recorded = determinism::record(&shared.borrow().world, plan.system.nodes(), journal);
     outcome.and(recorded)?;
-    if wall_clock { Ok(()) } else { digest::write(journal.folder()) }
+    if wall_clock {
+        return Ok(());
+    }
+    shared.borrow().events.borrow().write(journal.folder())?;
+    digest::write(journal.folder())
+}
+
+/// The file in a node's folder that has its last system calls before `virtual.stop_at`.
+pub const RECENT_CALLS_FILE: &str = "syscalls.txt";
+
+fn write_recent_calls(host: &ProgramHost, nodes: usize, folder: &runner::Folder) -> std::io::Result<()> {
+    for node in NodeId::all(nodes) {
+        let calls = host.world().map(|world| world.recent_calls(node.index())).unwrap_or_default();
+        std::fs::create_dir_all(folder.node(node))?;
+        std::fs::write(folder.node(node).join(RECENT_CALLS_FILE), calls.join("\n") + "\n")?;
+    }
+    Ok(())
 }
 
 fn world(all: &VirtualSettings, plan: &RunPlan, folder: &Path) -> Result<tracer::World, RunError> {
@@ -299,6 +329,9 @@ fn world(all: &VirtualSettings, plan: &RunPlan, folder: &Path) -> Result<tracer:
     });
     let mut world = world.map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
     world.set_disk_model(all.disk);
+    if all.stop_at.is_some() {
+        world.record_calls();
+    }
     plan.regions.iter().for_each(|regions| network::place_in_regions(&mut world, regions, plan.system.nodes()));
     all.date.into_iter().for_each(|date| world.set_start_date(date));
     if plan.system.transport() == Transport::Stdio {
@@ -317,7 +350,7 @@ fn run_phases(
     recorder: Recorder,
 ) -> Result<(), RunError> {
     let folder = journal.folder().path().canonicalize()?;
-    let scheduler = FaultScheduler::new(&plan.faults, &plan.admin);
+    let scheduler = FaultScheduler::from_plan(plan);
     let options = plan.engine_options(site);
     let (mut phases, system) = PhaseRunner::new(plan);
     let nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));

@@ -37,6 +37,7 @@ impl Stages for VirtualStages<'_, '_, '_> {
     fn enter(&mut self, phase: &'static str) -> Result<(), RunError> {
         self.settling = phase == "settle";
         let run_state = &mut *self.run_state.borrow_mut();
+        run_state.nodes.shared.borrow().events.borrow_mut().in_load_phase = false;
         run_state.journal.set_now(run_state.nodes.now());
         run_state.journal.phase(phase)
     }
@@ -45,6 +46,7 @@ impl Stages for VirtualStages<'_, '_, '_> {
         let run_state = &mut *self.run_state.borrow_mut();
         let now = run_state.nodes.now();
         run_state.scheduler.begin(now);
+        run_state.nodes.shared.borrow().events.borrow_mut().in_load_phase = true;
         run_state.journal.set_now(now);
         run_state.journal.load_began(now)
     }

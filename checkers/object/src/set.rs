@@ -102,8 +102,18 @@ impl Chain {
             let all = elements(history, read);
             let new: Vec<i64> = all.iter().copied().filter(|element| !seen.contains(element)).collect();
             if all.len() != seen.len() + new.len() || new.windows(2).any(|pair| pair[0] == pair[1]) {
-                let because = "neither read sees all that the other sees, or one sees an element twice".to_string();
-                return findings.add("reads that disagree", place, because, before.into_iter().chain([read]));
+                let lost = before.and_then(|before| lost_between(history, [before, read]));
+                let because = match lost {
+                    Some(lost) => format!("the later read lacks {lost}, which the earlier one sees"),
+                    None => "a read sees an element twice".to_string(),
+                };
+                let add = lost.and_then(|lost| self.adds.get(&lost).copied());
+                return findings.add(
+                    "reads that disagree",
+                    place,
+                    because,
+                    before.into_iter().chain([read]).chain(add),
+                );
             }
             if !new.is_empty() {
                 self.advance(history, &mut latest, &mut group);
@@ -151,6 +161,13 @@ impl Chain {
         let last = group.drain(..).chain(*latest).max_by_key(|&i| history.calls[i].invoked);
         *latest = last;
     }
+}
+
+/// An element that the read which began first sees, and the other does not.
+fn lost_between(history: &Objects, mut reads: [usize; 2]) -> Option<i64> {
+    reads.sort_by_key(|&read| history.calls[read].invoked);
+    let later: BTreeSet<i64> = elements(history, reads[1]).iter().copied().collect();
+    elements(history, reads[0]).iter().copied().find(|element| !later.contains(element))
 }
 
 /// The operation of an earlier group that began after this had ended.

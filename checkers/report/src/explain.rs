@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use base::Time;
 use history::{Function, History, NIL, Operation, Outcome};
 
 use crate::AnomalyKind;
@@ -237,8 +238,8 @@ fn contradiction(words: Words<'_>, operations: &[Operation], Clash { forth, back
     story
 }
 
-/// `at 0.017000 s p2 queried n1 and read 4, 10.0 ms after p0's write of 5 had returned`; parts that
-/// the history lacks are left out.
+/// `at 0.017000 s p2 queried n1 and read 4 (returned at 0.018000 s), 10.0 ms after p0's write of 5
+/// had returned`; parts that the history lacks are left out.
 fn describe_precedence(words: Words<'_>, early: &Operation, late: &Operation) -> String {
     let (process, describe_invocation, describe_completed) =
         (words.process(late), describe_invocation(words, late), describe_completed(words, early));
@@ -246,7 +247,15 @@ fn describe_precedence(words: Words<'_>, early: &Operation, late: &Operation) ->
         return format!("after {describe_completed}, {process} {describe_invocation}");
     }
     let gap = base::units::show_duration(late.sent.since(early.done));
-    format!("at {} {process} {describe_invocation}, {gap} after {describe_completed}", words.instant(late.sent))
+    let returned = if late.done == Time::MAX {
+        "never answered".into()
+    } else {
+        format!("returned at {}", words.instant(late.done))
+    };
+    format!(
+        "at {} {process} {describe_invocation} ({returned}), {gap} after {describe_completed}",
+        words.instant(late.sent)
+    )
 }
 
 /// `queried n1 and read 4`, `wrote 5 on n1`: an invocation and its result.

@@ -24,7 +24,7 @@ pub fn precedence(transactions: &Transactions, edge: &Edge) -> String {
     format!("{from} must precede {to}: {}", reason(transactions, edge))
 }
 
-/// `T3 (process 1): append x 1, read y [2]`
+/// `T3 (process 1): append x 1, read y [2]; from 0.100 s to 0.102 s`
 pub fn show_transaction(transactions: &Transactions, t: u32) -> String {
     let ops: Vec<String> = transactions.ops(t).iter().map(|op| transactions.show(op)).collect();
     let outcome = match transactions.outcome[t as usize] {
@@ -33,7 +33,13 @@ pub fn show_transaction(transactions: &Transactions, t: u32) -> String {
         history::Outcome::Info => " (unknown outcome, but observed)",
     };
     let process = process(transactions, t).map_or(String::new(), |process| format!(" ({process})"));
-    format!("{}{process}: {}{outcome}", transactions.name(t), ops.join(", "))
+    let (sent, done) = (transactions.sent[t as usize], transactions.done[t as usize]);
+    let times = match transactions.outcome[t as usize] {
+        _ if !transactions.has_times() => String::new(),
+        history::Outcome::Info => format!("; invoked at {sent}"),
+        _ => format!("; from {sent} to {done}"),
+    };
+    format!("{}{process}: {}{outcome}{times}", transactions.name(t), ops.join(", "))
 }
 
 /// `process 9`, as the history calls it; `None` if it names none.

@@ -18,6 +18,7 @@ use crate::end_record::{self, EndRecord};
 use crate::evidence::{self, Evidence};
 use crate::folder::{Folder, short_path};
 use crate::history_check::HistoryChecker;
+use crate::oracles::OracleFindings;
 use crate::plan::RunPlan;
 use crate::record::{AdminRecord, FaultRecord, LeaderRecord, Metrics, RunRecord, Usage};
 use crate::registry::Registry;
@@ -91,6 +92,8 @@ struct StoredRun {
     horizon: Option<Time>,
     agents: AgentsReport,
     faults: Vec<FaultRecord>,
+    /// How many optional faults had no effect. They are not among `faults`.
+    dropped_faults: usize,
     admin: Vec<AdminRecord>,
     /// Missing if the run was killed.
     metrics: Option<Metrics>,
@@ -116,7 +119,8 @@ impl StoredRun {
         let steps = plan.generator.steps();
         let names = plan.system.use_node_names();
         let history = History::open(folder.path()).map_err(history_error)?;
-        let faults = folder.read_lines("faults.jsonl");
+        let faults = folder.read_lines("faults.jsonl").into_iter();
+        let (dropped, faults): (Vec<_>, _) = faults.partition(|fault| plan.fault_policy.optional && was_idle(fault));
         let admin = folder.read_lines("admin.jsonl");
         let metrics = folder.read_json("metrics.json");
         let end = folder.read_json(end_record::FILE);
@@ -135,6 +139,7 @@ impl StoredRun {
             horizon: agent_times::horizon(folder.path()),
             agents: folder.read_json(AgentsReport::FILE).unwrap_or_default(),
             faults,
+            dropped_faults: dropped.len(),
             admin,
             metrics,
             end,
@@ -235,7 +240,7 @@ impl StoredRun {
         else {
             return Evidence::default();
         };
-        Evidence::collect(&evidence::EvidenceSource {
+        let mut evidence = Evidence::collect(&evidence::EvidenceSource {
             plan: &self.plan,
             history: self.timed_history(),
             events: &|| self.events().ok(),
@@ -243,7 +248,12 @@ impl StoredRun {
             faults: &self.faults,
             metrics,
             end: self.end.as_ref(),
-        })
+        });
+        let oracles: OracleFindings = self.folder.read_json(OracleFindings::FILE).unwrap_or_default();
+        evidence.checks.extend(oracles.checks);
+        evidence.problems.extend(oracles.problems);
+        evidence.notes.extend(oracles.notes);
+        evidence
     }
 
     /// The history for measurements.
@@ -496,6 +506,11 @@ impl StoredRun {
         ];
         let mut notes = record.notes.clone();
         notes.extend(self.admin.iter().map(|done| format!("admin operation {}", done.describe())));
+        if self.dropped_faults > 0 {
+            notes.push(format!("optional faults that were skipped or had no effect: {}", self.dropped_faults));
+        }
+        let missed = self.faults.iter().filter(|fault| fault.nodes.is_empty() && fault.start_ns == fault.end_ns);
+        notes.extend(missed.map(|fault| format!("fault #{}: {}", fault.id, fault.evidence.join("; "))));
         let (sent, answered) = metrics.final_reads;
         if answered < sent && self.end.is_none() {
             notes.push(format!("{} of {sent} final reads got no answer", sent - answered));
@@ -600,6 +615,14 @@ impl StoredRun {
             read.node
         )
     }
+}
+
+/// Whether a fault never began or met nothing to affect. A kill or a pause without evidence is
+/// different: its node may have been dead already.
+fn was_idle(fault: &FaultRecord) -> bool {
+    let kind = fault::FAULTS.iter().find(|kind| kind.name == fault.kind);
+    let spares_processes = kind.is_some_and(|kind| !kind.needs.contains(&fault::Requirement::ProcessControl));
+    !fault.proven && (fault.nodes.is_empty() || spares_processes)
 }
 
 fn message((message, text): (MessageRecord, String)) -> report::Message {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::{ByzantineModes, NodeId, Time};
-use fault::{CommandFault, FaultAction, FileDamage, PacketCounters};
+use fault::{CommandFault, FaultAction, FileDamage, PacketCounters, Trigger, TriggerHit};
 use history::{AdminAction, AdminOperation, Answer};
 use load::Stage;
 use sut::{LinkCounters, RunError};
@@ -184,6 +184,20 @@ pub trait Cluster {
     /// Takes the changes of leader since the last call.
     fn leader_changes(&mut self) -> Vec<LeaderRecord> {
         Vec::new()
+    }
+
+    /// Starts to watch for the event of a fault. Returns false if the backend cannot see it; the
+    /// scheduler then watches the leader and the logs itself.
+    fn arm(&mut self, _id: u32, _trigger: &Trigger) -> bool {
+        false
+    }
+
+    /// Stops that.
+    fn disarm(&mut self, _id: u32) {}
+
+    /// Takes an event that a fault was waiting for. The nodes do not continue before that.
+    fn take_trigger_hit(&mut self) -> Option<TriggerHit> {
+        None
     }
 
     /// Starts an admin operation, which may be abandoned at `deadline`. Only one is pending at a

@@ -3,7 +3,7 @@
 //! The run then counts as one without them. A fault that can be injected and has no effect is
 //! another matter: it leaves the run `unknown`.
 
-use fault::Injection;
+use fault::{EventKind, Injection};
 use report::SkippedFault;
 use sut::RunError;
 
@@ -39,7 +39,7 @@ pub fn leave_out(
             }),
             None => unsupported_by_system(&injection, plan).or_else(|| unsupported(&injection, plan)),
         };
-        match why_not {
+        match why_not.or_else(|| unsupported_event(&injection, plan)) {
             Some(Unsupported { reason, hint }) => left_out.push(SkippedFault {
                 id: injection.id,
                 kind: injection.fault.kind_name().to_string(),
@@ -63,6 +63,19 @@ fn unsupported_by_system(injection: &Injection, plan: &RunPlan) -> Option<Unsupp
     let hint = "take the fault out, or choose one of them (`assize list systems`)";
     let is_unsupported = !injection.fault.action.lies().is_empty() && !plan.system.info().supports_byzantine;
     is_unsupported.then(|| Unsupported::new("only the reference protocols can be made Byzantine", hint))
+}
+
+fn unsupported_event(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
+    let event = injection.fault.action.trigger()?.event;
+    let starts_processes = matches!(plan.system.info().launch, sut::Launch::Processes { .. });
+    let has_live_logs = starts_processes && !plan.has_remote_nodes && !plan.virtual_time;
+    let reason = match event {
+        _ if plan.traces_programs => return None,
+        EventKind::Log if !has_live_logs => "the logs of these nodes cannot be read while they run",
+        _ if event.is_system_call() => "system calls are seen only in virtual time",
+        _ => return None,
+    };
+    Some(Unsupported::new(reason, "set `testbed = \"virtual\"`, or give the fault a fixed time"))
 }
 
 /// The binaries onto which rolling restarts upgrade the nodes.

@@ -1,20 +1,24 @@
 //! The fault scheduler (Jepsen's nemesis). It starts and heals the plan's faults and sends its
-//! admin operations at their scheduled times, and records evidence that each fault took effect.
+//! admin operations at their times or events, and records evidence that each fault took effect.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use base::{ByzantineModes, NodeId, Time};
-use fault::{ActiveFaults, FaultAction, Injection, LinkRule, PacketRule, Selector};
+use fault::{ActiveFaults, FaultAction, Injection, LinkRule, PacketRule, Selector, Trigger, TriggerHit};
 use history::{AdminOperation, Outcome};
 use sut::{LinkCounters, RunError};
 
+use self::down_limit::DownLimit;
+use self::events::EventFaults;
 use self::rolling_restart::RestartProgress;
 use crate::backend::{Cluster, FaultEvidence, PacketTraffic, Traffic};
 use crate::journal::Journal;
-use crate::plan::AdminStep;
+use crate::plan::{AdminStep, RunPlan};
 use crate::record::{AdminRecord, FaultRecord, LeaderRecord};
 
+mod down_limit;
+mod events;
 mod rolling_restart;
 
 /// How often the scheduler polls for a new leader and for the result of an admin operation.
@@ -30,6 +34,8 @@ pub struct FaultScheduler {
     start: Option<Time>,
     next_poll: Time,
     transitions: VecDeque<FaultTransition>,
+    events: EventFaults,
+    down_limit: DownLimit,
     in_force: ActiveFaults,
     open: BTreeMap<u32, ActiveFault>,
     /// The open faults whose heal commands still run. No fault begins meanwhile.
@@ -48,6 +54,8 @@ struct FaultTransition {
     at: Duration,
     begins: bool,
     injection: Injection,
+    /// The event that a beginning has waited for.
+    hit: Option<TriggerHit>,
 }
 
 /// A fault in force.
@@ -75,11 +83,21 @@ impl FaultScheduler {
             start: None,
             next_poll: Time::ZERO,
             transitions: transitions(faults).into(),
+            events: EventFaults::default(),
+            down_limit: DownLimit::default(),
             in_force: ActiveFaults::default(),
             open: BTreeMap::new(),
             healing: BTreeSet::new(),
             admin: admin.to_vec().into(),
             pending_admin: None,
+        }
+    }
+
+    /// The scheduler of a plan's faults and admin operations, with its `faults.max_down`.
+    pub fn from_plan(plan: &RunPlan) -> FaultScheduler {
+        FaultScheduler {
+            down_limit: DownLimit::new(plan.fault_policy.max_down),
+            ..FaultScheduler::new(&plan.faults, &plan.admin)
         }
     }
 
@@ -109,18 +127,29 @@ impl FaultScheduler {
             self.next_poll = now + POLL_INTERVAL;
             for item in cluster.leader_changes() {
                 journal.leader(&item)?;
+                // The first leader that is seen is no change.
+                if !journal.metrics.leaders.is_empty() {
+                    self.events.leader_changed(&item);
+                }
                 journal.metrics.leaders.push(item);
             }
+            self.events.read_logs(cluster.nodes(), journal.folder());
+            self.down_limit.poll(&self.down_nodes(), cluster);
             self.administer(cluster, journal)?;
             self.advance_restarts(cluster, journal)?;
             self.healing.clone().into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
         }
+        while let Some((mut injection, hit)) = self.events.take_due(cluster) {
+            self.transitions.retain(|deadline| deadline.injection.id != injection.id);
+            injection.at = now.since(self.start.unwrap_or_default());
+            self.begin_fault(injection, Some(hit), cluster, journal)?;
+        }
         while self.next_transition() <= now {
-            let Some(FaultTransition { begins, injection, .. }) = self.transitions.pop_front() else { break };
-            if begins {
-                self.begin_fault(injection, cluster, journal)?
-            } else {
-                self.end_fault(injection.id, cluster, journal)?
+            let Some(FaultTransition { begins, injection, hit, .. }) = self.transitions.pop_front() else { break };
+            match injection.fault.action.trigger().filter(|_| hit.is_none()).cloned() {
+                _ if !begins => self.end_fault(injection.id, cluster, journal)?,
+                Some(trigger) => self.arm(injection, trigger, cluster, journal),
+                None => self.begin_fault(injection, hit, cluster, journal)?,
             }
         }
         Ok(())
@@ -134,7 +163,7 @@ impl FaultScheduler {
         self.transitions.clear();
         self.admin.clear();
         self.pending_admin = None;
-        let left: Vec<u32> = self.open.keys().copied().collect();
+        let left: Vec<u32> = self.open.keys().copied().chain(self.events.waiting()).collect();
         left.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))
     }
 
@@ -143,35 +172,60 @@ impl FaultScheduler {
         self.start.zip(self.transitions.front()).map_or(Time::MAX, |(start, transition)| start + transition.at)
     }
 
+    /// Lets a fault wait for its event. If none comes, the fault ends without having begun.
+    fn arm(&mut self, injection: Injection, trigger: Trigger, cluster: &mut dyn Cluster, journal: &Journal<'_>) {
+        self.schedule(FaultTransition { at: trigger.until, begins: false, injection: injection.clone(), hit: None });
+        self.events.arm(injection, trigger, cluster, journal.folder());
+    }
+
     fn begin_fault(
         &mut self,
         mut injection: Injection,
+        hit: Option<TriggerHit>,
         cluster: &mut dyn Cluster,
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
         let (now, start) = (cluster.now(), self.start.unwrap_or_default());
-        let leader = cluster.leader();
+        let (leader, trigger) = (cluster.leader(), injection.fault.action.trigger().cloned());
+        if let Some(hit) = hit.as_ref().filter(|_| trigger.as_ref().is_some_and(|it| it.targets_event_node)) {
+            injection.fault.target = Selector::Node(hit.node);
+        }
         let waits = injection.fault.target == Selector::Leader && leader.is_none() && cluster.expects_leader();
         if !self.healing.is_empty() || (waits && now < start + injection.at + LEADER_TIMEOUT) {
-            self.schedule(FaultTransition { at: now.since(start) + POLL_INTERVAL, begins: true, injection });
+            self.schedule(FaultTransition { at: now.since(start) + POLL_INTERVAL, begins: true, injection, hit });
             return Ok(());
         }
-        // A fault that begins late still lasts its whole time.
-        let began = if now.since(start) > injection.at + POLL_INTERVAL / 2 { now.since(start) } else { injection.at };
-        self.schedule(FaultTransition {
-            at: began.saturating_add(injection.lasts),
-            begins: false,
-            injection: injection.clone(),
-        });
         if matches!(injection.fault.target, Selector::Leader | Selector::Follower) && leader.is_none() {
             journal.note(random_target_note(&injection, cluster.expects_leader()))?;
             injection.fault.target = Selector::Random;
         }
         let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
-        let active = self.inject(&injection, actions, cluster);
+        let down = self.down_nodes().into_iter().chain(taken_down(&actions)).collect();
+        if injection.fault.action.rolling_restart().is_none() && self.down_limit.is_exceeded_by(down) {
+            let Some(mut trigger) = trigger else {
+                let why = "it was skipped, because more than `faults.max_down` nodes would be down";
+                return journal.fault_missed(&missed_record(&injection, now, why.into()));
+            };
+            trigger.nth = 1;
+            self.arm(injection, trigger, cluster, journal);
+            return Ok(());
+        }
+        // A fault that begins late still lasts its whole time.
+        let began = if now.since(start) > injection.at + POLL_INTERVAL / 2 { now.since(start) } else { injection.at };
+        let end = began.saturating_add(injection.lasts);
+        self.schedule(FaultTransition { at: end, begins: false, injection: injection.clone(), hit: None });
+        let mut active = self.inject(&injection, actions, cluster);
+        if let Some(TriggerHit { text, .. }) = hit {
+            active.record.evidence.insert(0, format!("it began {text}"));
+        }
         journal.fault_began(&active.record)?;
         self.open.insert(injection.id, active);
         Ok(())
+    }
+
+    /// The nodes that the faults in force have killed or paused, without rolling restarts.
+    fn down_nodes(&self) -> BTreeSet<NodeId> {
+        self.open.values().filter(|open| open.restart.is_none()).flat_map(|open| taken_down(&open.actions)).collect()
     }
 
     fn inject(&mut self, injection: &Injection, actions: Vec<FaultAction>, cluster: &mut dyn Cluster) -> ActiveFault {
@@ -236,12 +290,7 @@ impl FaultScheduler {
     /// A rolling restart waits for a node that another fault has killed or paused, and ends as soon
     /// as it is done.
     fn advance_restarts(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        let others = self.open.values().filter(|open| open.restart.is_none()).flat_map(|open| &open.actions);
-        let down = |action: &FaultAction| match *action {
-            FaultAction::Kill(node) | FaultAction::Pause(node) | FaultAction::Wipe(node) => Some(node),
-            _ => None,
-        };
-        let (down, mut done) = (others.filter_map(down).collect::<Vec<_>>(), Vec::new());
+        let (down, mut done) = (self.down_nodes(), Vec::new());
         for (id, restart) in self.open.iter_mut().filter_map(|(id, open)| Some((*id, open.restart.as_mut()?))) {
             match restart.current() {
                 Some(node) if down.contains(&node) => {}
@@ -264,6 +313,11 @@ impl FaultScheduler {
     }
 
     fn end_fault(&mut self, id: u32, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        if let Some(injection) = self.events.disarm(id, cluster) {
+            let trigger = injection.fault.action.trigger().map(Trigger::to_string).unwrap_or_default();
+            let why = format!("it was to begin {trigger}, and that event did not come in time");
+            return journal.fault_missed(&missed_record(&injection, cluster.now(), why));
+        }
         let mut observed = if self.open.get(&id).is_some_and(|open| open.by_commands) {
             self.healing.insert(id);
             let Some(evidence) = cluster.heal_by_commands(id)? else { return Ok(()) };
@@ -287,6 +341,9 @@ impl FaultScheduler {
         else {
             return Ok(());
         };
+        if restart.is_none() {
+            self.down_limit.restarted(killed(&actions), cluster.now());
+        }
         observed.extend(restart.into_iter().flat_map(|restart| restart.finish(cluster)));
         if !disks.is_empty() {
             observed.extend(cluster.fail_disks(&self.failing_disks().collect()));
@@ -345,11 +402,29 @@ impl FaultTransition {
 
 /// The starts of the faults, in order of time. The end of each is scheduled when it starts.
 fn transitions(schedule: &[Injection]) -> Vec<FaultTransition> {
-    let beginning =
-        |injection: &Injection| FaultTransition { at: injection.at, begins: true, injection: injection.clone() };
+    let beginning = |injection: &Injection| FaultTransition {
+        at: injection.at,
+        begins: true,
+        injection: injection.clone(),
+        hit: None,
+    };
     let mut transitions: Vec<FaultTransition> = schedule.iter().map(beginning).collect();
     transitions.sort_by_key(FaultTransition::order);
     transitions
+}
+
+/// The record of a fault that never began. It has no nodes.
+fn missed_record(injection: &Injection, now: Time, why: String) -> FaultRecord {
+    FaultRecord {
+        id: injection.id,
+        kind: injection.fault.kind_name().to_string(),
+        target: injection.fault.target.to_string(),
+        text: injection.fault.to_string(),
+        start_ns: now.nanos(),
+        end_ns: now.nanos(),
+        evidence: vec![why],
+        ..FaultRecord::default()
+    }
 }
 
 /// The changes of leader since a time, as lines of evidence.
@@ -434,6 +509,13 @@ fn resumed(actions: &[FaultAction]) -> impl Iterator<Item = NodeId> + '_ {
 
 fn machines(actions: &[FaultAction]) -> impl Iterator<Item = NodeId> + '_ {
     actions.iter().filter_map(|item| if let FaultAction::Machine { node, .. } = item { Some(*node) } else { None })
+}
+
+fn taken_down(actions: &[FaultAction]) -> impl Iterator<Item = NodeId> + '_ {
+    actions.iter().filter_map(|action| match *action {
+        FaultAction::Kill(node) | FaultAction::Pause(node) | FaultAction::Wipe(node) => Some(node),
+        _ => None,
+    })
 }
 
 fn killed(actions: &[FaultAction]) -> Vec<NodeId> {

@@ -46,6 +46,11 @@ impl Folder {
         Ok(folder)
     }
 
+    /// The folder of a node, with its logs and its `data`.
+    pub fn node(&self, node: base::NodeId) -> PathBuf {
+        self.path.join("nodes").join(node.to_string())
+    }
+
     /// An existing run folder.
     ///
     /// # Errors
@@ -167,6 +172,14 @@ pub fn short_path(path: &Path) -> String {
     let here = std::env::current_dir().ok().and_then(|here| here.canonicalize().ok());
     let short = here.and_then(|here| path.strip_prefix(here).ok().map(Path::to_path_buf));
     short.unwrap_or_else(|| path.to_path_buf()).display().to_string()
+}
+
+/// A node's main log, followed by those of its further programs.
+pub fn node_logs(log: &Path) -> Vec<PathBuf> {
+    let further = fs::read_dir(log.with_file_name("logs")).into_iter().flatten().flatten();
+    let mut further: Vec<PathBuf> = further.map(|entry| entry.path()).collect();
+    further.sort();
+    [vec![log.to_path_buf()], further].concat()
 }
 
 /// The last lines of a log, of those after byte `start`. A log may be huge, or no UTF-8.

@@ -261,6 +261,11 @@ impl<'a> Journal<'a> {
         self.emit(Event::FaultEnded { at, id: fault.id, fault: describe_fault(fault), evidence })
     }
 
+    /// Records a fault that never began.
+    pub(crate) fn fault_missed(&mut self, fault: &FaultRecord) -> Result<(), RunError> {
+        Ok(self.faults.push(fault)?)
+    }
+
     /// Records the outcome of an admin operation.
     pub(crate) fn admin_completed(&mut self, done: &AdminRecord) -> Result<(), RunError> {
         if let Some(admin) = &mut self.admin {

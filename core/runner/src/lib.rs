@@ -6,6 +6,7 @@
 //!   the [`FaultScheduler`] its [`Cluster`], and writes to the [`Journal`].
 //! - [`Folder`]: the run folder; [`record`]: what a run writes about itself.
 //! - [`analysis`]: from a run folder to results, the same now and later.
+//! - [`oracles`]: log patterns, assertions inside the nodes, and a command that checks their data.
 //! - [`seeds`]: one job for many seeds, in parallel.
 //! - [`fixture`], [`leader`], [`online`], [`tls`], [`secrets`], [`threads`], [`machine`]: parts for backends.
 
@@ -30,6 +31,7 @@ mod journal;
 pub mod leader;
 pub mod machine;
 pub mod online;
+pub mod oracles;
 mod phases;
 mod plan;
 mod reader;
@@ -48,7 +50,9 @@ mod timeline;
 pub mod tls;
 pub mod trial;
 
-pub use self::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan};
+pub use self::plan::{
+    AdminStep, ExploreSettings, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, SettingRange,
+};
 pub use backend::{Backend, Cluster, FaultEvidence, PacketTraffic, Stages, Traffic, describe_byzantine};
 pub use commit::GitCommit;
 pub use end_record::EndRecord;

@@ -14,9 +14,11 @@ use workload::{Generator, Profile, Workload};
 use crate::tap::Tap;
 
 mod admin;
+pub(crate) mod explore;
 pub(crate) mod recovery;
 
 pub use admin::AdminStep;
+pub use explore::{ExploreSettings, SettingRange};
 pub use recovery::RecoverySettings;
 
 /// A plan that can be run.
@@ -34,6 +36,8 @@ pub struct RunPlan {
     pub virtual_time: bool,
     /// Whether that backend runs the nodes on other machines.
     pub(crate) has_remote_nodes: bool,
+    /// Whether that backend sees their system calls.
+    pub(crate) traces_programs: bool,
     /// The settings of the clients.
     pub client: load::Settings,
     /// The generator of operations.
@@ -52,6 +56,10 @@ pub struct RunPlan {
     pub shape: workload::LoadShape,
     /// The faults, timed from the start of the load phase.
     pub faults: Vec<Injection>,
+    /// The limits that hold for all faults.
+    pub fault_policy: FaultPolicy,
+    /// What `assize explore` may vary.
+    pub explore: ExploreSettings,
     /// Where nodes and clients are, if the plan says so.
     pub regions: Option<Regions>,
     /// The admin operations, timed likewise.
@@ -62,6 +70,7 @@ pub struct RunPlan {
     pub recovery: RecoverySettings,
     /// The settings of the online checker.
     pub check: OnlineCheck,
+    pub(crate) oracles: OracleSettings,
     /// The objectives that the run must meet.
     pub objectives: Vec<Objective>,
     /// The plan's text with its seed, overrides and defaults filled in. Running it repeats the run.
@@ -74,6 +83,37 @@ pub struct RunPlan {
     /// Set for a trial, which replaces the phases.
     pub(crate) tap: Option<Tap>,
     pub(crate) fixture: FixtureSettings,
+}
+
+/// The settings of `[faults]` that apply while the faults are injected and checked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FaultPolicy {
+    /// Whether a fault without effect is dropped, instead of making the run `unknown`.
+    pub optional: bool,
+    /// How many nodes may be killed, paused or not yet ready again at once.
+    pub max_down: Option<usize>,
+    /// Whether drawn faults may leave no majority alive.
+    pub beyond_quorum: bool,
+}
+
+impl FaultPolicy {
+    pub(crate) fn from_plan(faults: &plan::Table<'_>) -> FaultPolicy {
+        let is_set = |key| faults.get(key).unwrap_or(false);
+        FaultPolicy {
+            optional: is_set("optional"),
+            max_down: faults.get("max_down"),
+            beyond_quorum: is_set("beyond_quorum"),
+        }
+    }
+}
+
+/// What the runner checks of the nodes after a run.
+#[derive(Debug, Default)]
+pub(crate) struct OracleSettings {
+    pub log_patterns: Vec<regex_lite::Regex>,
+    pub command: Option<String>,
+    pub command_timeout: Duration,
 }
 
 /// What the runner does around a backend's run.

@@ -14,7 +14,10 @@ use plan::{Diagnostics, Document, Growth, Rate, Share, Table};
 use sut::{System, SystemKind, Transport, WorkloadNeeds};
 use workload::{Generator, LoadShape, Profile, Workload};
 
-use crate::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, model, online_checker_for};
+use crate::plan::{
+    AdminStep, ExploreSettings, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, model,
+    online_checker_for,
+};
 use crate::registry::{BackendKind, Registry};
 use crate::secrets::Redact;
 
@@ -22,6 +25,7 @@ mod agent;
 mod files;
 mod fixture;
 mod generated;
+mod oracles;
 mod paths;
 mod reference;
 mod workload_override;
@@ -121,6 +125,7 @@ impl Registry {
         sections.push(Regions::SECTION);
         sections.extend(self.backends.iter().flat_map(|kind| kind.sections));
         sections.extend(reference::SECTIONS);
+        sections.push(crate::plan::explore::SECTION);
         sections
     }
 
@@ -247,6 +252,9 @@ impl Registry {
         let recovery = RecoverySettings::from_plan(&root, start_timeout.unwrap_or_default());
         let mut check = OnlineCheck::from_plan(&root.section("check"));
         let objectives = objectives(&root.section("objectives"), generator.as_ref());
+        let oracles = oracles::read(&root.section("check"), system.as_ref(), backend);
+        let (fault_policy, explore) =
+            (FaultPolicy::from_plan(&root.section("faults")), ExploreSettings::from_plan(&root, nodes));
         let (mut system, (workload, generator)) = (system?, generator?);
         check_functions(&root, &mut system, workload, &*generator);
         check_faults(&root.section("faults"), &system, &faults);
@@ -264,6 +272,7 @@ impl Registry {
             testbed: backend.name,
             virtual_time: backend.virtual_time,
             has_remote_nodes: backend.is_remote,
+            traces_programs: backend.traces_programs,
             system,
             generator: crate::threads::generator(generator, client.threads, again),
             client,
@@ -274,6 +283,9 @@ impl Registry {
             attached: agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
             agents,
             faults,
+            fault_policy,
+            explore,
+            oracles,
             regions,
             admin,
             phases,

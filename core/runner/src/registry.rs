@@ -75,6 +75,8 @@ pub struct BackendKind {
     pub sections: &'static [Section],
     /// Whether it runs in virtual time, so that a seed repeats exactly.
     pub virtual_time: bool,
+    /// Whether it sees the system calls and log lines of the nodes as they happen.
+    pub traces_programs: bool,
     /// Whether its nodes run on other machines, so that this one need not have their programs.
     pub is_remote: bool,
     /// Whether it applies the latency of [`RunPlan::regions`]. If not, a plan with regions is
@@ -97,6 +99,7 @@ impl BackendKind {
             about,
             sections: &[],
             virtual_time: false,
+            traces_programs: false,
             is_remote: false,
             supports_regions: false,
             transports,

@@ -139,6 +139,12 @@ pub enum Command {
     /// Browse suites, runs, logs and trends in a local site
     #[command(after_help = crate::serve::HELP)]
     Serve(crate::serve::ServeOptions),
+    /// Search for bugs with drawn faults, settings and crash points
+    #[command(after_help = crate::explore::HELP)]
+    Explore(crate::explore::ExploreOptions),
+    /// Repeat a run in virtual time, and stop it to look at the nodes
+    #[command(after_help = crate::replay::HELP)]
+    Replay(crate::replay::ReplayOptions),
     /// Find the commit that caused a failure or a slowdown
     #[command(after_help = crate::bisect::HELP)]
     Bisect(crate::bisect::BisectOptions),

@@ -8,9 +8,9 @@ use crate::list::wrap;
 
 /// The subcommands by task. Every subcommand that is not hidden is in exactly one group.
 pub const GROUPS: [(&str, &[&str]); 5] = [
-    ("Test a system", &["run", "try", "audit", "suite", "evaluate", "maelstrom", "new", "import", "list"]),
+    ("Test a system", &["run", "try", "explore", "audit", "suite", "evaluate", "maelstrom", "new", "import", "list"]),
     ("Measure performance", &["load", "capacity", "compare"]),
-    ("Work with histories and runs", &["runs", "serve", "bisect", "check", "report", "export", "clean"]),
+    ("Work with histories and runs", &["runs", "serve", "bisect", "replay", "check", "report", "export", "clean"]),
     ("Study protocols and algorithms", &["sim", "hashing", "balance"]),
     ("Other tools", &["data", "proxy", "completions"]),
 ];

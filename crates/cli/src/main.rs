@@ -38,6 +38,7 @@ mod compare;
 mod data;
 mod evaluate;
 mod exit;
+mod explore;
 mod export;
 mod hashing;
 mod help;
@@ -55,6 +56,7 @@ mod proxy;
 mod prune;
 mod python;
 mod reference;
+mod replay;
 mod run;
 mod runs;
 mod serve;
@@ -104,6 +106,8 @@ fn dispatch(arguments: Arguments) -> CliResult {
         None => run::command(None, &arguments.run),
         Some(Command::Run { plan, options }) => run::command(plan.as_deref(), &options),
         Some(Command::Try { plan, set, runs }) => trial::command(&plan, &set, &runs),
+        Some(Command::Explore(options)) => explore::command(options),
+        Some(Command::Replay(options)) => replay::command(&options),
         Some(Command::Audit(options)) => audit::command(&options),
         Some(Command::Check { paths, options }) => check::command(&paths, &options),
         Some(Command::Sim(options)) => sim::command(&options),

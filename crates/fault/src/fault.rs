@@ -66,6 +66,11 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
         None
     }
 
+    /// The event at which it begins, if it does not begin at a fixed time.
+    fn trigger(&self) -> Option<&crate::Trigger> {
+        None
+    }
+
     /// The ways in which the affected nodes are Byzantine while the fault lasts.
     fn lies(&self) -> ByzantineModes {
         ByzantineModes::NONE

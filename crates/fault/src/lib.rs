@@ -30,6 +30,7 @@ mod schedule;
 mod selector;
 #[cfg(test)]
 mod tests;
+mod trigger;
 
 pub use action::{FaultAction, undo_actions};
 pub use active::ActiveFaults;
@@ -61,3 +62,4 @@ pub use regions::Regions;
 pub use registry::{FAULTS, FaultKind, Requirement, page};
 pub use schedule::{Injection, Schedule, reference};
 pub use selector::{ClusterView, Selector};
+pub use trigger::{ArmedTriggers, EventKind, Trigger, TriggerHit, pattern_of};

@@ -7,6 +7,7 @@ use crate::kinds::command::{self, COMMAND, CommandFault};
 use crate::packet::PacketRule;
 use crate::registry::{FAULTS, FaultKind, Requirement};
 use crate::selector::{ClusterView, Selector};
+use crate::trigger::{Trigger, Triggered};
 use base::units::show_duration;
 use base::{NodeId, Rng, Seed};
 use plan::reference::{Section, field};
@@ -187,12 +188,19 @@ const MAX_DRAWS: usize = 500;
 impl<'k> Constraints<'k> {
     /// One entry `[[faults.at]]`.
     fn explicit(&self, entry: &Table<'_>) -> Option<PlannedFault> {
-        let (at, lasts) = (entry.need::<Duration>("at"), entry.need::<Duration>("lasts"));
-        let target = entry.need::<Selector>("target");
+        let at_event = Trigger::is_named(entry);
+        let at = if at_event { Some(entry.or("at", Duration::ZERO)) } else { entry.need("at") };
+        let lasts = entry.need::<Duration>("lasts");
+        let target = if at_event { entry.get("target").or(Some(Selector::Random)) } else { entry.need("target") };
         let kind = entry.choice_needed("kind", &self.kinds);
-        let action = kind.and_then(|kind| kind.effect(|kind| (kind.read)(entry)));
+        let mut action = kind.and_then(|kind| kind.effect(|kind| (kind.read)(entry)));
         if let (Some(at), Some(lasts)) = (at, lasts) {
             self.check_time(entry, at, lasts);
+        }
+        let until = self.load.saturating_sub(lasts.unwrap_or_default()).saturating_sub(self.recover);
+        if let Some(trigger) = Trigger::from_plan(entry, until.max(at.unwrap_or_default())) {
+            trigger.node.into_iter().for_each(|node| _ = self.check_target(entry, "node", Selector::Node(node)));
+            action = action.map(|effect| Arc::new(Triggered { effect, trigger }) as SharedEffect);
         }
         let fault = Fault { kind: kind?.kind(), action: action?, target: target? };
         if self.check_target(entry, "target", fault.target) {
@@ -396,23 +404,55 @@ const FAULTS_SECTION: Section = Section {
         field("recover", "duration", "`3s`", "how much of the load phase stays free of random faults at its end"),
         field("beyond_quorum", "`true` or `false`", "`false`", "whether random faults may leave no majority alive"),
         field("only", "list of numbers", "all", "which faults of this schedule happen, by their numbers in reports"),
+        field(
+            "optional",
+            "`true` or `false`",
+            "`false`",
+            "whether a fault that was skipped or had no effect is dropped; otherwise it makes the run `unknown`",
+        ),
+        field(
+            "max_down",
+            "whole number",
+            "no limit",
+            "how many nodes may be killed, paused or not yet ready again at once: a further fault is skipped, or waits for its next event",
+        ),
     ],
 };
 
 const AT_SECTION: Section = Section {
     path: "faults.at[]",
     when: None,
-    about: "One fault at a fixed time. The options of its kind go into the same table.",
+    about: "One fault at a fixed time, or [at an event](../guides/exploring.md#faults-at-events). The options of its kind go into the same table.",
     fields: &[
-        field("at", "duration", "required", "when it begins, from the start of the load phase"),
+        field(
+            "at",
+            "duration",
+            "required; `0s` with an event",
+            "when it begins, from the start of the load phase; with an event, from when events count",
+        ),
         field("lasts", "duration", "required", "how long it lasts; then it is undone"),
         field("kind", "a kind of fault", "required", "what goes wrong"),
         field(
             "target",
             "`leader`, `follower`, `random`, `minority`, `majority`, `all` or a node like `n1`",
-            "required",
+            "required; the node of the event",
             "which nodes it affects",
         ),
+        field(
+            "after",
+            "`fsync`, `rename`, `unlink`, `send`, `log` or `leader-change`",
+            "none",
+            "the event right after which it begins; the first four need virtual time",
+        ),
+        field("before", "`fsync`, `rename`, `unlink` or `send`", "none", "the call right before which it begins"),
+        field(
+            "matching",
+            "regular expression",
+            "all",
+            "which events count, by their path below `{dir}`, receiver, log line or new leader",
+        ),
+        field("node", "a node like `n1`", "all", "whose events count"),
+        field("nth", "whole number", "`1`", "at which of these events it begins"),
     ],
 };
 

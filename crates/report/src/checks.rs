@@ -10,6 +10,13 @@ pub const STEPS: &str = "every step succeeds";
 /// The load agents have sent and reported the whole load.
 pub const AGENTS: &str = "agents stay up";
 
+/// No assertion inside a node has failed.
+pub const ASSERTIONS: &str = "assertions hold";
+/// No log has a line that `check.log_patterns` forbids.
+pub const LOG_PATTERNS: &str = "logs are clean";
+/// `check.command` has accepted the nodes' data.
+pub const DATA: &str = "data is intact";
+
 pub(crate) fn is_evidence(name: &str) -> bool {
-    [RECOVERY, FINAL_READS, STEPS, AGENTS].contains(&name)
+    [RECOVERY, FINAL_READS, STEPS, AGENTS, ASSERTIONS, LOG_PATTERNS, DATA].contains(&name)
 }

@@ -141,6 +141,11 @@ impl Problem {
     /// What the title says of a node that has ended without a fault.
     pub const NODE_EXIT: &str = "ended by itself";
 
+    /// How the title of a failed assertion begins. Its message follows.
+    pub const FAILED_ASSERTION: &str = "assertion failed: ";
+    /// How the title of a forbidden log line begins. The pattern follows.
+    pub const LOG_MATCH: &str = "a log matches ";
+
     /// Whether a node has ended without a fault. The evidence is then the end of its log.
     pub fn is_node_exit(&self) -> bool {
         self.title.contains(Problem::NODE_EXIT)

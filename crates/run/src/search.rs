@@ -265,7 +265,7 @@ fn fewer_processes(finished: &FinishedRun) -> Vec<(String, &'static str, String)
 }
 
 /// The cores that we may use.
-fn cores() -> Vec<usize> {
+pub fn cores() -> Vec<usize> {
     use rustix::thread::{CpuSet, sched_getaffinity};
     let allowed = sched_getaffinity(None).ok();
     let cores: Vec<usize> =
@@ -274,7 +274,7 @@ fn cores() -> Vec<usize> {
 }
 
 /// Pins this thread, and the processes that it starts, to one core.
-fn pin_to_core(core: usize) {
+pub fn pin_to_core(core: usize) {
     let mut one = rustix::thread::CpuSet::new();
     one.set(core);
     let _ = rustix::thread::sched_setaffinity(None, &one);

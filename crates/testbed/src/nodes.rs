@@ -158,6 +158,11 @@ impl Nodes {
                 process.pid, process.state
             )));
         }
+        // A process counts as gone once its main thread is. Its other threads may take longer.
+        let deadline = Instant::now() + SIGNAL_TIMEOUT;
+        while self.is_running(node) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(1));
+        }
         Ok(Evidence::Killed { node: node.into(), pids, exit: self.exit_status(node) })
     }
 

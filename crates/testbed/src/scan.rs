@@ -107,6 +107,7 @@ const CRASH_PATTERNS: &[(FindingKind, Anchor, &str)] = &[
     (FindingKind::Panic, Anchor::Anywhere, "\"level\":\"panic\""),
     (FindingKind::Panic, Anchor::Anywhere, "\"level\":\"dpanic\""),
     (FindingKind::Panic, Anchor::Anywhere, " PANIC:  "), // PostgreSQL
+    (FindingKind::Panic, Anchor::Start, "TRAP: "),       // an assertion of PostgreSQL
     (FindingKind::Panic, Anchor::Anywhere, "Assertion `"),
     (FindingKind::Panic, Anchor::Anywhere, "REDIS BUG REPORT START"),
     (FindingKind::OutOfMemory, Anchor::Anywhere, "java.lang.OutOfMemoryError"),
@@ -125,6 +126,9 @@ const CRASH_PATTERNS: &[(FindingKind, Anchor, &str)] = &[
     (FindingKind::Sanitizer, Anchor::Anywhere, "WARNING: DATA RACE"),
     (FindingKind::Sanitizer, Anchor::Anywhere, "ERROR: AddressSanitizer"),
     (FindingKind::Sanitizer, Anchor::Anywhere, "WARNING: ThreadSanitizer"),
+    (FindingKind::Sanitizer, Anchor::Anywhere, "WARNING: MemorySanitizer"),
+    (FindingKind::Sanitizer, Anchor::Anywhere, "ERROR: LeakSanitizer"),
+    (FindingKind::Sanitizer, Anchor::AfterPosition, ": runtime error: "), // UndefinedBehaviorSanitizer
     (FindingKind::Exception, Anchor::Start, "Traceback (most recent call last):"),
     (FindingKind::Exception, Anchor::Start, "Exception in thread "),
 ];
@@ -133,6 +137,8 @@ const CRASH_PATTERNS: &[(FindingKind, Anchor, &str)] = &[
 enum Anchor {
     Start,
     Anywhere,
+    /// After `file:line:column` at the start of the line.
+    AfterPosition,
 }
 
 #[derive(Default)]
@@ -166,6 +172,9 @@ fn classify(line: &str) -> Option<FindingKind> {
     let mark = CRASH_PATTERNS.iter().find(|(_, place, mark)| match place {
         Anchor::Start => line.starts_with(mark),
         Anchor::Anywhere => line.contains(mark),
+        Anchor::AfterPosition => line.split_once(mark).is_some_and(|(position, _)| {
+            !position.contains(' ') && position.rsplit(':').take(2).all(|number| number.parse::<u32>().is_ok())
+        }),
     });
     mark.map(|(kind, _, _)| *kind)
 }
@@ -247,6 +256,16 @@ mod tests {
             "INFO recovered from a panic: retrying\nwarn: no fatal error: none\nleader panicked? no\nKilled\n\
              ---- assize: start 2 of n1, unix time 1.000 ----\n{\"level\":\"error\",\"msg\":\"dial failed\"}",
             expect![[""]],
+        );
+    }
+
+    #[test]
+    fn undefined_behaviour_is_found_by_its_position() {
+        check(
+            "request 7 failed at 10:00:01: runtime error: no such key\nlog.c:3:5: runtime error: division by zero\n",
+            expect![[r#"
+                2: Sanitizer: log.c:3:5: runtime error: division by zero
+            "#]],
         );
     }
 

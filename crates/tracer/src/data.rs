@@ -70,6 +70,33 @@ pub struct LogLine {
     pub text: String,
 }
 
+/// Stops the world at an event of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Breakpoint {
+    /// Before the system call takes effect. A log line is written first all the same.
+    Before,
+    /// When the call has returned, before its thread continues.
+    After,
+}
+
+/// Gets each event of a node with its subject, and may ask for a breakpoint there. The
+/// number comes back from [`World::take_breakpoint`](crate::World::take_breakpoint).
+pub type EventObserver = Box<dyn FnMut(usize, fault::EventKind, &str) -> Option<(u32, Breakpoint)>>;
+
+/// A process that a signal for a programming error has ended, such as `SIGSEGV`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Crash {
+    /// When.
+    pub at: Time,
+    /// On which node.
+    pub node: usize,
+    /// The name of the program.
+    pub program: String,
+    /// The signal in words: "a segmentation fault".
+    pub cause: &'static str,
+}
+
 /// A program to run on a node.
 #[derive(Clone, Debug, Default)]
 pub struct Program {

@@ -13,6 +13,8 @@
 //!   if not.
 //! - [`World::checkpoints`], [`World::nondeterminism`]: checkpoints that show where two runs diverge, and the
 //!   reason why a run may not be reproducible.
+//! - [`World::observe_events`]: stops at chosen system calls and log lines, for faults at events.
+//! - [`World::record_calls`]: keeps each node's latest system calls.
 //! - [`World::run_until`]: advances time until a deadline or an [`Event`].
 //!
 //! # How it works
@@ -52,8 +54,9 @@ mod x86_64;
 #[doc(hidden)]
 pub use compat::*;
 pub use data::{
-    Checkpoint, ConnectionId, DiskModel, Event, Exit, HOME, LinkStats, LogLine, MachineFaultStats, Nondeterminism,
-    Options, PowerCutReport, PowerCutStats, Program, ProgramId, TracerStats, address, name,
+    Breakpoint, Checkpoint, ConnectionId, Crash, DiskModel, Event, EventObserver, Exit, HOME, LinkStats, LogLine,
+    MachineFaultStats, Nondeterminism, Options, PowerCutReport, PowerCutStats, Program, ProgramId, TracerStats,
+    address, name,
 };
 pub use probe::try_world;
 #[cfg(not(all(target_arch = "x86_64", not(assize_foreign))))]

@@ -83,4 +83,10 @@ methods! {
     receive(&mut Self, ConnectionId, &mut [u8]) -> io::Result<Option<usize>>;
     is_closed(&Self, ConnectionId) -> bool;
     close(&mut Self, ConnectionId);
+    observe_events(&mut Self, crate::EventObserver);
+    take_breakpoint(&mut Self) -> Option<u32>;
+    record_calls(&mut Self);
+    recent_calls(&Self, usize) -> Vec<String>;
+    crashes(&Self) -> &[crate::Crash];
+    exempt_from_disk_faults(&mut Self, &std::path::Path) -> io::Result<()>;
 }

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use report::{ObjectiveStatus, Problem, RunResults, Severity, Verdict};
+use report::{ObjectiveStatus, Problem, RunResults, Severity, Verdict, checks};
 
 const LOST_WRITES: &str = "acknowledged writes are lost";
+/// The checks whose failures are described by problems of their own.
+const EXPLAINED_BY_PROBLEMS: [&str; 4] = ["nodes stay up", checks::ASSERTIONS, checks::LOG_PATTERNS, checks::DATA];
 const MAX_CHARACTERS: usize = 160;
 
 /// The signatures of a run that failed, sorted; none for other runs.
@@ -22,7 +24,7 @@ pub fn signatures(results: &RunResults) -> Vec<String> {
     found.extend(critical.filter(is_other).map(of_problem));
     let is_explained = !found.is_empty();
     for check in results.checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
-        if !is_explained || (check.operations == 0 && check.model != "nodes stay up") {
+        if !is_explained || (check.operations == 0 && !EXPLAINED_BY_PROBLEMS.contains(&check.model.as_str())) {
             found.insert(format!("`{}` does not hold", check.model));
         }
     }
@@ -45,6 +47,9 @@ pub fn message_signature(message: &str) -> String {
 }
 
 fn of_problem(problem: &Problem) -> String {
+    if [Problem::FAILED_ASSERTION, Problem::LOG_MATCH].iter().any(|start| problem.title.starts_with(start)) {
+        return problem.title.clone();
+    }
     if problem.title.contains("acknowledged write") {
         return LOST_WRITES.into();
     }

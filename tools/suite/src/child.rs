@@ -198,7 +198,10 @@ fn check(job: &Job, code: u8, verdict: Verdict, results: &Value) -> (u8, String)
 
 /// Starts a process that dies with the calling thread, also after `kill -9`. It gets a process group
 /// of its own, so that Ctrl-C reaches it only through its parent.
-pub(crate) fn spawn_tied(command: &mut Command) -> io::Result<Child> {
+///
+/// # Errors
+/// If it cannot be started.
+pub fn spawn_tied(command: &mut Command) -> io::Result<Child> {
     let parent = rustix::process::getpid();
     // SAFETY: between fork and exec the closure makes two system calls, and allocates nothing.
     unsafe {

@@ -25,6 +25,7 @@ mod selection;
 mod tests;
 
 pub use case::Case;
+pub use child::spawn_tied;
 pub use coverage::Coverage;
 pub use error::SuiteError;
 pub use execution::Execution;

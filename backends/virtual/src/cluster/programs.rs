@@ -1,6 +1,7 @@
 //! Sets up, starts and stops the programs of a node.
 
 use base::NodeId;
+use runner::oracles::{ASSERTION_VARIABLE, create_assertion_file};
 use runner::startup::write_files;
 use sut::{NodeSpec, RunError};
 use tracer::{Exit, Program, ProgramId};
@@ -48,7 +49,15 @@ impl VirtualCluster<'_> {
     fn start_programs(&mut self, node: NodeId) -> Result<(), RunError> {
         self.running[node.index()] = NodePrograms { programs: Vec::new(), setup: SetupState::Done };
         let programs = self.system.node_programs(node, self.site, &self.starts.next_start(node));
-        programs.into_iter().try_for_each(|program| self.spawn(node, program.name, program.spec))
+        for mut program in programs {
+            let file = create_assertion_file(&self.folder, node)?;
+            if let Some(world) = self.shared.borrow_mut().world.world_mut() {
+                world.exempt_from_disk_faults(&self.folder.join(&file))?;
+            }
+            program.spec.env.push((ASSERTION_VARIABLE.into(), self.site.folder.join(file).display().to_string()));
+            self.spawn(node, program.name, program.spec)?;
+        }
+        Ok(())
     }
 
     /// Starts the nodes whose setup command has succeeded.
@@ -95,11 +104,14 @@ impl VirtualCluster<'_> {
     }
 
     pub(super) fn kill(&mut self, node: NodeId) -> usize {
+        // A pause ends with the processes. No resume follows if it ends while the node is down.
+        self.shared.borrow_mut().world.pause(node.index(), false);
         self.stop(node, ProgramHost::kill)
     }
 
     /// Takes a node down by killing or terminating its programs. Returns the number of processes.
     pub(super) fn stop(&mut self, node: NodeId, signal: fn(&mut ProgramHost, ProgramId) -> usize) -> usize {
+        self.note_hidden_exit(node);
         self.leaders.set_down(node, true);
         if let Some(stdio) = &mut self.shared.borrow_mut().stdio {
             stdio.router.node_stopped(node.index());

@@ -84,7 +84,7 @@ fn kind_of(setting: &str) -> Option<SettingKind> {
         ["system", "start", _] | ["system", "ready" | "leader", "command"] => SettingKind::Command,
         ["system", "mapper" | "combiner" | "reducer"] | ["client", "records"] => SettingKind::Command,
         ["system" | "client", key] if COMMANDS.contains(&key) => SettingKind::Command,
-        ["fixture", "setup" | "teardown"] => SettingKind::Command,
+        ["fixture", "setup" | "teardown"] | ["check", "command"] => SettingKind::Command,
         ["faults", "commands", .., "inject" | "heal" | "prove"] => SettingKind::Command,
         ["fixture", "snapshots"] => SettingKind::File,
         ["ssh", "copy"] => SettingKind::File,

@@ -81,7 +81,7 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         when: None,
         path: "check",
-        about: "How the run is checked while the load runs. The verdict is that of the whole history, which is checked afterwards.",
+        about: "How the run is checked while the load runs, and [what is checked beside the history](../guides/exploring.md#oracles). The whole history is checked afterwards in any case.",
         fields: &[
             field("online", "true or false", "`true`", "whether violations are looked for while the load runs"),
             field(
@@ -90,6 +90,20 @@ pub(super) const SECTIONS: &[Section] = &[
                 "`\"never\"`",
                 "whether the first violation ends the run: faults are healed, nothing more is sent, and there are no final reads",
             ),
+            field(
+                "log_patterns",
+                "list of regular expressions",
+                "none",
+                "a line in a node's log that matches one fails the run",
+            ),
+            field(
+                "command",
+                "text",
+                "none",
+                "a command that checks the data once the nodes are gone, and fails the run unless it exits with 0: once for each node if it \
+                 has `{dir}` or `{node}`, else once; `{run_dir}` is the run folder",
+            ),
+            field("command_timeout", "duration", "`\"10m\"`", "how long each such command may take"),
         ],
     },
     Section {

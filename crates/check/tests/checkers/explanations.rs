@@ -32,7 +32,7 @@ fn a_read_must_not_go_back_in_time() {
             invalid
             stale read, key 0
               At first the key held nothing; then p0 wrote 1 (0.001000 s to 0.007000 s).
-              But at 0.017000 s p2 queried n1 and read nothing, 10.0 ms after p0's write of 1 had returned: so the key held nothing after it had held 1.
+              But at 0.017000 s p2 queried n1 and read nothing (returned at 0.025000 s), 10.0 ms after p0's write of 1 had returned: so the key held nothing after it had held 1.
               Nothing deletes, so a key is empty only before its first write.
         "#]],
     );
@@ -47,7 +47,7 @@ fn a_key_that_is_empty_again_is_explained_by_its_last_write() {
             invalid
             stale read, key 0
               At first the key held nothing; then p0 wrote 3 (0.019000 s to 0.025000 s).
-              But at 0.029000 s p1 queried n1 and read nothing, 4.00 ms after p0's write of 3 had returned: so the key held nothing after it had held 3.
+              But at 0.029000 s p1 queried n1 and read nothing (returned at 0.037000 s), 4.00 ms after p0's write of 3 had returned: so the key held nothing after it had held 3.
               Nothing deletes, so a key is empty only before its first write.
         "#]],
     );
@@ -63,7 +63,7 @@ fn a_value_that_was_replaced_must_not_come_back() {
             invalid
             stale read, key 0
               p0 wrote 1 (0.001000 s to 0.007000 s). After that p0 wrote 2 (0.010000 s to 0.016000 s): so 2 came after 1.
-              But at 0.028000 s p2 queried n1 and read 1, 12.0 ms after p0's write of 2 had returned: so 1 came after 2.
+              But at 0.028000 s p2 queried n1 and read 1 (returned at 0.034000 s), 12.0 ms after p0's write of 2 had returned: so 1 came after 2.
               Each value was written once, so 1 cannot come both before and after 2.
         "#]],
     );
@@ -80,7 +80,7 @@ fn what_a_compare_and_set_replaced_is_one_with_its_value() {
             invalid
             stale read, key 0
               p0 wrote 1 (0.001000 s to 0.007000 s). After that p2 wrote 3 (0.017000 s to 0.023000 s): so 3 came after 1.
-              But at 0.031000 s p3 queried n1 and read 2, 8.00 ms after p2's write of 3 had returned: so 2 came after 3.
+              But at 0.031000 s p3 queried n1 and read 2 (returned at 0.037000 s), 8.00 ms after p2's write of 3 had returned: so 2 came after 3.
               But p1 replaced 1 by 2 (0.007000 s to 0.025000 s): nothing can have come between 1 and 2.
         "#]],
     );
@@ -112,7 +112,7 @@ fn an_acknowledged_write_must_be_seen() {
             invalid
             stale read, key 0
               p0 wrote 1 (0.001000 s to 0.007000 s). After that p0 wrote 2 (0.010000 s to 0.016000 s): so 2 came after 1.
-              But at 0.019000 s p1 queried n1 and read 1, 3.00 ms after p0's write of 2 had returned: so 1 came after 2.
+              But at 0.019000 s p1 queried n1 and read 1 (returned at 0.025000 s), 3.00 ms after p0's write of 2 had returned: so 1 came after 2.
               Each value was written once, so 1 cannot come both before and after 2.
         "#]],
     );

@@ -571,7 +571,7 @@ fn a_growing_set_is_read_in_one_order() {
           process 0 added 1, from 0.001 s to 0.007 s
           process 2 read [1], from 0.003 s to 0.004 s
           process 2 read [2], from 0.005 s to 0.006 s
-          neither read sees all that the other sees, or one sees an element twice
+          the later read lacks 1, which the earlier one sees
     "#]]
     .assert_eq(&explained(
         "linearizable-set",

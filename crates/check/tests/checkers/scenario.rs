@@ -108,13 +108,13 @@ fn ids_and_registers_go_to_their_own_checkers() {
     check(
         steps(&[(8, 9, "ok", write(2)), (10, 11, "ok", read(1))]),
         expect![[r#"
-        invalid
-        stale read, key a
-          process 2 wrote 1 (0.004000 s to 0.005000 s). After that process 4 wrote 2 (0.008000 s to 0.009000 s): so 2 came after 1.
-          But at 0.010000 s process 5 sent a query and read 1, 1.00 ms after process 4's write of 2 had returned: so 1 came after 2.
-          Each value was written once, so 1 cannot come both before and after 2.
-          p2 at `a step`, from 0.004 s to 0.005 s: GET /x
-          p4 at `a step`, from 0.008 s to 0.009 s: GET /x
-          p5 at `a step`, from 0.010 s to 0.011 s: GET /x"#]],
+            invalid
+            stale read, key a
+              process 2 wrote 1 (0.004000 s to 0.005000 s). After that process 4 wrote 2 (0.008000 s to 0.009000 s): so 2 came after 1.
+              But at 0.010000 s process 5 sent a query and read 1 (returned at 0.011000 s), 1.00 ms after process 4's write of 2 had returned: so 1 came after 2.
+              Each value was written once, so 1 cannot come both before and after 2.
+              p2 at `a step`, from 0.004 s to 0.005 s: GET /x
+              p4 at `a step`, from 0.008 s to 0.009 s: GET /x
+              p5 at `a step`, from 0.010 s to 0.011 s: GET /x"#]],
     );
 }

@@ -46,18 +46,18 @@ fn blind_writes_that_were_seen_in_both_orders() {
         &expect![[r#"
             strong-session-serializable: invalid
             causal-violation-process
-              T0 (process 0): write x 1
-              T1 (process 1): write x 2
+              T0 (process 0): write x 1; from 0.000 s to 0.005 s
+              T1 (process 1): write x 2; from 0.000 s to 0.005 s
               T0 must precede T1: T2 saw 1 of T0 in x, T4 followed T2 in its process, yet T4 read x = 2 of T1: so x had the version of T0 before that
               T1 must precede T0: T3 saw 2 of T1 in x, T5 followed T3 in its process, yet T5 read x = 1 of T0: so x had the version of T1 before that
               so T0 before T1 before T0: no order is left
             G-single-process
-              T0 (process 0): write x 1
-              T1 (process 1): write x 2
-              T2 (process 2): read x 1
-              T3 (process 3): read x 2
-              T4 (process 2): read x 2
-              T5 (process 3): read x 1
+              T0 (process 0): write x 1; from 0.000 s to 0.005 s
+              T1 (process 1): write x 2; from 0.000 s to 0.005 s
+              T2 (process 2): read x 1; from 0.006 s to 0.010 s
+              T3 (process 3): read x 2; from 0.006 s to 0.010 s
+              T4 (process 2): read x 2; from 0.012 s to 0.016 s
+              T5 (process 3): read x 1; from 0.012 s to 0.016 s
               x had the version of T0 before that of T1, because T4 read the latter, and T0 before T2 before T4
               x had the version of T1 before that of T0, because T5 read the latter, and T1 before T3 before T5
               T1 must precede T0: T3 saw 2 of T1 in x, T5 followed T3 in its process, yet T5 read x = 1 of T0: so x had the version of T1 before that
@@ -78,10 +78,10 @@ fn a_long_fork_of_blind_writes() {
         &expect![[r#"
             snapshot-isolation: invalid
             G-nonadjacent
-              T2 (process 2): read x 1, read y nil
-              T1 (process 1): write y 1
-              T3 (process 3): read x nil, read y 1
-              T0 (process 0): write x 1
+              T2 (process 2): read x 1, read y nil; from 0.006 s to 0.016 s
+              T1 (process 1): write y 1; from 0.000 s to 0.005 s
+              T3 (process 3): read x nil, read y 1; from 0.006 s to 0.016 s
+              T0 (process 0): write x 1; from 0.000 s to 0.005 s
               T2 must precede T1: T2 read y = nil, without 1 of T1
               T1 must precede T3: T3 read y = 1 of T1
               T3 must precede T0: T3 read x = nil, without 1 of T0
@@ -102,20 +102,20 @@ fn two_cases_that_both_end_in_a_cycle() {
         &expect![[r#"
             serializable: invalid
             G-MSR
-              T2 (process 2): read x 1, read z nil, write z 2
-              T1 (process 1): write x 2, write z 1
-              T3 (process 3): read x 2, read y nil, write y 3
-              T0 (process 0): write x 1, write y 1
+              T2 (process 2): read x 1, read z nil, write z 2; from 0.001 s to 0.016 s
+              T1 (process 1): write x 2, write z 1; from 0.000 s to 0.010 s
+              T3 (process 3): read x 2, read y nil, write y 3; from 0.001 s to 0.016 s
+              T0 (process 0): write x 1, write y 1; from 0.000 s to 0.010 s
               T2 must precede T1: T2 read z = nil, without 1 of T1
               T1 must precede T3: T3 read x = 2 of T1
               T3 must precede T0: T3 read y = nil, without 1 of T0
               T0 must precede T2: T2 read x = 1 of T0
               so T2 before T1 before T3 before T0 before T2: no order is left
             G-single
-              T0 (process 0): write x 1, write y 1
-              T1 (process 1): write x 2, write z 1
-              T2 (process 2): read x 1, read z nil, write z 2
-              T3 (process 3): read x 2, read y nil, write y 3
+              T0 (process 0): write x 1, write y 1; from 0.000 s to 0.010 s
+              T1 (process 1): write x 2, write z 1; from 0.000 s to 0.010 s
+              T2 (process 2): read x 1, read z nil, write z 2; from 0.001 s to 0.016 s
+              T3 (process 3): read x 2, read y nil, write y 3; from 0.001 s to 0.016 s
               Suppose that z had the version of T2 before that of T1:
                 T0 must precede T2: T2 read x = 1 of T0
                 T2 must precede T1: z had the version of T2 before that of T1
@@ -127,20 +127,20 @@ fn two_cases_that_both_end_in_a_cycle() {
                 T2 must precede T1: T2 read z = nil, without 1 of T1
                 so T1 before T2 before T1: no order is left
             G-nonadjacent
-              T2 (process 2): read x 1, read z nil, write z 2
-              T1 (process 1): write x 2, write z 1
-              T3 (process 3): read x 2, read y nil, write y 3
-              T0 (process 0): write x 1, write y 1
+              T2 (process 2): read x 1, read z nil, write z 2; from 0.001 s to 0.016 s
+              T1 (process 1): write x 2, write z 1; from 0.000 s to 0.010 s
+              T3 (process 3): read x 2, read y nil, write y 3; from 0.001 s to 0.016 s
+              T0 (process 0): write x 1, write y 1; from 0.000 s to 0.010 s
               T2 must precede T1: T2 read z = nil, without 1 of T1
               T1 must precede T3: T3 read x = 2 of T1
               T3 must precede T0: T3 read y = nil, without 1 of T0
               T0 must precede T2: T2 read x = 1 of T0
               so T2 before T1 before T3 before T0 before T2: no order is left (long fork)
             G-update
-              T2 (process 2): read x 1, read z nil, write z 2
-              T1 (process 1): write x 2, write z 1
-              T3 (process 3): read x 2, read y nil, write y 3
-              T0 (process 0): write x 1, write y 1
+              T2 (process 2): read x 1, read z nil, write z 2; from 0.001 s to 0.016 s
+              T1 (process 1): write x 2, write z 1; from 0.000 s to 0.010 s
+              T3 (process 3): read x 2, read y nil, write y 3; from 0.001 s to 0.016 s
+              T0 (process 0): write x 1, write y 1; from 0.000 s to 0.010 s
               T2 must precede T1: T2 read z = nil, without 1 of T1
               T1 must precede T3: T3 read x = 2 of T1
               T3 must precede T0: T3 read y = nil, without 1 of T0
@@ -159,8 +159,8 @@ fn writers_of_one_key_that_overlap() {
         &expect![[r#"
             snapshot-isolation: invalid
             G-single
-              T0 (process 0): read x nil, write y 1, write z 1
-              T1 (process 1): read y nil, write x 1, write z 2
+              T0 (process 0): read x nil, write y 1, write z 1; from 0.000 s to 0.016 s
+              T1 (process 1): read y nil, write x 1, write z 2; from 0.000 s to 0.016 s
               Suppose that z had the version of T0 before that of T1:
                 T0 must precede T1: z had the version of T0 before that of T1
                 T1 must precede T0: T1 read y = nil, without 1 of T0
@@ -170,8 +170,8 @@ fn writers_of_one_key_that_overlap() {
                 T0 must precede T1: T0 read x = nil, without 1 of T1
                 so T1 before T0 before T1: no order is left
             G-nonadjacent
-              T0 (process 0): read x nil, write y 1, write z 1
-              T1 (process 1): read y nil, write x 1, write z 2
+              T0 (process 0): read x nil, write y 1, write z 1; from 0.000 s to 0.016 s
+              T1 (process 1): read y nil, write x 1, write z 2; from 0.000 s to 0.016 s
               T0 read x before anyone had written to it, so it must precede T1
               T1 read y before anyone had written to it, so it must precede T0
               z had the version of T1 before that of T0, because T1 before T0

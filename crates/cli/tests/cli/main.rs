@@ -16,6 +16,7 @@ mod commands;
 mod compare;
 mod compose;
 mod exhaustive;
+mod explore;
 mod fixtures;
 mod hosts;
 mod import;

@@ -2,7 +2,9 @@
 //! or machine code.
 
 mod blocking;
+mod breakpoints;
 mod call;
+mod call_log;
 mod checkpoints;
 mod clock;
 mod cpuid;

@@ -21,8 +21,9 @@ impl World {
         }
         let Some(end) = program.partial_line.iter().rposition(|byte| *byte == b'\n') else { return };
         let lines: Vec<u8> = program.partial_line.drain(..=end).collect();
-        let line = |text: &str| LogLine { at, node: thread.node, text: text.into() };
-        self.log_lines.extend(String::from_utf8_lossy(&lines).lines().map(line));
+        let lines = String::from_utf8_lossy(&lines);
+        self.log_lines.extend(lines.lines().map(|text| LogLine { at, node: thread.node, text: text.into() }));
+        self.report_log_lines(index, &lines);
     }
 
     /// Opens `/dev/stdout` or a path like it. Programs expect a pipe or a terminal there, so the

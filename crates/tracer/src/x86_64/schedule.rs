@@ -39,7 +39,7 @@ impl World {
         let until = i64::try_from(until.0).unwrap_or(NEVER).saturating_add(MONOTONIC_START);
         self.cpuid.forbid_here(true);
         let (mut next_check, mut next_event) = (0, NEVER);
-        while self.events.is_empty() && self.error.is_none() && self.clock.now() < until && !(self.stop)() {
+        while self.events.is_empty() && !self.is_halted() && self.clock.now() < until && !(self.stop)() {
             let now = self.clock.now();
             self.checkpoint_log.pass(now);
             let checks = self.run_queue.is_empty() || now >= next_check || self.options.shuffle;
@@ -60,6 +60,10 @@ impl World {
         }
         self.cpuid.forbid_here(false);
         self.error.take().map_or(Ok(()), Err)
+    }
+
+    fn is_halted(&self) -> bool {
+        self.error.is_some() || self.breakpoint.is_some()
     }
 
     fn wake_due(&mut self, now: i64) {
@@ -109,6 +113,9 @@ impl World {
         // A call that is being restarted must reach its entry before anything else happens.
         let restarts = |world: &World| world.threads[index].pending.as_ref().is_some_and(|it| it.would_block);
         while self.threads[index].is_ready() && self.error.is_none() {
+            if self.breakpoint.is_some() {
+                return self.run_queue.push_front(index);
+            }
             if self.threads[index].slice == 0 && !restarts(self) {
                 if self.options.shuffle && self.rng.below(4) == 0 {
                     let span = self.rng.below(MAX_PREEMPTION_NS) as i64;
@@ -123,6 +130,11 @@ impl World {
     /// Dispatches the call at which a thread is stopped, if any, and lets it run to its next stop.
     pub(super) fn step(&mut self, index: usize) {
         if std::mem::take(&mut self.threads[index].at_call) && !self.dispatch(index) {
+            return;
+        }
+        // A call that has waited returns without another dispatch.
+        self.stop_if_returned(index);
+        if self.breakpoint.is_some() {
             return;
         }
         let thread = &mut self.threads[index];

@@ -8,7 +8,7 @@ use super::call::{CallResult, Outcome};
 use super::kernel;
 use super::thread::{NEVER, ThreadState};
 use super::world::World;
-use crate::Exit;
+use crate::{Crash, Exit};
 
 /// The signals whose default action leaves the process alive.
 const NOT_FATAL: [i32; 8] = [
@@ -20,6 +20,13 @@ const NOT_FATAL: [i32; 8] = [
     libc::SIGTSTP,
     libc::SIGTTIN,
     libc::SIGTTOU,
+];
+
+/// The signals that only a programming error causes. A full disk can cause `SIGBUS`.
+const CRASH_SIGNALS: [(i32, &str); 3] = [
+    (libc::SIGSEGV, "a segmentation fault"),
+    (libc::SIGILL, "an illegal instruction"),
+    (libc::SIGFPE, "an arithmetic error"),
 ];
 
 /// After this many signals without a call, a handler is taken to return to a fault for ever.
@@ -137,6 +144,10 @@ impl World {
             let set = |name: &&str| u64::from_str_radix(kernel::status_field(&status, name)?, 16).ok();
             sets.iter().filter_map(set).any(|set| set >> (signal - 1) & 1 == 1)
         };
+        if let Some(&(_, cause)) = CRASH_SIGNALS.iter().find(|(it, _)| *it == signal && !has(&["SigCgt"])) {
+            let program = std::fs::read_to_string(format!("/proc/{}/comm", thread.process)).unwrap_or_default();
+            self.crashes.push(Crash { at: self.now(), node: thread.node, program: program.trim().into(), cause });
+        }
         // The kernel spares process 1 of a namespace, so that `abort` would never end.
         if thread.process == self.roots[root].process && !NOT_FATAL.contains(&signal) && !has(&["SigCgt", "SigIgn"]) {
             return self.program_exited(root, Exit::Signal(signal));

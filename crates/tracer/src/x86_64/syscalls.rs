@@ -4,6 +4,7 @@
 use libc::*;
 use rustix::io::Errno;
 
+use super::breakpoints::CallBreakpoint;
 use super::call::{CallResult, Outcome};
 use super::disk::SYS_IO_PGETEVENTS;
 use super::filter::Condition::{self, Always, AnyBit, OneOf};
@@ -122,9 +123,22 @@ impl World {
     /// Handles the call at which a thread is stopped. Returns whether to resume the thread now.
     pub(super) fn dispatch(&mut self, index: usize) -> bool {
         self.call_was_idle = false;
+        if self.stops_before_file_call(index) {
+            return false;
+        }
+        let (described, was_waiting) = (self.describe_call(index), self.threads[index].pending.is_some());
         let handler = HANDLERS.get(self.threads[index].call() as usize).copied().flatten();
         let outcome = handler.map_or(Ok(Outcome::Run), |handler| handler(self, index));
-        let outcome = outcome.unwrap_or_else(|error| Outcome::Return(super::call::failure(error)));
+        let mut outcome = outcome.unwrap_or_else(|error| Outcome::Return(super::call::failure(error)));
+        if self.breakpoint.is_some() {
+            return false;
+        }
+        if outcome == Outcome::Run && matches!(self.threads[index].breakpoint, CallBreakpoint::After(_)) {
+            outcome = self.execute(index).into();
+        }
+        if let Some(call) = described.filter(|_| !(was_waiting && outcome == Outcome::Suspended)) {
+            self.log_call(self.threads[index].node, call, outcome);
+        }
         if self.threads[index].is_dead() {
             return false;
         }
@@ -134,6 +148,7 @@ impl World {
         let thread = &mut self.threads[index];
         if outcome != Outcome::Suspended {
             thread.pending = None;
+            self.stop_if_returned(index);
         } else if thread.is_ready() {
             return true;
         }

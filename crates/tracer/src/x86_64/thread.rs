@@ -5,6 +5,7 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
 use super::blocking::{PendingCall, WakeOn};
+use super::breakpoints::CallBreakpoint;
 use super::disk::AioContext;
 use super::kernel::{self, Registers};
 
@@ -52,6 +53,7 @@ pub struct Thread {
     pub at_call: bool,
     /// The progress of a call that has blocked and not yet returned.
     pub pending: Option<PendingCall>,
+    pub breakpoint: CallBreakpoint,
     /// A signal may have become pending since it last ran.
     pub signalled: bool,
     /// The signal that is delivered when it is resumed, or 0.
@@ -85,6 +87,7 @@ impl Thread {
             registers: unsafe { std::mem::zeroed() },
             at_call: false,
             pending: None,
+            breakpoint: CallBreakpoint::None,
             signalled: false,
             signal: 0,
             vfork_parent: 0,

@@ -87,6 +87,9 @@ impl World {
                 }
                 Ok(Outcome::Run)
             }
+            FileType::RegularFile if self.exempt_files.contains(&(transfer.stat.st_dev, transfer.stat.st_ino)) => {
+                Ok(Outcome::Run)
+            }
             FileType::RegularFile => self.file_transfer(index, transfer),
             FileType::CharacterDevice if !writes && [8, 9].map(|n| libc::makedev(1, n)).contains(&device) => {
                 self.fill_random(index, &buffers(thread)).map(Outcome::Return)

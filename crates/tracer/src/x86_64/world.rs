@@ -23,8 +23,8 @@ use super::spawn::{Sandbox, SpawnPlan, become_ordinary, describe_machine, raise_
 use super::thread::{Process, Thread};
 use super::timers::{Timer, TimerId};
 use crate::{
-    Checkpoint, ConnectionId, Event, Exit, HOME, LogLine, MachineFaultStats, Nondeterminism, Options, Program,
-    ProgramId, TracerStats, address, name,
+    Checkpoint, ConnectionId, Crash, Event, EventObserver, Exit, HOME, LogLine, MachineFaultStats, Nondeterminism,
+    Options, Program, ProgramId, TracerStats, address, name,
 };
 
 /// A started program and its exit status.
@@ -103,6 +103,14 @@ pub struct World {
     pub(super) cpuid: Cpuid,
     pub(crate) events: VecDeque<Event>,
     pub(crate) log_lines: Vec<LogLine>,
+    pub(super) observer: Option<EventObserver>,
+    /// The breakpoint at which the world has stopped.
+    pub(super) breakpoint: Option<u32>,
+    /// The latest calls of each node; empty unless they are recorded.
+    pub(super) call_logs: Vec<VecDeque<String>>,
+    pub(super) crashes: Vec<Crash>,
+    /// The devices and inodes of the files that bypass the disk model.
+    pub(super) exempt_files: BTreeSet<(u64, u64)>,
     /// Our environment, if programs start as [children](World::start_as_children).
     pub(super) inherited: Option<BTreeMap<OsString, OsString>>,
     pub(crate) stats: TracerStats,
@@ -170,6 +178,11 @@ impl World {
             cpuid: Cpuid::default(),
             events: VecDeque::new(),
             log_lines: Vec::new(),
+            observer: None,
+            breakpoint: None,
+            call_logs: Vec::new(),
+            crashes: Vec::new(),
+            exempt_files: BTreeSet::new(),
             inherited: None,
             stats: TracerStats::default(),
             checkpoint_log: Checkpoints::new(places),
@@ -228,6 +241,22 @@ impl World {
     /// The lines that programs have written since the last call.
     pub fn take_log_lines(&mut self) -> Vec<LogLine> {
         std::mem::take(&mut self.log_lines)
+    }
+
+    /// The processes that have crashed so far, also those whose program has lived on.
+    pub fn crashes(&self) -> &[Crash] {
+        &self.crashes
+    }
+
+    /// Lets programs write to this file whatever their disk does. It must lie outside the folders
+    /// of the nodes.
+    ///
+    /// # Errors
+    /// If it does not exist.
+    pub fn exempt_from_disk_faults(&mut self, file: &Path) -> io::Result<()> {
+        let stat = rustix::fs::stat(file)?;
+        self.exempt_files.insert((stat.st_dev, stat.st_ino));
+        Ok(())
     }
 
     /// Starts a program on a node.

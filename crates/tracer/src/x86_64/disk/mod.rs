@@ -40,6 +40,7 @@ pub use self::aio::{AioContext, SYS_IO_PGETEVENTS};
 use self::cache::{DiskCache, WRITE_BACK_INTERVAL_NS};
 use self::content::Writer;
 use self::inodes::{Inode, Location};
+pub use self::paths::{CWD, ThreadPath};
 use self::syncs::DiskRequest;
 use super::clock::MONOTONIC_START;
 use super::setup_error::SetupStep;

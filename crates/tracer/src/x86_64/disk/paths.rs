@@ -44,6 +44,14 @@ impl ThreadPath {
         Some(ThreadPath { tid, path: std::fs::read_link(format!("/proc/{tid}/fd/{fd}")).ok()? })
     }
 
+    /// The path, with a leading `/proc/self/fd/N` replaced by the path of that descriptor.
+    pub fn without_descriptor(self) -> Option<PathBuf> {
+        let Ok(rest) = self.path.strip_prefix("/proc/self/fd") else { return Some(self.path) };
+        let mut parts = rest.iter();
+        let start = ThreadPath::of_descriptor(self.tid, parts.next()?.to_str()?.parse().ok()?)?.path;
+        Some(start.iter().chain(parts).collect())
+    }
+
     /// An `O_PATH` descriptor of the file. `flags` may be `NOFOLLOW`.
     pub fn open(&self, flags: OFlags) -> Option<OwnedFd> {
         let (tid, flags) = (self.tid, flags | OFlags::PATH | OFlags::CLOEXEC);

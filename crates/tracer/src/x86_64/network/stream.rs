@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use rustix::event::PollFlags;
 use rustix::fs::OFlags;
 use rustix::io::Errno;
-use rustix::net::{self, SendFlags, sockopt};
+use rustix::net::{self, SendFlags, ipproto, sockopt};
 
 use super::address::RawAddress;
 use super::sockets::{Inode, Role};
@@ -84,6 +84,9 @@ impl Message {
 impl World {
     /// A call that reads or writes a socket, or accepts on it.
     pub(crate) fn socket_transfer(&mut self, index: usize, transfer: Transfer) -> CallResult {
+        if transfer.writes && self.stops_before(index, fault::EventKind::Send, |world| world.receiver(&transfer)) {
+            return Ok(Outcome::Suspended);
+        }
         let (inode, thread) = (Inode(transfer.stat.st_ino), &self.threads[index]);
         let socket = self.network.sockets.get_mut(&inode);
         let role = socket.map(|socket| {
@@ -97,6 +100,21 @@ impl World {
             _ if transfer.writes => self.send_stream(index, inode, transfer),
             _ => self.observe(index, inode, |world| world.stream_transfer(index, transfer)),
         }
+    }
+
+    /// The name of the node that a socket sends to; `None` within a node.
+    fn receiver(&self, transfer: &Transfer) -> Option<String> {
+        let socket = self.network.sockets.get(&Inode(transfer.stat.st_ino));
+        let peer = match socket.map(|socket| (socket.role, socket.peer)) {
+            Some((Role::Udp(peer), _) | (_, Some(peer))) => peer,
+            Some(_) => return None,
+            None => {
+                let is_udp = sockopt::socket_protocol(&transfer.file) == Ok(Some(ipproto::UDP));
+                return is_udp.then(|| "datagram".into());
+            }
+        };
+        let node = (0..self.nodes.len()).find(|node| crate::address(*node, 0).ip() == peer.ip())?;
+        Some(crate::name(node, self.options.nodes))
     }
 
     fn send_stream(&mut self, index: usize, inode: Inode, transfer: Transfer) -> CallResult {

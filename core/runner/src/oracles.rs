@@ -1,0 +1,100 @@
+//! The oracles that look at the nodes instead of the history: the plan's log patterns, assertions
+//! inside the programs, and a command that checks their data.
+//!
+//! They run once, when the nodes are gone, and store their findings. The data may be removed later,
+//! and only the run itself knows the secrets that must be left out.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::Path;
+
+use report::{Check, Problem, Severity, Verdict};
+use serde::{Deserialize, Serialize};
+
+pub use self::assertions::{ASSERTION_VARIABLE, AssertionRecord, create_assertion_file};
+use crate::folder::Folder;
+use crate::plan::RunPlan;
+
+mod assertions;
+mod command;
+mod log_patterns;
+
+/// What the oracles have found.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct OracleFindings {
+    /// One check for each oracle that applies to the run.
+    pub checks: Vec<Check>,
+    /// The failures.
+    pub problems: Vec<Problem>,
+    /// What a reader should know.
+    pub notes: Vec<String>,
+    /// Every assertion that a program has declared or reached.
+    pub assertions: Vec<AssertionRecord>,
+}
+
+impl OracleFindings {
+    /// Its file in the run folder. A run to which no oracle applies has none.
+    pub const FILE: &str = "oracles.json";
+}
+
+/// The result of one oracle: the titles of its failures, each with its evidence.
+struct OracleResult {
+    name: &'static str,
+    failures: Vec<(String, Vec<String>)>,
+    /// Why it could not decide.
+    undecided: Option<String>,
+}
+
+/// Runs the oracles, and stores their findings.
+pub(crate) fn run(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
+    use report::checks::{ASSERTIONS, DATA, LOG_PATTERNS};
+    let (settings, nodes) = (&plan.oracles, plan.system.nodes());
+    let mut findings = OracleFindings { assertions: assertions::read(folder), ..OracleFindings::default() };
+    findings.notes.extend(assertions::unreached_note(&findings.assertions));
+    if !findings.assertions.is_empty() {
+        let failures = assertions::failures(&findings.assertions);
+        add(&mut findings, OracleResult { name: ASSERTIONS, failures, undecided: None });
+    }
+    if !settings.log_patterns.is_empty() {
+        let (failures, undecided) = log_patterns::search(&settings.log_patterns, nodes, folder);
+        add(&mut findings, OracleResult { name: LOG_PATTERNS, failures, undecided });
+    }
+    if let Some(line) = &settings.command {
+        let (failures, undecided) = command::run(line, settings.command_timeout, nodes, folder);
+        add(&mut findings, OracleResult { name: DATA, failures, undecided });
+    }
+    if findings.checks.is_empty() { Ok(()) } else { folder.write_json(OracleFindings::FILE, &findings) }
+}
+
+fn add(findings: &mut OracleFindings, OracleResult { name, failures, undecided }: OracleResult) {
+    let titles: Vec<String> = failures.iter().map(|(title, _)| excerpt(title)).collect();
+    let (verdict, reason) = match undecided {
+        _ if !failures.is_empty() => (Verdict::Invalid, titles.join("; ")),
+        Some(why) => (Verdict::Unknown, excerpt(&why)),
+        None => (Verdict::Valid, String::new()),
+    };
+    findings.checks.push(Check { model: name.into(), verdict, reason, ..Check::default() });
+    for (title, (_, evidence)) in titles.into_iter().zip(failures) {
+        let evidence = evidence.iter().map(|line| excerpt(line)).collect();
+        findings.problems.push(Problem { title, evidence, severity: Severity::Critical, ..Problem::default() });
+    }
+}
+
+/// The start of a text from a node, without secrets and control characters.
+fn excerpt(text: &str) -> String {
+    const MAX_CHARACTERS: usize = 600;
+    plan::secret::redact(text).chars().take(MAX_CHARACTERS).map(base::escape::printable).collect()
+}
+
+/// The lines of a file, in constant memory: one that is too long comes in pieces.
+fn lines(file: &Path) -> io::Result<impl Iterator<Item = String> + use<>> {
+    const MAX_LINE_BYTES: u64 = 16 << 20;
+    let mut reader = BufReader::new(File::open(file)?);
+    Ok(std::iter::from_fn(move || {
+        let mut line = Vec::new();
+        let length = reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line).ok()?;
+        (length > 0).then(|| String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']).to_string())
+    }))
+}

@@ -1,0 +1,160 @@
+//! Reads the assertions that programs make through the open-source Antithesis SDKs.
+//!
+//! Without their native library the SDKs write JSON Lines to the file that a variable names. A
+//! process reports the first pass and the first failure of each assertion. The Rust SDK truncates the
+//! file, so each start of a program gets its own.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use base::NodeId;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{excerpt, lines};
+use crate::folder::Folder;
+
+/// The variable that names the SDK's output file.
+pub const ASSERTION_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+
+const FOLDER: &str = "assertions";
+/// The failures that are kept of each assertion.
+const MAX_FAILURES: usize = 3;
+
+/// One assertion, over all processes of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct AssertionRecord {
+    /// Its message, which identifies it.
+    pub message: String,
+    /// The SDK's name of its type: `Always`, `Sometimes`.
+    pub kind: String,
+    /// Whether testing is incomplete until it has passed.
+    pub must_pass: bool,
+    /// Whether it was reached and passed.
+    pub passed: bool,
+    /// Where it has failed, with the program's details.
+    pub failures: Vec<String>,
+}
+
+/// Creates the output file for one start of a node's program. Returns its path below the run folder.
+///
+/// # Errors
+/// If the run folder cannot be written.
+pub fn create_assertion_file(run_folder: &Path, node: NodeId) -> io::Result<PathBuf> {
+    fs::create_dir_all(run_folder.join(FOLDER))?;
+    let mut start = 0;
+    loop {
+        start += 1;
+        let path = Path::new(FOLDER).join(format!("{node}.{start}.jsonl"));
+        match fs::File::create_new(run_folder.join(&path)) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            file => {
+                // The node may run as another user, who then owns its data.
+                let (file, data) = (file?, run_folder.join("nodes").join(node.to_string()).join("data"));
+                let _ = fs::metadata(data).and_then(|data| std::os::unix::fs::fchown(&file, Some(data.uid()), None));
+                return Ok(path);
+            }
+        }
+    }
+}
+
+/// Reads the output files of a run, and removes the empty ones.
+pub(super) fn read(folder: &Folder) -> Vec<AssertionRecord> {
+    let entries = fs::read_dir(folder.file(FOLDER)).into_iter().flatten().flatten();
+    let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    files.sort();
+    let mut assertions = BTreeMap::new();
+    for file in files {
+        if fs::metadata(&file).is_ok_and(|file| file.len() == 0) {
+            let _ = fs::remove_file(&file);
+        }
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        let node = name.rsplitn(3, '.').last().unwrap_or_default();
+        lines(&file).into_iter().flatten().for_each(|line| add_line(&mut assertions, node, &line));
+    }
+    let _ = fs::remove_dir(folder.file(FOLDER));
+    assertions.into_values().collect()
+}
+
+/// Skips a line that is no assertion, or that a kill has cut short.
+fn add_line(assertions: &mut BTreeMap<(String, String), AssertionRecord>, node: &str, line: &str) {
+    // A second process that truncates the file leaves zeros before the next line of the first.
+    let Ok(event) = serde_json::from_str::<Value>(line.trim_start_matches('\0')) else { return };
+    let assertion = &event["antithesis_assert"];
+    let text = |key: &str| assertion[key].as_str().map(excerpt);
+    let Some((message, kind)) = text("message").zip(text("display_type")) else { return };
+    let [hit, must_pass, condition] = ["hit", "must_hit", "condition"].map(|key| assertion[key] == true);
+    let record = assertions.entry((message.clone(), kind.clone())).or_insert_with(|| AssertionRecord {
+        message,
+        kind,
+        must_pass,
+        ..AssertionRecord::default()
+    });
+    let (passes, fails) = match assertion["assert_type"].as_str() {
+        Some("always") => (condition, !condition),
+        Some("reachability") => (must_pass, !must_pass),
+        _ => (condition, false),
+    };
+    record.passed |= hit && passes;
+    if hit && fails && record.failures.len() < MAX_FAILURES {
+        let (location, details) = (&assertion["location"], &assertion["details"]);
+        let file = location["file"].as_str().unwrap_or("an unknown file");
+        let has_details = details.as_object().map_or(!details.is_null(), |details| !details.is_empty());
+        let details = if has_details { format!(", with {details}") } else { String::new() };
+        record.failures.push(excerpt(&format!("on {node}, in {file} at line {}{details}", location["begin_line"])));
+    }
+}
+
+/// The titles of the failed assertions, each with its evidence.
+pub(super) fn failures(assertions: &[AssertionRecord]) -> Vec<(String, Vec<String>)> {
+    let failed = assertions.iter().filter(|assertion| !assertion.failures.is_empty());
+    failed.map(|it| (format!("{}{}", report::Problem::FAILED_ASSERTION, it.message), it.failures.clone())).collect()
+}
+
+/// Lists the assertions that should pass at least once, and did not.
+pub(super) fn unreached_note(assertions: &[AssertionRecord]) -> Option<String> {
+    let unreached = assertions.iter().filter(|it| it.must_pass && !it.passed && it.failures.is_empty());
+    let names: Vec<String> = unreached.map(|it| format!("{} `{}`", it.kind, it.message)).collect();
+    (!names.is_empty()).then(|| format!("assertions that were never reached or never true: {}", names.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn always_and_unreachable_can_fail_and_the_others_are_listed() {
+        let mut assertions = BTreeMap::new();
+        for (message, kind, assert_type, must_hit, hit, condition) in [
+            ("a", "Always", "always", true, true, true),
+            ("a", "Always", "always", true, true, false),
+            ("b", "Always", "always", true, false, false),
+            ("c", "AlwaysOrUnreachable", "always", false, false, false),
+            ("d", "Sometimes", "sometimes", true, true, false),
+            ("e", "Sometimes", "sometimes", true, true, false),
+            ("e", "Sometimes", "sometimes", true, true, true),
+            ("f", "Reachable", "reachability", true, false, true),
+            ("g", "Reachable", "reachability", true, true, true),
+            ("h", "Unreachable", "reachability", false, false, false),
+            ("i", "Unreachable", "reachability", false, true, false),
+        ] {
+            let line = serde_json::json!({ "antithesis_assert": {
+                "message": message, "display_type": kind, "assert_type": assert_type, "must_hit": must_hit, "hit": hit,
+                "condition": condition, "location": { "file": "raft.py", "begin_line": 7 }, "details": { "term": 2 },
+            }});
+            add_line(&mut assertions, "n1", &format!("\0\0{line}"));
+        }
+        for other in ["{\"antithesis_assert\": {\"mess", "{\"antithesis_setup\": {}}", "[]"] {
+            add_line(&mut assertions, "n1", other);
+        }
+        let assertions: Vec<_> = assertions.into_values().collect();
+        let evidence = vec![r#"on n1, in raft.py at line 7, with {"term":2}"#.to_string()];
+        assert_eq!(failures(&assertions), ["a", "i"].map(|it| (format!("assertion failed: {it}"), evidence.clone())));
+        assert!(unreached_note(&assertions).unwrap().ends_with(": Always `b`, Sometimes `d`, Reachable `f`"));
+    }
+}

@@ -1,0 +1,46 @@
+//! Runs the plan's `check.command` on the data that the nodes have left.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use base::NodeId;
+use sut::ProbeError;
+
+use crate::folder::Folder;
+
+/// The last lines of a command's output that are shown.
+const MAX_OUTPUT_LINES: usize = 12;
+
+/// The failure with its evidence, if there is one, and why a command gave no answer.
+pub(super) fn run(
+    line: &str,
+    limit: Duration,
+    nodes: usize,
+    folder: &Folder,
+) -> (Vec<(String, Vec<String>)>, Option<String>) {
+    let is_for_each_node = line.contains("{dir}") || line.contains("{node}");
+    let (mut evidence, mut undecided) = (Vec::new(), None);
+    for node in NodeId::all(if is_for_each_node { nodes } else { 1 }) {
+        let placeholders = [
+            ("{node}", node.to_string()),
+            ("{dir}", folder.node(node).join("data").display().to_string()),
+            ("{run_dir}", folder.path().display().to_string()),
+        ];
+        let start = Instant::now();
+        match sut::run_command_in(Path::new("."), &sut::shell::fill(line, &placeholders), limit) {
+            Ok(_) => {}
+            Err(_) if start.elapsed() >= limit => {
+                undecided = Some("`check.command` takes longer than `check.command_timeout`".into());
+            }
+            // With 126 and 127 the shell says that it could not run the program.
+            Err(ProbeError::Exit { status, output, .. }) if !matches!(status.code(), Some(126 | 127)) => {
+                evidence.push(if is_for_each_node { format!("{node}: {status}") } else { status.to_string() });
+                let skipped = output.lines().count().saturating_sub(MAX_OUTPUT_LINES);
+                evidence.extend(output.lines().skip(skipped).map(|line| format!("| {line}")));
+            }
+            Err(error) => undecided = Some(format!("`check.command` cannot be run: {error}")),
+        }
+    }
+    let failure = (!evidence.is_empty()).then(|| ("`check.command` rejects the data".to_string(), evidence));
+    (Vec::from_iter(failure), undecided)
+}

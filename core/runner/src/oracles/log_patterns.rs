@@ -1,0 +1,35 @@
+//! Searches the nodes' logs for the plan's `check.log_patterns`.
+
+use base::NodeId;
+use regex_lite::Regex;
+
+use super::lines;
+use crate::folder::{Folder, node_logs, short_path};
+
+/// The matching lines that are shown for each pattern.
+const MAX_MATCHES: usize = 5;
+
+/// The patterns that match, each with its first lines, and why the search is incomplete.
+pub(super) fn search(
+    patterns: &[Regex],
+    nodes: usize,
+    folder: &Folder,
+) -> (Vec<(String, Vec<String>)>, Option<String>) {
+    let (mut matches, mut undecided) = (vec![Vec::new(); patterns.len()], None);
+    for node in NodeId::all(nodes) {
+        for log in node_logs(&folder.node(node).join("log")) {
+            let Ok(lines) = lines(&log) else {
+                undecided = Some(format!("{node} has no log in which to look for `check.log_patterns`"));
+                continue;
+            };
+            for (number, line) in (1..).zip(lines) {
+                let open = patterns.iter().zip(&mut matches).filter(|(_, found)| found.len() < MAX_MATCHES);
+                for (_, found) in open.filter(|(pattern, _)| pattern.is_match(&line)) {
+                    found.push(format!("{}:{number}: {line}", short_path(&log)));
+                }
+            }
+        }
+    }
+    let matched = patterns.iter().zip(matches).filter(|(_, found)| !found.is_empty());
+    (matched.map(|(pattern, found)| (format!("{}`{pattern}`", report::Problem::LOG_MATCH), found)).collect(), undecided)
+}

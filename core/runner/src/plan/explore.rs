@@ -1,0 +1,136 @@
+//! The `[explore]` section of a plan: the faults that the system should survive, and the settings
+//! that `assize explore` may vary.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use base::NodeId;
+use base::units::{parse_duration, parse_size};
+use fault::{FAULTS, FaultKind};
+use plan::reference::{Section, field};
+use plan::{Scalar, Table};
+
+/// What the search may vary. A plain run ignores it.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ExploreSettings {
+    /// The failure model, if the plan declares one.
+    pub faults: Option<Vec<&'static FaultKind>>,
+    /// The nodes that faults may hit, if not all.
+    pub nodes: Option<Vec<NodeId>>,
+    /// If set, faults do not overlap, and are at least this far apart.
+    pub min_gap: Option<Duration>,
+    /// The dotted paths of settings, with their values.
+    pub settings: Vec<(String, SettingRange)>,
+}
+
+/// The values that a setting may take.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SettingRange {
+    /// One of these, written as for `--set`. Invariant: there is at least one.
+    OneOf(Vec<String>),
+    /// A number, followed by this unit.
+    Numbers(RangeInclusive<u64>, &'static str),
+}
+
+impl ExploreSettings {
+    /// The kinds that a search cannot draw: they are procedures, or need a cooperating node.
+    pub const UNDRAWABLE: [&str; 2] = ["rolling-restart", "lie"];
+
+    pub(crate) fn from_plan(root: &Table<'_>, node_count: usize) -> ExploreSettings {
+        let Some(table) = root.table(SECTION.path) else { return ExploreSettings::default() };
+        let drawable = FAULTS.iter().filter(|kind| !ExploreSettings::UNDRAWABLE.contains(&kind.name));
+        let faults = table.choices("faults", &Vec::from_iter(drawable.map(|kind| (kind.name, *kind))));
+        let settings = table.table("settings").map(|settings| ranges(&settings, "")).unwrap_or_default();
+        let nodes: Option<Vec<NodeId>> = table.get("nodes");
+        if nodes.as_ref().is_some_and(|nodes| nodes.is_empty() || nodes.iter().any(|node| node.index() >= node_count)) {
+            let message = format!("`explore.nodes` must name some of the {node_count} nodes");
+            table.error("nodes", message, "write it like `[\"n1\"]`, or take it out");
+        }
+        ExploreSettings { faults, nodes, min_gap: table.get("min_gap"), settings }
+    }
+}
+
+/// A dotted key is a nested table unless it is in quotes. Both mean the same here.
+fn ranges(table: &Table<'_>, prefix: &str) -> Vec<(String, SettingRange)> {
+    let read = |key: &str| {
+        let path = format!("{prefix}{key}");
+        if table.has_tables(key) {
+            return ranges(&table.section(key), &format!("{path}."));
+        }
+        let range = match table.is_nested(key) {
+            true => table.get::<Vec<Scalar>>(key).map(|values| {
+                let values: Vec<String> = values.into_iter().map(|Scalar(value)| value).collect();
+                (!values.is_empty()).then_some(SettingRange::OneOf(values))
+            }),
+            false => table.get::<Scalar>(key).map(|Scalar(text)| parse_range(&text)),
+        };
+        if range == Some(None) {
+            let help = "write a list like `[1, 5]`, or a range like `\"1..5\"`, `\"10ms..1s\"` or `\"1kB..1MB\"`";
+            table.error(key, format!("`explore.settings` has neither values nor a range for `{path}`"), help);
+        }
+        Vec::from_iter(range.flatten().map(|range| (path, range)))
+    };
+    table.keys().into_iter().flat_map(read).collect()
+}
+
+fn parse_range(text: &str) -> Option<SettingRange> {
+    let (low, high) = text.split_once("..")?;
+    let in_unit = |parse: &dyn Fn(&str) -> Option<u64>, unit| {
+        let range = parse(low.trim())?..=parse(high.trim())?;
+        (!range.is_empty()).then_some(SettingRange::Numbers(range, unit))
+    };
+    let duration = |text: &str, unit: Duration| {
+        let nanos = parse_duration(text).ok()?.as_nanos();
+        nanos.is_multiple_of(unit.as_nanos()).then(|| u64::try_from(nanos / unit.as_nanos()).ok())?
+    };
+    in_unit(&|text| text.parse().ok(), "")
+        .or_else(|| in_unit(&|text| duration(text, Duration::from_millis(1)), "ms"))
+        .or_else(|| in_unit(&|text| duration(text, Duration::from_micros(1)), "us"))
+        .or_else(|| in_unit(&|text| parse_size(text).ok(), "B"))
+}
+
+/// For the reference pages.
+pub(crate) const SECTION: Section = Section {
+    when: None,
+    path: "explore",
+    about: "What [`assize explore`](../guides/exploring.md) may vary. Other commands ignore it.",
+    fields: &[
+        field(
+            "faults",
+            "list of kinds of faults",
+            "kill, pause, partition, delay, loss, flaky, slow-disk, and those of the plan's schedule that destroy no synced data",
+            "the failure model: the faults that the system should survive",
+        ),
+        field("nodes", "list of nodes", "all", "the nodes that faults may hit"),
+        field(
+            "min_gap",
+            "duration",
+            "none",
+            "for a system that survives one fault at a time: faults do not overlap, and are at least this far apart",
+        ),
+        field(
+            "settings",
+            "table",
+            "none",
+            "for the dotted path of a setting, a list of values or a range like `\"1..5\"`, `\"10ms..1s\"` or `\"1kB..1MB\"`",
+        ),
+    ],
+};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_have_numbers_durations_or_sizes() {
+        assert_eq!(parse_range("0..500000"), Some(SettingRange::Numbers(0..=500_000, "")));
+        assert_eq!(parse_range("10ms .. 1s"), Some(SettingRange::Numbers(10..=1000, "ms")));
+        assert_eq!(parse_range("200us..2ms"), Some(SettingRange::Numbers(200..=2000, "us")));
+        assert_eq!(parse_range("1kB..1KiB"), Some(SettingRange::Numbers(1000..=1024, "B")));
+        for wrong in ["5", "5..1", "1s..1kB", "..", "a..b"] {
+            assert_eq!(parse_range(wrong), None, "{wrong}");
+        }
+    }
+}

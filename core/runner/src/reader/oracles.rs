@@ -1,0 +1,42 @@
+//! Reads the settings of `[check]` that look at the nodes: log patterns, and a command for their data.
+
+use std::time::Duration;
+
+use plan::Table;
+use regex_lite::Regex;
+use sut::{Launch, System};
+
+use crate::plan::OracleSettings;
+use crate::registry::BackendKind;
+
+const PLACEHOLDERS: [&str; 3] = ["{node}", "{dir}", "{run_dir}"];
+
+pub(super) fn read(check: &Table<'_>, system: Option<&System>, backend: &BackendKind) -> OracleSettings {
+    let compile = |pattern: String| {
+        let message = |error| format!("`check.log_patterns`: `{pattern}` is no regular expression: {error}");
+        let help = "put `\\` before a character that stands for itself";
+        Regex::new(&pattern).map_err(|error| check.error("log_patterns", message(error), help)).ok()
+    };
+    let patterns: Vec<String> = check.get("log_patterns").unwrap_or_default();
+    let settings = OracleSettings {
+        log_patterns: patterns.into_iter().filter_map(compile).collect(),
+        command: check.unexpanded().get("command"),
+        command_timeout: check.get("command_timeout").unwrap_or(Duration::from_secs(600)),
+    };
+    if let Some((command, system)) = settings.command.as_ref().zip(system) {
+        let has_programs = backend.traces_programs || !backend.virtual_time;
+        let has_data = matches!(system.info().launch, Launch::Processes { .. }) && has_programs && !backend.is_remote;
+        if command.contains("{dir}") && !has_data {
+            let help = "let the run start the nodes as processes of this machine";
+            check.error("command", "these nodes have no data folders in the run folder", help);
+        }
+        let unknown = plan::template::placeholders(command).find(|found| {
+            found.variable().is_none() && !found.before().ends_with('$') && !PLACEHOLDERS.contains(&found.as_str())
+        });
+        if let Some(unknown) = unknown {
+            let message = format!("`check.command` has no placeholder `{}`", unknown.as_str());
+            check.warning("command", message, format!("known: {}", PLACEHOLDERS.join(", ")));
+        }
+    }
+    settings
+}

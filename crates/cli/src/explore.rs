@@ -1,0 +1,129 @@
+//! `assize explore`: reads the options, shows the progress of the search, and prints its failures.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use base::units::parse_duration;
+use clap::Args;
+use explore::{Exploration, ExploreEvent, ExploreSummary};
+use run::PlanSource;
+use runner::folder::short_path;
+
+use crate::arguments::{Setting, setting};
+use crate::exit::{CliResult, Exit, exit_of, stop_on_signals};
+use crate::status_line::StatusLine;
+use crate::trial::printable;
+
+pub const HELP: &str = "\
+The plan needs no fault schedule. Each seed draws its own faults, latencies, client timeouts and workload, and crashes \
+nodes at the system calls and log lines that earlier runs have shown. The section `[explore]` says which faults the \
+system should survive, and which of its settings may vary. Failures are grouped, minimised and saved as plain plans.
+
+The exit code is 1 if a run has failed, 0 if most runs have passed, and 2 otherwise.
+
+Examples:
+  assize explore store.toml --for 10m
+  assize explore postgres --set 'explore.faults=[\"kill\",\"power-cut\"]'
+  assize explore store.toml --for 1h --resume runs/explore/latest";
+
+/// Options of `explore`.
+#[derive(Args, Debug)]
+pub struct ExploreOptions {
+    /// A plan file, or the name of a built-in plan
+    plan: String,
+    /// Start no run after this time
+    #[arg(long = "for", value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
+    time: Duration,
+    /// Stop after N runs
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    times: Option<u64>,
+    /// Stop at the first run that fails
+    #[arg(long)]
+    until_invalid: bool,
+    /// The time for minimising the failures afterwards
+    #[arg(long, value_name = "DURATION", default_value = "3m", value_parser = parse_duration)]
+    minimize_for: Duration,
+    /// Give up on a run that takes longer
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
+    run_timeout: Duration,
+    /// The seed of the first run [default: 1]
+    #[arg(long, conflicts_with = "resume")]
+    seed: Option<u64>,
+    /// Continue the search in this folder
+    #[arg(long, value_name = "FOLDER")]
+    resume: Option<PathBuf>,
+    /// Run on the plan's own testbed, for systems that cannot run in virtual time: one run at a time,
+    /// without crash points, and failures may not repeat
+    #[arg(long)]
+    real_time: bool,
+    /// Override a setting of the plan, like `phases.load=15s`; can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    set: Vec<Setting>,
+    /// Where run folders go; searches are kept in the subfolder `explore`
+    #[arg(long, value_name = "FOLDER", default_value = "runs")]
+    runs: PathBuf,
+    /// Print only the summary, as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub fn command(options: ExploreOptions) -> CliResult {
+    let (name, text) = crate::run::plan_text(&options.plan)?;
+    let source = PlanSource { name: &name, text: &text, set: &options.set, seed: options.seed };
+    let mut search = Exploration::new(source, options.runs);
+    (search.time, search.minimize_time, search.run_timeout) = (options.time, options.minimize_for, options.run_timeout);
+    (search.max_runs, search.until_invalid) = (options.times.unwrap_or(u64::MAX), options.until_invalid);
+    (search.resume, search.real_time) = (options.resume, options.real_time);
+    let (stop, start, mut line) = (stop_on_signals()?, Instant::now(), StatusLine::new());
+    let summary = search.run(&stop, &mut |event| {
+        if !options.json {
+            show(&event, start.elapsed(), &mut line);
+        }
+    });
+    drop(line);
+    let summary = summary?;
+    if options.json {
+        print!("{}", summary.to_json());
+    } else {
+        print_summary(&summary);
+    }
+    Ok(if stop.is_set() && summary.failed == 0 { Exit::Interrupted } else { exit_of(summary.exit_code()) })
+}
+
+fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
+    let clock = format!("{}:{:02}", elapsed.as_secs() / 60, elapsed.as_secs() % 60);
+    match event {
+        ExploreEvent::Started { folder, kinds, seed } => {
+            let kinds = if kinds.is_empty() { "no faults".into() } else { kinds.join(", ") };
+            println!("searching from seed {seed} with {kinds}\nin {}", short_path(folder));
+        }
+        ExploreEvent::Progress(ExploreSummary { runs, passed, failed, reached, runs_since_new, .. }) => {
+            line.show(|| {
+                let events = format!("; {reached} events reached, none new for {runs_since_new} runs");
+                format!(
+                    "{clock}  {runs} runs, {passed} passed, {failed} failed{}",
+                    if *reached > 0 { &events } else { "" }
+                )
+            })
+        }
+        ExploreEvent::Found { symptom, run } => {
+            line.clear();
+            println!("{clock}  found: {}\n      {}", printable(symptom), short_path(run));
+        }
+        ExploreEvent::Minimizing { symptom, faults } => {
+            line.show(|| format!("{clock}  minimising, {faults} faults left: {}", printable(symptom)));
+        }
+        _ => {}
+    }
+}
+
+fn print_summary(summary: &ExploreSummary) {
+    println!("\n{}", summary.headline());
+    summary.details().iter().for_each(|line| println!("  {}", printable(line)));
+    for failure in &summary.failures {
+        println!("\n{} ({} of the runs)", printable(&failure.symptom), failure.runs);
+        failure.cause().iter().for_each(|line| println!("  {}", printable(line)));
+        println!("  repeat it: assize run {}", failure.plan);
+    }
+    println!("\nreport  {}/report.html", summary.folder);
+}

@@ -1,0 +1,89 @@
+//! `assize replay`: repeats a run in virtual time, and can stop it at any moment.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use base::units::parse_duration;
+use clap::Args;
+use run::record::RunRecord;
+use run::{Event, Folder, PlanSource, RunError, RunRequest};
+use runner::folder::short_path;
+use virtual_backend::checkpoints::RunDifference;
+
+use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
+use crate::status_line::StatusLine;
+
+pub const HELP: &str = "\
+The replay gets a run folder of its own. With `--until`, `nodes/NAME` there has the node's files and logs as they were \
+at that moment, and its latest system calls in `syscalls.txt`. Times are those of the report. Start it in the folder \
+where the run was started. The exit code is 2 if the replay differs from the run.
+
+Examples:
+  assize replay runs/latest --until 12.3s
+  assize replay runs/latest";
+
+/// Options of `replay`.
+#[derive(Args, Debug)]
+pub struct ReplayOptions {
+    /// The folder of a run in virtual time
+    run: PathBuf,
+    /// Stop at this time
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    until: Option<Duration>,
+    /// Where run folders go; replays are kept in the subfolder `replay`
+    #[arg(long, value_name = "FOLDER", default_value = "runs")]
+    runs: PathBuf,
+}
+
+pub fn command(options: &ReplayOptions) -> CliResult {
+    let original = Folder::open(&options.run.canonicalize().unwrap_or(options.run.clone())).map_err(RunError::from)?;
+    let record: RunRecord = original.read_json("run.json").unwrap_or_default();
+    if record.testbed != virtual_backend::NAME {
+        return Err(usage("only a run in virtual time can be replayed; run its plan with `--set testbed=virtual`"));
+    }
+    let (name, text) = crate::run::plan_text(&short_path(&original.file("plan.toml")))?;
+    let set = Vec::from_iter(options.until.map(|until| ("virtual.stop_at".into(), plan::FromValue::literal(&until))));
+    let plan =
+        run::read_plan(&PlanSource { name: &name, text: &text, set: &set, seed: None }).map_err(RunError::Plan)?;
+    let (stop, runs, mut line) = (stop_on_signals()?, options.runs.join("replay"), StatusLine::new());
+    let done = run::execute(RunRequest::new(plan, &runs, &stop), &mut |event| {
+        if let Event::Tick(tick) = event {
+            line.show(|| format!("replaying: {:.1} s", tick.at));
+        }
+    });
+    drop(line);
+    let (folder, results) = match done {
+        Err(RunError::Interrupted { folder }) if !stop.is_set() => (folder, None),
+        done => done.map(|results| (results.folder.clone(), Some(results)))?,
+    };
+    let replay = Folder::open(Path::new(&folder)).map_err(RunError::from)?;
+    let mut difference = RunDifference::between(&original, &replay)?;
+    difference.other_plan = false;
+    let exit = match (results, options.until) {
+        (None, Some(until)) => {
+            print_nodes(&replay, until);
+            // The original went on from there, which is no difference.
+            difference.same |= difference.differ_by_s.is_some_and(|by| by >= until.as_secs_f64());
+            Exit::Success
+        }
+        (results, _) => {
+            let (verdict, code) = results.map_or(("unknown", 2), |it| (it.verdict.name(), it.exit_code));
+            println!("the run has ended {verdict}: {}", short_path(&replay.file("report.html")));
+            exit_of(code)
+        }
+    };
+    if !difference.same {
+        println!("the replay is not the same as the run; {difference}");
+        return Ok(Exit::Unknown);
+    }
+    println!("up to there it did the same as the run");
+    Ok(exit)
+}
+
+fn print_nodes(replay: &Folder, until: Duration) {
+    let nodes = short_path(&replay.file("nodes"));
+    println!("stopped at {:.3} s", until.as_secs_f64());
+    println!("  files         {nodes}/*/data");
+    println!("  logs          {nodes}/*/log");
+    println!("  system calls  {nodes}/*/{}", virtual_backend::RECENT_CALLS_FILE);
+}

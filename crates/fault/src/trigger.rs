@@ -1,0 +1,290 @@
+//! Faults at events: a fault can begin at the nth sync, rename, unlink or send of a node, at a line
+//! of its log, or at a change of leader. That gives any program failpoints.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{ByzantineModes, NodeId};
+use plan::Table;
+use regex_lite::Regex;
+
+use crate::action::FaultAction;
+use crate::fault::{FaultContext, FaultEffect};
+use crate::{CommandFault, FileDamage, RollingRestart};
+
+/// What a node can be seen to do. Each event has a subject, which a trigger can match.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum EventKind {
+    /// `fsync`, `fdatasync` or `msync`. The subject is the file's path.
+    Fsync,
+    /// The subject is the new path.
+    Rename,
+    /// `unlink` or `rmdir`. The subject is the path.
+    Unlink,
+    /// A send to another machine. The subject is the receiver: a node's name, or `clients`.
+    Send,
+    /// The subject is the line.
+    Log,
+    /// The node has become leader. The subject is its name.
+    LeaderChange,
+}
+
+impl EventKind {
+    const NAMES: [(&str, EventKind); 6] = [
+        ("fsync", EventKind::Fsync),
+        ("rename", EventKind::Rename),
+        ("unlink", EventKind::Unlink),
+        ("send", EventKind::Send),
+        ("log", EventKind::Log),
+        ("leader-change", EventKind::LeaderChange),
+    ];
+
+    /// Its name in plans.
+    pub fn name(self) -> &'static str {
+        EventKind::NAMES[self as usize].0
+    }
+
+    /// Whether only a tracer can see it. A fault can also begin before such an event.
+    pub fn is_system_call(self) -> bool {
+        !matches!(self, EventKind::Log | EventKind::LeaderChange)
+    }
+}
+
+/// The event at which a fault begins.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Trigger {
+    /// The kind of event.
+    pub event: EventKind,
+    /// Whether the fault begins before the event takes effect.
+    pub before: bool,
+    /// Which of the matching events it is, counted from 1.
+    pub nth: u32,
+    /// Only this node's events count.
+    pub node: Option<NodeId>,
+    /// Whether the fault's target is the node of the event.
+    pub targets_event_node: bool,
+    /// The latest start, from the start of the load phase.
+    pub until: Duration,
+    matching: Option<Regex>,
+}
+
+impl Trigger {
+    /// Whether an entry of `[[faults.at]]` names an event.
+    pub(crate) fn is_named(entry: &Table<'_>) -> bool {
+        entry.keys().iter().any(|key| ["before", "after"].contains(key))
+    }
+
+    /// Reads the trigger of an entry, if it has one. Errors are reported to the table.
+    pub(crate) fn from_plan(entry: &Table<'_>, until: Duration) -> Option<Trigger> {
+        let (before, after) =
+            (entry.choice("before", &EventKind::NAMES[..4]), entry.choice("after", &EventKind::NAMES));
+        if !Trigger::is_named(entry) {
+            return None;
+        }
+        let path = entry.path();
+        if before.is_some() && after.is_some() {
+            entry.error("after", format!("`{path}` has both `before` and `after`"), "take one of them out");
+        }
+        let nth = entry.or("nth", 1);
+        if nth == 0 {
+            entry.error("nth", format!("`{path}.nth` is 0"), "the first event is number 1");
+        }
+        let matching = entry.get::<String>("matching").and_then(|pattern| {
+            let message = |error| format!("`{path}.matching` is no regular expression: {error}");
+            let help = "put `\\` before a character that stands for itself";
+            Regex::new(&pattern).map_err(|error| entry.error("matching", message(error), help)).ok()
+        });
+        let (node, targets_event_node) = (entry.get("node"), !entry.keys().contains(&"target"));
+        let event = before.or(after)?;
+        Some(Trigger { event, before: before.is_some(), nth, node, targets_event_node, until, matching })
+    }
+
+    fn matches(&self, node: NodeId, event: EventKind, subject: &str) -> bool {
+        event == self.event
+            && self.node.is_none_or(|wanted| wanted == node)
+            && self.matching.as_ref().is_none_or(|pattern| pattern.is_match(subject))
+    }
+
+    fn timing(&self) -> &'static str {
+        if self.before { "before" } else { "after" }
+    }
+}
+
+impl fmt::Display for Trigger {
+    /// ``after rename 3 of n1 that matches `dump` ``.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.timing(), self.event.name(), self.nth)?;
+        self.node.iter().try_for_each(|node| write!(f, " of {node}"))?;
+        self.matching.iter().try_for_each(|pattern| write!(f, " that matches `{pattern}`"))
+    }
+}
+
+/// The event that a trigger was waiting for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TriggerHit {
+    /// The id of the fault.
+    pub id: u32,
+    /// Where the event happened.
+    pub node: NodeId,
+    /// Whether the fault must begin before the event takes effect.
+    pub before: bool,
+    /// The event in words: ``after n1's rename `dump` ``.
+    pub text: String,
+}
+
+/// The triggers that wait for their events.
+#[derive(Debug, Default)]
+pub struct ArmedTriggers {
+    /// The id of each fault, its trigger, and the number of its events so far.
+    waiting: Vec<(u32, Trigger, u32)>,
+}
+
+/// Longer subjects are cut in reports and patterns.
+const MAX_SUBJECT_CHARACTERS: usize = 160;
+
+impl ArmedTriggers {
+    /// Starts to count the events of a fault.
+    pub fn arm(&mut self, id: u32, trigger: Trigger) {
+        self.waiting.push((id, trigger, 0));
+    }
+
+    /// Stops that.
+    pub fn disarm(&mut self, id: u32) {
+        self.waiting.retain(|(other, ..)| *other != id);
+    }
+
+    /// Counts an event, and disarms the trigger that it completes. If it completes several, the one
+    /// that was armed first gets it, and the others take their next event.
+    pub fn observe(&mut self, node: NodeId, event: EventKind, subject: &str) -> Option<TriggerHit> {
+        let mut hit = None;
+        for (id, trigger, seen) in self.waiting.iter_mut().filter(|(_, it, _)| it.matches(node, event, subject)) {
+            *seen = seen.saturating_add(1);
+            if *seen >= trigger.nth && hit.is_none() {
+                let subject: String = subject.chars().take(MAX_SUBJECT_CHARACTERS).collect();
+                let text = format!("{} {node}'s {} `{subject}`", trigger.timing(), event.name());
+                hit = Some(TriggerHit { id: *id, node, before: trigger.before, text });
+            }
+        }
+        hit.inspect(|hit| self.disarm(hit.id))
+    }
+}
+
+/// A regular expression for subjects like this one. Words with a digit, such as times, counts and
+/// ids, become `.*`, so all lines from one log statement usually get the same pattern.
+pub fn pattern_of(subject: &str) -> String {
+    let end = subject.char_indices().nth(MAX_SUBJECT_CHARACTERS).map(|(end, _)| end);
+    // A word that is cut may have lost its digit.
+    let kept = end.map_or(subject, |end| subject[..end].trim_end_matches(char::is_alphanumeric));
+    let (mut pattern, mut separators, mut in_wildcard) = (String::from("^"), String::new(), false);
+    for piece in kept.split_inclusive(|c: char| !c.is_alphanumeric()) {
+        let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
+        if !word.is_empty() {
+            let varies = word.contains(|c: char| c.is_ascii_digit());
+            if !(varies && in_wildcard) {
+                pattern += &regex_lite::escape(&separators);
+                pattern += if varies { ".*" } else { word };
+            }
+            separators.clear();
+            in_wildcard = varies;
+        }
+        separators += &piece[word.len()..];
+    }
+    if end.is_none() {
+        pattern += &regex_lite::escape(&separators);
+        pattern.push('$');
+    }
+    pattern
+}
+
+/// An effect that begins at an event.
+#[derive(Debug)]
+pub(crate) struct Triggered {
+    pub effect: Arc<dyn FaultEffect>,
+    pub trigger: Trigger,
+}
+
+impl FaultEffect for Triggered {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
+        self.effect.actions(context)
+    }
+
+    fn cuts_power(&self) -> bool {
+        self.effect.cuts_power()
+    }
+
+    fn fails_disks(&self) -> bool {
+        self.effect.fails_disks()
+    }
+
+    fn damages_file(&self) -> Option<&FileDamage> {
+        self.effect.damages_file()
+    }
+
+    fn rolling_restart(&self) -> Option<&RollingRestart> {
+        self.effect.rolling_restart()
+    }
+
+    fn commands(&self) -> Option<&CommandFault> {
+        self.effect.commands()
+    }
+
+    fn lies(&self) -> ByzantineModes {
+        self.effect.lies()
+    }
+
+    fn trigger(&self) -> Option<&Trigger> {
+        Some(&self.trigger)
+    }
+}
+
+impl fmt::Display for Triggered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.effect, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use plan::Document;
+
+    use super::*;
+
+    fn trigger(text: &str) -> Trigger {
+        Trigger::from_plan(&Document::parse("plan", text).unwrap().root(), Duration::ZERO).unwrap()
+    }
+
+    #[test]
+    fn only_matching_events_count_and_one_event_starts_one_fault() {
+        let mut armed = ArmedTriggers::default();
+        armed.arm(1, trigger("after = 'rename'\nnth = 2\nmatching = 'dump$'\nnode = 'n2'"));
+        armed.arm(2, trigger("before = 'rename'\nnth = 4"));
+        let mut observe = |node, event, subject| armed.observe(NodeId(node), event, subject).map(|hit| hit.text);
+        assert_eq!(observe(1, EventKind::Rename, "dump"), None);
+        assert_eq!(observe(1, EventKind::Fsync, "dump"), None);
+        assert_eq!(observe(0, EventKind::Rename, "dump"), None);
+        assert_eq!(observe(1, EventKind::Rename, "dump.tmp"), None);
+        assert_eq!(observe(1, EventKind::Rename, "dump").unwrap(), "after n2's rename `dump`");
+        assert_eq!(observe(0, EventKind::Rename, "log").unwrap(), "before n1's rename `log`");
+        assert_eq!(observe(1, EventKind::Rename, "dump"), None);
+    }
+
+    #[test]
+    fn a_pattern_leaves_out_what_varies() {
+        assert_eq!(pattern_of("wal/0000-00a1.wal"), r"^wal/.*\.wal$");
+        assert_eq!(pattern_of("2030-06-15 10:00:01 [raft] n1 leads (term 7)"), r"^.* \[raft\] .* leads \(term .*\)$");
+    }
+
+    #[test]
+    fn every_subject_matches_its_pattern() {
+        let letters: Vec<char> = "ab19 é٣.*\\[](){}^$|?+-#&~<>\t".chars().collect();
+        let mut rng = base::Seed(1).rng();
+        for _ in 0..500 {
+            let subject: String = (0..rng.below(200)).map(|_| *rng.pick(&letters)).collect();
+            assert!(Regex::new(&pattern_of(&subject)).unwrap().is_match(&subject), "{subject}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! A case: what one run adds to the user's plan.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use plan::FromValue;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Case {
+    pub seed: u64,
+    /// Overrides, as for `--set`.
+    pub settings: BTreeMap<String, String>,
+    /// Invariant: sorted by start and length as the runner sorts them, so that fault `i` has the id
+    /// `i + 1`.
+    pub faults: Vec<DrawnFault>,
+}
+
+/// One entry of `[[faults.at]]`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct DrawnFault {
+    pub at_ms: u64,
+    pub lasts_ms: u64,
+    pub kind: String,
+    /// Its target and the options of its kind, as TOML.
+    pub options: BTreeMap<String, String>,
+    /// The event at which it begins, and which of them.
+    pub trigger: Option<(Failpoint, u64)>,
+    /// When it began in the case's run; `None` if it had no effect there.
+    pub began_ms: Option<u64>,
+}
+
+/// A place in a program at which a fault can begin.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Failpoint {
+    pub event: String,
+    pub matching: String,
+    pub before: bool,
+}
+
+impl Case {
+    pub(crate) fn sort_faults(&mut self) {
+        self.faults.sort_by_key(|fault| (fault.at_ms, fault.lasts_ms));
+    }
+
+    /// The value of `faults.at`.
+    pub(crate) fn faults_toml(&self) -> String {
+        format!("[{}]", Vec::from_iter(self.faults.iter().map(DrawnFault::to_toml)).join(", "))
+    }
+
+    pub(crate) fn longest_fault_ms(&self) -> u64 {
+        self.faults.iter().map(|fault| fault.lasts_ms).max().unwrap_or(0)
+    }
+
+    /// The faults that had an effect.
+    pub(crate) fn effective_faults(&self) -> impl Iterator<Item = &DrawnFault> {
+        self.faults.iter().filter(|fault| fault.began_ms.is_some())
+    }
+
+    /// The [classes](DrawnFault::class) of those.
+    pub(crate) fn fault_classes(&self) -> BTreeSet<String> {
+        self.effective_faults().map(DrawnFault::class).collect()
+    }
+
+    /// Whether it has a fault of each class that `other` has. A fault at an event also counts as
+    /// one at a time.
+    pub(crate) fn has_faults_like(&self, other: &Case) -> bool {
+        other.effective_faults().all(|wanted| {
+            self.effective_faults().any(|fault| [fault.class(), fault.kind.clone()].contains(&wanted.class()))
+        })
+    }
+}
+
+impl DrawnFault {
+    /// Its kind and its failpoint, without times and nodes.
+    pub(crate) fn class(&self) -> String {
+        match &self.trigger {
+            None => self.kind.clone(),
+            Some((point, _)) if point.matching.is_empty() => {
+                format!("{} {} {}", self.kind, point.timing(), point.event)
+            }
+            Some((point, _)) => format!("{} {} {} `{}`", self.kind, point.timing(), point.event, point.matching),
+        }
+    }
+
+    /// When it has ended in the case's run, or would have.
+    pub(crate) fn end_ms(&self) -> u64 {
+        self.began_ms.unwrap_or(self.at_ms).max(self.at_ms) + self.lasts_ms
+    }
+
+    fn to_toml(&self) -> String {
+        let DrawnFault { at_ms, lasts_ms, kind, .. } = self;
+        let mut pairs = vec![format!(r#"at = "{at_ms}ms", lasts = "{lasts_ms}ms", kind = "{kind}""#)];
+        pairs.extend(self.options.iter().map(|(key, value)| format!("{key} = {value}")));
+        if let Some((point, nth)) = &self.trigger {
+            pairs.push(format!("{} = {}, nth = {nth}", point.timing(), point.event.literal()));
+            pairs.extend((!point.matching.is_empty()).then(|| format!("matching = {}", point.matching.literal())));
+        }
+        format!("{{ {} }}", pairs.join(", "))
+    }
+}
+
+impl Failpoint {
+    fn timing(&self) -> &'static str {
+        if self.before { "before" } else { "after" }
+    }
+}

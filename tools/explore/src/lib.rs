@@ -1,0 +1,27 @@
+//! `assize explore`: searches for bugs without a fault schedule.
+//!
+//! Each seed draws a *case*: settings and a list of faults. A case and the user's plan make a plain
+//! plan, which runs in a child process. That run is a *trial*.
+//!
+//! - `base_plan`: the user's plan, its failure model, and the plan of a case.
+//! - `case`, `swarm`: what a case is, and how it is drawn.
+//! - `trial`: runs a case and reads its outcome.
+//! - `coverage`: what the trials have reached, and which crash point is tried next.
+//! - [`Exploration`]: the search and its folder, from which it can resume.
+//! - `minimize`: groups the failures, and shrinks one of each group.
+//! - [`ExploreSummary`]: the result, as JSON and as a page.
+
+#![forbid(unsafe_code)]
+
+mod base_plan;
+mod case;
+mod coverage;
+mod minimize;
+mod page;
+mod search;
+mod summary;
+mod swarm;
+mod trial;
+
+pub use search::{Exploration, ExploreEvent};
+pub use summary::{ExploreSummary, Failure};

@@ -1,0 +1,270 @@
+//! The search: draws and runs cases on all cores until its time is up, then minimises the failures.
+//!
+//! Its folder has `search.toml`, the plan that all cases share; `trials.jsonl`, from which it can
+//! resume; `failures/`, the saved plans; `runs/`; `summary.json` and `report.html`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use base::Seed;
+use run::{PlanSource, RunError, Stop};
+use runner::seeds::{self, SeedJob};
+
+use crate::base_plan::BasePlan;
+use crate::case::Case;
+use crate::coverage::Coverage;
+use crate::minimize;
+use crate::summary::{ExploreSummary, reason_signature};
+use crate::swarm::Swarm;
+use crate::trial::{Outcome, Trial, TrialRunner};
+
+const PLAN_FILE: &str = "search.toml";
+const TRIALS_FILE: &str = "trials.jsonl";
+/// Drawn settings may contradict each other or the plan. The seed then draws again, this often.
+const MAX_DRAWS: u64 = 20;
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A search for bugs in the system of one plan.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Exploration<'a> {
+    /// The plan. Its seed is that of the first run.
+    pub source: PlanSource<'a>,
+    /// Where the folder of a new search is created.
+    pub runs: PathBuf,
+    /// The folder of an earlier search, to continue it.
+    pub resume: Option<PathBuf>,
+    /// No run starts after this time.
+    pub time: Duration,
+    /// The most runs.
+    pub max_runs: u64,
+    /// Whether the first failure ends the search.
+    pub until_invalid: bool,
+    /// The time for minimising all failures.
+    pub minimize_time: Duration,
+    /// How long one run may take.
+    pub run_timeout: Duration,
+    /// Whether the plan runs on its own testbed instead of in virtual time.
+    pub real_time: bool,
+}
+
+/// The progress of a search.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum ExploreEvent<'a> {
+    /// The search begins or resumes.
+    Started {
+        /// Its folder.
+        folder: &'a Path,
+        /// The failure model.
+        kinds: &'a [&'static str],
+        /// The seed of its first run.
+        seed: u64,
+    },
+    /// About every second. The summary has no failure groups yet.
+    Progress(&'a ExploreSummary),
+    /// A run has failed with a new symptom.
+    Found {
+        /// The symptom.
+        symptom: &'a str,
+        /// The run folder.
+        run: &'a Path,
+    },
+    /// A failure is being minimised.
+    Minimizing {
+        /// Its symptom.
+        symptom: &'a str,
+        /// How many faults are left.
+        faults: usize,
+    },
+}
+
+/// What the workers share.
+struct SearchState {
+    trials: Vec<Trial>,
+    coverage: Coverage,
+    log: fs::File,
+    /// The symptoms and the reasons for no verdict so far. One run is kept for each.
+    seen: BTreeSet<String>,
+}
+
+impl<'a> Exploration<'a> {
+    /// A search of ten minutes.
+    pub fn new(source: PlanSource<'a>, runs: PathBuf) -> Exploration<'a> {
+        let minutes = |count: u64| Duration::from_secs(60 * count);
+        let (time, minimize_time, run_timeout) = (minutes(10), minutes(3), minutes(10));
+        let (resume, max_runs, until_invalid, real_time) = (None, u64::MAX, false, false);
+        Exploration { source, runs, resume, time, max_runs, until_invalid, minimize_time, run_timeout, real_time }
+    }
+
+    /// Searches and minimises. If the user stops it, the summary has what was found until then.
+    ///
+    /// # Errors
+    /// If the plan is wrong, or does not run even without faults.
+    pub fn run(&self, stop: &Stop, emit: &mut dyn FnMut(ExploreEvent<'_>)) -> Result<ExploreSummary, RunError> {
+        let plan = BasePlan::read(&self.source, self.real_time)?;
+        let folder = self.open_folder(&plan)?;
+        // Runs by the wall clock would disturb each other.
+        let cores = if plan.is_traced { run::search::cores() } else { vec![0] };
+        let runner = TrialRunner { plan: &plan, runs: folder.join("runs"), timeout: self.run_timeout, stop, cores };
+        let state = self.search(&runner, SearchState::load(&folder)?, &folder, emit)?;
+        let mut on_progress = |symptom: &str, case: &Case| {
+            emit(ExploreEvent::Minimizing { symptom, faults: case.effective_faults().count() });
+        };
+        let groups = minimize::group(&state.trials, &runner, deadline(self.minimize_time), &mut on_progress)?;
+        let mut summary = state.summary(&plan, &folder);
+        summary.save_failures(&plan, &folder, &groups)?;
+        fs::write(folder.join("summary.json"), summary.to_json())?;
+        fs::write(folder.join("report.html"), crate::page::render(&summary, &state.trials))?;
+        Ok(summary)
+    }
+
+    fn open_folder(&self, plan: &BasePlan) -> Result<PathBuf, RunError> {
+        let description = plan.description()?;
+        let Some(folder) = &self.resume else {
+            let folder = run::Folder::create(&self.runs.join("explore"), &plan.name, self.source.seed.unwrap_or(1))?;
+            folder.write(PLAN_FILE, description.as_bytes())?;
+            folder.close();
+            fs::create_dir(folder.file("runs"))?;
+            return Ok(folder.path().into());
+        };
+        match fs::read_to_string(folder.join(PLAN_FILE)) {
+            Ok(stored) if stored == description => Ok(folder.canonicalize()?),
+            Ok(_) => Err(RunError::Unavailable(format!(
+                "the search in `{}` had another plan or other options; repeat its command, or leave `--resume` out",
+                folder.display()
+            ))),
+            Err(_) => Err(RunError::NotFound(format!("`{}` is not the folder of a search", folder.display()))),
+        }
+    }
+
+    fn search(
+        &self,
+        runner: &TrialRunner<'_>,
+        state: SearchState,
+        folder: &Path,
+        emit: &mut dyn FnMut(ExploreEvent<'_>),
+    ) -> Result<SearchState, RunError> {
+        let (plan, deadline) = (runner.plan, deadline(self.time));
+        let stored_seed = state.trials.iter().find(|trial| trial.number == 0).map(|trial| trial.case.seed);
+        let first_seed = stored_seed.or(self.source.seed).unwrap_or(1);
+        let first = state.trials.iter().map(|trial| trial.number + 1).max().unwrap_or(0);
+        emit(ExploreEvent::Started { folder, kinds: &plan.kinds, seed: first_seed.wrapping_add(first) });
+        let (state, (sender, finds)) = (Mutex::new(state), mpsc::channel());
+        let lock = || state.lock().unwrap_or_else(PoisonError::into_inner);
+        // Returns whether the run has failed, or `None` if the search is over.
+        let run_trial = move |job: &SeedJob<'_>| -> Result<Option<bool>, RunError> {
+            if runner.stop.is_set() || (job.seed > first && Instant::now() >= deadline) {
+                return Ok(None);
+            }
+            let case = lock().draw(plan, job.seed, first_seed.wrapping_add(job.seed))?;
+            let Some(trial) = runner.run_with_control(case, job.worker, &|| job.is_obsolete())? else {
+                return Ok(None);
+            };
+            if let (0, Outcome::Error(error)) = (job.seed, &trial.outcome) {
+                let hint = if plan.is_traced { "\nif it cannot run in virtual time, add `--real-time`" } else { "" };
+                return Err(RunError::Unavailable(format!("the plan does not run even without faults: {error}{hint}")));
+            }
+            let (has_failed, run) =
+                (trial.symptoms().next().is_some(), runner.runs.join(trial.run.clone().unwrap_or_default()));
+            let new_symptoms = lock().add(Trial { number: job.seed, ..trial }, runner)?;
+            new_symptoms.into_iter().for_each(|symptom| _ = sender.send((symptom, run.clone())));
+            Ok(Some(has_failed))
+        };
+        let is_last =
+            |failed: &Result<bool, RunError>| failed.as_ref().map_or(true, |failed| *failed && self.until_invalid);
+        let numbers = first..=first.saturating_add(self.max_runs.max(1) - 1);
+        std::thread::scope(|scope| {
+            let workers = scope.spawn(move || {
+                let (mut last, run_trial) = (Ok(false), |job: &SeedJob<'_>| run_trial(job).transpose());
+                seeds::search(numbers, runner.cores.len(), &run_trial, &is_last, &mut |result| last = result);
+                last
+            });
+            loop {
+                match finds.recv_timeout(PROGRESS_INTERVAL) {
+                    Ok((symptom, run)) => emit(ExploreEvent::Found { symptom: &symptom, run: &run }),
+                    Err(RecvTimeoutError::Timeout) => emit(ExploreEvent::Progress(&lock().summary(plan, folder))),
+                    Err(RecvTimeoutError::Disconnected) => break,
+                }
+            }
+            workers.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })?;
+        Ok(state.into_inner().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+fn deadline(time: Duration) -> Instant {
+    const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
+    Instant::now() + time.min(CENTURY)
+}
+
+impl SearchState {
+    /// Reads the trials so far, and locks their file against a second search.
+    fn load(folder: &Path) -> Result<SearchState, RunError> {
+        let mut log = fs::File::options().create(true).append(true).open(folder.join(TRIALS_FILE))?;
+        if log.try_lock().is_err() {
+            return Err(RunError::Unavailable(format!("the search in `{}` is still running", folder.display())));
+        }
+        let lines = fs::read(folder.join(TRIALS_FILE))?;
+        // A kill may have cut the last line short.
+        if lines.last().is_some_and(|byte| *byte != b'\n') {
+            log.write_all(b"\n")?;
+        }
+        let mut state = SearchState { trials: Vec::new(), coverage: Coverage::default(), log, seen: BTreeSet::new() };
+        for trial in lines.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Trial>(line).ok()) {
+            state.coverage.count_tries(&trial.case);
+            state.coverage.add(&trial);
+            state.seen.extend(signatures(&trial));
+            state.trials.push(trial);
+        }
+        Ok(state)
+    }
+
+    /// The first trial is the plan without faults: it shows that the plan runs, and its crash points.
+    fn draw(&mut self, plan: &BasePlan, number: u64, seed: u64) -> Result<Case, RunError> {
+        if number == 0 {
+            return Ok(Case { seed, ..Case::default() });
+        }
+        let mut attempt = 0;
+        loop {
+            let case = Swarm::new(plan, &self.coverage, Seed(seed).derive("swarm").nth(attempt)).draw(seed);
+            attempt += 1;
+            match plan.render(&case) {
+                Ok(_) => {
+                    self.coverage.count_tries(&case);
+                    return Ok(case);
+                }
+                Err(diagnostics) if attempt == MAX_DRAWS => return Err(diagnostics.into()),
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn summary(&self, plan: &BasePlan, folder: &Path) -> ExploreSummary {
+        ExploreSummary::new(plan, folder, &self.trials, &self.coverage)
+    }
+
+    /// Stores a trial, and returns its symptoms that are new.
+    fn add(&mut self, mut trial: Trial, runner: &TrialRunner<'_>) -> Result<Vec<String>, RunError> {
+        let mut new = signatures(&trial);
+        new.retain(|signature| self.seen.insert(signature.clone()));
+        if new.is_empty() {
+            runner.remove_run(&mut trial);
+        }
+        self.coverage.keep_new(&mut trial);
+        self.coverage.add(&trial);
+        self.log.write_all((serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n").as_bytes())?;
+        new.retain(|_| matches!(trial.outcome, Outcome::Failed(_)));
+        self.trials.push(trial);
+        Ok(new)
+    }
+}
+
+fn signatures(trial: &Trial) -> Vec<String> {
+    trial.symptoms().cloned().chain(reason_signature(&trial.outcome)).collect()
+}

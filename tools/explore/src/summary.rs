@@ -1,0 +1,207 @@
+//! The result of a search: `summary.json`, and the saved plan of each failure.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use run::RunError;
+use runner::folder::short_path;
+use serde::Serialize;
+
+use crate::base_plan::BasePlan;
+use crate::coverage::Coverage;
+use crate::minimize::FailureGroup;
+use crate::trial::{Outcome, Trial};
+
+/// What a search has done and found, over all its parts.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct ExploreSummary {
+    /// The version of this format.
+    pub format: u32,
+    /// The plan's name.
+    pub name: String,
+    /// The search's folder.
+    pub folder: String,
+    /// The failure model.
+    pub fault_kinds: Vec<String>,
+    /// All runs, without those for minimising.
+    pub runs: usize,
+    /// The runs that passed.
+    pub passed: usize,
+    /// The runs that failed.
+    pub failed: usize,
+    /// How many runs had no verdict, by reason.
+    pub undecided: BTreeMap<String, usize>,
+    /// The sum of the runs' times. A run in virtual time uses one core.
+    pub run_seconds: f64,
+    /// The faults that had an effect.
+    pub faults: usize,
+    /// The distinct events and assertions that runs have reached.
+    pub reached: usize,
+    /// How many runs in a row have reached nothing new.
+    pub runs_since_new: usize,
+    /// For each kind of event: the crash points that have had a fault, and all known ones.
+    pub crash_points: BTreeMap<String, (usize, usize)>,
+    /// The assertions that should pass at least once, and have in no run.
+    pub unreached_assertions: Vec<String>,
+    /// The groups of failed runs.
+    pub failures: Vec<Failure>,
+}
+
+/// Failed runs that probably show one bug.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Failure {
+    /// What went wrong.
+    pub symptom: String,
+    /// How many runs of the search belong to it.
+    pub runs: usize,
+    /// The faults of the smallest run, by kind and crash point, each with its count.
+    pub faults: BTreeMap<String, usize>,
+    /// The settings that this run adds to the plan.
+    pub settings: BTreeMap<String, String>,
+    /// Its seed.
+    pub seed: u64,
+    /// Its saved plan.
+    pub plan: String,
+    /// The name of its folder in `runs/`, if that is kept.
+    pub run: Option<String>,
+    /// Whether the failure came again when its plan was repeated; `None` if there was no time.
+    pub repeats: Option<bool>,
+}
+
+impl ExploreSummary {
+    pub(crate) fn new(plan: &BasePlan, folder: &Path, trials: &[Trial], coverage: &Coverage) -> ExploreSummary {
+        let mut undecided = BTreeMap::new();
+        for reason in trials.iter().filter_map(|trial| reason_signature(&trial.outcome)) {
+            *undecided.entry(reason).or_default() += 1;
+        }
+        ExploreSummary {
+            format: 1,
+            name: plan.name.clone(),
+            folder: short_path(folder),
+            fault_kinds: plan.kinds.iter().map(|kind| kind.to_string()).collect(),
+            runs: trials.len(),
+            passed: trials.iter().filter(|trial| trial.outcome == Outcome::Passed).count(),
+            failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
+            undecided,
+            run_seconds: trials.iter().map(|trial| trial.seconds).sum(),
+            faults: trials.iter().map(|trial| trial.case.effective_faults().count()).sum(),
+            reached: trials.iter().map(Trial::reached).sum(),
+            runs_since_new: trials.iter().rev().take_while(|trial| trial.reached() == 0).count(),
+            crash_points: coverage.failpoint_counts(),
+            unreached_assertions: coverage.unreached_assertions(),
+            failures: Vec::new(),
+        }
+    }
+
+    /// 1 if a run has failed. 0 needs a pass of most runs, and a fault if the model has any.
+    /// Otherwise 2.
+    pub fn exit_code(&self) -> u8 {
+        match self.failed {
+            0 if self.passed * 2 > self.runs && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
+            0 => 2,
+            _ => 1,
+        }
+    }
+
+    /// The result in a few words.
+    pub fn headline(&self) -> String {
+        let runs = counted(self.runs, "run");
+        match self.exit_code() {
+            0 => format!("no failure in {runs}"),
+            1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
+            _ if self.passed * 2 > self.runs => format!("undecided: no fault had an effect in {runs}"),
+            _ => format!("undecided: only {} of {runs} had a verdict", self.passed),
+        }
+    }
+
+    /// What was tested and what was not, a line each.
+    pub fn details(&self) -> Vec<String> {
+        let (faults, minutes) = (counted(self.faults, "fault"), self.run_seconds / 60.0);
+        let mut lines = vec![format!("{faults} with an effect, in {minutes:.1} minutes of runs")];
+        if self.reached > 0 {
+            let trend = match self.runs_since_new {
+                0 => "the last run reached new ones".to_string(),
+                1 => "nothing new in the last run".to_string(),
+                runs => format!("nothing new in the last {runs} runs"),
+            };
+            lines.push(format!("{} distinct events and assertions reached; {trend}", self.reached));
+        }
+        let points = self.crash_points.iter().map(|(event, (hit, all))| format!("{event} {hit} of {all}"));
+        lines.extend(points.reduce(|all, next| format!("{all}, {next}")).map(|it| format!("crash points tried: {it}")));
+        lines.extend(self.unreached_assertions.iter().map(|it| format!("never reached or never true: {it}")));
+        lines.extend(
+            self.undecided
+                .iter()
+                .map(|(reason, runs)| format!("{} without a verdict: {reason}", counted(*runs, "run"))),
+        );
+        lines
+    }
+
+    /// The text of `summary.json`.
+    pub fn to_json(&self) -> String {
+        serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
+    }
+
+    /// Saves the plan of each group. Those of an earlier part of the search stay.
+    pub(crate) fn save_failures(
+        &mut self,
+        plan: &BasePlan,
+        folder: &Path,
+        groups: &[FailureGroup],
+    ) -> Result<(), RunError> {
+        let folder = folder.join("failures");
+        let earlier = fs::read_dir(&folder).map_or(0, Iterator::count);
+        for (number, FailureGroup { symptom, trials, smallest, repeats }) in (earlier + 1..).zip(groups) {
+            let (case, file) = (&smallest.case, folder.join(format!("{number}.toml")));
+            let mut faults = BTreeMap::new();
+            case.effective_faults().for_each(|fault| *faults.entry(fault.class()).or_default() += 1);
+            let failure = Failure {
+                symptom: symptom.clone(),
+                runs: trials.len(),
+                faults,
+                settings: case.settings.clone(),
+                seed: case.seed,
+                plan: short_path(&file),
+                run: smallest.run.clone(),
+                repeats: *repeats,
+            };
+            let comment =
+                |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
+            let header: String =
+                [format!("Found by `assize explore`: {symptom}")].iter().chain(&failure.cause()).map(comment).collect();
+            fs::create_dir_all(&folder)?;
+            fs::write(file, header + &plan.render(case)?)?;
+            self.failures.push(failure);
+        }
+        Ok(())
+    }
+}
+
+impl Failure {
+    /// What its smallest run needs, a line each.
+    pub fn cause(&self) -> Vec<String> {
+        let faults: Vec<String> = self.faults.iter().map(|(class, count)| format!("{count} × {class}")).collect();
+        let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let mut lines = vec![format!("faults: {}", if faults.is_empty() { "none".into() } else { faults.join(", ") })];
+        lines.extend((!settings.is_empty()).then(|| format!("settings: {}", settings.join(" "))));
+        match self.repeats {
+            Some(true) => {}
+            Some(false) => lines.push("it did not fail again when it was repeated".into()),
+            None => lines.push("there was no time to repeat and minimise it".into()),
+        }
+        lines
+    }
+}
+
+/// Why a run has no verdict, without the numbers that differ between runs.
+pub(crate) fn reason_signature(outcome: &Outcome) -> Option<String> {
+    let (Outcome::Undecided(reason) | Outcome::Error(reason)) = outcome else { return None };
+    Some(run_index::message_signature(reason))
+}
+
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

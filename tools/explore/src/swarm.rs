@@ -1,0 +1,318 @@
+//! Draws cases, by swarm testing (Groce et al., ISSTA 2012): each case has only a few kinds of
+//! faults, at a tempo of its own, in a world of its own. A mix of everything in every run finds
+//! less, because one fault hides what another needs.
+//!
+//! Cases are independent, except that they use the crash points of earlier runs. Varying the runs
+//! that reached something new found bugs no sooner (`docs/measurements/found-bugs.md`).
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use base::{Rng, Seed};
+use plan::FromValue;
+use runner::SettingRange;
+
+use crate::base_plan::{BasePlan, DESTRUCTIVE_FAULTS};
+use crate::case::{Case, DrawnFault, Failpoint};
+use crate::coverage::Coverage;
+
+/// How long faults last, in milliseconds: from a restart within one election to a long outage.
+const LENGTHS: [RangeInclusive<u64>; 4] = [10..=200, 200..=1_000, 1_000..=3_000, 4_000..=10_000];
+/// The pauses between faults, in milliseconds.
+const GAPS: [RangeInclusive<u64>; 3] = [100..=600, 500..=2_000, 1_500..=4_000];
+/// Restarts cost most of a run's time, and more faults than this rarely add anything.
+const MAX_FAULTS_PER_SERIES: usize = 25;
+/// Clients that wait through a fault need more processes, or the load stops.
+const PATIENT_PROCESSES: usize = 100;
+const CRASHES: [&str; 2] = ["kill", "power-cut"];
+
+pub(crate) struct Swarm<'a> {
+    plan: &'a BasePlan,
+    coverage: &'a Coverage,
+    rng: Rng,
+    /// The only node whose synced data may be destroyed.
+    victim: String,
+}
+
+/// Faults one after another, at one tempo.
+struct Series {
+    kinds: Vec<&'static str>,
+    length: RangeInclusive<u64>,
+    gap: RangeInclusive<u64>,
+    /// A target for all of them; otherwise each draws a node.
+    target: Option<String>,
+    /// Where they begin, and how many events may pass before one does.
+    failpoint: Option<(Failpoint, u64)>,
+}
+
+impl<'a> Swarm<'a> {
+    pub(crate) fn new(plan: &'a BasePlan, coverage: &'a Coverage, seed: Seed) -> Swarm<'a> {
+        let mut rng = seed.rng();
+        Swarm { victim: rng.pick(&plan.targets).clone(), plan, coverage, rng }
+    }
+
+    pub(crate) fn draw(mut self, seed: u64) -> Case {
+        let mut case = Case { seed, ..Case::default() };
+        self.add_faults(&mut case);
+        case.settings.extend(self.settings(case.longest_fault_ms()));
+        case
+    }
+
+    fn settings(&mut self, longest_fault_ms: u64) -> BTreeMap<String, String> {
+        let plan = self.plan;
+        let mut settings = BTreeMap::new();
+        if plan.is_traced {
+            self.draw_setting(&mut settings, "virtual.threads", &["drawn".into(), "drawn".into()]);
+            self.draw_setting(&mut settings, "virtual.sync", &["1ms..10ms".into(), "200us..100ms".into()]);
+            self.draw_setting(&mut settings, "virtual.latency", &["200us..5ms".into(), "1ms..20ms".into()]);
+        }
+        self.draw_timeout(&mut settings, longest_fault_ms);
+        // Few keys make conflicts. With many, a lost write is not overwritten before it is read.
+        if let Some(keys) = plan.keys {
+            let counts = [(keys / 4).max(2), keys * 4].map(|count| count.to_string());
+            self.draw_setting(&mut settings, "workload.keys", &counts);
+        }
+        if plan.value_size.is_some_and(|size| size < 1024) && self.rng.chance(0.5) {
+            self.draw_setting(&mut settings, "workload.value_size", &["1KiB".into(), "16KiB".into()]);
+        }
+        settings.extend(plan.ranges.iter().filter_map(|(key, range)| Some((key.clone(), self.value_in(range)?))));
+        settings
+    }
+
+    /// A client that gives up early retries, and one that waits sees what a node answers after a
+    /// fault. So most clients outwait the faults.
+    fn draw_timeout(&mut self, settings: &mut BTreeMap<String, String>, longest_fault_ms: u64) {
+        let (own_ms, patient_ms) = (self.plan.timeout_ms, (2 * longest_fault_ms).next_multiple_of(5_000));
+        if patient_ms > own_ms && self.rng.chance(0.65) {
+            settings.insert("client.timeout".into(), format!("{}s", patient_ms / 1000));
+            let processes = self.plan.cheap_processes.filter(|processes| *processes < PATIENT_PROCESSES);
+            if processes.is_some() && !self.coverage.is_unusable("client.processes", &PATIENT_PROCESSES.to_string()) {
+                settings.insert("client.processes".into(), PATIENT_PROCESSES.to_string());
+            }
+        } else if own_ms >= 2_000 && !settings.contains_key("virtual.latency") && !settings.contains_key("virtual.sync")
+        {
+            self.draw_setting(settings, "client.timeout", &[format!("{}ms", own_ms / 2)]);
+        }
+    }
+
+    /// Draws one of these values or the plan's own, except those that the system cannot run with.
+    fn draw_setting(&mut self, settings: &mut BTreeMap<String, String>, key: &str, values: &[String]) {
+        let value = values.get(self.rng.below(values.len() as u64 + 1) as usize);
+        let usable = value.filter(|value| !self.coverage.is_unusable(key, value));
+        settings.extend(usable.map(|value| (key.to_string(), value.clone())));
+    }
+
+    /// Bugs sit at the ends of a range, so each end gets a fifth of the draws.
+    fn value_in(&mut self, range: &SettingRange) -> Option<String> {
+        match range {
+            SettingRange::OneOf(values) => Some(self.rng.pick(values).clone()),
+            SettingRange::Numbers(range, unit) => Some(match self.rng.below(5) {
+                0 => format!("{}{unit}", range.start()),
+                1 => format!("{}{unit}", range.end()),
+                _ => format!("{}{unit}", self.rng.within(range.clone())),
+            }),
+            _ => None,
+        }
+    }
+
+    fn add_faults(&mut self, case: &mut Case) {
+        if self.plan.kinds.is_empty() {
+            return;
+        }
+        let at_events = self.rng.chance(0.5).then(|| self.event_series()).flatten();
+        // Many events happen only after another fault.
+        let needs_timed = at_events.as_ref().and_then(|series| series.failpoint.as_ref());
+        let needs_timed = needs_timed.is_none_or(|(point, _)| self.coverage.needs_faults(point));
+        let timed = if needs_timed || self.rng.chance(0.25) { self.timed_series() } else { Vec::new() };
+        for series in at_events.iter().chain(&timed) {
+            case.faults.extend(self.faults(series));
+        }
+        case.sort_faults();
+        self.plan.min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
+        if self.plan.needs_convergence {
+            let longest = case.longest_fault_ms();
+            case.settings.insert("phases.settle".into(), format!("{}ms", self.plan.settle_ms + 2 * longest));
+        }
+    }
+
+    /// One to three kinds, either in turn or overlapping.
+    fn timed_series(&mut self) -> Vec<Series> {
+        let count = *self.rng.pick(&[1, 1, 2, 2, 3]);
+        let kinds: Vec<&str> = (0..count).map(|_| self.kind()).collect();
+        match self.rng.chance(0.6) && self.plan.min_gap_ms.is_none() {
+            true => kinds.into_iter().map(|kind| self.series(vec![kind])).collect(),
+            false => vec![self.series(kinds)],
+        }
+    }
+
+    /// Crashes and partitions find most bugs, so they are drawn more often.
+    fn kind(&mut self) -> &'static str {
+        let weight = |kind: &str| match kind {
+            "partition" => 6,
+            _ if CRASHES.contains(&kind) => 4,
+            "pause" => 2,
+            _ => 1,
+        };
+        let weighted: Vec<&str> = self.plan.kinds.iter().flat_map(|kind| vec![*kind; weight(kind)]).collect();
+        self.rng.pick::<&str>(&weighted)
+    }
+
+    fn event_series(&mut self) -> Option<Series> {
+        let failpoint = self.coverage.next_failpoint(self.plan, &mut self.rng)?;
+        let crashes: Vec<&str> = self.plan.kinds.iter().copied().filter(|kind| CRASHES.contains(kind)).collect();
+        let crashes_here = ["rename", "unlink", "fsync"].contains(&&*failpoint.0.event) || self.rng.chance(0.7);
+        let kind = if crashes_here && !crashes.is_empty() { *self.rng.pick(&crashes) } else { self.kind() };
+        Some(Series { failpoint: Some(failpoint), target: None, ..self.series(vec![kind]) })
+    }
+
+    fn series(&mut self, kinds: Vec<&'static str>) -> Series {
+        // TCP hides a short outage. A short crash is as good as a long one, and leaves room for more.
+        let only_crashes = kinds.iter().all(|kind| CRASHES.contains(kind));
+        let length = *self.rng.pick(if only_crashes { &[0, 0, 1, 1, 2, 3] } else { &[1, 2, 2, 3, 3, 3] });
+        let target = match self.rng.below(6) {
+            _ if !self.plan.may_hit_all() => None,
+            0 | 1 if self.plan.has_leader => Some("leader".to_string()),
+            2 if self.plan.beyond_quorum => Some(self.rng.pick(&["majority", "all"]).to_string()),
+            3 if self.plan.node_count >= 5 && self.plan.min_gap_ms.is_none() => Some("minority".to_string()),
+            _ => None,
+        };
+        let (gap, min_gap) = (self.rng.pick(&GAPS), self.plan.min_gap_ms.unwrap_or(0));
+        let gap = gap.start() + min_gap..=gap.end() + min_gap;
+        Series { kinds, length: LENGTHS[length].clone(), gap, target, failpoint: None }
+    }
+
+    fn faults(&mut self, series: &Series) -> Vec<DrawnFault> {
+        let end_ms = self.plan.load_ms - self.plan.recover_ms;
+        let mut faults = Vec::new();
+        // The first fault comes in the first half, however short the load is.
+        let mut at_ms = (self.rng.within(series.gap.clone()) - self.plan.min_gap_ms.unwrap_or(0)).min(end_ms / 2);
+        // A rare event may happen only at the start.
+        if series.failpoint.as_ref().is_some_and(|(_, per_second)| *per_second == 1) {
+            at_ms = 0;
+        }
+        while at_ms < end_ms && faults.len() < MAX_FAULTS_PER_SERIES {
+            let lasts_ms = self.rng.within(series.length.clone()).min(end_ms - at_ms);
+            let kind = *self.rng.pick(&series.kinds);
+            let mut options = self.options(kind);
+            options.extend(self.target(series, kind).map(|target| ("target".to_string(), target.literal())));
+            if series.failpoint.is_some() && !self.plan.may_hit_all() {
+                options.insert("node".into(), self.rng.pick(&self.plan.targets).literal());
+            }
+            let trigger = series.failpoint.clone().map(|(point, most)| (point, self.rng.within(1..=most)));
+            faults.push(DrawnFault { at_ms, lasts_ms, kind: kind.into(), options, trigger, began_ms: None });
+            at_ms += lasts_ms + self.rng.within(series.gap.clone());
+        }
+        faults
+    }
+
+    /// `None` stands for the node of the event.
+    fn target(&mut self, series: &Series, kind: &str) -> Option<String> {
+        match &series.target {
+            _ if DESTRUCTIVE_FAULTS.contains(&kind) => Some(self.victim.clone()),
+            _ if series.failpoint.is_some() => None,
+            // No link lies between all nodes and the others.
+            Some(target) if !(target == "all" && kind == "partition") => Some(target.clone()),
+            _ => Some(self.rng.pick(&self.plan.targets).clone()),
+        }
+    }
+
+    /// Kinds that are not named here keep their defaults.
+    fn options(&mut self, kind: &str) -> BTreeMap<String, String> {
+        let rng = &mut self.rng;
+        let mut number = |range, unit: &str| format!("\"{}{unit}\"", rng.within(range));
+        let options = match kind {
+            "delay" => vec![("delay", number(10..=400, "ms")), ("jitter", number(0..=10, "ms"))],
+            "loss" => vec![("loss", number(5..=50, "%"))],
+            "flaky" => vec![("loss", number(5..=40, "%")), ("delay", number(10..=200, "ms"))],
+            "clock" => {
+                let step = number(1..=10_000, "ms");
+                vec![(*rng.pick(&["ahead", "behind"]), step)]
+            }
+            "slow-disk" => vec![("times", rng.pick(&["10", "100"]).to_string())],
+            "partition" => {
+                let shapes = [
+                    "isolate",
+                    "isolate",
+                    "isolate",
+                    "isolate",
+                    "one-way-in",
+                    "one-way-out",
+                    "bridge",
+                    "halves",
+                    "ring",
+                ];
+                // The last three need more nodes to cut any link.
+                let possible = match self.plan.node_count {
+                    // They cut links between other nodes too.
+                    _ if !self.plan.may_hit_all() => 6,
+                    ..3 => 6,
+                    3 => 7,
+                    _ => 9,
+                };
+                let shape = format!("\"{}\"", rng.pick(&shapes[..possible]));
+                vec![("shape", shape), ("reset_on_heal", rng.chance(0.25).to_string())]
+            }
+            _ => Vec::new(),
+        };
+        options.into_iter().map(|(key, value)| (key.to_string(), value)).collect()
+    }
+}
+
+/// Takes out the faults that begin too soon after another. When a fault at an event will begin is
+/// not known, so none follows it.
+fn keep_apart(faults: &mut Vec<DrawnFault>, min_gap_ms: u64) {
+    let mut free_from_ms = 0;
+    faults.retain(|fault| {
+        let fits = fault.at_ms >= free_from_ms;
+        if fits {
+            free_from_ms = if fault.trigger.is_some() { u64::MAX } else { fault.end_ms() + min_gap_ms };
+        }
+        fits
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use run::PlanSource;
+
+    use super::*;
+
+    /// Valid cases for five nodes and this `[explore]`.
+    fn cases(explore: &str) -> Vec<Case> {
+        let text = format!("system = {{ kind = 'raft-kv', nodes = 5 }}\nload.rate = '10/s'\n[explore]\n{explore}");
+        let plan = BasePlan::read(&PlanSource { name: "plan", text: &text, ..PlanSource::default() }, false).unwrap();
+        let cases = (0..60).map(|seed| Swarm::new(&plan, &Coverage::default(), Seed(seed)).draw(seed));
+        cases.inspect(|case| assert!(plan.render(case).unwrap().contains("max_down = 2"))).collect()
+    }
+
+    #[test]
+    fn by_default_nothing_unsynced_or_stored_is_destroyed() {
+        let kinds: std::collections::BTreeSet<String> =
+            cases("").into_iter().flat_map(|it| it.faults).map(|it| it.kind).collect();
+        assert_eq!(Vec::from_iter(kinds), ["delay", "flaky", "kill", "loss", "partition", "pause", "slow-disk"]);
+    }
+
+    #[test]
+    fn faults_stay_within_the_declared_model() {
+        for case in cases("faults = ['power-cut', 'partition', 'wipe']\nnodes = ['n2', 'n4']\nmin_gap = '3s'") {
+            assert!(
+                !case.faults.is_empty() && case.faults.windows(2).all(|pair| pair[0].end_ms() + 3_000 <= pair[1].at_ms)
+            );
+            let node = |fault: &DrawnFault| fault.options.get("target").or(fault.options.get("node")).unwrap().clone();
+            for fault in &case.faults {
+                assert!(["power-cut", "partition", "wipe"].contains(&&*fault.kind));
+                assert!(["\"n2\"", "\"n4\""].contains(&&*node(fault)));
+            }
+            let wiped: Vec<String> = case.faults.iter().filter(|it| it.kind == "wipe").map(node).collect();
+            assert!(wiped.windows(2).all(|pair| pair[0] == pair[1]));
+        }
+    }
+
+    #[test]
+    fn listed_settings_win_and_ranges_reach_their_ends() {
+        let cases = cases("settings = { 'workload.keys' = [7], system.heartbeat = '20ms..40ms' }");
+        assert!(cases.iter().all(|case| case.settings["workload.keys"] == "7"));
+        let heartbeats = cases.iter().map(|case| &case.settings["system.heartbeat"]);
+        assert_eq!([heartbeats.clone().min().unwrap(), heartbeats.max().unwrap()], ["20ms", "40ms"]);
+    }
+}

@@ -1,0 +1,223 @@
+//! Runs one case and reads its outcome. The tracer takes over its whole process, so each run is a
+//! child process of this binary.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+use report::{ObjectiveStatus, Problem, RunResults, Severity, Verdict};
+use run::record::RunRecord;
+use run::{Event, Folder, RunError, Stop};
+use runner::oracles::{AssertionRecord, OracleFindings};
+use rustix::process::{Pid, Signal};
+use serde::{Deserialize, Serialize};
+use virtual_backend::events::{self, CrashPoint};
+
+use crate::base_plan::BasePlan;
+use crate::case::Case;
+
+/// How long a child may take to heal its faults and stop its nodes, before it is killed.
+const GRACE: Duration = Duration::from_secs(15);
+/// The title of that problem in a report.
+const NO_RECOVERY: &str = "did not recover";
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// One run of a search: a line of `trials.jsonl`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Trial {
+    /// Counts from 0 over all parts of a search.
+    pub number: u64,
+    pub case: Case,
+    pub outcome: Outcome,
+    /// How long it took, by the wall clock.
+    pub seconds: f64,
+    /// The name of its run folder, if that is kept.
+    pub run: Option<String>,
+    /// What it has reached. The search stores only what no earlier trial had.
+    pub points: Vec<CrashPoint>,
+    pub assertions: Vec<AssertionRecord>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Outcome {
+    Passed,
+    /// With these symptoms.
+    Failed(BTreeSet<String>),
+    /// The verdict is `unknown`, for this reason.
+    Undecided(String),
+    /// It came to no verdict.
+    Error(String),
+}
+
+impl Trial {
+    pub(crate) fn symptoms(&self) -> impl Iterator<Item = &String> {
+        (if let Outcome::Failed(symptoms) = &self.outcome { Some(symptoms) } else { None }).into_iter().flatten()
+    }
+
+    /// How many things it has reached.
+    pub(crate) fn reached(&self) -> usize {
+        self.points.len() + self.assertions.iter().filter(|it| crate::coverage::is_reached(it)).count()
+    }
+}
+
+pub(crate) struct TrialRunner<'a> {
+    pub plan: &'a BasePlan,
+    /// Where the run folders go.
+    pub runs: PathBuf,
+    /// How long one run may take.
+    pub timeout: Duration,
+    pub stop: &'a Stop,
+    /// The core of each worker.
+    pub cores: Vec<usize>,
+}
+
+impl TrialRunner<'_> {
+    /// Runs a case. `None` if the user has stopped the search, or `is_obsolete` has returned true.
+    fn run(&self, case: Case, worker: usize, is_obsolete: &dyn Fn() -> bool) -> Result<Option<Trial>, RunError> {
+        if self.plan.is_traced {
+            run::search::pin_to_core(self.cores[worker]);
+        }
+        let files = ["toml", "out", "err"].map(|extension| self.runs.join(format!("worker-{worker}.{extension}")));
+        let [plan, stdout, stderr] = &files;
+        fs::write(plan, self.plan.render(&case)?)?;
+        let mut command = Command::new(std::env::current_exe()?);
+        command
+            .envs(plan::secret::hidden_credentials())
+            .arg("run")
+            .arg(plan)
+            .args(["--json", "--runs"])
+            .arg(&self.runs);
+        let start = Instant::now();
+        let child = suite::spawn_tied(command.stdout(File::create(stdout)?).stderr(File::create(stderr)?))?;
+        wait(child, &|| self.stop.is_set() || is_obsolete() || start.elapsed() > self.timeout)?;
+        let folder = started_folder(stdout);
+        let error = match start.elapsed() > self.timeout {
+            true => "it takes longer than `--run-timeout`".to_string(),
+            false => String::from_utf8_lossy(&fs::read(stderr)?).trim().trim_start_matches("error: ").to_string(),
+        };
+        files.iter().try_for_each(fs::remove_file)?;
+        let mut trial = Trial {
+            number: 0,
+            case,
+            outcome: Outcome::Error(if error.is_empty() { "it was killed".into() } else { error }),
+            seconds: start.elapsed().as_secs_f64(),
+            run: folder.as_ref().map(Folder::id),
+            points: Vec::new(),
+            assertions: Vec::new(),
+        };
+        trial.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
+        if self.stop.is_set() || is_obsolete() {
+            self.remove_run(&mut trial);
+            return Ok(None);
+        }
+        folder.into_iter().for_each(|folder| read_run(&mut trial, &folder));
+        Ok(Some(trial))
+    }
+
+    /// As [`run`](Self::run). Drawn latencies and sizes alone can make operations time out, so a
+    /// system has failed to recover only if it passes with the same settings and no faults.
+    pub(crate) fn run_with_control(
+        &self,
+        case: Case,
+        worker: usize,
+        is_obsolete: &dyn Fn() -> bool,
+    ) -> Result<Option<Trial>, RunError> {
+        let Some(mut trial) = self.run(case, worker, is_obsolete)? else { return Ok(None) };
+        if !trial.symptoms().any(|symptom| symptom == NO_RECOVERY) || trial.case.settings.is_empty() {
+            return Ok(Some(trial));
+        }
+        let mut works_without_faults = false;
+        if trial.case.effective_faults().next().is_some() {
+            let control = Case { faults: Vec::new(), ..trial.case.clone() };
+            let Some(mut control) = self.run(control, worker, is_obsolete)? else { return Ok(None) };
+            self.remove_run(&mut control);
+            trial.seconds += control.seconds;
+            works_without_faults = matches!(control.outcome, Outcome::Passed | Outcome::Failed(_))
+                && control.symptoms().all(|symptom| symptom != NO_RECOVERY);
+        }
+        if !works_without_faults {
+            let others: BTreeSet<String> = trial.symptoms().filter(|it| *it != NO_RECOVERY).cloned().collect();
+            let undecided =
+                Outcome::Undecided("with the drawn settings the system stops working even without faults".into());
+            trial.outcome = if others.is_empty() { undecided } else { Outcome::Failed(others) };
+        }
+        Ok(Some(trial))
+    }
+
+    pub(crate) fn remove_run(&self, trial: &mut Trial) {
+        if let Some(run) = trial.run.take() {
+            let _ = fs::remove_dir_all(self.runs.join(run));
+        }
+    }
+}
+
+/// Waits for a child, and stops it as soon as `must_stop` holds.
+fn wait(mut child: Child, must_stop: &dyn Fn() -> bool) -> std::io::Result<()> {
+    let mut terminated: Option<Instant> = None;
+    while child.try_wait()?.is_none() {
+        match terminated {
+            None if must_stop() => {
+                rustix::process::kill_process(Pid::from_child(&child), Signal::TERM)?;
+                terminated = Some(Instant::now());
+            }
+            Some(since) if since.elapsed() > GRACE => child.kill()?,
+            _ => {}
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
+
+fn started_folder(events: &Path) -> Option<Folder> {
+    fs::read_to_string(events).ok()?.lines().find_map(|line| match serde_json::from_str(line) {
+        Ok(Event::Started { folder, .. }) => Folder::open(Path::new(&folder)).ok(),
+        _ => None,
+    })
+}
+
+fn read_run(trial: &mut Trial, folder: &Folder) {
+    let Some(results) = folder.read_json::<RunResults>("results.json") else { return };
+    let load_start_ns = folder.read_json("run.json").and_then(|record: RunRecord| record.load_start_ns).unwrap_or(0);
+    for fault in &results.faults {
+        if let Some(drawn) = (fault.id as usize).checked_sub(1).and_then(|index| trial.case.faults.get_mut(index)) {
+            drawn.began_ms = Some((fault.start * 1e3 - load_start_ns as f64 / 1e6).ceil() as u64);
+        }
+    }
+    trial.points = folder.read_json(events::FILE).unwrap_or_default();
+    trial.assertions = folder.read_json::<OracleFindings>(OracleFindings::FILE).unwrap_or_default().assertions;
+    trial.outcome = match results.exit_code {
+        0 => Outcome::Passed,
+        1 => Outcome::Failed(symptoms(results)),
+        _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
+    };
+}
+
+/// The signatures of a failed run. One bug shows as many kinds of anomaly, so all that is wrong
+/// with the history is one symptom.
+fn symptoms(mut results: RunResults) -> BTreeSet<String> {
+    let violated = results.checks.iter().find(|check| check.verdict == Verdict::Invalid && check.operations > 0);
+    let has_lost_writes = results.objectives.iter().any(|objective| objective.standing == ObjectiveStatus::Missed);
+    let of_history = violated.map(|check| match check.model.as_str() {
+        "jepsen" => "the history breaks the rules of its workload".to_string(),
+        model => format!("the history breaks `{model}`"),
+    });
+    let of_history = of_history.or(has_lost_writes.then(|| "acknowledged writes are lost".into()));
+    let anomalies = std::mem::take(&mut results.anomalies);
+    let has_dead_node = results.problems.iter().any(Problem::is_node_exit);
+    results.problems.retain(|Problem { title, severity, .. }| {
+        let is_of_history = title.contains("acknowledged write") || anomalies.iter().any(|it| it.title == *title);
+        let is_consequence = has_dead_node && title == NO_RECOVERY;
+        *severity == Severity::Critical
+            && (!is_of_history || title.starts_with(Problem::FAILED_ASSERTION))
+            && !is_consequence
+    });
+    if results.problems.is_empty() && of_history.is_some() {
+        return BTreeSet::from_iter(of_history);
+    }
+    results.objectives.clear();
+    results.checks.retain(|_| results.problems.is_empty());
+    run_index::signatures(&results).into_iter().chain(of_history).collect()
+}
