@@ -24,6 +24,9 @@ const GAPS: [RangeInclusive<u64>; 3] = [100..=600, 500..=2_000, 1_500..=4_000];
 const MAX_FAULTS_PER_SERIES: usize = 25;
 /// Clients that wait through a fault need more processes, or the load stops.
 const PATIENT_PROCESSES: usize = 100;
+/// A node may give up while its disk is full or fails. Another fault could delay that exit until
+/// nothing excuses it, so such runs have one fault at a time.
+const GAP_WITH_DISK_FAULTS_MS: u64 = 500;
 const CRASHES: [&str; 2] = ["kill", "power-cut"];
 
 pub(crate) struct Swarm<'a> {
@@ -128,7 +131,9 @@ impl<'a> Swarm<'a> {
             case.faults.extend(self.faults(series));
         }
         case.sort_faults();
-        self.plan.min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
+        let takes_disks = case.faults.iter().any(|fault| ["full-disk", "failing-disk"].contains(&&*fault.kind));
+        let min_gap_ms = self.plan.min_gap_ms.max(takes_disks.then_some(GAP_WITH_DISK_FAULTS_MS));
+        min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
         if self.plan.needs_convergence {
             let longest = case.longest_fault_ms();
             case.settings.insert("phases.settle".into(), format!("{}ms", self.plan.settle_ms + 2 * longest));
