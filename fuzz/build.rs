@@ -2,11 +2,11 @@
 
 use std::{env, fs};
 
-/// A file, and the beginnings of items in it.
+/// Each source file, and the first characters of the items to copy from it.
 const ITEMS: &[(&str, &[&str])] = &[
     ("backends/compose/src/networks.rs", &["fn host_addresses("]),
     ("backends/virtual/src/environment.rs", &["const KEPT:", "fn inherited_variables("]),
-    ("crates/cli/src/check/table.rs", &["fn table<"]),
+    ("crates/run/src/expected_verdicts.rs", &["fn table<"]),
     ("crates/testbed/src/nodes/footprint.rs", &["fn field("]),
     ("crates/testbed/src/process.rs", &["struct Process ", "fn parse_stat(", "fn parse_ticks("]),
     ("crates/tracer/src/x86_64/machine.rs", &["fn replace_fields(", "fn zero_numbers("]),

@@ -118,8 +118,8 @@ pub fn assert_deterministic(world: impl Fn(Options) -> World) {
     assert_ne!(trace(7), trace(8));
 }
 
-/// Every planted bug is caught, within so many seeds, by what its registry says. `BUG=NAME` searches for
-/// only that one.
+/// Checks that the oracle or model in the registry catches each planted bug within the seed limit.
+/// `BUG=NAME` searches for only that one.
 pub fn assert_all_caught<B: Copy>(
     bugs: impl IntoIterator<Item = B>,
     about: fn(B) -> &'static proto::Bug,

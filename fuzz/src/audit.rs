@@ -1,4 +1,4 @@
-//! Private modules of `assize audit`. Their callers need a running cluster, so they are compiled here.
+//! Fuzzes private modules of `assize audit` directly, because their callers need a running cluster.
 
 #![allow(dead_code)]
 
@@ -34,7 +34,7 @@ pub const ADVISORY: Target = (advisory, || {
     vec![seed("Go"), seed("Debian:12"), b"1.0_rc1-r2\xf51.0.post1".into()]
 });
 
-/// Requests, whose fields the audit finds to mutate them, and to change their credentials.
+/// Requests, which the audit parses to mutate their fields and to change their credentials.
 pub const MUTATION: Target = (mutation, || {
     texts(&[
         "PUT /a HTTP/1.1\r\nContent-Length: 14\r\n\r\n{\"a\":[1,\"b\"]}\n",

@@ -1,4 +1,4 @@
-//! What the clients of the drivers, the probes and Maelstrom's router receive.
+//! Fuzzes the bytes received by the drivers' clients, the probes and the Maelstrom router.
 //!
 //! The first byte selects a plan and the second an operation. Each part of the rest is one read.
 
@@ -35,9 +35,9 @@ take = { a = 'css p > a @href', b = { css = 'h1', match = 'all' }, c = { regex =
 name = 'json'
 step = [{ request = 'POST /', take = { a = '/kvs/0/value', b = 'body' }, check = { json = { '/value' = 1 } } }]";
 
-/// The HTTP driver, scenarios with what they take from pages, and etcd's gateway.
+/// The HTTP driver, scenarios with their extractors, and etcd's gateway.
 pub const HTTP: Target = (
-    |bytes| converse(&[HTTP_PLAN, SCENARIO_PLAN, "system.kind = 'etcd'\nworkload.kind = 'cas-register'"], "", bytes),
+    |bytes| run_client(&[HTTP_PLAN, SCENARIO_PLAN, "system.kind = 'etcd'\nworkload.kind = 'cas-register'"], "", bytes),
     || seeds(3, responses()),
 );
 
@@ -48,7 +48,7 @@ const HTTP2_PLANS: &[&str] = &[
 
 /// Frames of HTTP/2, and gRPC's reflection.
 pub const HTTP2: Target = (
-    |bytes| converse(HTTP2_PLANS, "client.kind = 'http'", bytes),
+    |bytes| run_client(HTTP2_PLANS, "client.kind = 'http'", bytes),
     || {
         let frame =
             |kind, flags, payload: &[u8]| [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, 1], payload].concat();
@@ -61,7 +61,7 @@ pub const HTTP2: Target = (
 /// The handshake of a WebSocket, and its frames.
 pub const WEBSOCKET: Target = (
     |bytes| {
-        converse(
+        run_client(
             &["client.get.request = 'WS /{key}'\nclient.put.request = 'WS /{key}/{value}'"],
             "client.kind = 'http'",
             bytes,
@@ -95,7 +95,7 @@ pub const PROTO: Target = (
 );
 
 pub const RESP: Target = (
-    |bytes| converse(&[WORKLOADS, REDIS_SETUPS].concat(), "client.kind = 'resp'", bytes),
+    |bytes| run_client(&[WORKLOADS, REDIS_SETUPS].concat(), "client.kind = 'resp'", bytes),
     || {
         let replies = [
             "*1 $6 master |$2 42 |:2 ",
@@ -111,7 +111,7 @@ pub const RESP: Target = (
 );
 
 pub const POSTGRES: Target = (
-    |bytes| converse(WORKLOADS, "client.kind = 'postgres'\nclient.password = 'password'", bytes),
+    |bytes| run_client(WORKLOADS, "client.kind = 'postgres'\nclient.password = 'password'", bytes),
     || {
         let scripts = [
             "R\0\0\0\x05salt|R\0\0\0\0;Sa\0b\0;ZI|D\0\x01\0\0\0\x03off;CSHOW\0;ZI|D\0\x01\0\0\0\x017;CSELECT 1\0;ZI",
@@ -133,7 +133,7 @@ pub const POSTGRES: Target = (
 );
 
 pub const STDIO: Target = (
-    |bytes| converse(WORKLOADS, "client.kind = 'stdio'\nclient.command = 'client'", bytes),
+    |bytes| run_client(WORKLOADS, "client.kind = 'stdio'\nclient.command = 'client'", bytes),
     || {
         let values = ["1", r#"[["append",1,5],["r",2,[4]]]"#, r#"{"0": 5}"#, "[1,2]"];
         let mut lines = values.map(|value| format!("{{\"outcome\":\"ok\",\"value\":{value}}}\n").into_bytes()).to_vec();
@@ -150,7 +150,7 @@ pub const PROBE: Target = (probe, || {
     responses().into_iter().chain([frame]).collect()
 });
 
-/// What a node prints. The first byte selects a workload.
+/// A node's standard output. The first byte selects a workload.
 pub const MAELSTROM: Target = (maelstrom, || {
     let messages = [
         ("c1", r#""type":"read_ok","in_reply_to":1,"value":1,"messages":[1],"msgs":{"1":[[0,1]]}"#),
@@ -231,7 +231,7 @@ pub fn with_plan(text: &str, use_plan: impl FnOnce(&RunPlan, &[Invocation])) {
 }
 
 /// Sends an operation, passes the reads to the client, and ends the connection.
-pub fn converse(plans: &[&str], common: &str, bytes: &[u8]) {
+pub fn run_client(plans: &[&str], common: &str, bytes: &[u8]) {
     let Some((text, bytes)) = choose(plans, bytes) else { return };
     let endpoints = if common.starts_with("client") { "system.endpoints = ['127.0.0.1:1', '127.0.0.1:2']" } else { "" };
     with_plan(&format!("{endpoints}\n{common}\n{text}"), |plan, invocations| {

@@ -23,7 +23,7 @@ pub const LINE: Target = (line, || {
     texts(&["A=\"$A\" b '${C?}' >d; e\\ f | `g`", "10.0.0.0/24", "p99.9 <= 20ms", "file\tverdict\na\tvalid\n", &lock])
 });
 
-/// Captured packets, and two requests of which the audit forges a third.
+/// Captured packets, and two requests from which the audit forges a third.
 pub const PACKET: Target = (packet, || {
     let packet = b"E\0\0\0\0\0\0\0\0\x06\0\0\x7f\0\0\x01\x7f\0\0\x01\0\x01\0\x02\0\0\0\0\0\0\0\0P\0\0\0\0\0\0\0a";
     vec![packet.into(), b"PUT /a HTTP/1.1\r\nA: b\r\n\r\n\xf5PUT /b HTTP/1.1\r\nContent-Length: 1\r\n\r\n1".into()]

@@ -47,8 +47,8 @@ fn events(file: &[u8], format: Format, portion: usize) {
     let whole = import::read(file, format);
     let parts = import::read_stream(file, format, portion);
     assert_eq!(whole.as_ref().ok().map(text), parts.as_ref().ok().map(text), "{portion} bytes at a time");
-    if let Err(wrong) = &whole {
-        assert!(wrong.at <= file.len() && !wrong.message.is_empty());
+    if let Err(error) = &whole {
+        assert!(error.at <= file.len() && !error.message.is_empty());
     }
     if let Ok(events) = &whole {
         columns(events);

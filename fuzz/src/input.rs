@@ -1,4 +1,4 @@
-//! What targets share: seeds, ways to split an input, and plans to start from.
+//! Helpers for all targets: seed inputs, input splitting and base plans.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -77,7 +77,7 @@ pub fn scratch_file(name: &str, bytes: &[u8]) -> PathBuf {
     path
 }
 
-/// Reads a plan as if it lay beside the data files of the shop example.
+/// Reads a plan as if it were in the shop example's folder, so that its data files resolve.
 pub fn read_plan(text: &str, set: &[(String, String)]) -> Result<RunPlan, String> {
     let name = in_repository("examples/shop/plan.toml").display().to_string();
     let source = PlanSource { name: &name, text, set, seed: Some(1) };

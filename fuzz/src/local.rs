@@ -1,5 +1,5 @@
-//! What a run reads on its own machine: frames at the packet switch, outputs of jobs, files of the
-//! workload `files`, and the paths that `assize serve` is asked for.
+//! Fuzzes local inputs: frames at the packet switch, job outputs, files of the workload `files`,
+//! and request paths of `assize serve`.
 
 #![allow(dead_code)]
 

@@ -23,7 +23,7 @@ mod sandbox;
 mod simulator;
 mod tools;
 
-// The modules of the audit look for these two here.
+// The included audit modules import these as `crate::bytes` and `crate::outcome`.
 use self::audit::{bytes, outcome};
 use input::Target;
 

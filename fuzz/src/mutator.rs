@@ -1,4 +1,4 @@
-//! Mutations. Most inputs are text, and libFuzzer's own rarely write a well-formed extreme number.
+//! A mutator that inserts extreme decimal numbers, which libFuzzer's own mutations rarely produce.
 
 const EXTREMES: &str = "0 1 255 256 65535 65536 2147483648 4294967295 4294967296 9223372036854775807 \
     18446744073709551615 99999999999999999999999 -1 -9223372036854775808 0.000000000001 1e300";

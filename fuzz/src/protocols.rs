@@ -8,7 +8,7 @@ use proto::wire::{self, Frame, FrameKind};
 use proto::{Actor, Address, Context, Input, Now, Out, Output, Parameters, StateMachine, TimerId, Token};
 use registry::PROTOCOLS;
 
-use crate::clients::{converse, with_plan};
+use crate::clients::{run_client, with_plan};
 use crate::input::{Target, choose, numbered, site};
 
 /// Frames as a protocol's client receives them.
@@ -31,7 +31,7 @@ pub const STATE: Target = (state, || {
     tails.chain([proto::kv::Kv::default().snapshot().into(), locks::LockService::default().snapshot().into()]).collect()
 });
 
-/// The fewest that PBFT accepts.
+/// The smallest cluster that PBFT accepts.
 const NODES: usize = 4;
 
 fn plan_of(index: usize) -> String {
@@ -44,7 +44,7 @@ fn plan_of(index: usize) -> String {
 fn frames(bytes: &[u8]) {
     let _ = (wire::open_any(&Bytes::copy_from_slice(bytes)), wire::Hello::decode(bytes));
     let plans: Vec<String> = (0..PROTOCOLS.len()).map(plan_of).collect();
-    converse(&Vec::from_iter(plans.iter().map(String::as_str)), "", bytes);
+    run_client(&Vec::from_iter(plans.iter().map(String::as_str)), "", bytes);
 }
 
 fn message(bytes: &[u8]) {
@@ -88,8 +88,8 @@ fn valid_messages() -> Vec<Vec<u8>> {
     seeds.into_values().collect()
 }
 
-/// Boots servers, lets their first timers elect a leader, and sends them the requests. Returns what
-/// they send.
+/// Boots servers, fires their first timers to elect a leader, and sends them the requests. Returns
+/// all messages that the servers send.
 fn run_cluster(protocol: &str, requests: &[Bytes]) -> Vec<Bytes> {
     let protocol = registry::find_protocol(protocol).unwrap();
     let (mut rng, mut outs) = (Seed(1).rng(), Vec::from_iter((0..NODES).map(|_| Out::new())));
@@ -109,7 +109,7 @@ fn run_cluster(protocol: &str, requests: &[Bytes]) -> Vec<Bytes> {
     cluster.sent
 }
 
-/// Servers with a network and disks that take no time. The simulator passes no encoded messages.
+/// Servers with zero-latency network and disks. Unlike the simulator, it passes encoded messages.
 struct FuzzCluster {
     servers: Vec<Box<dyn Actor<Message = Bytes>>>,
     outs: Vec<Out<Bytes>>,
@@ -127,7 +127,7 @@ impl FuzzCluster {
         self.deliver([(node, Input::Timer(TimerId(timer)))].into());
     }
 
-    /// Hands over inputs, and all that follow from them.
+    /// Delivers the inputs, and all inputs that they cause.
     fn deliver(&mut self, mut inputs: VecDeque<(usize, Input<Bytes>)>) {
         (0..NODES).for_each(|node| self.collect(node, &mut inputs));
         while let Some((node, input)) = inputs.pop_front() {

@@ -1,4 +1,4 @@
-//! What runs and nodes leave on disk.
+//! Fuzzes the files that runs and nodes write.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,7 +46,7 @@ pub const CHECKPOINTS: Target = (checkpoints, || texts(&["1000 n1 n2\n1 a 1f\n3 
 
 const SMALL_SEGMENTS: LogOptions = LogOptions { segment_size: 4096 };
 
-/// The files that the analysis reads of two simulated runs: folder, path and content.
+/// The input files of the analysis for two simulated runs: run folder, path and content.
 static RUN_FILES: LazyLock<Vec<(PathBuf, PathBuf, Vec<u8>)>> = LazyLock::new(|| {
     let of_run = |workload: &str| {
         let plan = valid_plan(&format!(

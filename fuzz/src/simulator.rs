@@ -21,21 +21,21 @@ pub const SCRIPT: Target = (script, || {
     ["protocols", "crates/sim/testdata"].iter().flat_map(|folder| files(folder, ".txt")).map(commands).collect()
 });
 
-/// A protocol whose simulations end soon. A valid input may ask for hours, or for many nodes.
-struct BriefSubject<'a> {
+/// A protocol with a wall-clock limit, because a valid input may specify hours or many nodes.
+struct TimeLimitedSubject<'a> {
     protocol: &'a str,
     end: Instant,
 }
 
-fn brief(protocol: &str) -> BriefSubject<'_> {
-    BriefSubject { protocol, end: Instant::now() + Duration::from_millis(200) }
+fn time_limited(protocol: &str) -> TimeLimitedSubject<'_> {
+    TimeLimitedSubject { protocol, end: Instant::now() + Duration::from_millis(200) }
 }
 
-impl SearchSubject for BriefSubject<'_> {
+impl SearchSubject for TimeLimitedSubject<'_> {
     fn world(&self, case: &Case, options: Options) -> Result<World, String> {
         let end = self.end;
         let protocol = registry::find_protocol(self.protocol).filter(|_| case.nodes < 10 && Instant::now() < end);
-        // The world looks at the time when it checks for a livelock.
+        // The deadline is tested at each livelock check, so make those frequent.
         let options = Options { livelock: (100, Duration::ZERO), ..options };
         let mut world = protocol.ok_or("unknown or too large")?.world(case, options)?;
         world.end_when(Arc::new(move || Instant::now() > end));
@@ -51,7 +51,7 @@ fn case(bytes: &[u8]) -> Option<()> {
     let file: serde_json::Value = serde_json::from_slice(bytes).ok()?;
     let case: Case = serde_json::from_value(file["case"].clone()).ok()?;
     case.validate().ok()?;
-    case.run(&brief(file["specimen"].as_str()?), Transcript::Kinds).ok().map(drop)
+    case.run(&time_limited(file["specimen"].as_str()?), Transcript::Kinds).ok().map(drop)
 }
 
 fn recording(bytes: &[u8]) {
@@ -61,7 +61,7 @@ fn recording(bytes: &[u8]) {
 }
 
 fn script(bytes: &[u8]) {
-    let subject = brief("raft-kv");
+    let subject = time_limited("raft-kv");
     let build = |cluster: &sim::script::ClusterSpec| {
         let mut case = Case::draw(1, &Scope::default(), &subject);
         (case.nodes, case.parameters) = (cluster.nodes, cluster.parameters.clone());

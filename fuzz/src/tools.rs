@@ -1,4 +1,4 @@
-//! Compose files, suites, arguments of commands, and what programs print.
+//! Fuzzes Compose files, suites, command-line arguments and program output.
 
 use crate::input::{Target, files, scratch_file, texts, with_text};
 
@@ -9,7 +9,7 @@ mod condition;
 #[path = "../../crates/cli/src/over.rs"]
 mod over;
 
-/// What `docker compose config` prints, through to the draft of a plan.
+/// The output of `docker compose config`, from which a plan is drafted.
 pub const COMPOSE: Target = (
     |bytes| with_text(bytes, compose_system::draft_from_config),
     || {

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{error_at, output, root, step, text, write};
 
-/// What the README and the docs link to, and what their commands need beside the binary.
+/// The files that the README and the docs link to, or that their commands need.
 const TREES: &[&str] = &["docs", "plans", "products", "examples"];
 const TEXTS: &[&str] = &[
     "README.md",

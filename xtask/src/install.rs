@@ -59,7 +59,7 @@ pub fn missing() -> Vec<(&'static str, &'static str)> {
     NEEDS.iter().copied().filter(|(program, _)| !on_path(program)).collect()
 }
 
-/// While it lives, installing a package starts no service: a distribution's own etcd would take the
+/// A guard that stops package installs from starting services: a distribution's etcd would take the
 /// default port.
 struct NoServices(Option<&'static Path>);
 

@@ -84,7 +84,7 @@ impl ActiveCommandFault {
 impl Drop for ActiveCommandFault {
     fn drop(&mut self) {
         self.in_force.clear();
-        // A heal that fails stays stored, and the command line reports that.
+        // A failed heal stays stored, and the command line reports that.
         self.threads.drain(..).for_each(|thread| drop(thread.join()));
     }
 }

@@ -13,7 +13,7 @@ use crate::deployment::poll_ready;
 use crate::nodes::RemoteNodes;
 use crate::protocol::{FetchScope, ProcessAction, Request};
 
-/// What the C library, the shell, Python, Node and Java print about a file that was not copied.
+/// The "file not found" messages of the C library, the shell, Python, Node and Java.
 const MISSING_FILE: [&str; 5] =
     ["No such file", "can't cd", "No module named", "Cannot find module", "ClassNotFoundException"];
 

@@ -16,7 +16,7 @@ use std::time::Instant;
 
 use sim::exhaust::{Limits, Model, Order, search};
 
-/// Name, states and how to count them: unique and generated.
+/// A name, the expected unique states, and a search that returns `(unique, generated)` states.
 type Case = (&'static str, u64, fn() -> (u64, u64));
 
 const CASES: &[Case] = &[
@@ -33,7 +33,7 @@ const CASES: &[Case] = &[
     ("paxos 3, assize, 2 threads", 1_194_428, || ours(&paxos::three_servers(3), Order::Breadth, 2)),
 ];
 
-/// Every order of steps is tried, as the other does.
+/// Searches without partial-order reduction, like stateright.
 fn ours(model: &impl Model, order: Order, threads: usize) -> (u64, u64) {
     count(model, &Limits { order, threads, reduce: false, ..Limits::default() })
 }
@@ -68,11 +68,11 @@ fn main() {
 }
 
 fn run((name, expected, count): &Case) {
-    let (begun, idle) = (Instant::now(), memory());
+    let (start, idle) = (Instant::now(), peak_memory());
     let (unique, generated) = count();
-    let (cpu, wall) = (cpu_seconds(), begun.elapsed().as_secs_f64());
+    let (cpu, wall) = (cpu_seconds(), start.elapsed().as_secs_f64());
     assert_eq!(unique, *expected, "{name}");
-    let bytes = (memory() - idle) as f64 / unique as f64;
+    let bytes = (peak_memory() - idle) as f64 / unique as f64;
     println!("{name} | {unique} | {generated} | {cpu:.2} | {wall:.2} | {:.0} | {bytes:.0}", generated as f64 / cpu);
 }
 
@@ -84,8 +84,8 @@ fn cpu_seconds() -> f64 {
     (ticks(11) + ticks(12)) / 100.0
 }
 
-/// The most memory that this process has occupied, in bytes.
-fn memory() -> u64 {
+/// The peak resident memory of this process, in bytes.
+fn peak_memory() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
     let line = status.lines().find(|line| line.starts_with("VmHWM")).expect("Linux has it");
     line.split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok()).expect("a number") * 1024

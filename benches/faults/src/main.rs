@@ -24,17 +24,17 @@ const ROUNDS: u64 = 5;
 const SECONDS: u64 = 120;
 const RUNS: u64 = 16;
 
-/// What happened in a run.
+/// The counters and the trace hash of a run.
 #[derive(Clone, Copy, Default)]
-struct Tally {
+struct RunCounts {
     events: u64,
     messages: u64,
     committed: u64,
     hash: u64,
 }
 
-impl AddAssign for Tally {
-    fn add_assign(&mut self, other: Tally) {
+impl AddAssign for RunCounts {
+    fn add_assign(&mut self, other: RunCounts) {
         self.events += other.events;
         self.messages += other.messages;
         self.committed += other.committed;
@@ -42,7 +42,7 @@ impl AddAssign for Tally {
     }
 }
 
-type Run = fn(usize, u64) -> Tally;
+type Run = fn(usize, u64) -> RunCounts;
 
 const SYSTEMS: [(&str, Run); 3] = [
     ("raft-rs, two invariants", |nodes, seed| peer::run(nodes, seed, SECONDS)),
@@ -58,15 +58,15 @@ fn main() {
         "per CPU-second:                          simulated s   events  | per simulated s:  events  messages  committed"
     );
     for nodes in [3, 5] {
-        let mut best = vec![(f64::MAX, Tally::default()); systems.len()];
+        let mut best = vec![(f64::MAX, RunCounts::default()); systems.len()];
         for _ in 0..ROUNDS {
             for ((_, run), best) in systems.iter().zip(&mut best) {
-                let (before, mut sum) = (cpu_seconds(), Tally::default());
+                let (before, mut sum) = (cpu_seconds(), RunCounts::default());
                 (0..RUNS).for_each(|seed| sum += run(nodes, seed));
                 *best = (best.0.min(cpu_seconds() - before), sum);
             }
         }
-        for ((name, _), (spent, Tally { events, messages, committed, hash })) in systems.iter().zip(best) {
+        for ((name, _), (spent, RunCounts { events, messages, committed, hash })) in systems.iter().zip(best) {
             let simulated = (SECONDS * RUNS) as f64;
             let each = |count: u64| count as f64 / simulated;
             let (pace, rate) = (simulated / spent, events as f64 / spent / 1e6);
@@ -80,8 +80,8 @@ fn main() {
     }
 }
 
-/// Lets the allocator keep what a run frees for the next one: else the kernel's work would be
-/// measured, too.
+/// Stops the allocator from returning freed memory to the kernel, so that later runs do not measure
+/// page faults.
 fn keep_memory() {
     // SAFETY: this only sets numbers, and no other thread runs yet.
     let kept = unsafe { libc::mallopt(libc::M_TRIM_THRESHOLD, i32::MAX) & libc::mallopt(libc::M_TOP_PAD, 64 << 20) };

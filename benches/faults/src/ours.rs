@@ -12,14 +12,14 @@ use proto::{
 };
 use sim::{FaultMix, Network, Options, World};
 
-use crate::Tally;
+use crate::RunCounts;
 
 /// How long a leader waits before it proposes again.
-const PAUSE: Duration = Duration::from_millis(5);
+const PROPOSE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs a cluster for `seconds` of simulated time. It checks the two invariants of the baseline, or
 /// `all` of Raft's.
-pub fn run(nodes: usize, seed: u64, seconds: u64, all: bool) -> Tally {
+pub fn run(nodes: usize, seed: u64, seconds: u64, all: bool) -> RunCounts {
     let settings = Settings {
         heartbeat: Duration::from_millis(30),
         election_timeout: Duration::from_millis(100)..=Duration::from_millis(200),
@@ -33,7 +33,7 @@ pub fn run(nodes: usize, seed: u64, seconds: u64, all: bool) -> Tally {
     world.run_for(Duration::from_secs(seconds)).unwrap_or_else(|violation| panic!("{violation}"));
     let commit = |node| world.server::<Cluster>(node).map_or(0, |server| server.replica.commit());
     let committed = NodeId::all(nodes).map(commit).max().unwrap_or(0);
-    Tally { events: world.events(), messages: world.messages(), committed, hash: world.trace_hash() }
+    RunCounts { events: world.events(), messages: world.messages(), committed, hash: world.trace_hash() }
 }
 
 /// A cluster whose leaders propose by themselves.
@@ -42,14 +42,14 @@ struct Cluster {
     all: bool,
 }
 
-/// A server that proposes every 5 ms for as long as it thinks that it leads.
+/// A server that proposes every 5 ms while it believes that it is the leader.
 struct Proposer {
     replica: Replica<Sum>,
-    proposes: bool,
+    timer_set: bool,
     number: u64,
 }
 
-/// Not one of Raft's own.
+/// A timer id that Raft does not use.
 const PROPOSE: TimerId = TimerId(9);
 
 /// The recipient of replies. No such client exists.
@@ -64,9 +64,9 @@ impl Actor for Proposer {
             Input::Timer(PROPOSE) => self.propose(ctx),
             Input::BatchEnd => {
                 self.replica.step(ctx, Input::BatchEnd);
-                if self.replica.is_leader() && !self.proposes {
-                    self.proposes = true;
-                    ctx.out.set_timer(PROPOSE, PAUSE);
+                if self.replica.is_leader() && !self.timer_set {
+                    self.timer_set = true;
+                    ctx.out.set_timer(PROPOSE, PROPOSE_INTERVAL);
                 }
             }
             input => self.replica.step(ctx, input),
@@ -84,7 +84,7 @@ impl Actor for Proposer {
 
 impl Proposer {
     fn propose(&mut self, ctx: &mut Context<'_, Message>) {
-        self.proposes = false;
+        self.timer_set = false;
         if self.replica.is_leader() {
             self.number += 1;
             let value = Bytes::copy_from_slice([self.number.to_le_bytes(); 2].as_flattened());
@@ -100,7 +100,7 @@ impl Protocol for Cluster {
     type Client = <Raft<Sum> as Protocol>::Client;
 
     fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Proposer {
-        Proposer { replica: self.raft.boot(me, disk, ctx), proposes: false, number: ctx.now.wall.0 }
+        Proposer { replica: self.raft.boot(me, disk, ctx), timer_set: false, number: ctx.now.wall.0 }
     }
 
     fn client(&self, ctx: &mut Context<'_, Message>) -> Self::Client {
@@ -109,16 +109,16 @@ impl Protocol for Cluster {
 
     fn oracles(&self) -> Vec<Box<dyn Oracle<Proposer>>> {
         if !self.all {
-            return vec![Box::new(Rules::default())];
+            return vec![Box::new(TwoInvariants::default())];
         }
-        self.raft.oracles().into_iter().map(|oracle| Box::new(Inner(oracle)) as _).collect()
+        self.raft.oracles().into_iter().map(|oracle| Box::new(ReplicaOracle(oracle)) as _).collect()
     }
 }
 
 /// One of Raft's oracles, applied to the wrapped replica.
-struct Inner(Box<dyn Oracle<Replica<Sum>>>);
+struct ReplicaOracle(Box<dyn Oracle<Replica<Sum>>>);
 
-impl Oracle<Proposer> for Inner {
+impl Oracle<Proposer> for ReplicaOracle {
     fn name(&self) -> &'static str {
         self.0.name()
     }
@@ -132,47 +132,47 @@ impl Oracle<Proposer> for Inner {
     }
 }
 
-/// One leader a term, and one record for each committed entry.
+/// Checks two invariants: one leader per term, and one record per committed index.
 #[derive(Default)]
-struct Rules {
-    /// Who led in each term.
+struct TwoInvariants {
+    /// The leader of each term.
     leaders: StableMap<u64, NodeId>,
-    /// By server, the term in which it was seen to lead last.
-    led: [u64; 8],
-    /// What was committed, by index.
+    /// For each server, the last term in which it was the leader.
+    leader_terms: [u64; 8],
+    /// The hash of each committed record, by index.
     committed: Vec<u64>,
     /// For each server, how far its log has been checked.
-    seen: [u64; 8],
+    checked: [u64; 8],
 }
 
-impl Rules {
+impl TwoInvariants {
     /// Checks the entries that a server has committed since the last call.
-    fn read(&mut self, node: NodeId, replica: &Replica<Sum>) -> Result<(), String> {
+    fn check_committed(&mut self, node: NodeId, replica: &Replica<Sum>) -> Result<(), String> {
         let commit = replica.commit();
-        let seen = std::mem::replace(&mut self.seen[node.index()], commit);
-        let mut index = seen.max(replica.log().base()) + 1;
+        let checked = std::mem::replace(&mut self.checked[node.index()], commit);
+        let mut index = checked.max(replica.log().base()) + 1;
         while index <= commit
             && let Some(batch) = replica.log().batch(index)
         {
             for record in batch.iter().take((commit + 1 - index) as usize) {
-                self.note(index, digest(0, record))?;
+                self.check_record(index, digest(0, record))?;
                 index += 1;
             }
         }
         Ok(())
     }
 
-    fn note(&mut self, index: u64, record: u64) -> Result<(), String> {
-        let place = index as usize;
-        if place >= self.committed.len() {
-            self.committed.resize(place + 1, 0);
+    fn check_record(&mut self, index: u64, record: u64) -> Result<(), String> {
+        let slot = index as usize;
+        if slot >= self.committed.len() {
+            self.committed.resize(slot + 1, 0);
         }
-        let known = std::mem::replace(&mut self.committed[place], record);
+        let known = std::mem::replace(&mut self.committed[slot], record);
         if known == 0 || known == record { Ok(()) } else { Err(format!("entry {index} was committed twice")) }
     }
 }
 
-impl Oracle<Proposer> for Rules {
+impl Oracle<Proposer> for TwoInvariants {
     fn name(&self) -> &'static str {
         "two-rules"
     }
@@ -181,16 +181,16 @@ impl Oracle<Proposer> for Rules {
     fn after_step(&mut self, _at: Time, node: NodeId, Proposer { replica, .. }: &Proposer) -> Result<(), String> {
         let term = replica.term();
         if replica.is_leader()
-            && std::mem::replace(&mut self.led[node.index()], term) != term
+            && std::mem::replace(&mut self.leader_terms[node.index()], term) != term
             && *self.leaders.get_or_insert(term, node) != node
         {
             return Err(format!("two leaders in term {term}"));
         }
-        if replica.commit() == self.seen[node.index()] { Ok(()) } else { self.read(node, replica) }
+        if replica.commit() == self.checked[node.index()] { Ok(()) } else { self.check_committed(node, replica) }
     }
 }
 
-/// Of all values that were applied, in order.
+/// A state machine that hashes all applied values in order.
 #[derive(Clone, Default)]
 struct Sum(u64);
 
@@ -228,8 +228,7 @@ impl Service for Sum {
     }
 }
 
-/// The words of `bytes` one after another, the last eight bytes once more for what is no whole
-/// word.
+/// Hashes the 8-byte words of `bytes`, then its last eight bytes to cover a partial word.
 #[inline]
 fn digest(start: u64, bytes: &[u8]) -> u64 {
     let words = bytes.as_chunks::<8>().0.iter().chain(bytes.last_chunk::<8>());

@@ -10,7 +10,7 @@ use raft::eraftpb::{Entry, Message};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, StateRole};
 
-use crate::Tally;
+use crate::RunCounts;
 
 const MS: u64 = 1_000_000;
 const TICK: u64 = 10 * MS;
@@ -21,7 +21,7 @@ enum Event {
     Propose,
     Crash,
     Restart(usize),
-    Cut,
+    Partition,
     Heal,
 }
 
@@ -31,32 +31,32 @@ struct Node {
     applied: u64,
 }
 
-struct Loop {
+struct EventLoop {
     rng: Rng,
     now: u64,
-    /// By instant and order of causes; the events themselves stay in `events`, at their slots.
+    /// A min-heap of `(time, sequence number, slot in events)`.
     queue: BinaryHeap<Reverse<(u64, u64, usize)>>,
     events: Vec<Option<Event>>,
     free: Vec<usize>,
     nodes: Vec<Node>,
     /// Which nodes are on the far side of a partition: a bit each.
     far: u64,
-    /// Who led in each term.
+    /// The leader of each term.
     leaders: BTreeMap<u64, u64>,
     /// Term and hash of each committed entry, by index.
     committed: Vec<(u64, u64)>,
-    tally: Tally,
+    counts: RunCounts,
     number: u64,
 }
 
 /// Runs a cluster for `seconds` of simulated time.
-pub fn run(nodes: usize, seed: u64, seconds: u64) -> Tally {
-    let mut world = Loop::new(nodes, seed);
+pub fn run(nodes: usize, seed: u64, seconds: u64) -> RunCounts {
+    let mut world = EventLoop::new(nodes, seed);
     while world.now < seconds * 1_000 * MS {
         world.step();
     }
-    world.tally.committed = world.committed.len() as u64;
-    world.tally
+    world.counts.committed = world.committed.len() as u64;
+    world.counts
 }
 
 fn start(id: usize, storage: MemStorage, applied: u64) -> RawNode<MemStorage> {
@@ -74,14 +74,14 @@ fn start(id: usize, storage: MemStorage, applied: u64) -> RawNode<MemStorage> {
     RawNode::new(&config, storage, &slog::Logger::root(slog::Discard, slog::o!())).expect("the configuration is valid")
 }
 
-impl Loop {
-    fn new(nodes: usize, seed: u64) -> Loop {
+impl EventLoop {
+    fn new(nodes: usize, seed: u64) -> EventLoop {
         let voters: Vec<u64> = (1..=nodes as u64).collect();
         let node = |id| {
             let storage = MemStorage::new_with_conf_state((voters.clone(), vec![]));
             Node { raw: start(id, storage, 0), up: true, applied: 0 }
         };
-        let mut world = Loop {
+        let mut world = EventLoop {
             rng: Rng::new(Seed(seed)),
             now: 0,
             queue: BinaryHeap::new(),
@@ -91,13 +91,13 @@ impl Loop {
             far: 0,
             leaders: BTreeMap::new(),
             committed: Vec::new(),
-            tally: Tally::default(),
+            counts: RunCounts::default(),
             number: 0,
         };
         (0..nodes).for_each(|node| world.push(node as u64 * MS, Event::Tick(node)));
         world.push(5 * MS, Event::Propose);
         world.push(2_000 * MS, Event::Crash);
-        world.push(3_000 * MS, Event::Cut);
+        world.push(3_000 * MS, Event::Partition);
         world
     }
 
@@ -118,21 +118,21 @@ impl Loop {
     fn step(&mut self) {
         let Reverse((at, _, slot)) = self.queue.pop().expect("ticks go on");
         self.now = at;
-        self.tally.events += 1;
+        self.counts.events += 1;
         self.free.push(slot);
         match self.events[slot].take().expect("it is queued once") {
             Event::Message(message) => {
                 let to = message.to as usize - 1;
                 if self.nodes[to].up {
                     _ = self.nodes[to].raw.step(*message);
-                    self.look_after(to);
+                    self.process_ready(to);
                 }
             }
             Event::Tick(node) => {
                 self.push(TICK, Event::Tick(node));
                 if self.nodes[node].up {
                     self.nodes[node].raw.tick();
-                    self.look_after(node);
+                    self.process_ready(node);
                 }
             }
             Event::Propose => {
@@ -140,7 +140,7 @@ impl Loop {
                 for node in 0..self.nodes.len() {
                     if self.nodes[node].up && self.nodes[node].raw.raft.state == StateRole::Leader {
                         _ = self.nodes[node].raw.propose(vec![], self.number.to_le_bytes().repeat(2));
-                        self.look_after(node);
+                        self.process_ready(node);
                     }
                 }
             }
@@ -156,19 +156,19 @@ impl Loop {
                 self.nodes[node].raw = start(node, raw.store().clone(), *applied);
                 self.nodes[node].up = true;
             }
-            Event::Cut => {
+            Event::Partition => {
                 self.far = self.rng.below(1 << self.nodes.len());
-                let lasts = self.between(100, 2_000);
-                self.push(lasts * MS, Event::Heal);
-                let next = self.between(lasts, lasts + 4_000);
-                self.push(next * MS, Event::Cut);
+                let duration = self.between(100, 2_000);
+                self.push(duration * MS, Event::Heal);
+                let next = self.between(duration, duration + 4_000);
+                self.push(next * MS, Event::Partition);
             }
             Event::Heal => self.far = 0,
         }
     }
 
     /// Handles a node's output, and checks the invariants.
-    fn look_after(&mut self, node: usize) {
+    fn process_ready(&mut self, node: usize) {
         while self.nodes[node].raw.has_ready() {
             let mut ready = self.nodes[node].raw.ready();
             self.send(ready.take_messages());
@@ -195,7 +195,7 @@ impl Loop {
         }
     }
 
-    /// One (term, value) for each committed index, for ever.
+    /// Applies entries, and checks that a committed index never changes its term or value.
     fn apply(&mut self, node: usize, entries: Vec<Entry>) {
         for entry in entries {
             let value = (entry.term, entry.data.iter().fold(0, |hash, byte| base::mix(hash, u64::from(*byte))));
@@ -209,7 +209,7 @@ impl Loop {
 
     fn send(&mut self, messages: Vec<Message>) {
         for message in messages {
-            self.tally.messages += 1;
+            self.counts.messages += 1;
             let is_cut = (self.far >> (message.from - 1) ^ self.far >> (message.to - 1)) & 1 == 1;
             if is_cut || self.rng.below(100) < 2 {
                 continue;
@@ -224,7 +224,7 @@ impl Loop {
     }
 
     fn latency(&mut self) -> u64 {
-        let most = if self.rng.below(100) == 0 { 200 } else { 10 };
-        self.between(MS, most * MS)
+        let max_ms = if self.rng.below(100) == 0 { 200 } else { 10 };
+        self.between(MS, max_ms * MS)
     }
 }

@@ -10,7 +10,7 @@ use proto::{
     TimerId,
 };
 
-use crate::trio::{self, Trio};
+use crate::rounds::{self, RoundCluster};
 use crate::workload::Digest;
 
 #[derive(Clone, Debug, Default)]
@@ -51,10 +51,10 @@ pub struct Node {
 const ELECTION: TimerId = TimerId(0);
 const HEARTBEAT: TimerId = TimerId(1);
 
-/// The settings are those that a cluster gets if nothing is chosen: the log is cut every 65 536
-/// entries, but for 4 096.
-pub fn start() -> Trio<Node> {
-    Trio::new([0, 1, 2].map(|me| {
+/// Starts a cluster with the default settings: every 65 536 entries, the log is truncated to its
+/// last 4 096.
+pub fn start() -> RoundCluster<Node> {
+    RoundCluster::new([0, 1, 2].map(|me| {
         let (mut rng, mut out) = (Rng::new(Seed(u64::from(me))), Out::new());
         let mut ctx = Context { now: Now::default(), rng: &mut rng, out: &mut out };
         let replica = Replica::boot(NodeId(me), Settings::new(3), RecoveredState::default(), &mut ctx);
@@ -63,27 +63,27 @@ pub fn start() -> Trio<Node> {
 }
 
 impl Node {
-    fn give(&mut self, input: Input<Message>) {
+    fn step(&mut self, input: Input<Message>) {
         let now = Now { monotonic: self.now, wall: self.now };
         self.replica.step(&mut Context { now, rng: &mut self.rng, out: &mut self.out }, input);
     }
 }
 
-impl trio::Node for Node {
+impl rounds::Node for Node {
     type Message = Input<Message>;
 
     fn propose(&mut self, value: Vec<u8>) {
         self.proposed += 1;
         let message = Message::Request { id: self.proposed, here: false, access: Access::Command(value.into()) };
-        self.give(Input::Message { from: Address::Client(0), message });
+        self.step(Input::Message { from: Address::Client(0), message });
     }
 
-    fn hear(&mut self, message: Input<Message>) {
-        self.give(message);
+    fn receive(&mut self, message: Input<Message>) {
+        self.step(message);
     }
 
     fn end_round(&mut self, mut send: impl FnMut(usize, Input<Message>)) {
-        self.give(Input::BatchEnd);
+        self.step(Input::BatchEnd);
         while !self.out.is_empty() {
             let mut written = Barrier::NONE;
             for output in self.out.drain() {
@@ -96,7 +96,7 @@ impl trio::Node for Node {
                 }
             }
             if written > Barrier::NONE {
-                self.give(Input::Durable(written));
+                self.step(Input::Durable(written));
             }
         }
     }
@@ -105,11 +105,11 @@ impl trio::Node for Node {
         let timer = if self.replica.is_leader() { HEARTBEAT } else { ELECTION };
         if self.me == NodeId(0) {
             self.now = self.now + self.replica.settings().heartbeat;
-            self.give(Input::Timer(timer));
+            self.step(Input::Timer(timer));
         }
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.replica.is_leader() && self.replica.commit() > 0
     }
 

@@ -11,7 +11,7 @@ mod assize;
 mod omnipaxos;
 mod openraft;
 mod raft_rs;
-mod trio;
+mod rounds;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Measures and prints all, and says whether ours is ahead everywhere.
+/// Measures and prints every workload. Succeeds only if assize is fastest in all of them.
 fn table() -> ExitCode {
     let mut ahead = true;
     println!("million values per CPU-second, median of {ROUNDS} rounds (least to most)");
@@ -55,7 +55,7 @@ fn table() -> ExitCode {
         println!("{} clients, {} bytes", point.clients, point.size);
         let mut rates: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
         for _ in 0..ROUNDS {
-            SYSTEMS.iter().for_each(|system| rates.entry(system).or_default().push(rate_alone(system, point)));
+            SYSTEMS.iter().for_each(|system| rates.entry(system).or_default().push(rate_in_child(system, point)));
         }
         let mut medians = BTreeMap::new();
         for system in SYSTEMS {
@@ -70,8 +70,8 @@ fn table() -> ExitCode {
     if ahead { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// One measurement in a process of its own: millions a CPU-second.
-fn rate_alone(system: &str, Workload { clients, size }: Workload) -> f64 {
+/// Runs one measurement in a child process. Returns millions of values per CPU-second.
+fn rate_in_child(system: &str, Workload { clients, size }: Workload) -> f64 {
     // About a second: long enough for many log truncations, and for the kernel's CPU clock, which
     // has steps of a few milliseconds.
     let count = match (system, clients) {
@@ -102,7 +102,7 @@ fn measure(system: &str, workload: Workload, count: u64) -> f64 {
     })
 }
 
-/// Millions of values a CPU-second, after a tenth as many to warm up.
+/// Measures millions of values per CPU-second, after a warm-up of `count / 10` values.
 async fn rate(mut system: impl System, workload: Workload, count: u64) -> f64 {
     system.run(workload, count / 10).await;
     let before = cpu_seconds();

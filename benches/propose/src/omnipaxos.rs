@@ -12,7 +12,7 @@ use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
 use omnipaxos_storage::memory_storage::MemoryStorage;
 
-use crate::trio::{self, Trio};
+use crate::rounds::{self, RoundCluster};
 use crate::workload::{Digest, KEEP};
 
 /// A value.
@@ -29,8 +29,8 @@ pub struct Node<B: Clone + Debug> {
     digest: Digest,
 }
 
-pub fn start<B: Clone + Debug + AsRef<[u8]> + From<Vec<u8>>>() -> Trio<Node<B>> {
-    Trio::new([1, 2, 3].map(|pid| {
+pub fn start<B: Clone + Debug + AsRef<[u8]> + From<Vec<u8>>>() -> RoundCluster<Node<B>> {
+    RoundCluster::new([1, 2, 3].map(|pid| {
         let cluster = ClusterConfig { configuration_id: 1, nodes: vec![1, 2, 3], flexible_quorum: None };
         let server = ServerConfig { pid, leader_priority: 3 - pid as u32, ..ServerConfig::default() };
         let paxos = cluster.build_for_server(server, MemoryStorage::default()).expect("the configuration is valid");
@@ -47,22 +47,22 @@ impl<B: Clone + Debug + AsRef<[u8]>> Node<B> {
         for entry in self.paxos.read_decided_suffix(self.digest.applied as usize).into_iter().flatten() {
             let LogEntry::Decided(value) = entry else { continue };
             self.digest.apply(value.0.as_ref());
-            if self.digest.is_cut_due() && self.paxos.get_pid() == 1 {
-                // It refuses if a follower has not come so far: then the next time will do.
+            if self.digest.is_truncation_due() && self.paxos.get_pid() == 1 {
+                // Trimming fails if a follower lags behind; the next trim makes up for it.
                 let _ = self.paxos.trim(Some((self.digest.applied - KEEP) as usize));
             }
         }
     }
 }
 
-impl<B: Clone + Debug + AsRef<[u8]> + From<Vec<u8>>> trio::Node for Node<B> {
+impl<B: Clone + Debug + AsRef<[u8]> + From<Vec<u8>>> rounds::Node for Node<B> {
     type Message = Message<Value<B>>;
 
     fn propose(&mut self, value: Vec<u8>) {
         self.paxos.append(Value(value.into())).expect("it leads");
     }
 
-    fn hear(&mut self, message: Self::Message) {
+    fn receive(&mut self, message: Self::Message) {
         self.paxos.handle_incoming(message);
     }
 
@@ -76,7 +76,7 @@ impl<B: Clone + Debug + AsRef<[u8]> + From<Vec<u8>>> trio::Node for Node<B> {
         self.paxos.tick();
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         let me = self.paxos.get_pid();
         self.paxos.get_current_leader() == Some((me, true))
     }

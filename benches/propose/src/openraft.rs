@@ -25,7 +25,7 @@ use openraft::storage::{
 };
 use openraft::{Config, EntryPayload, SnapshotPolicy};
 
-use crate::workload::{CUT_EVERY, Digest, KEEP, System, Workload, value};
+use crate::workload::{Digest, KEEP, System, TRUNCATE_EVERY, Workload, value};
 
 #[derive(Clone, Debug)]
 pub struct Value(Bytes);
@@ -48,11 +48,11 @@ pub struct Openraft {
     machines: Vec<Machine>,
 }
 
-/// To be called in a `LocalSet`.
+/// Starts the cluster. Must be called in a `LocalSet`.
 pub async fn start() -> Openraft {
     let config = Config {
         max_payload_entries: 4096,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(CUT_EVERY),
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(TRUNCATE_EVERY),
         max_in_snapshot_log_to_keep: KEEP,
         ..Config::default()
     };
@@ -98,7 +98,7 @@ impl System for Openraft {
     }
 }
 
-/// The network: the nodes themselves.
+/// The network: handles of all nodes, which are called directly.
 #[derive(Clone, Default)]
 struct Peers(Rc<RefCell<Vec<Raft>>>);
 
@@ -114,7 +114,7 @@ impl Peer {
     }
 }
 
-fn broken(error: impl std::error::Error + 'static) -> RPCError<Types> {
+fn rpc_error(error: impl std::error::Error + 'static) -> RPCError<Types> {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
@@ -134,7 +134,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        self.raft()?.append_entries(request).await.map_err(broken)
+        self.raft()?.append_entries(request).await.map_err(rpc_error)
     }
 
     async fn vote(
@@ -142,7 +142,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.raft()?.vote(request).await.map_err(broken)
+        self.raft()?.vote(request).await.map_err(rpc_error)
     }
 
     async fn full_snapshot(
@@ -180,15 +180,15 @@ impl RaftLogReader<Types> for LogStore {
         range: RB,
     ) -> Result<Vec<EntryOf<Types>>, io::Error> {
         let log = self.0.borrow();
-        let place = |index: u64| (index.saturating_sub(log.first()) as usize).min(log.entries.len());
+        let offset = |index: u64| (index.saturating_sub(log.first()) as usize).min(log.entries.len());
         let start = match range.start_bound() {
-            Bound::Included(index) => place(*index),
-            Bound::Excluded(index) => place(index + 1),
+            Bound::Included(index) => offset(*index),
+            Bound::Excluded(index) => offset(index + 1),
             Bound::Unbounded => 0,
         };
         let end = match range.end_bound() {
-            Bound::Included(index) => place(index + 1),
-            Bound::Excluded(index) => place(*index),
+            Bound::Included(index) => offset(index + 1),
+            Bound::Excluded(index) => offset(*index),
             Bound::Unbounded => log.entries.len(),
         };
         Ok(log.entries.range(start..end.max(start)).cloned().collect())
@@ -235,9 +235,9 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn purge(&mut self, upto: LogIdOf<Types>) -> Result<(), io::Error> {
         let mut log = self.0.borrow_mut();
-        let gone = (upto.index() + 1).saturating_sub(log.first()) as usize;
-        let gone = gone.min(log.entries.len());
-        log.entries.drain(..gone);
+        let purged = (upto.index() + 1).saturating_sub(log.first()) as usize;
+        let purged = purged.min(log.entries.len());
+        log.entries.drain(..purged);
         log.purged = Some(upto);
         Ok(())
     }

@@ -9,7 +9,7 @@ use raft::eraftpb::Message;
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, StateRole};
 
-use crate::trio::{self, Trio};
+use crate::rounds::{self, RoundCluster};
 use crate::workload::{Digest, KEEP};
 
 pub struct Node {
@@ -18,8 +18,8 @@ pub struct Node {
     digest: Digest,
 }
 
-pub fn start() -> Trio<Node> {
-    Trio::new([1, 2, 3].map(|id| {
+pub fn start() -> RoundCluster<Node> {
+    RoundCluster::new([1, 2, 3].map(|id| {
         let storage = MemStorage::new_with_conf_state((vec![1, 2, 3], vec![]));
         let config = Config {
             batch_append: true,
@@ -37,21 +37,21 @@ impl Node {
     fn apply(&mut self, entries: Vec<raft::eraftpb::Entry>) {
         for entry in entries.iter().filter(|entry| !entry.data.is_empty()) {
             self.digest.apply(&entry.data);
-            if self.digest.is_cut_due() {
+            if self.digest.is_truncation_due() {
                 self.raw.store().wl().compact(entry.index - KEEP).expect("it is applied");
             }
         }
     }
 }
 
-impl trio::Node for Node {
+impl rounds::Node for Node {
     type Message = Message;
 
     fn propose(&mut self, value: Vec<u8>) {
         self.raw.propose(Vec::new(), value).expect("it leads");
     }
 
-    fn hear(&mut self, message: Message) {
+    fn receive(&mut self, message: Message) {
         self.raw.step(message).expect("an honest message");
     }
 
@@ -88,7 +88,7 @@ impl trio::Node for Node {
         }
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.raw.raft.state == StateRole::Leader && self.raw.raft.commit_to_current_term()
     }
 

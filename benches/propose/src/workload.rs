@@ -10,11 +10,11 @@
 use std::future::Future;
 
 /// The number of applied values between log truncations.
-pub const CUT_EVERY: u64 = 65_536;
+pub const TRUNCATE_EVERY: u64 = 65_536;
 /// The number of values that stay in the log.
 pub const KEEP: u64 = 4_096;
 
-/// The requested action.
+/// The parameters of one measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload {
     pub clients: u64,
@@ -22,7 +22,7 @@ pub struct Workload {
     pub size: usize,
 }
 
-/// A system that has been brought up.
+/// A running cluster under test.
 pub trait System {
     /// Lets the clients propose until `count` more values are applied at the leader.
     fn run(&mut self, workload: Workload, count: u64) -> impl Future<Output = ()>;
@@ -33,7 +33,7 @@ pub trait System {
 
 /// A state machine that is an order-sensitive hash of the numbers and sizes of its values.
 ///
-/// Cheap on purpose: what is measured is how values get here.
+/// It is cheap, so that the benchmark measures replication alone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digest {
     pub applied: u64,
@@ -47,9 +47,9 @@ impl Digest {
         self.hash = base::mix(self.hash, number ^ (value.len() as u64) << 48);
     }
 
-    /// Whether it is time to cut the log.
-    pub fn is_cut_due(&self) -> bool {
-        self.applied.is_multiple_of(CUT_EVERY)
+    /// Whether the log should be truncated now.
+    pub fn is_truncation_due(&self) -> bool {
+        self.applied.is_multiple_of(TRUNCATE_EVERY)
     }
 }
 

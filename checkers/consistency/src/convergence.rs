@@ -32,7 +32,7 @@ fn decide(history: &History, options: &Options) -> Report {
     if final_reads.is_empty() {
         return Report { verdict: Verdict::unknown("no read was invoked after all writing had ended"), ..report };
     }
-    let mut violations: BTreeMap<u32, Explain<'_>> = BTreeMap::new();
+    let mut violations: BTreeMap<u32, LazyAnomaly<'_>> = BTreeMap::new();
     let mut first_reads: BTreeMap<u32, usize> = BTreeMap::new();
     for i in final_reads {
         let key = columns.key[i];
@@ -58,7 +58,7 @@ fn is_read(columns: &Columns, i: usize) -> bool {
 }
 
 /// Explains an anomaly lazily, because only a few are shown.
-type Explain<'a> = Box<dyn FnOnce() -> Anomaly + 'a>;
+type LazyAnomaly<'a> = Box<dyn FnOnce() -> Anomaly + 'a>;
 
 /// The writes of one value.
 #[derive(Clone, Copy)]
@@ -118,7 +118,7 @@ impl KeyWrites {
         history: &'a History,
         i: usize,
         first_reads: &mut BTreeMap<u32, usize>,
-    ) -> Option<Explain<'a>> {
+    ) -> Option<LazyAnomaly<'a>> {
         let columns = &history.operations;
         let (key, value) = (columns.key[i], columns.result[i]);
         let written = self.written.get(&(key, value)).copied();

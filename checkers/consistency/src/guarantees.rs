@@ -53,37 +53,37 @@ impl<T: Copy + Default> SessionTable<T> {
     }
 }
 
-/// A *lane* is the sequence of one process's writes to one key.
-pub(super) struct Lanes {
-    /// The lane of each write.
-    pub of: Vec<u32>,
-    /// The next write in its lane, or [`NONE`].
+/// Groups the writes into *write sequences*: the writes of one process to one key, in order.
+pub(super) struct WriteSequences {
+    /// For each write, the index of its sequence.
+    pub id: Vec<u32>,
+    /// For each write, the next write of its sequence, or [`NONE`].
     pub next: Vec<u32>,
-    /// The first write of each lane.
+    /// The first write of each sequence.
     pub first: Vec<u32>,
 }
 
-impl Lanes {
+impl WriteSequences {
     /// Linear.
-    pub fn from_sessions(sessions: &Sessions, by_session: &BySession) -> Lanes {
-        let mut lanes = Lanes { of: vec![NONE; sessions.len()], next: vec![NONE; sessions.len()], first: Vec::new() };
+    pub fn from_sessions(sessions: &Sessions, by_session: &BySession) -> WriteSequences {
+        let mut writes = Self { id: vec![NONE; sessions.len()], next: vec![NONE; sessions.len()], first: Vec::new() };
         let mut latest: SessionTable<u32> = SessionTable::new(sessions.keys);
         for (session, ops) in by_session.iter() {
             for &op in ops.iter().filter(|op| sessions.writes[**op as usize]) {
                 let key = sessions.key[op as usize];
-                lanes.of[op as usize] = match latest.get(session, key) {
+                writes.id[op as usize] = match latest.get(session, key) {
                     Some(previous) => {
-                        lanes.next[previous as usize] = op;
-                        lanes.of[previous as usize]
+                        writes.next[previous as usize] = op;
+                        writes.id[previous as usize]
                     }
                     None => {
-                        lanes.first.push(op);
-                        lanes.first.len() as u32 - 1
+                        writes.first.push(op);
+                        writes.first.len() as u32 - 1
                     }
                 };
                 latest.set(session, key, op);
             }
         }
-        lanes
+        writes
     }
 }

@@ -58,7 +58,7 @@ use clocks::{Edges, Graph};
 use reads_from::{Refute, SessionVerdict, resolve};
 use sessions::Sessions;
 
-/// The search budget while shrinking. An operation stays if the rest is hard to decide without it.
+/// The search budget while shrinking. An operation is kept if the check without it runs out.
 const SHRINK_BUDGET: usize = 20_000;
 /// The largest history for which a recheck builds a proof when the checker found no order. That
 /// costs more than the check itself, up to 4 µs per operation.

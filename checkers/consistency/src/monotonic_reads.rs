@@ -5,12 +5,12 @@ use check_types::Limit;
 use super::check_patterns;
 use super::clocks::Reason;
 use super::counterexample::{Argument, Refutation};
-use super::guarantees::{BySession, Lanes, SessionTable};
+use super::guarantees::{BySession, SessionTable, WriteSequences};
 use super::sessions::{INITIAL, NONE, Sessions};
 use crate::model::Model;
 
-/// Monotonic reads (a session guarantee): what is visible to a read stays visible to the later ones
-/// of its process. Linear; exact where values are unique.
+/// Monotonic reads (a session guarantee): a write that is visible to a read stays visible to later
+/// reads of the same process. Linear; exact where values are unique.
 pub static MONOTONIC_READS: Model = Model {
     name: "monotonic-reads",
     summary: "no process reads a version again that it has seen replaced, or one that its writer wrote earlier",
@@ -19,22 +19,22 @@ pub static MONOTONIC_READS: Model = Model {
 
 fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
     let by_session = BySession::from_sessions(sessions);
-    let lanes = Lanes::from_sessions(sessions, &by_session);
-    // The last read of each key that saw a write, and the read that saw each lane's newest write.
-    let mut last: SessionTable<u32> = SessionTable::new(sessions.keys);
-    let mut newest: SessionTable<u32> = SessionTable::new(lanes.first.len());
+    let writes = WriteSequences::from_sessions(sessions, &by_session);
+    // The latest non-initial read of each key, and the latest read from each write sequence.
+    let mut last_read: SessionTable<u32> = SessionTable::new(sessions.keys);
+    let mut newest: SessionTable<u32> = SessionTable::new(writes.first.len());
     for (session, ops) in by_session.iter() {
         for &op in ops.iter().filter(|op| sessions.from[**op as usize] != NONE) {
             let (key, from) = (sessions.key[op as usize], sessions.from[op as usize]);
-            let before = last.get(session, key);
+            let before = last_read.get(session, key);
             if from == INITIAL {
                 let Some(before) = before else { continue };
                 let text = "{0} found a value, and later {1} found nothing.";
                 return Ok(Some(violation(Argument::new(text, vec![before, op]))));
             }
-            let lane = lanes.of[from as usize];
+            let sequence = writes.id[from as usize];
             let other_read = before.filter(|before| sessions.from[*before as usize] != from);
-            if let Some((other_read, newer)) = other_read.zip(newest.get(session, lane)) {
+            if let Some((other_read, newer)) = other_read.zip(newest.get(session, sequence)) {
                 let seen = sessions.from[newer as usize];
                 if seen == from {
                     let text = "{0} and {2} saw the same value, but {1} between them another: so each would have to replace the other.";
@@ -45,8 +45,8 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
                     return Ok(Some(violation(Argument::new(text, vec![newer, seen, op, from]))));
                 }
             }
-            last.set(session, key, op);
-            newest.set(session, lane, op);
+            last_read.set(session, key, op);
+            newest.set(session, sequence, op);
         }
     }
     Ok(None)

@@ -6,7 +6,7 @@ use check_types::Limit;
 use super::check_patterns;
 use super::clocks::Reason;
 use super::counterexample::{Argument, Refutation};
-use super::guarantees::{BySession, Lanes, SessionTable};
+use super::guarantees::{BySession, SessionTable, WriteSequences};
 use super::sessions::{INITIAL, NONE, Sessions};
 use crate::model::Model;
 
@@ -20,18 +20,18 @@ pub static MONOTONIC_WRITES: Model = Model {
 
 fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
     let by_session = BySession::from_sessions(sessions);
-    let lanes = Lanes::from_sessions(sessions, &by_session);
-    let mut lanes_of_key: Vec<Vec<u32>> = vec![Vec::new(); sessions.keys];
-    lanes.first.iter().for_each(|first| lanes_of_key[sessions.key[*first as usize] as usize].push(*first));
+    let writes = WriteSequences::from_sessions(sessions, &by_session);
+    let mut first_writes: Vec<Vec<u32>> = vec![Vec::new(); sessions.keys];
+    writes.first.iter().for_each(|first| first_writes[sessions.key[*first as usize] as usize].push(*first));
     let mut view = View { sessions, seen: SessionTable::new(sessions.sessions), advances: Vec::new() };
-    let mut last: SessionTable<u32> = SessionTable::new(sessions.keys);
+    let mut last_read: SessionTable<u32> = SessionTable::new(sessions.keys);
     for (session, ops) in by_session.iter() {
         view.advances.clear();
         for &op in ops.iter().filter(|op| sessions.from[**op as usize] != NONE) {
             let (key, from) = (sessions.key[op as usize], sessions.from[op as usize]);
-            let before = last.get(session, key);
+            let before = last_read.get(session, key);
             if from == INITIAL {
-                let firsts = lanes_of_key[key as usize].iter();
+                let firsts = first_writes[key as usize].iter();
                 let missed = firsts.filter_map(|first| Some((*first, view.revealing_read(session, *first)?))).next();
                 if let Some((first, revealing)) = missed {
                     let text = "{0} showed {1}, so {2} was there, too; but later {3} found nothing.";
@@ -40,7 +40,7 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
                 }
                 continue;
             }
-            let newer = lanes.next[from as usize];
+            let newer = writes.next[from as usize];
             if newer != NONE
                 && let Some(revealing) = view.revealing_read(session, newer)
             {
@@ -56,7 +56,7 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
                 return Ok(Some(violation(Argument::new(text, ops))));
             }
             view.record_read(session, op);
-            last.set(session, key, op);
+            last_read.set(session, key, op);
         }
     }
     Ok(None)
@@ -69,7 +69,7 @@ fn violation(argument: Argument) -> Refutation {
 /// How much of each process's writes one process has seen so far.
 struct View<'a> {
     sessions: &'a Sessions,
-    /// Per writing session: its last index in `advances`, plus 1.
+    /// Per writing session: the index of its latest entry in `advances`.
     seen: SessionTable<u32>,
     /// Linked lists of the reads that saw further into a session: the read, and the previous entry.
     advances: Vec<(u32, u32)>,
@@ -86,7 +86,7 @@ impl View<'_> {
         }
     }
 
-    /// The first read that showed this write or a later one of its process.
+    /// The first read of `session` that returned `write` or a later write of the same writer.
     fn revealing_read(&self, session: u32, write: u32) -> Option<u32> {
         let mut index = self.seen.get(session, self.sessions.session[write as usize])?;
         let mut found = None;

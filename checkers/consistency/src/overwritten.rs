@@ -28,7 +28,7 @@ impl Cursors {
         Cursors { width, heads: table(), tails: table(), next: vec![NONE; operations], slots: table(), seen: vec![] }
     }
 
-    /// Adds a write, after all that precede it.
+    /// Adds a write. Writes must be added in topological order.
     pub fn add(&mut self, key: usize, clocks: &Clocks, write: u32) {
         let index = key * self.width + clocks.chain[write as usize] as usize;
         match std::mem::replace(&mut self.tails[index], write) {
@@ -66,8 +66,8 @@ impl Cursors {
     }
 }
 
-/// For every read in scope, calls `found(read, over)` with each chain's last write of the key in
-/// the read's past, unless the read returned it. Stops at the first `Some`. `O(n k)`.
+/// For every read in scope, calls `on_overwrite(read, write)` with each chain's last write of the
+/// key in the read's past, unless the read returned it. Stops at the first `Some`. `O(n k)`.
 pub(super) fn overwritten<T>(
     graph: &Graph<'_>,
     clocks: &Clocks,
@@ -97,7 +97,7 @@ pub(super) fn overwritten<T>(
     None
 }
 
-/// For every read, calls `found(read, write)` with each chain's first write that follows the one
+/// For every read, calls `on_edge(read, write)` with each chain's first write that follows the one
 /// that was read, unless the read already precedes it. `O(n k)` plus the calls.
 pub(super) fn must_precede(graph: &Graph<'_>, clocks: &Clocks, order: &[u32], mut on_edge: impl FnMut(u32, u32)) {
     let sessions = graph.sessions;
@@ -117,7 +117,7 @@ pub(super) fn must_precede(graph: &Graph<'_>, clocks: &Clocks, order: &[u32], mu
             let unordered = reads.iter().filter(|&&read| read != op && !clocks.ordered(read, op));
             unordered.for_each(|&read| on_edge(read, op));
         };
-        // Nothing before this one in its chain replaced the initial value.
+        // The chain's first write to the key must follow all reads of the initial value.
         if cursors.heads[key * cursors.width + clocks.chain[op as usize] as usize] == NONE {
             order_readers_first(readers.to(initial(key as u32)));
         }

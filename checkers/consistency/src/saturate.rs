@@ -16,7 +16,7 @@ use super::sessions::{INITIAL, NONE};
 /// The rules to apply.
 #[derive(Clone, Copy)]
 pub(super) struct Rules {
-    /// Whose reads *before* is applied to: one session's, or all.
+    /// The session whose reads the *before* rule applies to, or all sessions.
     pub reader: Option<u32>,
     /// Whether *after* is applied, too.
     pub one_order: bool,

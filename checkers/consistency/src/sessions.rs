@@ -90,7 +90,7 @@ impl Sessions {
         }
     }
 
-    /// These operations and all whose values they may have seen, ascending.
+    /// These operations plus every write that they may have read from, ascending.
     pub fn closed(&self, ops: &[u32]) -> Vec<u32> {
         let (mut kept, mut observed) = (BTreeSet::new(), BTreeSet::new());
         let mut worklist = ops.to_vec();
@@ -265,12 +265,12 @@ struct SessionBuilder<'a> {
     writers: Writers,
     /// By history index: whether a mutation with unknown outcome took effect, may have, or is
     /// unobserved.
-    pending: BTreeMap<u32, Pending>,
+    pending: BTreeMap<u32, Status>,
     thin_air: ThinAir,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Pending {
+enum Status {
     Unseen,
     Optional,
     Happened,
@@ -313,13 +313,13 @@ impl<'a> SessionBuilder<'a> {
     fn find_pending(&mut self) {
         let columns = self.columns;
         let is_pending = |i: &usize| columns.outcome[*i] == Outcome::Info && columns.function[*i].is_mutation();
-        self.pending = (0..columns.len()).filter(is_pending).map(|i| (i as u32, Pending::Unseen)).collect();
+        self.pending = (0..columns.len()).filter(is_pending).map(|i| (i as u32, Status::Unseen)).collect();
         if self.pending.is_empty() {
             return;
         }
         let mut marks = Vec::new();
         for i in (0..columns.len()).filter(|&i| columns.outcome[i] != Outcome::Info) {
-            self.mark_sources(i, Pending::Happened, &mut marks);
+            self.mark_sources(i, Status::Happened, &mut marks);
             while let Some((writer, certainty)) = marks.pop() {
                 let Some(recorded) = self.pending.get_mut(&writer).filter(|recorded| **recorded < certainty) else {
                     continue;
@@ -331,7 +331,7 @@ impl<'a> SessionBuilder<'a> {
     }
 
     /// Queues the writes that operation `i` saw or may have seen, given how certainly `i` happened.
-    fn mark_sources(&self, i: usize, certainty: Pending, marks: &mut Vec<(u32, Pending)>) {
+    fn mark_sources(&self, i: usize, certainty: Status, marks: &mut Vec<(u32, Status)>) {
         let Some((observation, _)) = effect(self.columns, i) else { return };
         match self.source_of(i, observation) {
             ReadSource::Nothing | ReadSource::ThinAir | ReadSource::Of(INITIAL) => {}
@@ -342,9 +342,8 @@ impl<'a> SessionBuilder<'a> {
                     let w = *writer as usize;
                     self.columns.key[w] == key && w != i && shows(observation, self.columns.argument[w])
                 };
-                marks.extend(
-                    self.pending.keys().copied().filter(is_candidate).map(|writer| (writer, Pending::Optional)),
-                );
+                marks
+                    .extend(self.pending.keys().copied().filter(is_candidate).map(|writer| (writer, Status::Optional)));
             }
         }
     }
@@ -367,8 +366,8 @@ impl<'a> SessionBuilder<'a> {
             if columns.outcome[i] == Outcome::Info {
                 *session = NONE;
             }
-            let pending = self.pending.get(&(i as u32)).copied().unwrap_or(Pending::Happened);
-            let Some((observation, sets)) = effect(columns, i).filter(|_| pending != Pending::Unseen) else { continue };
+            let pending = self.pending.get(&(i as u32)).copied().unwrap_or(Status::Happened);
+            let Some((observation, sets)) = effect(columns, i).filter(|_| pending != Status::Unseen) else { continue };
             let op = sessions.len() as u32;
             let from = match self.source_of(i, observation) {
                 ReadSource::Nothing => NONE,

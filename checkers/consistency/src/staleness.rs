@@ -69,7 +69,7 @@ pub fn staleness(history: &History) -> Result<Staleness, String> {
             worst.time_ns = high;
             time_witness = Some((key, [clusters[pair.0], clusters[pair.1]]));
         }
-        missed(columns, &by_key[&key], &clusters, &mut worst);
+        count_missed_writes(columns, &by_key[&key], &clusters, &mut worst);
     }
     worst.time_witness = time_witness.map_or(Vec::new(), |(key, pair)| witness(columns, key, &pair));
     Ok(worst)
@@ -212,7 +212,7 @@ pub(super) fn clusters(history: &History) -> Result<BTreeMap<u32, Vec<Cluster>>,
 fn conflict(clusters: &[Cluster], slack: u64) -> Option<(usize, usize)> {
     let zone = |(i, c): (usize, &Cluster)| {
         let (first, latest) = (c.first, c.written.max(c.read.saturating_sub(slack)));
-        // The initial value comes before everything, also before what began at the first instant.
+        // The initial value precedes every operation, even one invoked at time 0.
         (first.min(latest), c.value != NIL, first < latest, first.max(latest), i)
     };
     let mut zones: Vec<(u64, bool, bool, u64, usize)> = clusters.iter().enumerate().map(zone).collect();
@@ -248,8 +248,8 @@ pub(super) fn witness(columns: &Columns, key: u32, clusters: &[Cluster]) -> Vec<
     witness.into_iter().map(|i| i as u32).collect()
 }
 
-/// Among the `answered` operations of a key, the read that missed the most writes. `O(n log n)`.
-fn missed(columns: &Columns, answered: &[usize], clusters: &[Cluster], worst: &mut Staleness) {
+/// Updates `worst` with the key's `answered` read that missed the most writes. `O(n log n)`.
+fn count_missed_writes(columns: &Columns, answered: &[usize], clusters: &[Cluster], worst: &mut Staleness) {
     let first_completions: BTreeMap<u64, u64> = clusters.iter().map(|cluster| (cluster.value, cluster.first)).collect();
     let mut writes: Vec<(u64, u64)> = (answered.iter().copied())
         .filter(|i| columns.function[*i].is_mutation())

@@ -187,7 +187,7 @@ impl<'a> Writes<'a> {
             let Cluster { value, written, first, read, .. } = self.all[at as usize];
             let instant = first.min(next);
             let before = self.first_unplaced(WRITTEN, &mut heads).map(|cluster| cluster.written);
-            // The initial value was there before everything, even at 0.
+            // The initial value precedes every operation, even one at time 0.
             if written.max(before.unwrap_or(0)) > instant || read > second_next || value == NIL && before.is_some() {
                 break Chain::Fails;
             }

@@ -21,7 +21,7 @@ pub static COMMENTS: Object = Object {
 
 fn check_key(part: KeyHistory<'_>) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
-    // A row that is seen was inserted, even if its insertion is said to have failed.
+    // A row that was read counts as inserted, even if its insert reported failure.
     let inserts = |i: &usize| history.calls[*i].action == ObjectAction::Add && history.calls[*i].argument != NOTHING;
     let insertions: Vec<usize> = part.indices.iter().map(|&i| i as usize).filter(inserts).collect();
     // For a row inserted twice, the earlier insertion counts, because it may be the one seen.

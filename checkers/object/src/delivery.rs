@@ -17,7 +17,7 @@ pub static AT_LEAST_ONCE_QUEUE: Object = Object {
     decide: |history, options: &Options| each_key(history, options, &|part| check_key(part, true)),
 };
 
-/// Jepsen's `total-queue`: what goes in comes out, once all is drained.
+/// Jepsen's `total-queue`: after a final drain, every enqueued value has been dequeued.
 pub static TOTAL_QUEUE: Object = Object {
     name: "total-queue",
     summary: "every acknowledged value is dequeued, and no value that nobody tried to enqueue (Jepsen's total-queue)",

@@ -1,14 +1,14 @@
 //! A specialised linearizability search for FIFO queues with repeated values.
 //!
-//! The enqueues in their order spell a word, and the dequeues spell a prefix of it. So the search
-//! proceeds letter by letter, choosing the next enqueue and the next dequeue together. A wrong
-//! enqueue then fails at once, not only when the queue has drained to it. The two orders merge into
-//! one if no dequeue returned before the invocation of its own enqueue or an earlier one.
+//! The dequeued values must be a prefix of the enqueued values. So each step of the search picks a
+//! *pair*: the next enqueue and the dequeue that removes its value. A wrong enqueue then fails at
+//! once, not only when the queue has drained to it. The two orders merge into one if no dequeue
+//! returned before the invocation of its own enqueue or an earlier one.
 //!
-//! - An empty dequeue goes between two letters, at an instant that separates them.
-//! - An enqueue with unknown outcome can be a letter, and such a dequeue can take any letter. Among
+//! - An empty dequeue goes between two pairs, at an instant that separates them.
+//! - An enqueue with unknown outcome can be in a pair, and such a dequeue can take any value. Among
 //!   equal ones, the first invoked goes first.
-//! - The search is best-first (more letters, fewer operations out of turn, far fewer unknown ones)
+//! - The search is best-first (more pairs, fewer operations out of turn, far fewer unknown ones)
 //!   and memoised.
 
 use std::collections::BTreeMap;
@@ -123,7 +123,7 @@ impl FifoProblem {
     }
 }
 
-/// A search state: the length of the word so far, and the operations that spell it.
+/// A search state: the operations that are already linearized.
 #[derive(Clone, Copy, Default)]
 struct FifoConfig {
     enqueues: ProcessedSet,
@@ -147,7 +147,7 @@ enum Step {
 }
 
 impl FifoConfig {
-    /// Rewards letters, and penalises operations out of turn and those with unknown outcome.
+    /// Rewards pairs, and penalises operations out of turn and those with unknown outcome.
     fn rank(&self) -> i64 {
         let early = self.enqueues.mask.count_ones() + self.dequeues.mask.count_ones();
         let letters = i64::from(self.dequeues.count() + self.pending_dequeues);
@@ -253,12 +253,12 @@ impl FifoSearch<'_> {
         true
     }
 
-    /// Branches on every possible next letter. `None`: one is too far ahead.
+    /// Branches on every possible next pair. `None`: an operation is too far ahead.
     fn branch(&mut self, config: FifoConfig) -> Option<()> {
         let problem = self.problem;
         let empty_by = problem.empties.first_return(config.empties);
         let dequeued_by = problem.dequeues.first_return(config.dequeues).min(empty_by);
-        // Every remaining dequeue takes this letter or a later one, so none may return before it.
+        // Every remaining dequeue follows this enqueue, so none may return before its invocation.
         let enqueued_by = problem.enqueues.first_return(config.enqueues).min(dequeued_by);
         let enqueues = problem.enqueues.next(config.enqueues, enqueued_by);
         for d in problem.dequeues.next(config.dequeues, dequeued_by) {
@@ -280,7 +280,7 @@ impl FifoSearch<'_> {
         Some(())
     }
 
-    /// Makes the enqueue at `e` the next letter, which `dequeue` removes.
+    /// Linearizes the enqueue at `e` next, paired with the `dequeue` that removes its value.
     fn pair(&mut self, config: FifoConfig, e: usize, dequeue: u32) -> Option<()> {
         let side = &self.problem.enqueues;
         self.path.push((config.path, Step::Pair(side.operation[e], dequeue)));
@@ -318,7 +318,7 @@ impl FifoSearch<'_> {
         }
         invoked.extend(pending.iter().flatten().chain(unknown_dequeues).map(|(at, operation)| (*operation, *at)));
         let invoked_at = |operation: u32| invoked.get(&operation).copied().unwrap_or(0);
-        // The instants of the last enqueue and dequeue, and the position of the last letter.
+        // The instants of the last enqueue and dequeue, and the position of the last pair.
         let (mut enqueued, mut dequeued, mut position) = (0, 0, 0u32);
         // (instant, position, tie-break: enqueue 0 < dequeue 1 < empty dequeue 2, operation)
         let mut placed: Vec<(u64, u32, u8, u32)> = Vec::new();

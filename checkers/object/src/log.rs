@@ -208,7 +208,7 @@ impl<'a> Logs<'a> {
                 consumer.positions.retain(|log, _| kept.contains(log));
                 consumer.is_subscribed = call.argument == SUBSCRIBES || consumer.is_subscribed && !call.is_ok();
             }
-            // It may have consumed records that the history does not show.
+            // The operation may have consumed records that the history does not show.
             if call.outcome == Outcome::Info {
                 consumer.positions.clear();
             }

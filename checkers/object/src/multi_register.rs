@@ -27,8 +27,8 @@ pub fn decide(history: &Objects, options: &Options, initial: Option<i64>) -> Fin
     let indices: Vec<usize> = (0..history.len()).filter(|&i| transactions.has(i)).collect();
     let intervals: Vec<Transaction> = indices.iter().map(|&i| transactions.interval(i)).collect();
     options.limit.expect(indices.len() as u64);
-    // Transaction `i` has two parts: `2i` writes, and `2i + 1` reads too. So one that is needed for
-    // its writes does not bring in all that it has read.
+    // Transaction `i` has two parts: `2i` is its writes, and `2i + 1` adds its reads. A transaction
+    // that is kept only for its writes then does not pull in the writers of its reads.
     let contradicts = |parts: &[u32]| {
         let transaction = |parts: &[u32]| {
             let mut transaction = intervals[parts[0] as usize / 2].clone();

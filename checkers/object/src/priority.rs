@@ -46,7 +46,7 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult>
         if unique && (problem.unknown_dequeues.is_empty() || pass == 0 && outcome.is_err()) {
             return Some(SearchResult::None);
         }
-        if outcome == Err(Blocked::NoValue) {
+        if outcome == Err(Blocker::NoValue) {
             return None;
         }
         removals = sweep.removals;
@@ -100,7 +100,7 @@ impl PriorityProblem {
 
 /// Why a dequeue cannot be placed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Blocked {
+enum Blocker {
     /// A smaller value that is dequeued later is queued throughout.
     SmallerValue,
     /// No value is available.
@@ -139,7 +139,7 @@ struct Sweep {
     placed: Vec<(u64, InstantRank, u32)>,
 }
 
-/// The order within an instant: values leave, least first; the queue may be empty; values enter.
+/// The order within an instant: dequeues (least value first), empty dequeues, then enqueues.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum InstantRank {
     Leaves(i64, u32),
@@ -163,15 +163,15 @@ impl Sweep {
         Some(sweep)
     }
 
-    fn run(&mut self, problem: &PriorityProblem) -> Result<(), Blocked> {
+    fn run(&mut self, problem: &PriorityProblem) -> Result<(), Blocker> {
         for (&value, ValueOperations { enqueues, dequeues }) in &problem.values {
-            let first = enqueues.iter().map(|enqueue| enqueue.invoked).min().ok_or(Blocked::NoValue)?;
+            let first = enqueues.iter().map(|enqueue| enqueue.invoked).min().ok_or(Blocker::NoValue)?;
             let unknown_dequeues = self.unknown_dequeues.remove(&value).unwrap_or_default();
             let unknown_dequeues = unknown_dequeues.into_iter().map(|(unknown, removal)| (unknown, Some(removal)));
             let all = dequeues.iter().map(|take| (*take, None)).chain(unknown_dequeues);
             let dequeues =
                 all.map(|(take, removal)| self.window(take, first, removal)).collect::<Result<Vec<_>, _>>()?;
-            let pairs = Matching::default().run(enqueues, &dequeues, &self.busy).ok_or(Blocked::NoValue)?;
+            let pairs = Matching::default().run(enqueues, &dequeues, &self.busy).ok_or(Blocker::NoValue)?;
             self.place_pairs(value, enqueues, &pairs);
         }
         for empty in &problem.empties {
@@ -182,15 +182,15 @@ impl Sweep {
     }
 
     /// The window in which a dequeue can take effect, not before `first`.
-    fn window(&mut self, take: TimedOperation, first: u64, removal: Option<usize>) -> Result<DequeueWindow, Blocked> {
+    fn window(&mut self, take: TimedOperation, first: u64, removal: Option<usize>) -> Result<DequeueWindow, Blocker> {
         let begin = take.invoked.max(first);
         let (from, until) = (self.busy.next(begin), self.busy.last(take.returned));
         if begin > take.returned {
-            return Err(Blocked::NoValue);
+            return Err(Blocker::NoValue);
         }
         if from > until {
             self.force_removals(begin, take.returned);
-            return Err(Blocked::SmallerValue);
+            return Err(Blocker::SmallerValue);
         }
         while let Some(entry) = self.never_dequeued.first_entry().filter(|entry| entry.key().0 < from) {
             self.removals.push(ForcedRemoval { value: entry.remove(), from: 0, by: until });

@@ -33,7 +33,7 @@ pub static SET: Object = Object {
     decide: |history, options| each_key(history, options, &final_read),
 };
 
-/// Jepsen's `set-full`: what was seen or acknowledged does not vanish.
+/// Jepsen's `set-full`: an element that was read or acknowledged is never lost.
 pub static SET_FULL: Object = Object {
     name: "set-full",
     summary: "no element that was acknowledged or seen vanishes for good, none is there twice (Jepsen's set-full)",
@@ -41,7 +41,7 @@ pub static SET_FULL: Object = Object {
     decide: |history, options| each_key(history, options, &|part| every_read(part, false)),
 };
 
-/// Jepsen's `set-full` with `linearizable?`: it does not even vanish temporarily.
+/// Jepsen's `set-full` with `linearizable?`: stale reads are violations too.
 pub static SET_FULL_LINEARIZABLE: Object = Object {
     name: "set-full-linearizable",
     summary: "an element that was acknowledged or seen is in every later read (Jepsen's set-full, linearizable)",
@@ -154,7 +154,7 @@ impl GrowOnlySet {
     }
 }
 
-/// An element that the read which began first sees, and the other does not.
+/// An element that the earlier-invoked read contains and the later one lacks.
 fn lost_between(history: &Objects, mut reads: [usize; 2]) -> Option<i64> {
     reads.sort_by_key(|&read| history.calls[read].invoked);
     let later: BTreeSet<i64> = elements(history, reads[1]).iter().copied().collect();
@@ -277,7 +277,7 @@ fn elements_of(part: KeyHistory<'_>, reads: &[usize], findings: &mut Findings) -
     summaries
 }
 
-/// The last of `reads` reads that is not in `seen`.
+/// The highest read index below `reads` that is not in `seen`.
 fn last_absent(seen: &[u32], reads: usize) -> Option<usize> {
     let mut absent = reads.checked_sub(1)?;
     for &read in seen.iter().rev() {

@@ -13,11 +13,11 @@ use super::search::ObjectCall;
 
 /// Up to this many values, the general shrinker is fast enough.
 const FEW_VALUES: usize = 64;
-/// The operations that are searched for one witness, beyond ten times those of the history.
+/// The shrinking budget per witness, in operations searched, on top of 10 × the history length.
 const MAX_SHRINK_WORK: usize = 200_000;
 
-/// The indices of the operations on a few values of a container that its own search still rejects.
-/// Operations with an unknown outcome and no value stay, because they may have taken any.
+/// Shrinks a container's violation to the operations on a few values, and returns their indices.
+/// Operations with unknown outcome and no value are kept, because they may have removed any value.
 pub(super) fn to_few_values<M: SequentialModel>(
     model: &M,
     operations: &[IntervalOf<M>],

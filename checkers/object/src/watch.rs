@@ -162,7 +162,7 @@ fn chains(
         let (watches, end) = (before.get(&value).map(|&((_, i), j)| [i, j]), first_seen[&value]);
         let unwritten = Link { value, write: end.1, begin: 0, end, watches };
         let link = writes.get(&value).map_or(unwritten, |writes| unreceived(writes[0]));
-        // A value from the future is reported by itself.
+        // A value that was received before its write is reported separately.
         Link { end: if (link.begin..link.end.0).contains(&end.0) { end } else { link.end }, watches, ..link }
     };
     let chain =
@@ -193,7 +193,7 @@ fn check_real_time(part: KeyHistory<'_>, mut chains: Vec<Vec<Link>>, findings: &
     let end = |chain: &[Link]| chain.iter().map(|link| link.end.0).min().unwrap_or(NEVER);
     let begin = |chain: &[Link]| chain.iter().map(|link| link.begin).max().unwrap_or(0);
     chains.sort_by_cached_key(|chain| u128::from(end(chain)) + u128::from(begin(chain)));
-    // The shortest part of a chain with a write that precedes some of the other, and one that follows some.
+    // The shortest slice of `chain` with one write before a write of `other`, and one after.
     let conflicting_part = |chain: &'_ [Link], other: &[Link]| {
         let (end, begin) = (end(other), begin(other));
         let follows = chain.iter().position(|link| end < link.begin).unwrap_or(0);

@@ -291,7 +291,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
     #[inline(always)]
     fn process_late(&mut self, row: Row) -> Option<()> {
         let Cluster { f, next, .. } = self.clusters[row.id as usize];
-        // Was the value seen before it was written?
+        // Fail if a read of the value completed before its write was invoked.
         if f < row.sent & u64::from(row.writes / WRITTEN).wrapping_neg() {
             return None;
         }
@@ -329,7 +329,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
     /// Scans the operations of a key from `since` to `latest` for other chains.
     #[inline]
     fn scan_from(&mut self, since: u32, (root, f): (u32, u64), key: u32, latest: u32) -> Option<BackwardScan> {
-        // The initial value was there before everything.
+        // The initial value precedes every operation.
         let initial = root < self.ids.first;
         let mut scan = BackwardScan { root, since: latest + 1, until: latest, open: NEVER };
         let mut at = latest;

@@ -96,7 +96,7 @@ impl ShardChecker<'_> {
     /// Forward zones of a key must not overlap, and no backward zone may lie inside one.
     pub(super) fn sweep(&mut self, zones: &Zones, next: &[u32]) {
         for key in 0..self.clusters.keys.len() as u32 {
-            // The initial value was there before everything.
+            // The initial value precedes every operation.
             let KeyState { broken, ambiguous, .. } = self.clusters.keys[key as usize];
             if broken || ambiguous {
                 continue;

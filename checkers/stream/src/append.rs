@@ -84,7 +84,7 @@ const NEVER: u64 = u64::MAX;
 /// An append, as (key, value).
 type Element = (u32, i64);
 /// The elements that were read, each with the earliest completion of such a read.
-type Seen = HashMap<Element, u64, BuildHasherDefault<Fingerprint>>;
+type FirstReadRanks = HashMap<Element, u64, BuildHasherDefault<Fingerprint>>;
 
 impl Default for AppendStream {
     fn default() -> Self {
@@ -286,8 +286,8 @@ impl AppendStream {
         self.kept.retain(|_, kept| !matches!(kept.completion, Some((end, _, Outcome::Fail)) if end < watermark));
     }
 
-    fn seen(&self) -> Seen {
-        let mut seen = Seen::default();
+    fn seen(&self) -> FirstReadRanks {
+        let mut seen = FirstReadRanks::default();
         for kept in self.kept.values() {
             let Some((end, ..)) = kept.completion else { continue };
             for (key, (_, rest)) in read_keys(&kept.steps).zip(&kept.lists) {
@@ -301,7 +301,7 @@ impl AppendStream {
     }
 
     /// The rank by which a transaction took effect: its completion, or that of a reader.
-    fn effective_by(&self, rank: u64, seen: &Seen) -> u64 {
+    fn effective_by(&self, rank: u64, seen: &FirstReadRanks) -> u64 {
         let kept = &self.kept[&rank];
         match kept.completion {
             Some((end, _, Outcome::Ok)) => end,
@@ -310,7 +310,7 @@ impl AppendStream {
     }
 
     /// The longest prefix that can be dropped: no retained unread append may precede a dropped one.
-    fn droppable_prefix(&self, order: &[u64], seen: &Seen) -> usize {
+    fn droppable_prefix(&self, order: &[u64], seen: &FirstReadRanks) -> usize {
         let mut len = order.len();
         loop {
             let dropped: std::collections::BTreeSet<u64> = order[..len].iter().copied().collect();

@@ -342,7 +342,7 @@ impl RegisterState {
     fn check_failed_cas(&mut self, value: u64, span: Span) -> StepResult {
         let Some(index) = self.find(value) else { return Ok(()) };
         let RegisterValue { zone, seen, replaced_at, .. } = self.values[index];
-        // It may not have been there yet, or it was certainly replaced by now.
+        // The value may not have been written yet, or it was certainly replaced by now.
         if seen >= span.invoked || replaced_at != NEVER || self.zones.is_overwritten(zone, span.now) {
             return Ok(());
         }

@@ -208,7 +208,7 @@ pub fn check_transactions(transactions: &Transactions) -> TxnReport {
 /// Like [`check_transactions`], with options. Levels that the limit leaves undecided are `unknown`.
 pub fn check_transactions_with(transactions: &Transactions, options: &Options) -> TxnReport {
     if let Some(order) = schedule::schedule(transactions) {
-        let mut result = report(transactions, Facts::default(), Undecided::default(), Some(order));
+        let mut result = report(transactions, Facts::default(), OpenClasses::default(), Some(order));
         if options.recheck {
             result.replay(transactions);
         }
@@ -281,7 +281,7 @@ fn search(transactions: &Transactions, options: &Options) -> (TxnReport, ProofIn
     }
     let edges = std::mem::take(&mut facts.edges);
     let inputs = ProofInputs { committed: facts.live.clone(), edges, has_version_order: !open, commit_orders };
-    (report(transactions, facts, Undecided { classes: undecided, open }, order), inputs)
+    (report(transactions, facts, OpenClasses { classes: undecided, open }, order), inputs)
 }
 
 /// Adds ww edges between each key's unread versions, in topological order of their writers.
@@ -358,7 +358,7 @@ const STEPS_PER_BUDGET_UNIT: u64 = 1000;
 
 /// The classes that were not decided, and why.
 #[derive(Default)]
-struct Undecided {
+struct OpenClasses {
     classes: Vec<(Class, Variant, String)>,
     /// Whether the data leaves the order of some versions open.
     open: bool,
@@ -441,7 +441,7 @@ fn sort_transactions(transactions: &Transactions, facts: &Facts) -> Result<Vec<u
     graph::order(transactions, &facts.live, &edges)
 }
 
-fn report(transactions: &Transactions, facts: Facts, undecided: Undecided, order: Option<Vec<u32>>) -> TxnReport {
+fn report(transactions: &Transactions, facts: Facts, undecided: OpenClasses, order: Option<Vec<u32>>) -> TxnReport {
     let mut anomalies = facts.direct;
     sort_by_key(&mut anomalies, |anomaly| (anomaly.class as u8, anomaly.variant as u8));
     let present: Vec<(Class, Variant)> = facts.counts.keys().copied().collect();

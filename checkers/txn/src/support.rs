@@ -26,7 +26,7 @@ pub struct Support<'a> {
     causal_graph: OnceCell<Adjacency>,
 }
 
-/// One transaction wrote a version of a key before another did.
+/// Two writers of a key, in version order.
 #[derive(Clone, Copy)]
 struct VersionPair {
     before: u32,

@@ -25,7 +25,7 @@ pub enum ObjectState {
     /// An owned lock: its holder, its hold count, and the maximum hold count.
     #[allow(missing_docs, reason = "the line above explains the fields")]
     Owned { owner: u32, times: u32, most: u32 },
-    /// The holder and the last token.
+    /// A fenced lock: its holder and the last fencing token.
     Fenced(Option<u32>, i64),
     /// A semaphore: the permits of each process, their sum, and the limit.
     #[allow(missing_docs, reason = "the line above explains the fields")]
@@ -143,10 +143,10 @@ fn read_matches(history: &Objects, call: &Call, set: &BTreeSet<i64>) -> bool {
     list.len() == set.len() && list.iter().all(|element| set.contains(element))
 }
 
-fn apply_owned_lock(owner: &mut u32, times: &mut u32, most: u32, call: &Call) -> bool {
+fn apply_owned_lock(owner: &mut u32, times: &mut u32, max_holds: u32, call: &Call) -> bool {
     let Call { action, process, .. } = *call;
     let is_allowed = match action {
-        ObjectAction::Acquire => *times == 0 || *owner == process && *times < most,
+        ObjectAction::Acquire => *times == 0 || *owner == process && *times < max_holds,
         ObjectAction::Release => *times > 0 && *owner == process,
         _ => false,
     };
@@ -171,13 +171,13 @@ fn apply_fenced_lock(holder: &mut Option<u32>, last: &mut i64, call: &Call) -> b
     }
 }
 
-fn apply_semaphore(held: &mut BTreeMap<u32, u32>, all: &mut u32, most: u32, call: &Call) -> bool {
+fn apply_semaphore(held: &mut BTreeMap<u32, u32>, all: &mut u32, permits: u32, call: &Call) -> bool {
     let Call { action, process, .. } = *call;
     match action {
         ObjectAction::Acquire => {
             *held.entry(process).or_insert(0) += 1;
             *all += 1;
-            *all <= most
+            *all <= permits
         }
         ObjectAction::Release => {
             let Some(times) = held.get_mut(&process) else { return false };

@@ -44,7 +44,7 @@ pub(super) struct Knowledge<'a> {
     checks_reads: bool,
     /// Per write: the previous write of its process to the key, or [`NONE`].
     previous_writes: Vec<u32>,
-    /// Per write: the range of `replaced` that it supersedes beyond what the older write did.
+    /// Per write: the range in `replaced` of the writes that it newly supersedes.
     replaces: Vec<(u32, u32)>,
     replaced: Vec<u32>,
     /// Per write: the last replays in which it was known, was expanded, and was superseded.

@@ -143,7 +143,7 @@ impl RowReplay<'_> {
             Function::Read => true,
             Function::Write | Function::Cas if outcome == Outcome::Ok => self.mutates(i, key),
             Function::Write | Function::Cas if outcome == Outcome::Info => {
-                // It need not have happened.
+                // The operation need not have taken effect.
                 self.index.find(self.rows, key, columns.argument[i]).is_none() || self.mutates(i, key)
             }
             Function::Cas if columns.error[i] == ErrorKind::Precondition => self.misses(i, key),

@@ -48,7 +48,7 @@ pub fn missed_by(columns: &Columns, read: u32) -> u64 {
     let (key, value, sent) = (columns.key[read], columns.result[read], columns.sent[read]);
     let of_key = || (0..columns.len()).filter(|&i| columns.key[i] == key);
     let first = of_key().filter(|&i| touched(columns, i).contains(&Some(value))).map(|i| columns.done[i]).min();
-    // The initial value was there before everything.
+    // The initial value precedes every operation.
     let first = first.filter(|_| value != NIL);
     let newer = |&i: &usize| write(columns.get(i)).is_some() && Some(columns.sent[i]) > first;
     of_key().filter(newer).filter(|&i| columns.done[i] < sent).count() as u64

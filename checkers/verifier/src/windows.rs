@@ -46,7 +46,7 @@ const ATTEMPTS: [(usize, usize); 3] = [(1, 100), (2, 1000), (8, 10_000)];
 /// If windows cover half of the history plus this many operations, the whole history is checked.
 const MIN_WINDOW_BUDGET: usize = 1024;
 
-type Undecided<'a> = &'a dyn Fn(&Columns, usize) -> BTreeSet<u32>;
+type UnprovenKeys<'a> = &'a dyn Fn(&Columns, usize) -> BTreeSet<u32>;
 
 const NEVER: u64 = u64::MAX;
 
@@ -57,7 +57,7 @@ pub fn fit(
     columns: &Columns,
     misses: &[u32],
     zone: &dyn Fn(usize, u64) -> Option<Zone>,
-    undecided: Undecided<'_>,
+    undecided: UnprovenKeys<'_>,
 ) -> bool {
     let window_of = |&i: &u32| {
         let low = zone(i as usize, columns.expected[i as usize]).map_or(0, |zone| zone.low());
@@ -128,7 +128,7 @@ impl WindowSearch<'_> {
     }
 
     /// `None`: no other install times exist, or finding them takes too long.
-    fn fit(&self, mut unproven: Vec<Window>, undecided: Undecided<'_>) -> Option<()> {
+    fn fit(&self, mut unproven: Vec<Window>, undecided: UnprovenKeys<'_>) -> Option<()> {
         let mut proven = BTreeSet::new();
         for (chains, budget) in ATTEMPTS {
             let widened = self.widen(unproven, chains)?;
@@ -155,11 +155,11 @@ impl WindowSearch<'_> {
             if wide.last().is_some_and(|last| last.key == span.key && span.until < last.until) {
                 continue;
             }
-            let lasts = |i: usize| self.lasts(span.key, i);
+            let zone_start = |i: usize| self.forward_zone_start(span.key, i);
             for _ in 0..chains {
                 let (before, after) = (0..sent(span.since), sent(span.until)..self.columns.len());
-                span.since = before.rev().filter_map(lasts).find(|f| *f < span.since).unwrap_or(0);
-                span.until = after.filter_map(lasts).find(|f| *f > span.until).unwrap_or(NEVER);
+                span.since = before.rev().filter_map(zone_start).find(|f| *f < span.since).unwrap_or(0);
+                span.until = after.filter_map(zone_start).find(|f| *f > span.until).unwrap_or(NEVER);
             }
             wide.push(span);
             self.has_budget()?;
@@ -172,7 +172,7 @@ impl WindowSearch<'_> {
     }
 
     /// The `f` of the chain that operation `i` saw, if it is on `key` and has a forward zone.
-    fn lasts(&self, key: u32, i: usize) -> Option<u64> {
+    fn forward_zone_start(&self, key: u32, i: usize) -> Option<u64> {
         self.steps.set(self.steps.get() + 1);
         let value = value_of(self.columns, i).filter(|_| self.columns.key[i] == key)?;
         (self.zone)(i, value).filter(|zone| zone.lasts).map(|zone| zone.f)

@@ -98,14 +98,14 @@ pub enum Event {
     Stopped {
         /// Seconds since the epoch of the run.
         at: f64,
-        /// Why.
+        /// The reason.
         reason: String,
     },
     /// The run is over and analyzed.
     Finished {
         /// `valid`, `invalid` or `unknown`.
         verdict: String,
-        /// What the process exits with.
+        /// The exit code of the process.
         exit_code: u8,
         /// The run folder.
         folder: String,

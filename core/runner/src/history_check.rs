@@ -15,6 +15,8 @@ use crate::plan::RunPlan;
 use crate::record::RunRecord;
 use crate::registry::Registry;
 
+mod request;
+
 /// The hint for when values are not read back as they were written.
 const READ_HINT: &str = "; look at `client.get` in the plan: `json` says where in the answer the value stands, `request` must name \
                     the key that `client.put` writes, and `missing` has the status of a key that holds nothing";

@@ -82,7 +82,7 @@ pub use journal::{Journal, tick_event};
 pub use leader::LeaderTracker;
 pub use mechanism::{FaultMechanism, FaultMechanisms};
 pub use phases::PhaseRunner;
-pub use reader::{PlanSource, PortablePlan};
+pub use reader::{NAME_FIELD, PlanSource, PortablePlan};
 pub use registry::{BackendKind, Registry};
 pub use sessions::further_endpoints;
 pub use stop::Stop;

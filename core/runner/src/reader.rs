@@ -9,7 +9,7 @@ use fault::{Injection, Regions};
 use history::Function;
 use load::TargetPolicy;
 use measure::{GrowthMetric, Objective};
-use plan::reference::{Section, default_of};
+use plan::reference::{Field, Section, default_of, field};
 use plan::{Diagnostics, Document, EffectivePlan, Growth, Rate, Share, Table};
 use sut::{System, SystemKind, Transport, WorkloadNeeds};
 use workload::{Generator, LoadShape, Profile, Workload};
@@ -33,6 +33,9 @@ mod reference;
 mod workload_override;
 
 pub use agent::PortablePlan;
+
+/// The setting `name` at the top of a plan.
+pub const NAME_FIELD: Field = field("name", "text", "`unnamed`", "names the run folder and the report");
 
 /// Where a plan comes from, and what the command line changes in it.
 #[derive(Clone, Debug, Default)]
@@ -253,7 +256,7 @@ impl Registry {
     fn read_run_sections(&self, document: &Document, read_extension: ReadExtension<'_>) -> Option<RunPlan> {
         let root = document.root();
         DEPENDENCIES.iter().for_each(|(section, on)| document.depends(section, on));
-        let name = root.or("name", "unnamed".to_string());
+        let name = root.or_declared::<String>(&[NAME_FIELD], "name");
         // A seed that is drawn becomes part of the effective plan, so that the run can be repeated.
         let seed = Seed(root.or("seed", fresh_seed()));
         let backend = self.read_backend(&root);

@@ -37,7 +37,7 @@ pub struct RunRecord {
     pub command: Vec<String>,
     /// Names and versions of programs.
     pub versions: Vec<(String, String)>,
-    /// What it ran on: name and value.
+    /// The machine's properties, as (name, value).
     pub machine: Vec<(String, String)>,
     /// When it started, in seconds of the Unix epoch.
     pub started_unix: u64,
@@ -167,7 +167,7 @@ pub struct Metrics {
     pub final_reads: (u64, u64),
     /// The failures of nodes.
     pub problems: Vec<NodeProblem>,
-    /// Gauges of each node at the end of the load phase (what the system reports of itself).
+    /// Gauges of each node at the end of the load phase (as the system reports them).
     pub gauges: BTreeMap<String, BTreeMap<String, u64>>,
     /// The resources that the load phase used.
     pub usage: Option<Usage>,
@@ -196,7 +196,7 @@ pub struct Usage {
     pub messages: Option<u64>,
 }
 
-/// What one node has used.
+/// The resource usage of one node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeUsage {
     /// Processor time, user and system, of all its processes; unknown for a system that assize did

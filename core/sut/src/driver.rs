@@ -214,7 +214,7 @@ impl<'a> Servers<'a> {
     }
 }
 
-/// What a workload needs of a driver.
+/// A workload's requirements on a driver.
 #[non_exhaustive]
 pub struct WorkloadNeeds<'a> {
     /// The kind of object that it uses.

@@ -56,5 +56,5 @@ pub use probe::{
 pub use requirement::{REQUIREMENT_FIELDS, Requirement};
 pub use router::{LogSettings, MessageRecord, MessageRouter, MessageTrace, SentOperation, StdioProtocol};
 pub use shell_runner::{ShellOutput, run_shell};
-pub use system::{DriverKind, System, SystemKind, Transport};
+pub use system::{DriverKind, SYSTEM_SECTION, System, SystemKind, Transport};
 pub use template::{NodeTemplates, TemplateError, tls_file};

@@ -9,7 +9,7 @@ pub struct NodeSpec {
     pub program: PathBuf,
     /// Its arguments.
     pub args: Vec<String>,
-    /// Set on top of the bench's own environment.
+    /// Set on top of assize's own environment.
     pub env: Vec<(String, String)>,
     /// Where it runs; must exist.
     pub dir: PathBuf,
@@ -59,7 +59,7 @@ impl NodeProgram {
     }
 }
 
-/// What distinguishes one start of a node from another.
+/// The context of one start or restart of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StartContext {

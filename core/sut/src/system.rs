@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use base::{NodeId, NodeNames};
-use plan::reference::Section;
+use plan::reference::{Section, field};
 use plan::{Document, Table};
 use proto::client::Client;
 
@@ -23,7 +23,7 @@ pub struct System {
     pub deployment: Arc<dyn Deployment>,
     /// How operations are sent to it.
     pub driver: Arc<dyn Driver>,
-    /// What the plan adds to its programs.
+    /// The plan's test fixture.
     pub fixture: Fixture,
     /// The other servers that scenarios may contact.
     pub further_hosts: Vec<FurtherHost>,
@@ -235,3 +235,20 @@ impl DriverKind {
         DriverKind { name, sections, read }
     }
 }
+
+/// The settings of `[system]` that several kinds share.
+pub const SYSTEM_SECTION: Section = Section {
+    path: "system",
+    when: None,
+    about: "The system under test.",
+    fields: &[
+        field("kind", "the name of a system", "required", "which system (`assize list systems`)"),
+        field("nodes", "number", "`5`; `3` for etcd, `1` for a command", "how many servers"),
+        field(
+            "disk",
+            "`durable` or `volatile:20ms`",
+            "`\"durable\"`",
+            "our own systems: whether unsynced writes survive a kill",
+        ),
+    ],
+};

@@ -14,7 +14,7 @@ use crate::deployment::{CLIENT_PORT, DeploymentInfo, Launch};
 use crate::driver::Servers;
 use crate::shell::{self, is_shell_variable};
 
-/// What is wrong with a template.
+/// An error in a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TemplateError {

@@ -1,5 +1,5 @@
-//! What an agent gets to build its clients from. It travels over the connection only, so it may hold
-//! secrets.
+//! The job from which an agent builds its clients. It travels over the connection only, so it may
+//! hold secrets.
 
 use std::fs::File;
 use std::io::{self, Write as _};

@@ -14,7 +14,7 @@ use measure::Histogram;
 use crate::clock::ClockBounds;
 use crate::events::{AgentEvent, EventWriter, NO_PROCESS};
 
-/// What an engine shares with the thread that answers polls.
+/// The state that an engine shares with the thread that answers polls.
 #[derive(Default)]
 pub(crate) struct Outbox {
     /// The first index that the engine may not use.

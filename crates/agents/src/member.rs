@@ -47,7 +47,7 @@ pub(crate) struct TeamMember {
     pub stage: StageProgress,
 }
 
-/// What an agent has reported of one stage.
+/// An agent's reported progress in one stage.
 #[derive(Default)]
 pub(crate) struct StageProgress {
     /// The last tick of each thread.

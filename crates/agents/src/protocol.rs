@@ -58,7 +58,7 @@ pub(crate) struct StageOrder {
     pub first_index: u64,
 }
 
-/// What has happened since the last reply. The events of each thread are attached.
+/// An agent's progress since its last reply. The events of each thread are attached.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct PollReply {
     /// By the agent's clock.
@@ -77,7 +77,7 @@ pub(crate) struct PollReply {
 /// The report of a stage, that of each server, and the next unused index.
 pub(crate) type StageEnd = Result<(StageReport, Vec<load::ServerReport>, u64), String>;
 
-/// What an agent knows about the controller's clock.
+/// An agent's estimate of the controller's clock.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct ClockState {
     /// The controller's time minus the agent's.

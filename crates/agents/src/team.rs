@@ -33,11 +33,11 @@ pub struct AgentTeam {
     regions: Vec<LoadPart>,
 }
 
-/// What happens during a stage.
+/// An event during a stage.
 pub enum TeamProgress<'a> {
     /// The progress of all agents together.
     Tick(&'a Tick),
-    /// An agent is lost. The text says which, and why.
+    /// An agent is lost. The text names the agent and the cause.
     Lost(String),
 }
 

@@ -30,6 +30,17 @@ pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
     })
 }
 
+/// Splits `KEY=VALUE`.
+///
+/// # Errors
+/// If there is no `=`, or no key.
+pub fn split_setting(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_string(), value.trim().to_string())),
+        _ => Err(format!("expected `KEY=VALUE`, not `{text}`")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

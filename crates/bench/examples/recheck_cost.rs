@@ -76,7 +76,7 @@ fn main() {
     }
 }
 
-/// Seconds from text to what is checked.
+/// The seconds needed to parse the text and convert it to the checker's input.
 fn reading(text: &str, columns: impl Fn(&Events) -> usize) -> f64 {
     let read = || {
         let events = import::read(text.as_bytes(), Format::JepsenEdn).expect("it is well formed");

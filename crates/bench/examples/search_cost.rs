@@ -6,14 +6,14 @@ use check::{LINEARIZABLE, Object, Options, check, check_object};
 
 fn main() {
     let wanted: Vec<String> = std::env::args().skip(1).collect();
-    let asked = |name: &str| wanted.is_empty() || wanted.iter().any(|part| name.contains(part.as_str()));
+    let is_selected = |name: &str| wanted.is_empty() || wanted.iter().any(|part| name.contains(part.as_str()));
     for seed in 1..=3 {
-        registers(seed, &asked);
-        objects(seed, &asked);
+        registers(seed, &is_selected);
+        objects(seed, &is_selected);
     }
 }
 
-fn registers(seed: u64, asked: &dyn Fn(&str) -> bool) {
+fn registers(seed: u64, is_selected: &dyn Fn(&str) -> bool) {
     let base = RepeatedValues { seed, ..RepeatedValues::REGISTER };
     let cases = [
         ("register 0-4", base),
@@ -22,18 +22,18 @@ fn registers(seed: u64, asked: &dyn Fn(&str) -> bool) {
         ("cas register 0-4, nearly all cas", RepeatedValues { cas: 0.9, ..base }),
         ("cas register 0-99", RepeatedValues { cas: 0.4, values: 100, ..base }),
     ];
-    for (name, hard) in cases.into_iter().filter(|(name, _)| asked(name)) {
+    for (name, hard) in cases.into_iter().filter(|(name, _)| is_selected(name)) {
         let history = hard.history();
         let (report, usage) = Usage::with_result(|| check(&history, &LINEARIZABLE, &Options::default()));
         println!("{name}, seed {seed}: {} in {:.2} s", report.verdict, usage.cpu);
-        if asked("lies") {
-            lies(name, &history, seed);
+        if is_selected("lies") {
+            falsified_read(name, &history, seed);
         }
     }
 }
 
-/// The same with one read in the middle that saw another value.
-fn lies(name: &str, history: &history::History, seed: u64) {
+/// Checks the history again, after falsifying the result of one read in its middle.
+fn falsified_read(name: &str, history: &history::History, seed: u64) {
     let mut operations: Vec<_> = history.iter().collect();
     let is_read = |op: &history::Operation| {
         op.request.function == history::Function::Read && op.completion.outcome == history::Outcome::Ok
@@ -41,14 +41,14 @@ fn lies(name: &str, history: &history::History, seed: u64) {
     let at = operations.len() / 2;
     let values: Vec<u64> = operations.iter().filter(|op| is_read(op)).map(|op| op.completion.result).collect();
     let least = (0..5).min_by_key(|value| values.iter().filter(|seen| *seen == value).count()).unwrap_or(0);
-    let lie = operations[at..].iter().position(|op| is_read(op) && op.completion.result != least).unwrap_or(0);
-    operations[at + lie].completion.result = least;
+    let offset = operations[at..].iter().position(|op| is_read(op) && op.completion.result != least).unwrap_or(0);
+    operations[at + offset].completion.result = least;
     let history = history::History::from_operations(operations);
     let (report, usage) = Usage::with_result(|| check(&history, &LINEARIZABLE, &Options::default()));
     println!("{name} with a lie, seed {seed}: {} in {:.2} s", report.verdict, usage.cpu);
 }
 
-fn objects(seed: u64, asked: &dyn Fn(&str) -> bool) {
+fn objects(seed: u64, is_selected: &dyn Fn(&str) -> bool) {
     let base = |kind| LargeObject { operations: 10_000, pending: 0.01, seed, ..LargeObject::million(kind) };
     let repeated = |kind| LargeObject { values: 5, ..base(kind) };
     let cases = [
@@ -67,7 +67,7 @@ fn objects(seed: u64, asked: &dyn Fn(&str) -> bool) {
         ("owned lock", "owned-mutex", base(ObjectKind::Lock)),
         ("semaphore", "semaphore", base(ObjectKind::Lock)),
     ];
-    for (name, object, large) in cases.into_iter().filter(|(name, ..)| asked(name)) {
+    for (name, object, large) in cases.into_iter().filter(|(name, ..)| is_selected(name)) {
         let history = large.history();
         let object = Object::find(object).expect("the object is in the registry");
         let (report, usage) = Usage::with_result(|| check_object(&history, object, &Options::default()));

@@ -56,7 +56,7 @@ impl<T> Load<T> {
         Load { rng, registers: vec![NIL; keys as usize], open: Vec::new(), processes, value: 0 }
     }
 
-    /// One operation begins; if all processes are busy then, one ends.
+    /// Invokes one operation, and completes one if all processes are then busy.
     fn next(&mut self, invoke: impl FnOnce(&Request) -> T, complete: impl FnOnce(T, Completion) -> u64) -> u64 {
         let key = self.rng.below(self.registers.len() as u64) as u32;
         let register = &mut self.registers[key as usize];
@@ -77,7 +77,7 @@ impl<T> Load<T> {
     }
 }
 
-/// The most memory that this process ever had.
+/// The peak memory of this process.
 fn peak_kib() -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

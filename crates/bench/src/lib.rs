@@ -38,8 +38,8 @@ pub struct LargeRegister {
     pub cas: f64,
     /// Share of compare-and-sets that fail, because they expect a value that is not there.
     pub failing: f64,
-    /// Whether they expect one of the latest values, as after a race with others; if not, any
-    /// earlier one.
+    /// Whether a failing compare-and-set expects a recent value, as after a lost race. Otherwise it
+    /// expects any earlier value.
     pub racing: bool,
     /// Share of mutations with unknown outcome.
     pub pending: f64,

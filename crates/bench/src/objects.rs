@@ -15,7 +15,7 @@ pub enum ObjectKind {
     Queue,
     /// Last in, first out.
     Stack,
-    /// Least first.
+    /// A priority queue: smallest value first.
     PriorityQueue,
     /// Add, remove and contains.
     Set,
@@ -49,7 +49,7 @@ pub struct LargeObject {
 }
 
 impl LargeObject {
-    /// A million operations of twenty processes on one object, every value new.
+    /// A million operations of twenty processes on one object, with unique values.
     pub const fn million(kind: ObjectKind) -> LargeObject {
         LargeObject { kind, operations: 1_000_000, processes: 20, keys: 1, pending: 0.0, values: 0, seed: 1 }
     }

@@ -12,7 +12,7 @@ pub struct Snapshots {
     pub transactions: u64,
     /// Keys in use at a time.
     pub keys: u64,
-    /// Lists, each given up after 32 appends; or registers, each read before it is written.
+    /// Lists, each retired after 32 appends; or registers, each read before it is written.
     pub lists: bool,
     /// The maximum age of a snapshot, in commits.
     pub stale: u64,

@@ -14,8 +14,7 @@ pub struct StaleReads {
     pub processes: u32,
     /// Keys, chosen uniformly.
     pub keys: u32,
-    /// Share of writes with unknown outcome, after which a process begins anew; all of them
-    /// happened.
+    /// Share of writes with unknown outcome, after which a process gets a new id. All took effect.
     pub pending: f64,
 }
 

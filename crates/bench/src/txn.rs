@@ -12,7 +12,7 @@ pub struct LargeTxn {
     pub transactions: u64,
     /// Keys in use at a time.
     pub keys: u64,
-    /// Lists, each given up after 32 appends; or registers, written without being read first.
+    /// Lists, each retired after 32 appends; or registers, written without being read first.
     pub lists: bool,
     /// Share of transactions with unknown outcome.
     pub pending: f64,

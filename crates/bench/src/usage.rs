@@ -11,40 +11,40 @@ use testkit::cpu_seconds;
 static LIVE: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
-/// The allocator of the binary, counting what is allocated: that of every benchmark.
+/// The global allocator of every benchmark. It tracks the live and peak bytes.
 struct CountingAllocator;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-fn grew(bytes: usize) {
+fn count_allocation(bytes: usize) {
     PEAK.fetch_max(LIVE.fetch_add(bytes, Relaxed) + bytes, Relaxed);
 }
 
-// SAFETY: everything is handed on to the other allocator as it came.
+// SAFETY: every call is forwarded unchanged to `HugePages`.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        grew(layout.size());
-        // SAFETY: the caller's promises are those of `HugePages`.
+        count_allocation(layout.size());
+        // SAFETY: `HugePages` has the same contract as this function.
         unsafe { HugePages.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        grew(layout.size());
-        // SAFETY: the caller's promises are those of `HugePages`.
+        count_allocation(layout.size());
+        // SAFETY: `HugePages` has the same contract as this function.
         unsafe { HugePages.alloc_zeroed(layout) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         LIVE.fetch_sub(layout.size(), Relaxed);
-        // SAFETY: the caller's promises are those of `HugePages`.
+        // SAFETY: `HugePages` has the same contract as this function.
         unsafe { HugePages.dealloc(block, layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        grew(size);
+        count_allocation(size);
         LIVE.fetch_sub(layout.size(), Relaxed);
-        // SAFETY: the caller's promises are those of `HugePages`.
+        // SAFETY: `HugePages` has the same contract as this function.
         unsafe { HugePages.realloc(block, layout, size) }
     }
 }
@@ -60,12 +60,12 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Of some work on this thread, once.
+    /// Measures one run of `work` on this thread.
     pub fn of(work: impl FnOnce()) -> Usage {
         Usage::with_result(work).1
     }
 
-    /// The same, beside the result of the work.
+    /// Like [`of`](Self::of), and also returns the result of `work`.
     pub fn with_result<T>(work: impl FnOnce() -> T) -> (T, Usage) {
         let (memory, before) = (LIVE.load(Relaxed), cpu_seconds());
         PEAK.store(memory, Relaxed);
@@ -73,7 +73,7 @@ impl Usage {
         (result, Usage { cpu: cpu_seconds() - before, peak: PEAK.load(Relaxed) - memory })
     }
 
-    /// The least of several runs.
+    /// The lowest CPU time and the lowest peak memory of `times` runs.
     pub fn least(times: usize, mut work: impl FnMut()) -> Usage {
         let runs: Vec<Usage> = (0..times).map(|_| Usage::of(&mut work)).collect();
         let cpu = runs.iter().map(|usage| usage.cpu).fold(f64::MAX, f64::min);
@@ -81,29 +81,29 @@ impl Usage {
     }
 }
 
-/// The least seconds of several runs of some work on two threads, of those during which these had a
-/// core each; `None` if there was none. Virtual cores share one at times, and then two threads do
-/// hardly more than one.
+/// The lowest wall time, in seconds, of several runs of two-threaded `work`. A run counts only if
+/// two cores were free before and after it, because virtual CPUs sometimes share a physical core.
+/// `None` if no run counted.
 pub fn on_two_cores(times: usize, mut work: impl FnMut()) -> Option<f64> {
-    let whole = (0..100).map(|_| spin()).fold(f64::MAX, f64::min);
-    let two_are_whole = || {
+    let unshared_seconds = (0..100).map(|_| spin()).fold(f64::MAX, f64::min);
+    let has_two_cores = || {
         let both = std::thread::scope(|scope| {
             let other = scope.spawn(spin);
             spin().max(other.join().unwrap_or(f64::MAX))
         });
-        both < 1.15 * whole
+        both < 1.15 * unshared_seconds
     };
     let run = |_| {
-        let (before, start) = (two_are_whole(), Instant::now());
+        let (before, start) = (has_two_cores(), Instant::now());
         work();
         let took = start.elapsed().as_secs_f64();
-        (before && two_are_whole()).then_some(took)
+        (before && has_two_cores()).then_some(took)
     };
     let begin = Instant::now();
     (0..20 * times).take_while(|_| begin.elapsed().as_secs() < 5).filter_map(run).take(times).reduce(f64::min)
 }
 
-/// Seconds that half a millisecond's work takes that leaves nothing of a core to others.
+/// Times a loop that saturates one core for about half a millisecond. Returns seconds.
 #[inline(never)]
 fn spin() -> f64 {
     let (start, mut sums) = (Instant::now(), [1_u64; 6]);

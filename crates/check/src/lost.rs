@@ -29,7 +29,7 @@ pub struct LostWrite {
     pub read: u32,
 }
 
-/// What is known of the value that a final read returned.
+/// The writes and observations of the value that a final read returned.
 #[derive(Clone, Copy)]
 struct FinalValue {
     read: u32,

@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+pub use base::text::split_setting as setting;
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 
@@ -246,14 +247,6 @@ pub enum Command {
         /// The folder of the docs
         folder: PathBuf,
     },
-}
-
-/// Splits `KEY=VALUE`.
-pub fn setting(text: &str) -> Result<Setting, String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_string(), value.trim().to_string())),
-        _ => Err(format!("expected `KEY=VALUE`, not `{text}`")),
-    }
 }
 
 pub fn at_least_one(text: &str) -> Result<usize, String> {

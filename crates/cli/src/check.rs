@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use ::check::certificate::Subject;
-use ::check::workload::{CheckError, CheckRequest, INITIAL, WORKLOADS, Workload, detect_and_check, observed, unread};
-use ::check::{LINEARIZABLE, Model, Options};
+use ::check::workload::{CheckError, CheckRequest, WORKLOADS, Workload};
+use ::check::{Model, Options};
+use base::units::show_count;
 use history::import::{self, Format, Import, ImportOptions};
-use history::{Function, History, Origin};
+use history::{Function, History};
 use runner::record::RunRecord;
 use runner::{Folder, HistoryChecker, analysis};
 
@@ -42,7 +43,7 @@ pub fn command(paths: &[PathBuf], options: &CheckOptions) -> CliResult {
         let [run] = paths else { return Err(usage("`--same-as` compares two runs: name one, and the other after it")) };
         return same_as::command(run, other, options.json);
     }
-    let request = CheckJob::from_options(paths, options).map_err(usage)?;
+    let job = CheckJob::from_options(paths, options).map_err(usage)?;
     if let Some(master) = &options.spark {
         return crate::python::check(master, paths, options);
     }
@@ -52,7 +53,7 @@ pub fn command(paths: &[PathBuf], options: &CheckOptions) -> CliResult {
         exits.push(result.map_or_else(CliError::print, |verdict| verdict.print(&output)));
     };
     let files = paths.to_vec();
-    match watchdog::supervise(&limits, move |worker| request.check_all(&files, worker), on_result) {
+    match watchdog::supervise(&limits, move |worker| job.check_all(&files, worker), on_result) {
         WorkerEnd::Finished => {}
         WorkerEnd::Crashed => exits.push(Exit::Bug),
         WorkerEnd::Stopped(reason, activity) => {
@@ -69,7 +70,7 @@ pub fn command(paths: &[PathBuf], options: &CheckOptions) -> CliResult {
 struct CheckJob {
     import: ImportOptions,
     workload: Option<&'static Workload>,
-    question: CheckRequest,
+    request: CheckRequest,
     /// Where to write the certificate of the verdict.
     certify: Option<PathBuf>,
     /// The certificate to verify instead of checking the history.
@@ -96,7 +97,7 @@ impl CheckJob {
         Ok(CheckJob {
             import: ImportOptions { format: format.transpose()?, lenient: options.lenient },
             workload: workload.transpose()?,
-            question: CheckRequest {
+            request: CheckRequest {
                 model: options.model.clone(),
                 settings: options.set.iter().cloned().collect(),
                 options: Options { certificate: certify.is_some(), ..all_threads() },
@@ -108,13 +109,16 @@ impl CheckJob {
 
     /// Checks one file after another until a limit is reached.
     fn check_all(mut self, paths: &[PathBuf], worker: &WorkerHandle<CliResult<FileVerdict>>) {
-        self.question.options.limit = worker.limit.clone();
+        self.request.options.limit = worker.limit.clone();
         for path in paths {
             if worker.limit.exceeded().is_some() {
                 return;
             }
             worker.set_activity(format!("reading {}", path.display()));
-            worker.send(self.check(path, &|count, unit| worker.set_activity(watchdog::checking(count, unit, path))));
+            let on_progress = |count: usize, unit: &str| {
+                worker.set_activity(format!("checking {} {unit} of {}", show_count(count as u64), path.display()));
+            };
+            worker.send(self.check(path, &on_progress));
         }
     }
 
@@ -125,7 +129,7 @@ impl CheckJob {
             return Ok(FileVerdict::unchecked(path, missing_evidence().unwrap_or_default()));
         }
         let verdict = self.check_history(path, on_progress)?;
-        let CheckRequest { model, settings, .. } = &self.question;
+        let CheckRequest { model, settings, .. } = &self.request;
         let uses_defaults =
             model.is_none() && settings.is_empty() && self.workload.is_none() && self.certificate.is_none();
         Ok(match uses_defaults.then(|| analysis::results_with(&run::REGISTRY, &folder, verdict.report())) {
@@ -143,11 +147,8 @@ impl CheckJob {
             && path.exists()
         {
             let is = if format == Format::Records { "is not" } else { "is" };
-            eprintln!(
-                "warning: `--format {}` is ignored: `{}` {is} the record of a run",
-                format.name(),
-                path.display()
-            );
+            let (name, path) = (format.name(), path.display());
+            eprintln!("warning: `--format {name}` is ignored: `{path}` {is} the record of a run");
         }
         let imported = match self.import.format {
             Some(format) if format.has_events() => true,
@@ -176,7 +177,7 @@ impl CheckJob {
             let workload =
                 workload.ok_or_else(|| file_error(file, Exit::BadData, &no_workload(&certificate.workload)))?;
             Subject::from_events_with(&import.events, workload, &certificate.settings)
-                .map_err(|refusal| refused(path, &import, refusal))?
+                .map_err(|error| check_error(path, &import, error))?
         } else {
             Subject::Registers(Box::new(self.read_native_history(path)?.0))
         };
@@ -185,51 +186,25 @@ impl CheckJob {
     }
 
     fn read_native_history(&self, path: &Path) -> CliResult<(History, Option<(usize, history::OpenError)>)> {
-        let read =
-            if self.import.lenient { History::open_lenient(path) } else { History::open(path).map(|h| (h, None)) };
-        Ok(read?)
+        Ok(if self.import.lenient { History::open_lenient(path)? } else { (History::open(path)?, None) })
     }
 
     /// Checks a register history in assize's own format: a run, or its export.
     fn check_registers(&self, path: &Path, on_progress: OnProgress) -> CliResult<FileVerdict> {
         let usage = |message: String| file_error(path, Exit::Usage, &message);
         let checker = HistoryChecker::from_folder(&run::REGISTRY, path);
-        let plan_model = checker.model.as_deref().filter(|model| Model::find(model).is_some());
-        let name = self.question.model.as_deref().or(plan_model).unwrap_or(LINEARIZABLE.name);
-        let model = Model::find(name).ok_or_else(|| usage(format!("registers cannot be checked against `{name}`")))?;
-        if let Some(other) =
-            self.workload.filter(|workload| !workload.settings.iter().any(|(name, _)| *name == INITIAL))
-        {
-            return Err(usage(format!("this is a history of registers, not of `{}`", other.name)));
-        }
-        let known = Workload::find("register").map_or(&[][..], |register| register.settings);
-        if let Some(name) = self.question.settings.keys().find(|name| !known.iter().any(|(known, _)| known == name)) {
-            return Err(usage(format!("registers have no setting `{name}`")));
-        }
-        if self.question.settings.contains_key("tuples") {
+        let model = checker.register_model(self.workload, &self.request).map_err(usage)?;
+        if self.request.settings.contains_key("tuples") {
             eprintln!("warning: `--set tuples` is ignored: the keys of `{}` have a field of their own", path.display());
         }
         let (history, skipped) = self.read_native_history(path)?;
         let skipped = skipped.map(|(count, first)| (count, first.to_string()));
         on_progress(history.len(), "operations");
-        let own_run = matches!(history.origin, Origin::Records(_));
-        let mut question = self.question.clone();
-        if let (Some(initial), None) = (&checker.initial, question.settings.get(INITIAL)) {
-            question.settings.insert(INITIAL.to_string(), initial.clone());
-        }
-        let staleness = ::check::consistency::bound(&question.settings).map_err(usage)?;
-        let initial = question.settings.get(INITIAL).cloned();
-        let start = Instant::now();
-        let options = Options { staleness, initial, ..question.options.clone() };
-        let report = match own_run {
-            true => checker.check(&history, model, &options),
-            false => ::check::check(&history, model, &options).unless_unobserved(|| {
-                observed::registers(&history.operations).or_else(|| unread::registers(&history.operations))
-            }),
-        };
+        let (mut request, start) = (self.request.clone(), Instant::now());
+        let report = checker.check_registers(&history, model, &mut request).map_err(usage)?;
         let workload = if history.operations.function.contains(&Function::Cas) { "cas-register" } else { "register" };
         let verdict = FileVerdict::new(path, workload, report, start.elapsed().as_secs_f64(), skipped);
-        self.certified(verdict, "register", &question, || Ok(Subject::Registers(Box::new(history))))
+        self.certified(verdict, "register", &request, || Ok(Subject::Registers(Box::new(history))))
     }
 
     fn check_events(&self, path: &Path, on_progress: OnProgress) -> CliResult<FileVerdict> {
@@ -237,34 +212,22 @@ impl CheckJob {
         on_progress(import.events.len(), "events");
         let start = Instant::now();
         // A run's plan says which workload it is.
-        let checker = if import.format == Format::Records {
-            HistoryChecker::from_folder(&run::REGISTRY, path)
-        } else {
-            HistoryChecker::default()
-        };
-        let (workload, report) = match (self.workload, checker.workload) {
-            (Some(workload), _) => (workload, workload.check(&import.events, &self.question)),
-            (None, Some(workload)) => {
-                let options = Options { own_run: true, ..self.question.options.clone() };
-                (workload, checker.check_events(&import.events, &CheckRequest { options, ..self.question.clone() }))
-            }
-            (None, None) => {
-                detect_and_check(&import, &self.question).map_err(|message| file_error(path, Exit::Usage, &message))?
-            }
-        };
-        let report = report.map_err(|refusal| refused(path, &import, refusal))?;
+        let is_run = import.format == Format::Records;
+        let checker = if is_run { HistoryChecker::from_folder(&run::REGISTRY, path) } else { Default::default() };
+        let checked = checker.check_import(&import, self.workload, &self.request);
+        let (workload, report) = checked.map_err(|error| check_error(path, &import, error))?;
         let seconds = start.elapsed().as_secs_f64();
         let skipped = import.first_skipped.as_ref().map(|first| (import.skipped, first.to_string()));
         let is_valid_run = checker.workload.is_some() && report.verdict == ::check::Verdict::Valid;
         let lost = is_valid_run.then(|| allowed_losses(&import, workload)).flatten();
         let verdict = FileVerdict::imported(path, workload.name, &import, report, seconds, skipped)
-            .with_remark(lost.or_else(|| workload.remark(&import.events, &self.question)));
-        let settings = &self.question.settings;
+            .with_remark(lost.or_else(|| workload.remark(&import.events, &self.request)));
+        let settings = &self.request.settings;
         let subject = || {
             Subject::from_events_with(&import.events, workload, settings)
-                .map_err(|refusal| refused(path, &import, refusal))
+                .map_err(|error| check_error(path, &import, error))
         };
-        self.certified(verdict, workload.name, &self.question, subject)
+        self.certified(verdict, workload.name, &self.request, subject)
     }
 
     /// Writes the certificate, if `--certify` was given.
@@ -272,11 +235,11 @@ impl CheckJob {
         &self,
         verdict: FileVerdict,
         workload: &str,
-        question: &CheckRequest,
+        request: &CheckRequest,
         subject: impl FnOnce() -> CliResult<Subject>,
     ) -> CliResult<FileVerdict> {
         let Some(file) = &self.certify else { return Ok(verdict) };
-        let summary = certificates::write(file, &subject()?, workload, question, verdict.report())?;
+        let summary = certificates::write(file, &subject()?, workload, request, verdict.report())?;
         Ok(verdict.with_certificate(summary))
     }
 }
@@ -289,8 +252,8 @@ fn allowed_losses(import: &Import, workload: &Workload) -> Option<String> {
     Some(format!("acknowledged writes are lost, which this model allows: {count} in all, such as {first}"))
 }
 
-fn refused(path: &Path, import: &Import, refusal: CheckError) -> CliError {
-    match refusal {
+fn check_error(path: &Path, import: &Import, error: CheckError) -> CliError {
+    match error {
         // Binary records have no line numbers to show.
         CheckError::Malformed(error) if import.format == Format::Records => {
             file_error(path, Exit::BadData, &error.message)

@@ -13,18 +13,17 @@
 //!
 //! **Consistent hashing** ([`Ring`]; Karger et al., "Consistent Hashing and Random Trees", 1997).
 //! Members and keys are points of a circle. A key belongs to the first member clockwise. A newcomer
-//! takes a part of one arc; nothing else moves. With one point a member, arcs differ by a factor of
-//! log n, so each member has many (virtual nodes); a heavier member has more.
+//! takes a part of one arc; nothing else moves. With one point per member, arcs differ by a factor
+//! of log n, so each member has many (virtual nodes); a heavier member has more.
 //!
 //! **Bounded loads** ([`Bounded`]; Mirrokni, Thorup & Zadimoghaddam, "Consistent Hashing with
-//! Bounded Loads", 2018). No member takes more than, say, 1.25 times its share: what is too much
-//! goes to the next that has room.
+//! Bounded Loads", 2018). No member takes more than, say, 1.25 times its share: excess keys go to
+//! the next member that has room.
 //!
 //! **Jump** ([`jump`]; Lamping & Veach, "A Fast, Minimal Memory, Consistent Hash Algorithm", 2014).
-//! Members are numbered. A key is thought of as jumping from one number to a higher one, each time
-//! as if that many members had been there; the last jump that stays below their number counts.
-//! Even, fast, and without a table; but only the member with the highest number can leave without
-//! moving keys of others.
+//! Members are numbered. The key seeds a sequence of jumps to ever higher numbers, and the last
+//! number below the member count is its owner. The scheme is even, fast and needs no table, but
+//! only the member with the highest number can leave without moving the keys of other members.
 //!
 //! **Rendezvous**, also called highest random weight ([`Rendezvous`]; Thaler & Ravishankar, 1998).
 //! Each member gets a score by hashing it with the key, and the highest score wins. It is the

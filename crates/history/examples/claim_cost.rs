@@ -17,8 +17,8 @@ fn main() {
     let _ = std::fs::remove_dir_all(&dir);
     let mut recorder = Recorder::create(&dir, 0, &ClockDomain::default()).unwrap();
 
-    // Batches of a thousand, paced, each timed: the median is the price, the worst is what a fault
-    // would show.
+    // Time paced batches of a thousand operations. The median is the typical cost, and the worst
+    // batch reveals page faults.
     let (start, batch) = (Instant::now(), 1000);
     let mut costs = Vec::new();
     for i in 0..operations / batch {

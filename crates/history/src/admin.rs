@@ -7,7 +7,7 @@ use base::{NodeId, NodeSet, Time};
 
 use crate::operation::{Completion, ErrorKind, Outcome};
 
-/// What an operator requests from a replicated system.
+/// An admin action on a replicated system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum AdminAction {
     /// Changes the membership to exactly these servers.

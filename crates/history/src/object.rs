@@ -44,7 +44,7 @@ base::named_enum! {
         Enqueue => "enqueue",
         /// Takes the first value of a queue: `result`, or [`NOTHING`] if it was empty.
         Dequeue => "dequeue",
-        /// Takes all that is in a queue: the list.
+        /// Drains a queue; the list holds the values.
         Drain => "drain",
         /// Puts `argument` on a stack.
         Push => "push",
@@ -66,9 +66,9 @@ base::named_enum! {
         Transfer => "transfer",
         /// Requests a new id, which is the `result`.
         Generate => "generate",
-        /// The string `result`.
+        /// Reads a string: `result`.
         Get => "get",
-        /// Puts the string `argument` in place of what was there.
+        /// Overwrites a string with `argument`.
         Put => "put",
         /// Adds `argument` at the end of a string.
         Append => "append",

@@ -57,7 +57,7 @@ functions! {
     Enqueue = 7, "enqueue", mutates;
     /// Takes the first value of a queue.
     Dequeue = 8, "dequeue", mutates;
-    /// Takes all that is in a queue.
+    /// Dequeues every value of a queue.
     Drain = 9, "drain", mutates;
     /// Puts a value on a stack.
     Push = 10, "push", mutates;

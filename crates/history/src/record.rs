@@ -230,7 +230,7 @@ pub unsafe fn peek(address: *const u8) -> Result<Option<(Operation, bool)>, Stri
     Ok(peeked.map(|RecordSnapshot { operation, ended, .. }| (operation, ended)))
 }
 
-/// What [`peek_all`] sees.
+/// The result of [`peek_all`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecordSnapshot {
     pub(crate) operation: Operation,

@@ -28,7 +28,7 @@ fn main() {
     let mut ratios = Vec::new();
     for pair in 0..pairs {
         let with = || Some(Recorder::create(&dir.path().join(pair.to_string()), 0, &ClockDomain::default()).unwrap());
-        // Turned around every other time, so that a drift of the machine favours neither.
+        // Alternate the order, so that a drift in machine speed favours neither variant.
         let (off, on) = if pair % 2 == 0 {
             let off = measure(processes, None);
             (off, measure(processes, with()))

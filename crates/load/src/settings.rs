@@ -45,12 +45,7 @@ pub const CLIENT: Section = Section {
             "as few as the client needs",
             "Groups of connections that the processes share; a group has one connection to each node.",
         ),
-        field(
-            "timeout",
-            "a duration",
-            "\"2s\"",
-            "How long an operation may wait until a process is free, and again for its answer. After that its outcome is unknown (`info`).",
-        ),
+        proto::client::TIMEOUT_FIELD,
         field("connect_timeout", "a duration", "\"1s\"", "How long connecting may take."),
         field(
             "target",

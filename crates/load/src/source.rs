@@ -101,7 +101,7 @@ impl GracefulStop {
     }
 }
 
-/// What open and closed loops have in common.
+/// The state common to open and closed loops.
 struct LoadState {
     start: Time,
     end: Time,

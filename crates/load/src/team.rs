@@ -214,7 +214,7 @@ impl EngineTeam {
 /// An engine's last tick and its latencies.
 type Window = Mutex<Option<(Tick, Histogram)>>;
 
-/// What the engines of a stage have in common.
+/// The state that the engines share during a stage.
 struct SharedStage<'c> {
     start: Time,
     control: &'c Control,

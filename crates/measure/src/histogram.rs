@@ -122,7 +122,7 @@ impl Histogram {
         }
     }
 
-    /// Adds what another histogram counted. This is the only sound way to join percentiles: they
+    /// Adds the counts of another histogram. This is the only sound way to join percentiles: they
     /// cannot be averaged.
     pub fn merge(&mut self, other: &Histogram) {
         self.infinite += other.infinite;

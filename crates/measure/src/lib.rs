@@ -7,11 +7,11 @@
 //! - [`hlog()`]: latencies as an interval log for HdrHistogram's tools.
 //! - [`steps()`]: the same for each step of scenarios; [`servers()`]: for each server.
 //! - [`Series`]: the same over time, window by window.
-//! - [`recovery`]: how long a fault was felt, and the longest gap without an `ok`.
-//! - [`growth`]: what grows over a long run: memory, open files and disk of each node, and latency.
+//! - [`recovery`]: the recovery time after a fault, and the longest gap without an `ok`.
+//! - [`growth`]: trends over a long run: memory, open files and disk of each node, and latency.
 //!   [`Trend`] tells it from noise.
 //! - [`lateness`]: whether the load generator was at fault.
-//! - [`Objective`]: what the run must reach, and whether it did.
+//! - [`Objective`]: a threshold that the run must meet.
 //! - [`overload`]: what a system does when the offered load exceeds its capacity, and after that.
 //! - [`Paired`]: whether one thing is faster than another, from runs in pairs; [`Unpaired`]: from
 //!   runs of different times.

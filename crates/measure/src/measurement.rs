@@ -23,7 +23,7 @@ pub struct Measurement {
     pub errors: BTreeMap<ErrorKind, u64>,
     /// Latencies from when each operation was due; infinite when it got no answer.
     pub latency: Histogram,
-    /// Time from when it was sent, of the operations that were answered.
+    /// The service time (`done - sent`) of answered operations.
     pub service: Histogram,
     /// Operations due per second.
     pub asked_rate: f64,

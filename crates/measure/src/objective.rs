@@ -69,9 +69,9 @@ base::named_enum! {
 pub struct ObjectiveResult {
     /// The name of the objective: `p99 latency`.
     pub name: String,
-    /// What was wanted: `at most 20.0 ms`.
+    /// The threshold: `at most 20.0 ms`.
     pub target: String,
-    /// What was measured: `8.42 ms`; `-` if nothing was.
+    /// The measured value: `8.42 ms`; `-` if nothing was.
     pub measured: String,
     /// The status of the objective.
     pub standing: ObjectiveStatus,
@@ -94,7 +94,7 @@ impl Objective {
         }
     }
 
-    /// What is wanted.
+    /// The threshold, as text.
     pub fn target(&self) -> String {
         match self {
             Objective::Latency(_, limit) | Objective::Recovery(limit) => format!("at most {}", show_duration(*limit)),

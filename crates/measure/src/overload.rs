@@ -22,7 +22,7 @@ use crate::trend::median;
 pub struct Stress {
     /// The highest offered rate, per second.
     pub asked: f64,
-    /// The most that was completed in a second, averaged over two.
+    /// The peak goodput per second, averaged over two seconds.
     pub best: f64,
     /// The first overload; `None` if the system kept up with everything.
     pub overload: Option<Overload>,

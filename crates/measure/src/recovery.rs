@@ -49,7 +49,7 @@ pub struct FaultSpan {
     pub id: u32,
     /// When it began.
     pub start: Time,
-    /// When it was undone.
+    /// When it was healed.
     pub end: Time,
 }
 
@@ -70,7 +70,7 @@ pub struct Recovery {
     pub faults: Vec<u32>,
     /// When the first began.
     pub start: Time,
-    /// When the last was undone.
+    /// When the last was healed.
     pub end: Time,
     /// Whether and when the system recovered.
     pub recovered: RecoveryOutcome,

@@ -33,8 +33,8 @@ pub struct ScenarioMetrics {
     pub duration: Histogram,
 }
 
-/// Measures what was due in the load phase. An operation's key is its step index, and `scenarios`
-/// holds each scenario's range of steps. `operations` are in order of invocation.
+/// Measures the operations due in the load phase. An operation's key is its step index, and
+/// `scenarios` holds each scenario's range of steps. `operations` are in order of invocation.
 pub fn steps(
     operations: impl IntoIterator<Item = Operation>,
     span: Span,

@@ -17,6 +17,14 @@ use crate::actor::{Actor, Address, Context, Input, Now, Target, TimerId, Token};
 use crate::out::{Out, Output};
 use crate::wire::{self, Frame, FrameKind};
 
+/// The setting `client.timeout`, which the load engine and drivers read.
+pub const TIMEOUT_FIELD: base::Field = base::field(
+    "timeout",
+    "a duration",
+    "\"2s\"",
+    "How long an operation may wait until a process is free, and again for its answer. After that its outcome is unknown (`info`).",
+);
+
 /// Speaks to a system on behalf of one or more logical processes.
 ///
 /// It completes the token of every [`invoke`](Client::invoke) exactly once, unless the token is

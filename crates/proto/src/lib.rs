@@ -61,5 +61,5 @@ pub use log_position::LogPosition;
 pub use out::{Barrier, DiskWrite, Out, Output};
 pub use protocol::{FaultTolerance, Oracle, Parameters, Protocol};
 pub use records::Records;
-pub use reference_protocol::{ReferenceProtocol, parameters};
+pub use reference_protocol::{ReferenceProtocol, apply_parameters, parameters, parse_default};
 pub use state_machine::{Access, Event, Service, StateMachine};

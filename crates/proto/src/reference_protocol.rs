@@ -53,6 +53,23 @@ pub trait ReferenceProtocol: Protocol<Message: Sync, Server: Send + Sync, Client
     }
 }
 
+/// The default that `fields` declare for `key`.
+///
+/// # Panics
+/// If `key` is not declared, or `parse` refuses its default.
+pub fn parse_default<T, E>(fields: &[Field], key: &str, parse: impl Fn(&str) -> Result<T, E>) -> T {
+    let text = fields.iter().find(|field| field.key == key).map(|field| field.default.trim_matches(['`', '"']));
+    text.and_then(|text| parse(text).ok()).unwrap_or_else(|| panic!("`{key}` has no valid default"))
+}
+
+/// Calls `set` with the name and text of each parameter.
+///
+/// # Errors
+/// The first error of `set`, after the parameter's name in backticks.
+pub fn apply_parameters(all: &Parameters, mut set: impl FnMut(&str, &str) -> Result<(), String>) -> Result<(), String> {
+    all.iter().try_for_each(|(name, text)| set(name, text).map_err(|error| format!("`{name}`: {error}")))
+}
+
 /// Settings as text, from pairs of name and value.
 pub fn parameters(pairs: &[(&str, &str)]) -> Parameters {
     pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()

@@ -54,7 +54,7 @@ pub fn history_value(invocation: &Invocation, found: &Datum) -> Result<Datum, St
     };
     let is_write = |step: &Datum| step.items().first().and_then(Datum::text) != Some("r");
     match (invocation.object, invocation.request.function) {
-        // There is nothing to report of a transaction without reads.
+        // A transaction without reads needs no result.
         (_, Function::Txn) if found.is_nil() && invocation.body.items().iter().all(is_write) => Ok(Datum::Nil),
         (_, Function::Poll) if found.is_nil() => answer(&fields, false, found),
         (_, Function::Send | Function::Assign) if found.is_nil() => Ok(Datum::Nil),

@@ -71,7 +71,7 @@ pub struct AgentLoss {
     /// Its share of the arrivals in that time. `null` in a closed loop.
     pub missing_operations: Option<u64>,
     /// The writes that it may have sent, which the history has as `info`. `null` if the workload
-    /// cannot say what they are, or nothing is recorded.
+    /// cannot regenerate them, or nothing is recorded.
     pub possible_writes: Option<u64>,
 }
 

@@ -58,7 +58,7 @@ pub struct PairedMetric {
     pub name: &'static str,
     /// Its unit: `/s`, `us`, or empty.
     pub unit: &'static str,
-    /// Whether more of it is better.
+    /// Whether higher values are better.
     pub more_is_better: bool,
     /// The values of the runs, in pairs; `null` where a run has none.
     pub runs: Vec<(Option<f64>, Option<f64>)>,

@@ -57,7 +57,7 @@ impl RunResults {
 }
 
 impl Step {
-    /// What was measured of the step with these names.
+    /// The results of a step, from its names and its measurements.
     pub fn measured(scenario: &str, name: &str, metrics: &StepMetrics) -> Step {
         let (operations, latency_us) = (metrics.outcomes.into(), (&metrics.latency).into());
         Step { scenario: scenario.into(), name: name.into(), operations, unexpected: metrics.unexpected, latency_us }
@@ -65,7 +65,7 @@ impl Step {
 }
 
 impl Scenario {
-    /// What was measured of the scenario of this name.
+    /// The results of a scenario, from its name and its measurements.
     pub fn measured(name: &str, metrics: &ScenarioMetrics) -> Scenario {
         let ScenarioMetrics { begun, completed, duration } = metrics;
         Scenario { name: name.into(), begun: *begun, completed: *completed, duration_us: duration.into() }

@@ -24,17 +24,15 @@ pub struct RunResults {
     pub format: u32,
     /// The worst verdict of the checks, and at best `unknown` if a fault has no evidence.
     pub verdict: Verdict,
-    /// The reasons of a verdict that is not `valid`, and of what else went wrong; the first is the
-    /// headline.
+    /// The reasons for a verdict other than `valid`, and other failures. The first is the headline.
     pub reasons: Vec<String>,
-    /// What the process exits with: 1 `invalid` or an objective missed, else 2 something `unknown`,
-    /// else 0.
+    /// The exit code: 1 `invalid` or an objective missed, else 2 something `unknown`, else 0.
     pub exit_code: u8,
     /// The seed that reproduces the run.
     pub seed: u64,
     /// Whether latencies and rates are trustworthy.
     pub trusted: bool,
-    /// Why not; empty when they can.
+    /// Why they are untrusted; empty if they are trusted.
     pub untrusted_because: String,
     /// The id of the run: the name of its folder.
     pub run: String,
@@ -58,13 +56,13 @@ pub struct RunResults {
     pub load_seconds: f64,
     /// The outcomes of the operations.
     pub operations: Operations,
-    /// How often another leader was seen; 0 for a system without one.
+    /// The number of leader changes; 0 for a leaderless system.
     pub elections: u64,
     /// Operations per second.
     pub rate: Rate,
     /// Latency of all operations from when they were due; infinite for those that got no answer.
     pub latency_us: LatencyUs,
-    /// Time from when it was sent, of the operations that were answered.
+    /// The service time (`done - sent`) of answered operations.
     pub service_us: LatencyUs,
     /// How late the load generator itself was.
     pub lateness_us: LatencyUs,
@@ -74,19 +72,19 @@ pub struct RunResults {
     pub longest_gap: Option<Gap>,
     /// The consistency models that were checked.
     pub checks: Vec<Check>,
-    /// What the run had to reach.
+    /// The objectives and their results.
     pub objectives: Vec<Objective>,
     /// The injected faults, in order of time.
     pub faults: Vec<Fault>,
     /// The faults that were skipped because they cannot be injected on this testbed.
     pub left_out: Vec<SkippedFault>,
-    /// The ids of the optional faults that never began or met nothing to affect; absent if none.
+    /// The ids of the optional faults that never began or had no effect; absent if none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped_faults: Vec<u32>,
     /// Whether a signal or an error ended the run before its end; absent if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cut_short: bool,
-    /// What was found, the worst first.
+    /// The problems found, the most severe first.
     pub problems: Vec<Problem>,
     /// Counterexamples.
     pub anomalies: Vec<Anomaly>,
@@ -103,19 +101,19 @@ pub struct RunResults {
     /// The same metrics for each server; absent if all operations went to one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub servers: Vec<crate::ServerResults>,
-    /// How scenarios went as a whole.
+    /// The metrics of whole scenario iterations.
     pub scenarios: Vec<Scenario>,
     /// Why operations did not end `ok`, the most frequent first.
     pub errors: Vec<ErrorCount>,
-    /// Leaders as they were seen.
+    /// The observed leaders.
     pub leaders: Vec<Leader>,
     /// The load phase over time.
     pub series: Series,
-    /// What the load phase cost; `null` when that was not measured.
+    /// The resource usage of the load phase; `null` when that was not measured.
     pub resources: Option<Resources>,
     /// The behaviour under overload; `null` if the load does not change.
     pub stress: Option<Stress>,
-    /// What changed over the load phase: memory, open files, threads and disk of each node, and
+    /// The trends over the load phase: memory, open files, threads and disk of each node, and
     /// latency.
     pub trends: Vec<Trend>,
     /// The same metrics of each node over the whole run.
@@ -131,7 +129,7 @@ pub struct RunResults {
     pub load_agents: crate::AgentsReport,
     /// Latency by share of operations.
     pub spectrum: Vec<SpectrumPoint>,
-    /// What a reader should know: what was left out, what was cleaned up.
+    /// Notes for the reader, such as omissions and clean-ups.
     pub notes: Vec<String>,
     /// Follow-up commands, such as repeating or rechecking the run.
     pub repeat: Vec<Command>,
@@ -144,7 +142,7 @@ pub struct RunResults {
 }
 
 impl Problem {
-    /// What the title says of a node that has ended without a fault.
+    /// The phrase in a problem's title for a node that exited without a fault.
     pub const NODE_EXIT: &str = "ended by itself";
 
     /// How the title of a failed assertion begins. Its message follows.
@@ -416,9 +414,9 @@ impl ObjectiveStatus {
 pub struct Objective {
     /// Its name: `p99 latency`.
     pub name: String,
-    /// What was wanted: `at most 20.0 ms`.
+    /// The threshold: `at most 20.0 ms`.
     pub target: String,
-    /// What was measured: `8.42 ms`.
+    /// The measured value: `8.42 ms`.
     pub measured: String,
     /// The status of the objective.
     pub standing: ObjectiveStatus,
@@ -432,7 +430,7 @@ pub struct Objective {
 pub struct Fault {
     /// Its number in the schedule.
     pub id: u32,
-    /// What went wrong: `kill`, `partition`.
+    /// The kind of fault: `kill`, `partition`.
     pub kind: String,
     /// The target in the plan: `leader`, `minority`.
     pub target: String,
@@ -440,7 +438,7 @@ pub struct Fault {
     pub nodes: Vec<String>,
     /// When it began.
     pub start: f64,
-    /// When it was undone.
+    /// When it was healed.
     pub end: f64,
     /// The evidence that it took effect, as text.
     pub evidence: Vec<String>,
@@ -449,7 +447,7 @@ pub struct Fault {
     /// Share of the operations due while it was in force that got an answer; `null` when none was
     /// due.
     pub availability: Option<f64>,
-    /// What it did to the service; `null` when that was not measured.
+    /// Its impact on the service; `null` when that was not measured.
     pub recovery: Option<Recovery>,
 }
 
@@ -468,8 +466,8 @@ pub enum RecoveryState {
     Unmeasured,
 }
 
-/// What a fault did to the service. Faults that overlap, or begin before the recovery from another,
-/// share one.
+/// The impact of a fault on the service. Faults that overlap, or begin before the recovery from
+/// another, share one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Recovery {
@@ -500,7 +498,7 @@ base::named_enum! {
     }
 }
 
-/// Something that was found.
+/// A problem that the run found.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Problem {
@@ -510,9 +508,9 @@ pub struct Problem {
     pub severity: Severity,
     /// One line.
     pub title: String,
-    /// What proves it, a line each.
+    /// The lines of evidence.
     pub evidence: Vec<String>,
-    /// The command that shows it again; may be empty.
+    /// The command that reproduces it; may be empty.
     pub repeat: String,
 }
 
@@ -573,7 +571,7 @@ pub struct Message {
     pub to: String,
     /// A summary of its content.
     pub text: String,
-    /// Why it was lost; empty if it came.
+    /// Why it was lost; empty if it arrived.
     pub lost: String,
 }
 
@@ -614,7 +612,7 @@ impl Step {
     }
 }
 
-/// How one scenario went as a whole.
+/// The metrics of one scenario's iterations.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Scenario {
@@ -638,7 +636,7 @@ pub struct ErrorCount {
     pub count: u64,
 }
 
-/// What the load phase cost, the wait for its last answers included.
+/// The resource usage of the load phase, including the wait for its last responses.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Resources {
@@ -658,7 +656,7 @@ pub struct Resources {
 
 impl Resources {
     /// Relates the cost of the nodes to the `ok` operations and to the mutations among them. A
-    /// ratio is known only when it is known of every node.
+    /// ratio needs a measurement from every node.
     pub fn new(nodes: Vec<NodeResources>, generator: f64, bench: f64, ok: u64, written: u64) -> Resources {
         let cpu: Option<f64> = nodes.iter().map(|node| node.cpu_seconds).sum();
         let syncs: Option<u64> = nodes.iter().map(|node| node.syncs).sum();
@@ -673,13 +671,13 @@ impl Resources {
         }
     }
 
-    /// Processor time of all nodes; `None` unless it is known of every one.
+    /// Processor time of all nodes; `None` unless every node was measured.
     pub fn cpu_seconds(&self) -> Option<f64> {
         self.nodes.iter().map(|node| node.cpu_seconds).sum()
     }
 }
 
-/// What one node has used.
+/// The resource usage of one node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeResources {
@@ -687,11 +685,11 @@ pub struct NodeResources {
     pub node: String,
     /// Processor time, user and system; `null` for a node that assize did not start.
     pub cpu_seconds: Option<f64>,
-    /// How often it made writes durable; `null` if it does not say.
+    /// How often it made writes durable; `null` if the node does not report it.
     pub syncs: Option<u64>,
 }
 
-/// A leader as it was seen.
+/// An observed leader.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Leader {

@@ -1,4 +1,4 @@
-//! What a system finds out about a run beyond the history, such as whether the output of a batch
+//! A system's own findings about a run, beyond the history, such as whether the output of a batch
 //! job is right and when its tasks ran.
 
 use serde::{Deserialize, Serialize};

@@ -11,9 +11,9 @@ use crate::show;
 #[serde(default)]
 #[non_exhaustive]
 pub struct ServerResults {
-    /// Its node, and its address if it ran already.
+    /// The node's name, with its address for an attached system.
     pub name: String,
-    /// How they ended.
+    /// The outcomes of its operations.
     pub operations: Operations,
     /// How many of the answers were not as expected.
     pub unexpected: u64,

@@ -16,7 +16,7 @@ use crate::show;
 pub struct Stress {
     /// The highest offered rate, per second.
     pub asked: f64,
-    /// The most that ended `ok` in a second.
+    /// The highest goodput: `ok` operations per second.
     pub best: f64,
     /// The first period of overload; `null` if the system kept up.
     pub overload: Option<Overload>,
@@ -36,7 +36,7 @@ pub struct Overload {
     pub kept_up: f64,
     /// Share of the operations due meanwhile that were answered in time.
     pub in_time: Option<f64>,
-    /// What counts as in time: the longest latency that an objective allows, or a second.
+    /// The limit for "in time": the longest latency that an objective allows, or a second.
     pub in_time_seconds: f64,
     /// Whether everything was back to normal after the load fell; `null` if it never fell.
     pub recovery: Option<RecoveryState>,

@@ -1,5 +1,5 @@
-//! What an operation of each workload costs: to write it down while the load runs, and to read and
-//! check it afterwards.
+//! Benchmarks each workload's CPU time per operation: recording during the load, and reading and
+//! checking the history afterwards.
 //!
 //! `cargo run --release -p assize-run --example object_cost [OPERATIONS]`
 
@@ -23,25 +23,25 @@ fn main() {
     for workload in workload::WORKLOADS.iter().filter(|workload| workload.stands_alone()) {
         let _ = std::fs::remove_dir_all(&folder);
         let plan = plan(workload.name);
-        let terms = HistoryChecker::from_plan(&plan);
-        let done = ask(plan, operations);
+        let checker = HistoryChecker::from_plan(&plan);
+        let done = run_workload(plan, operations);
         let recorded = record(&folder.join("history"), &done) / operations as u32;
         let length = |entry: std::fs::DirEntry| entry.metadata().map_or(0, |data| data.len());
         let bytes: u64 = std::fs::read_dir(folder.join("history")).expect("written").flatten().map(length).sum();
         let began = cpu_seconds();
-        let report = match terms.workload {
+        let report = match checker.workload {
             Some(_) => {
                 let events = history::recorded::events(&folder).expect("readable");
-                terms.check_events(&events, &CheckRequest::default()).expect("a question that it knows")
+                checker.check_events(&events, &CheckRequest::default()).expect("a question that it knows")
             }
             None => {
                 let history = history::History::open(&folder).expect("readable");
-                terms.check(&history, &check::LINEARIZABLE, &check::Options::default())
+                checker.check(&history, &check::LINEARIZABLE, &check::Options::default())
             }
         };
-        let judged = Duration::from_secs_f64(cpu_seconds() - began) / operations as u32;
+        let checked = Duration::from_secs_f64(cpu_seconds() - began) / operations as u32;
         let bytes = bytes / operations as u64;
-        println!("| `{}` | {recorded:?} | {bytes} | {judged:?} | {} |", workload.name, report.verdict);
+        println!("| `{}` | {recorded:?} | {bytes} | {checked:?} | {} |", workload.name, report.verdict);
     }
     let _ = std::fs::remove_dir_all(&folder);
 }
@@ -49,48 +49,47 @@ fn main() {
 fn plan(workload: &str) -> RunPlan {
     let text = format!("system.kind = 'raft-kv'\nworkload.kind = '{workload}'\nload.rate = '1k/s'");
     read_plan(&PlanSource { name: "cost.toml", text: &text, seed: Some(1), ..PlanSource::default() })
-        .unwrap_or_else(|wrong| panic!("{wrong}"))
+        .unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Asks a store in memory, one operation after another, and then what is asked last.
-fn ask(mut plan: RunPlan, operations: usize) -> Vec<(Invocation, Answer)> {
+/// Runs the workload sequentially against an in-memory store, followed by its final reads.
+fn run_workload(mut plan: RunPlan, operations: usize) -> Vec<(Invocation, Answer)> {
     let mut store = Kv::default();
-    let mut answer = |asked: &Invocation| {
-        let reply = match Kv::access_to(asked).expect("the store serves it") {
+    let mut answer = |invoked: &Invocation| {
+        let reply = match Kv::access_to(invoked).expect("the store serves it") {
             Access::Command(command) => store.apply(&command),
-            Access::Query(question) => store.query(&question),
+            Access::Query(query) => store.query(&query),
         };
-        Kv::answer(asked, &reply)
+        Kv::answer(invoked, &reply)
     };
     let mut done = Vec::with_capacity(operations);
     for index in 0..operations as u64 {
         let process = (index % PROCESSES as u64) as u32;
-        let asked = plan.generator.invocation(index, process);
-        let answered = answer(&asked);
-        plan.generator.heard(process, &asked, &answered);
-        done.push((asked, answered));
+        let invoked = plan.generator.invocation(index, process);
+        let response = answer(&invoked);
+        plan.generator.heard(process, &invoked, &response);
+        done.push((invoked, response));
     }
-    done.extend(plan.generator.last().into_iter().map(|asked| (asked.clone(), answer(&asked))));
+    done.extend(plan.generator.last().into_iter().map(|invoked| (invoked.clone(), answer(&invoked))));
     done
 }
 
-/// Writes all of it down as the load engine does: an operation is completed when the next of its
-/// process is claimed.
+/// Claims and completes a record for each operation, and returns the CPU time that this took.
 fn record(folder: &std::path::Path, done: &[(Invocation, Answer)]) -> Duration {
     let mut recorder = Recorder::create(folder, 0, &ClockDomain::default()).expect("a folder");
     let began = cpu_seconds();
-    for (index, (asked, answered)) in done.iter().enumerate() {
+    for (index, (invoked, response)) in done.iter().enumerate() {
         let at = Time(index as u64 * 1000);
         let claim = Claim {
             process: ProcessId((index % PROCESSES) as u32),
             node: NodeId(0),
-            request: asked.request,
+            request: invoked.request,
             due: at,
             sent: at,
             phase: Phase::Load,
         };
-        let slot: Slot = recorder.claim_with(&claim, &asked.body);
-        recorder.complete_with(slot, Time(at.0 + 500), answered);
+        let slot: Slot = recorder.claim_with(&claim, &invoked.body);
+        recorder.complete_with(slot, Time(at.0 + 500), response);
     }
     let took = Duration::from_secs_f64(cpu_seconds() - began);
     recorder.finish().expect("nothing is lost");

@@ -5,12 +5,14 @@
 //! - [`shrink`]: the search for a smaller plan that still fails.
 //! - [`compare`]: the rounds of a comparison, and the runs of an earlier build as a baseline.
 //! - [`capacity`]: the highest rate that a system sustains.
+//! - [`expected_verdicts`]: a table of histories, checked against their expected verdicts.
 //!
 //! The crate `runner` does the work, and takes any registry.
 
 pub mod capacity;
 pub mod compare;
 mod compat;
+pub mod expected_verdicts;
 pub mod search;
 mod series;
 pub mod shrink;

@@ -39,7 +39,7 @@ struct Echo {
     nodes: usize,
 }
 
-/// 16 bytes that say whether they want an answer.
+/// A 16-byte message, with a flag that requests an echo.
 #[derive(Clone, Debug, Hash)]
 struct Ping {
     wants_echo: bool,
@@ -165,8 +165,8 @@ fn run(workload: Workload, nodes: usize, span: Duration, record: bool) -> f64 {
     world.messages() as f64 / (cpu_seconds() - before)
 }
 
-/// The same messages for `span` nanoseconds without a world around them: what a simulator could
-/// reach that does nothing but deliver.
+/// The same messages for `span` nanoseconds in a bare delivery loop, without a `World`. This is the
+/// baseline for the simulator's throughput.
 fn run_bare(workload: Workload, nodes: u32, span: u64) -> f64 {
     let (mut rng, mut queue, mut messages) = (Rng::new(Seed(1)), BinaryHeap::new(), 0u64);
     let mut send = |queue: &mut BinaryHeap<_>, now: u64, from: u32, to: u32, wants_echo: bool| {

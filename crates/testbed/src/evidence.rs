@@ -29,7 +29,7 @@ pub enum Evidence {
         /// How the node's first process ended.
         exit: Option<Exit>,
     },
-    /// SIGTERM was sent, and SIGKILL to what was left after the grace time.
+    /// SIGTERM was sent, and SIGKILL to the processes that remained after the grace period.
     Stopped {
         /// The node.
         node: NodeNumber,

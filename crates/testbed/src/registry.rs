@@ -36,9 +36,9 @@ const FORMAT: u32 = 1;
 /// How long processes may take to end after SIGKILL.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Undoes what killed runs have left on this machine, with a `note` for each, and registers the run
-/// in `folder`. Its changes are undone when the guard is dropped, or by the next run after a
-/// `kill -9`.
+/// Cleans up after killed runs on this machine, with a `note` for each, and registers the run in
+/// `folder`. Its changes are undone when the guard is dropped, or by the next run after a `kill
+/// -9`.
 ///
 /// # Errors
 /// If the registry of runs cannot be read or written, or `note` fails.
@@ -157,7 +157,7 @@ pub struct SweepReport {
     pub run: String,
     /// A description of each change that was undone.
     pub done: Vec<String>,
-    /// What could not be undone; the state file stays for the next attempt.
+    /// The changes that could not be undone; the state file stays for the next attempt.
     pub left: Vec<String>,
 }
 

@@ -73,8 +73,7 @@ fn spawn(mut command: Command, network: Option<Arc<OwnedFd>>, user: Option<User>
                 rustix::thread::move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
             }
             if let Some(user) = &user {
-                // Shared memory that a killed server leaves behind goes with it. A container may
-                // forbid it.
+                // An IPC namespace frees a killed server's shared memory. Containers may forbid it.
                 let _ = rustix::thread::unshare_unsafe(UnshareFlags::NEWIPC);
                 user.assume()?;
             }

@@ -63,7 +63,7 @@ pub fn stack(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
     may_return(call, contents.values.pop().unwrap_or(NOTHING))
 }
 
-/// Least first.
+/// A priority queue: smallest value first.
 pub fn priority_queue(contents: &mut Contents, call: &Call, list: &[i64]) -> bool {
     contents.values.sort_unstable();
     fifo(contents, call, list)
@@ -185,7 +185,7 @@ pub struct ObjectMix {
     pub actions: &'static [ObjectAction],
     /// Operations, at most.
     pub operations: u64,
-    /// Values put in are unique; otherwise drawn from three.
+    /// Whether inserted values are unique; otherwise they are drawn from three.
     pub unique: bool,
     /// Share of unknown outcomes.
     pub pending: f64,

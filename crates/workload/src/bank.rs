@@ -7,7 +7,7 @@
 use history::{Datum, Function, Invocation};
 
 use crate::choice::{Choice, keys_field};
-use crate::{Generator, Workload};
+use crate::{Generator, Workload, mix};
 
 const MAX_TRANSFER_AMOUNT: u64 = 5;
 
@@ -20,7 +20,7 @@ pub static BANK: Workload = Workload {
     functions: &[Function::Transfer, Function::Read],
     options: &[keys_field("8", "How many accounts there are.")],
     build: |section, seed| {
-        let choice = Choice::from_plan(section, seed, [("transfer", 0.5), ("read", 0.5)], 8)?;
+        let choice = Choice::from_plan(section, seed, ["transfer", "read"].map(mix::declared), BANK.options)?;
         Some(Box::new(Bank { choice }))
     },
 };

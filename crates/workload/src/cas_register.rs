@@ -13,7 +13,7 @@
 
 use base::Seed;
 use history::{Function, NIL, Request};
-use plan::Table;
+use plan::{EffectivePlan, Table};
 
 use crate::generator::WrittenKeys;
 use crate::keys::{self, Distribution, Keys};
@@ -54,12 +54,11 @@ pub struct Options {
 impl Options {
     /// Reads a `[workload]` section.
     pub fn from_plan(section: &Table<'_>) -> Option<Options> {
-        let default = Options::default();
         // All settings are read before returning, so that all errors are reported.
-        let keys = keys::count_from_plan(section, default.keys);
+        let keys = keys::count_from_plan(section, keys::OPTIONS, "keys");
         let distribution = Distribution::from_plan(section);
-        let value_size = mix::value_size_from_plan(section, default.value_size);
-        let shares = [("read", default.reads), ("write", default.writes), ("cas", default.cas)];
+        let value_size = mix::value_size_from_plan(section, keys::OPTIONS);
+        let shares = [mix::declared("read"), ("write", 0.25), mix::declared("cas")];
         let [reads, writes, cas] = mix::from_plan(section, shares)?;
         if cas > 0.0 && writes == 0.0 {
             let message = "compare-and-sets without writes: after one wrong guess no guess comes true again";
@@ -72,7 +71,7 @@ impl Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Options { keys: 50, distribution: Distribution::Uniform, reads: 0.5, writes: 0.25, cas: 0.25, value_size: 16 }
+        Options::from_plan(&EffectivePlan::default().document().root()).expect("the declared defaults are valid")
     }
 }
 

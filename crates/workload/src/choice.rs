@@ -23,10 +23,10 @@ pub(crate) const fn keys_field(default: &'static str, about: &'static str) -> Fi
 }
 
 impl<const N: usize> Choice<N> {
-    /// Reads `mix` and `keys` from a `[workload]` section, with `shares` and `keys` as defaults.
-    pub(crate) fn from_plan(section: &Table<'_>, seed: Seed, shares: [(&str, f64); N], keys: u32) -> Option<Choice<N>> {
+    /// Reads `mix` and `keys` from a `[workload]` section, with defaults from `shares` and `own`.
+    pub(crate) fn from_plan(section: &Table<'_>, seed: Seed, shares: [(&str, f64); N], own: &[Field]) -> Option<Self> {
         // All settings are read before returning, so that all errors are reported.
-        let keys = count_from_plan(section, keys);
+        let keys = count_from_plan(section, own, "keys");
         let shares = mix::from_plan(section, shares)?;
         Some(Choice { seed: seed.derive("choice").0, shares, keys: keys? })
     }

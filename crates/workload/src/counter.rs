@@ -18,7 +18,7 @@ pub static COUNTER: Workload = Workload {
     functions: &[Function::Add, Function::Read],
     options: &[keys_field("5", "How many counters there are.")],
     build: |section, seed| {
-        let choice = Choice::from_plan(section, seed, [("add", 0.5), ("read", 0.5)], 5)?;
+        let choice = Choice::from_plan(section, seed, [("add", 0.5), ("read", 0.5)], COUNTER.options)?;
         Some(Box::new(CounterGenerator { choice, amounts: Amounts::ONE, model: Some("linearizable") }))
     },
 };

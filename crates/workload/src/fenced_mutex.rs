@@ -27,7 +27,7 @@ pub static FENCED_MUTEX: Workload = Workload {
     functions: &[Function::Acquire, Function::Release],
     options: &[keys_field("3", "How many locks are used at a time.")],
     build: |section, seed| {
-        let choice = Choice::from_plan(section, seed, [("acquire", 1.0)], 3)?;
+        let choice = Choice::from_plan(section, seed, [("acquire", 1.0)], FENCED_MUTEX.options)?;
         Some(Box::new(FencedMutexGenerator { choice, held: BTreeMap::new(), incarnations: BTreeMap::new() }))
     },
 };

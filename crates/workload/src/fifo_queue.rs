@@ -7,7 +7,7 @@
 use history::{Answer, Datum, Function, Invocation, Outcome};
 
 use crate::choice::{Choice, keys_field, value};
-use crate::{Generator, Workload};
+use crate::{Generator, Workload, mix};
 
 /// The registry's entry.
 pub static FIFO_QUEUE: Workload = Workload {
@@ -18,7 +18,7 @@ pub static FIFO_QUEUE: Workload = Workload {
     functions: &[Function::Enqueue, Function::Dequeue],
     options: &[keys_field("5", "How many queues there are.")],
     build: |section, seed| {
-        let choice = Choice::from_plan(section, seed, [("enqueue", 0.5), ("dequeue", 0.5)], 5)?;
+        let choice = Choice::from_plan(section, seed, ["enqueue", "dequeue"].map(mix::declared), FIFO_QUEUE.options)?;
         let max_len = vec![0; choice.keys().len()];
         Some(Box::new(FifoQueueGenerator { choice, max_len }))
     },

@@ -40,23 +40,15 @@ pub static FILES: Workload = Workload {
         ),
     ],
     build: |section, seed| {
-        let (choice, io) = (Choice::from_plan(section, seed, SHARES, 8), io_settings(section));
+        let shares = MIX_NAMES.map(|name| if name == "read" { (name, 0.4) } else { crate::mix::declared(name) });
+        let (choice, io) = (Choice::from_plan(section, seed, shares, FILES.options), io_settings(section));
         let (sync, seed) = (section.or_declared::<bool>(FILES.options, "sync"), seed.derive("files").0);
         Some(Box::new(FilesGenerator { choice: choice?, io: io?, sync, seed, created: Vec::new() }))
     },
 };
 
-const SHARES: [(&str, f64); 9] = [
-    ("read", 0.4),
-    ("overwrite", 0.15),
-    ("rename", 0.15),
-    ("create", 0.1),
-    ("seq-write", 0.04),
-    ("seq-read", 0.04),
-    ("rand-write", 0.04),
-    ("rand-read", 0.04),
-    ("metadata", 0.04),
-];
+const MIX_NAMES: [&str; 9] =
+    ["read", "overwrite", "rename", "create", "seq-write", "seq-read", "rand-write", "rand-read", "metadata"];
 
 /// The two ways in which shared files are written. Each is also the start of their names.
 const SHARED: [&str; 2] = ["overwrite", "rename"];
@@ -80,7 +72,7 @@ struct FilesGenerator {
 impl Generator for FilesGenerator {
     fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
         let key = self.choice.key(index);
-        match SHARES[self.choice.function(index)].0 {
+        match MIX_NAMES[self.choice.function(index)] {
             "read" => read(&format!("{}-{key}", SHARED[(mix(self.seed, index) % 2) as usize])),
             "create" => {
                 self.created.push(index);

@@ -33,7 +33,7 @@ pub static GUARDED_FILE: Workload = Workload {
     options: &[keys_field("3", "How many files are used at a time.")],
     build: |section, seed| {
         // The mix of a holder's operations.
-        let choice = Choice::from_plan(section, seed, [("write", 0.5), ("read", 0.5)], 3)?;
+        let choice = Choice::from_plan(section, seed, [("write", 0.5), ("read", 0.5)], GUARDED_FILE.options)?;
         let (held, incarnations, written) = Default::default();
         Some(Box::new(GuardedFileGenerator { choice, held, incarnations, written }))
     },

@@ -22,8 +22,8 @@ pub static KAFKA: Workload = Workload {
     functions: &[Function::Send, Function::Poll, Function::Commit],
     options: &[keys_field("4", "How many logs there are.")],
     build: |section, seed| {
-        let shares = [("send", 0.5), ("poll", 0.45), ("commit", 0.05), ("assign", 0.0)];
-        let choice = Choice::from_plan(section, seed, shares, 4)?;
+        let shares = ["send", "poll", "commit", "assign"].map(crate::mix::declared);
+        let choice = Choice::from_plan(section, seed, shares, KAFKA.options)?;
         Some(Box::new(KafkaGenerator { choice, consumers: BTreeMap::new(), ends: BTreeMap::new() }))
     },
 };
@@ -157,7 +157,7 @@ mod tests {
     fn logs() -> KafkaGenerator {
         let document = plan::Document::parse("my.toml", "").unwrap();
         let shares = [("send", 0.0), ("poll", 0.0), ("commit", 0.0), ("assign", 1.0)];
-        let choice = Choice::from_plan(&document.root().section("workload"), Seed(1), shares, 2);
+        let choice = Choice::from_plan(&document.root().section("workload"), Seed(1), shares, &[keys_field("2", "")]);
         KafkaGenerator { choice: choice.unwrap(), consumers: BTreeMap::new(), ends: BTreeMap::new() }
     }
 

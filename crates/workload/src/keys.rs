@@ -84,14 +84,9 @@ fn theta(section: &Table<'_>) -> f64 {
 /// The maximum number of keys. A distribution takes up to 24 bytes for each.
 const MAX_KEYS: u32 = 1 << 26;
 
-/// Reads `keys`.
-pub(crate) fn count_from_plan(section: &Table<'_>, default: u32) -> Option<u32> {
-    count_named(section, "keys", default)
-}
-
 /// Reads how many keys there are, from the setting of this name.
-pub(crate) fn count_named(section: &Table<'_>, name: &str, default: u32) -> Option<u32> {
-    let keys = section.or(name, default);
+pub(crate) fn count_from_plan(section: &Table<'_>, fields: &[Field], name: &str) -> Option<u32> {
+    let keys = section.or_declared::<u32>(fields, name);
     if (1..=MAX_KEYS).contains(&keys) {
         return Some(keys);
     }

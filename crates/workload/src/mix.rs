@@ -3,6 +3,7 @@
 
 use base::{Seed, mix};
 use history::Function;
+use plan::reference::{Field, default_of};
 use plan::{Share, Size, Table};
 
 /// A sum of shares of at least this counts as 100 %, despite rounding.
@@ -65,9 +66,14 @@ pub(crate) fn from_plan<const N: usize>(section: &Table<'_>, shares: [(&str, f64
     Some(shares)
 }
 
+/// A function with the share that `[workload.mix]` declares for it.
+pub(crate) fn declared(name: &str) -> (&str, f64) {
+    (name, default_of::<Share>(crate::registry::MIX.fields, name).0)
+}
+
 /// Reads `value_size`. A value carries an eight-byte number and at most 16 MiB.
-pub(crate) fn value_size_from_plan(section: &Table<'_>, default: u32) -> Option<u32> {
-    let Size(size) = section.or("value_size", Size(u64::from(default)));
+pub(crate) fn value_size_from_plan(section: &Table<'_>, fields: &[Field]) -> Option<u32> {
+    let Size(size) = section.or_declared(fields, "value_size");
     match u32::try_from(size) {
         Ok(size) if (8..1 << 24).contains(&size) => Some(size),
         _ => {

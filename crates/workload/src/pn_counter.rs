@@ -1,8 +1,8 @@
 //! `pn-counter`: processes add positive and negative amounts to counters, and read them.
 //!
-//! **Object**: counters whose replicas may be late. **Guarantee under test**: in the end everybody
-//! reads the sum of all that was acknowledged, and of some of what is unknown. **Anomalies**:
-//! additions that are lost or applied twice. **Final reads**: every counter, on every node.
+//! **Object**: counters whose replicas may lag. **Guarantee under test**: every final read is the
+//! sum of all acknowledged additions and some indeterminate ones. **Anomalies**: additions that are
+//! lost or applied twice. **Final reads**: every counter, on every node.
 
 use history::Function;
 use plan::reference::field;
@@ -25,7 +25,7 @@ pub static PN_COUNTER: Workload = Workload {
     ],
     build: |section, seed| {
         let [least, most] = ["least", "most"].map(|key| section.or_declared::<i64>(PN_COUNTER.options, key));
-        let choice = Choice::from_plan(section, seed, [("add", 0.5), ("read", 0.5)], 1)?;
+        let choice = Choice::from_plan(section, seed, [("add", 0.5), ("read", 0.5)], PN_COUNTER.options)?;
         if least > most || least.checked_sub(most).is_none() {
             let help = "swap them, or take smaller numbers";
             section.error("least", "`least` is above `most`, or too far below it", help);

@@ -170,7 +170,7 @@ impl ColumnKind {
             }),
             ("integer", |table, seed| {
                 let (from, distribution) = (table.or_declared(COLUMN.fields, "from"), Distribution::from_plan(table));
-                let distinct = keys::count_named(table, "distinct", 1000)?;
+                let distinct = keys::count_from_plan(table, COLUMN.fields, "distinct")?;
                 Some(ColumnKind::Integer { from, keys: Keys::new(seed, distinct, distribution) })
             }),
             ("choice", ColumnKind::choice),

@@ -7,7 +7,7 @@
 
 use base::Seed;
 use history::{Function, Request};
-use plan::Table;
+use plan::{EffectivePlan, Table};
 
 use crate::generator::WrittenKeys;
 use crate::keys::{self, Distribution, Keys};
@@ -41,12 +41,12 @@ pub struct Options {
 impl Options {
     /// Reads a `[workload]` section.
     pub fn from_plan(section: &Table<'_>) -> Option<Options> {
-        let default = Options::default();
         // All settings are read before returning, so that all errors are reported.
-        let keys = keys::count_from_plan(section, default.keys);
+        let keys = keys::count_from_plan(section, keys::OPTIONS, "keys");
         let distribution = Distribution::from_plan(section);
-        let value_size = mix::value_size_from_plan(section, default.value_size);
-        let [reads, _] = mix::from_plan(section, [("read", default.reads), ("write", 1.0 - default.reads)])?;
+        let value_size = mix::value_size_from_plan(section, keys::OPTIONS);
+        let read = mix::declared("read");
+        let [reads, _] = mix::from_plan(section, [read, ("write", 1.0 - read.1)])?;
         Some(Options { keys: keys?, distribution, reads, value_size: value_size? })
     }
 }
@@ -54,7 +54,7 @@ impl Options {
 /// Fifty keys and half reads: enough contention to expose anomalies, and few final reads.
 impl Default for Options {
     fn default() -> Self {
-        Options { keys: 50, distribution: Distribution::Uniform, reads: 0.5, value_size: 16 }
+        Options::from_plan(&EffectivePlan::default().document().root()).expect("the declared defaults are valid")
     }
 }
 

@@ -128,7 +128,7 @@ pub fn sections() -> Vec<Section> {
     sections
 }
 
-const MIX: Section = Section {
+pub(crate) const MIX: Section = Section {
     path: "workload.mix",
     when: None,
     about: "Shares of the functions that the workload invokes, by their names (`assize list workloads`), together 100 %. When it is given, what it does not name \
@@ -156,7 +156,7 @@ const MIX: Section = Section {
     ],
 };
 
-/// What keys hold before a run writes to them.
+/// The setting for the initial value of keys.
 pub const INITIAL: Field = field(
     "initial",
     "a number",

@@ -18,7 +18,7 @@ pub static SET: Workload = Workload {
     functions: &[Function::Add, Function::Read],
     options: &[keys_field("10", "How many sets there are.")],
     build: |section, seed| {
-        let choice = Choice::from_plan(section, seed, [("add", 0.95), ("read", 0.05)], 10)?;
+        let choice = Choice::from_plan(section, seed, [("add", 0.95), ("read", 0.05)], SET.options)?;
         Some(Box::new(SetGenerator { choice, model: Some("linearizable") }))
     },
 };

@@ -1,8 +1,8 @@
-//! `set-full`: elements are added, and everything is read all the time.
+//! `set-full`: elements are added, and the whole set is read throughout the load.
 //!
-//! **Object**: sets. **Guarantee under test**: nothing that was acknowledged or seen vanishes for
-//! good (Jepsen's set-full); a replica may be late. **Anomalies**: elements that are lost, or there
-//! twice. **Final reads**: every set, on every node.
+//! **Object**: sets. **Guarantee under test**: no acknowledged or observed element is permanently
+//! lost (Jepsen's set-full); replicas may lag. **Anomalies**: lost or duplicated elements. **Final
+//! reads**: every set, on every node.
 
 use history::Function;
 
@@ -19,7 +19,7 @@ pub static SET_FULL: Workload = Workload {
     functions: &[Function::Add, Function::Read],
     options: &[keys_field("1", "How many sets there are.")],
     build: |section, seed| {
-        let choice = Choice::from_plan(section, seed, [("add", 0.5), ("read", 0.5)], 1)?;
+        let choice = Choice::from_plan(section, seed, [("add", 0.5), ("read", 0.5)], SET_FULL.options)?;
         Some(Box::new(SetGenerator { choice, model: None }))
     },
 };

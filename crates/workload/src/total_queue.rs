@@ -2,12 +2,12 @@
 //!
 //! **Object**: queues. **Guarantee under test**: every acknowledged value is delivered, and nothing
 //! else (Jepsen's total-queue). **Anomalies**: lost values, values that nobody enqueued. **Final
-//! reads**: what is left is drained, once.
+//! reads**: one drain of each queue.
 
 use history::{Datum, Function, Invocation};
 
 use crate::choice::{Choice, keys_field, value};
-use crate::{Generator, Workload};
+use crate::{Generator, Workload, mix};
 
 /// The registry's entry.
 pub static TOTAL_QUEUE: Workload = Workload {
@@ -18,7 +18,7 @@ pub static TOTAL_QUEUE: Workload = Workload {
     functions: &[Function::Enqueue, Function::Dequeue, Function::Drain],
     options: &[keys_field("5", "How many queues there are.")],
     build: |section, seed| {
-        let choice = Choice::from_plan(section, seed, [("enqueue", 0.5), ("dequeue", 0.5)], 5)?;
+        let choice = Choice::from_plan(section, seed, ["enqueue", "dequeue"].map(mix::declared), TOTAL_QUEUE.options)?;
         Some(Box::new(TotalQueueGenerator { choice }))
     },
 };

@@ -43,7 +43,7 @@ pub(crate) struct Transactions {
 
 impl Transactions {
     pub(crate) fn from_plan(section: &Table<'_>, seed: Seed, write: &'static str) -> Option<Transactions> {
-        let keys = keys::count_from_plan(section, 10);
+        let keys = keys::count_from_plan(section, OPTIONS, "keys");
         let length = section.or_declared::<u64>(OPTIONS, "length");
         let writes = section.or_declared::<u64>(OPTIONS, "writes_per_key");
         if !(1..=MAX_TRANSACTION_LENGTH).contains(&length) {

@@ -2,7 +2,7 @@
 //! registers.
 //!
 //! **Object**: a register per record. **Guarantee under test**: linearizability. **Anomalies**:
-//! what `register` does, under a load whose results can be compared with those of other tools.
+//! those of `register`, under a load whose results can be compared with those of other tools.
 //!
 //! | mix | operations | of which records |
 //! | --- | --- | --- |
@@ -14,8 +14,8 @@
 //! | `f` | 50 % reads, 50 % read-modify-writes | zipfian, scrambled |
 //!
 //! The first operations insert every record once, as the benchmark's own load phase does. A
-//! read-modify-write is a read, and then a write to the same record by the process that was
-//! answered: two operations, as in the benchmark itself, and no compare-and-set.
+//! read-modify-write is a read, and then a write to the same record by the same process: two
+//! operations, as in the benchmark itself, and no compare-and-set.
 
 pub mod scans;
 
@@ -98,9 +98,9 @@ struct Ycsb {
 impl Ycsb {
     fn from_plan(section: &Table<'_>, seed: Seed) -> Option<Ycsb> {
         let mix = section.choice_or_declared(YCSB.options, "mix", MIXES);
-        let records = keys::count_named(section, "records", 1000);
+        let records = keys::count_from_plan(section, YCSB.options, "records");
         let insert = section.or_declared::<bool>(YCSB.options, "insert");
-        let value_size = mix::value_size_from_plan(section, 1000);
+        let value_size = mix::value_size_from_plan(section, YCSB.options);
         if mix == YcsbMix::Scans {
             let help = "write `kind = \"ycsb-e\"`, whose scans are transactions; or choose `a`, `b`, `c`, `d` or `f`";
             section.error("mix", "mix `e` scans ranges of records, and registers have no scans", help);

@@ -502,8 +502,8 @@ mod tests {
         client
     }
 
-    /// What becomes of a request on a connection that was kept for a second and then ends this way:
-    /// how often it was written, and its completion.
+    /// Sends a request on a connection that was idle for a second, then ends the connection.
+    /// Returns how often the request was written, and its completion.
     fn when_it_ends(request: Request, end: ConnectionEnd<'_>) -> (usize, Vec<(Outcome, ErrorKind)>) {
         let (mut client, mut effects) = (kept(), Effects::default());
         client.invoke(at(1000), Token(2), &request, Target::Only(NODE), &mut effects);

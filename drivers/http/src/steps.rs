@@ -71,7 +71,7 @@ pub struct StepExchange {
 const MAX_REDIRECTS: usize = 20;
 /// How much of an unchecked body is kept for error messages.
 const EXCERPT_BYTES: usize = 4096;
-/// The result of a try of a poll that is to be repeated.
+/// The result of a poll attempt that must be repeated.
 const POLL_PENDING: u64 = 0;
 /// When every run in virtual time begins, in seconds of the Unix epoch.
 const VIRTUAL_START: u64 = 1_907_766_400;

@@ -52,7 +52,7 @@ impl PythonClient {
             python: client.get("python"),
             modules: Requirement::from_plan(client, &["module"]),
             options: client.unexpanded().get("options").unwrap_or_default(),
-            timeout: client.or("timeout", Duration::from_secs(2)),
+            timeout: client.or_declared(&[proto::client::TIMEOUT_FIELD], "timeout"),
             built_in: text.filter(|_| script.as_ref().is_some_and(|it| !Path::new(it).is_absolute())).map(String::from),
             script: script?,
             interpreter: OnceLock::new(),

@@ -14,7 +14,7 @@ use member::FocaCluster;
 const SEED: u64 = 1;
 /// The number of members that crash simultaneously.
 const CRASHED_MEMBERS: usize = 20;
-/// The number of members for counting false positives. The next constant is the number of periods.
+/// The cluster size for counting false positives, over `PERIODS` protocol periods.
 const FALSE_POSITIVE_MEMBERS: usize = 100;
 const PERIODS: u32 = 3000;
 
@@ -70,7 +70,7 @@ fn main() -> Result<(), String> {
     ] {
         println!("{trouble}");
         for (name, world) in PEERS {
-            // Whether members mind their health is a matter of their world.
+            // `lifeguard` is unused here: the world's constructor has set it.
             let mistakes = FalsePositives { loss, slow, lifeguard: false };
             let (accused, buried) = mistakes.count_among(world(FALSE_POSITIVE_MEMBERS), PERIODS, SEED)?;
             println!("{name:>18} {accused:>9} {buried:>5}");
@@ -79,7 +79,7 @@ fn main() -> Result<(), String> {
     Ok(())
 }
 
-/// `never` if one of them never was.
+/// Formats the mean, or `never` if there are fewer than `expected` values.
 fn mean(all: &[f64], expected: usize) -> String {
     if all.len() < expected { "never".into() } else { format!("{:.1}", all.iter().sum::<f64>() / expected as f64) }
 }

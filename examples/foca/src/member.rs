@@ -15,7 +15,7 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use serde::{Deserialize, Serialize};
 
-/// A node, and how often it has come back: foca bars a dead identity.
+/// A node and its incarnation number. foca does not let a dead identity rejoin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Name {
     node: u16,
@@ -41,13 +41,13 @@ impl Identity for Name {
 /// A cluster whose members know each other from the start.
 pub struct FocaCluster {
     pub members: usize,
-    /// Where it is noted whom they accuse and hold for dead.
+    /// Records which members are suspected or declared dead, and by which member.
     pub notes: EventLog,
 }
 
 impl FocaCluster {
-    /// The same times as those of our own members, so that the two can be compared; else what foca
-    /// advises for a local network.
+    /// Uses the timings of assize's SWIM, so that the two are comparable, and foca's LAN defaults
+    /// for everything else.
     fn config(&self) -> Config {
         let own = gossip::Settings::new(self.members);
         let mut config = Config::new_lan(NonZeroU32::new(self.members as u32).expect("there are members"));
@@ -73,7 +73,7 @@ impl Protocol for FocaCluster {
         ctx.out.set_timer(START, ctx.rng.duration(Duration::ZERO..=self.config().probe_period));
         FocaMember {
             foca,
-            outside: MemberState { me, notes: self.notes.clone(), timers: BTreeMap::new() },
+            state: MemberState { me, notes: self.notes.clone(), timers: BTreeMap::new() },
             others: self.members,
         }
     }
@@ -83,22 +83,22 @@ impl Protocol for FocaCluster {
     }
 }
 
-/// The member learns who the others are. No timer of foca has this number.
+/// The timer that gives a member the initial membership list. foca's timers start at 1.
 const START: TimerId = TimerId(0);
 
 /// A member.
 pub struct FocaMember {
     foca: Foca<Name, PostcardCodec, SmallRng, NoCustomBroadcast>,
-    outside: MemberState,
+    state: MemberState,
     others: usize,
 }
 
 impl FocaMember {
     fn start(&mut self, ctx: &mut Context<'_, Bytes>) -> Result<(), foca::Error> {
-        let me = self.outside.me.0;
+        let me = self.state.me.0;
         let others = (0..self.others as u16).filter(|node| *node != me);
         let others = others.map(|node| Member::alive(Name { node, life: 0 }));
-        self.foca.apply_many(others, false, self.outside.with(ctx))
+        self.foca.apply_many(others, false, self.state.with(ctx))
     }
 
     fn fire(&mut self, ctx: &mut Context<'_, Bytes>, event: Timer<Name>) -> Result<(), foca::Error> {
@@ -106,9 +106,9 @@ impl FocaMember {
             Timer::ChangeSuspectToDown { member_id, .. } => Some(*member_id),
             _ => None,
         };
-        let mut outside = self.outside.with(ctx);
-        outside.accused = accused;
-        self.foca.handle_timer(event, outside)
+        let mut state = self.state.with(ctx);
+        state.accused = accused;
+        self.foca.handle_timer(event, state)
     }
 }
 
@@ -117,9 +117,9 @@ impl Actor for FocaMember {
 
     fn step(&mut self, ctx: &mut Context<'_, Bytes>, input: Input<Bytes>) {
         let done = match input {
-            Input::Message { message, .. } => self.foca.handle_data(&message, self.outside.with(ctx)),
+            Input::Message { message, .. } => self.foca.handle_data(&message, self.state.with(ctx)),
             Input::Timer(START) => self.start(ctx),
-            Input::Timer(TimerId(timer)) => match self.outside.timers.remove(&timer) {
+            Input::Timer(TimerId(timer)) => match self.state.timers.remove(&timer) {
                 Some(event) => self.fire(ctx, event),
                 None => Ok(()),
             },
@@ -130,32 +130,32 @@ impl Actor for FocaMember {
     }
 }
 
-/// What a member keeps of the world beside foca.
+/// The state of a member outside foca.
 struct MemberState {
     me: NodeId,
     notes: EventLog,
-    /// What it wants to be woken for.
+    /// foca's pending timer events, by timer id.
     timers: BTreeMap<u32, Timer<Name>>,
 }
 
 impl MemberState {
     fn with<'a, 'b>(&'a mut self, ctx: &'a mut Context<'b, Bytes>) -> StepRuntime<'a, 'b> {
-        StepRuntime { outside: self, ctx, accused: None }
+        StepRuntime { state: self, ctx, accused: None }
     }
 }
 
 /// The runtime that foca uses during one step.
 struct StepRuntime<'a, 'b> {
-    outside: &'a mut MemberState,
+    state: &'a mut MemberState,
     ctx: &'a mut Context<'b, Bytes>,
-    /// Who has had its time to object to what this member found.
+    /// The member whose suspicion timeout fires in this step, if any.
     accused: Option<Name>,
 }
 
 impl StepRuntime<'_, '_> {
     /// No clock drifts here and all members start together, so a member's time is the world's.
     fn note(&self, note: MemberEvent) {
-        self.outside.notes.add(self.ctx.now.monotonic, self.outside.me, note);
+        self.state.notes.add(self.ctx.now.monotonic, self.state.me, note);
     }
 }
 
@@ -178,7 +178,7 @@ impl Runtime<Name> for StepRuntime<'_, '_> {
             self.note(MemberEvent::Accused(NodeId(member_id.node)));
         }
         // The simulator scans all timer ids that were ever set, so ids are reused.
-        let timers = &mut self.outside.timers;
+        let timers = &mut self.state.timers;
         let free = (1..).find(|timer| !timers.contains_key(timer)).expect("there are enough");
         timers.insert(free, event);
         self.ctx.out.set_timer(TimerId(free), after);

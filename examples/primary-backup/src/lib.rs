@@ -13,8 +13,8 @@ use history::{Completion, ErrorKind, Function, NIL};
 use proto::codec::{Reader, put};
 use proto::{Actor, Address, Barrier, Context, DecodeError, Input, Protocol, RecoveredState, TimerId, Token};
 
-/// The cluster. `hasty`: the primary counts a write before its own disk has it, a mistake for the
-/// world to find.
+/// The cluster. `hasty` plants a bug for the simulator to find: the primary counts a write as
+/// durable before its own disk has synced it.
 pub struct PrimaryBackup {
     pub servers: usize,
     pub hasty: bool,
@@ -56,7 +56,7 @@ pub struct Server {
     durable: Vec<usize>,
     /// Its unsynced writes, each with the length of the log after it.
     writing: VecDeque<(Barrier, usize)>,
-    /// Answers, and how long the log must be everywhere before each.
+    /// Pending replies, each with the log length that must first be durable on every server.
     waiting: VecDeque<(usize, Address, Message)>,
 }
 
@@ -123,7 +123,7 @@ impl Server {
     }
 }
 
-pub struct Client(BTreeSet<Token>); // what is not answered yet
+pub struct Client(BTreeSet<Token>); // the pending operations
 
 impl Actor for Client {
     type Message = Message;

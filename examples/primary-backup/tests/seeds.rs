@@ -9,7 +9,7 @@ use primary_backup::PrimaryBackup;
 use proto::Target;
 use sim::{FaultMix, Network, Options, Transcript, TwoPhaseRun, World};
 
-/// What is wrong with the run of this seed, if anything is.
+/// Runs one seed, and returns its violation if there is one.
 fn run(seed: u64, hasty: bool, transcript: Transcript) -> Option<String> {
     let options = Options { seed: Seed(seed), network: Network::lossy(), transcript, ..Options::default() };
     let mut world = World::new(PrimaryBackup { servers: 3, hasty }, 3, options);
@@ -31,7 +31,7 @@ fn run(seed: u64, hasty: bool, transcript: Transcript) -> Option<String> {
     anomaly.or(end.err().map(|failure| failure.to_string()))
 }
 
-/// Tells the seed that was asked for, or looks through many.
+/// Replays `SEED` with a transcript if it is set, and otherwise searches 300 seeds.
 fn explore(hasty: bool) -> Option<String> {
     if let Some(seed) = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()) {
         return run(seed, hasty, Transcript::Kinds);

@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 pub struct Client {
     nodes: usize,
-    /// Whom it thinks to lead.
+    /// The presumed leader.
     leader: NodeId,
     pending: BTreeMap<Token, PendingOperation>,
 }
@@ -30,10 +30,10 @@ enum OperationKind {
 }
 
 struct PendingOperation {
-    what: OperationKind,
+    kind: OperationKind,
     target: Target,
     invoked: Time,
-    /// Names the attempt, for all servers and for ever.
+    /// The globally unique id of the current attempt.
     id: u64,
     node: NodeId,
 }
@@ -44,7 +44,7 @@ impl PendingOperation {
     }
 
     fn is_mutation(&self) -> bool {
-        !matches!(self.what, OperationKind::Request(request) if !request.function.is_mutation())
+        !matches!(self.kind, OperationKind::Request(request) if !request.function.is_mutation())
     }
 }
 
@@ -61,8 +61,8 @@ impl Actor for Client {
             Input::Lost { peer: Address::Node(peer), unsent } => self.on_lost(ctx, peer, unsent),
             Input::Timer(TimerId(token)) => self.send_attempt(ctx, Token(token)),
             Input::Abandon(token) => {
-                let asked = self.pending.remove(&token).map(|pending| pending.node);
-                self.leader = self.after(asked.unwrap_or(self.leader));
+                let contacted = self.pending.remove(&token).map(|pending| pending.node);
+                self.leader = self.next_node(contacted.unwrap_or(self.leader));
             }
             _ => {}
         }
@@ -74,9 +74,9 @@ impl Client {
         Client { nodes, leader: NodeId(ctx.rng.below(nodes as u64) as u16), pending: BTreeMap::new() }
     }
 
-    fn begin(&mut self, ctx: &mut Context<'_, Message>, token: Token, what: OperationKind, target: Target) {
+    fn begin(&mut self, ctx: &mut Context<'_, Message>, token: Token, kind: OperationKind, target: Target) {
         let node = target.node_or(self.leader);
-        self.pending.insert(token, PendingOperation { what, target, invoked: ctx.now.monotonic, id: 0, node });
+        self.pending.insert(token, PendingOperation { kind, target, invoked: ctx.now.monotonic, id: 0, node });
         self.send_attempt(ctx, token);
     }
 
@@ -84,7 +84,7 @@ impl Client {
         let Some(pending) = self.pending.get_mut(&token) else { return };
         pending.id = ctx.rng.next_u64();
         let (id, here) = (pending.id, pending.only_here());
-        let message = match pending.what {
+        let message = match pending.kind {
             OperationKind::Request(request) => Message::Ask { id, here, access: Kv::access(&request) },
             OperationKind::Action(action) => Message::Administer { id, action },
         };
@@ -93,35 +93,35 @@ impl Client {
 
     fn on_answer(&mut self, ctx: &mut Context<'_, Message>, id: u64, answer: Answer) {
         let Some((&token, pending)) = self.pending.iter().find(|(_, pending)| pending.id == id) else { return };
-        let end = match (answer, pending.what) {
+        let end = match (answer, pending.kind) {
             (Answer::Done(reply), OperationKind::Request(request)) => Kv::completion(&request, &reply),
             (Answer::Done(_), OperationKind::Action(_)) => Completion::ok(NIL),
             (Answer::Unknown, _) => Completion::info(ErrorKind::LeaderChanged),
-            (Answer::Elsewhere(hint), _) => return self.go_elsewhere(ctx, token, hint),
+            (Answer::Elsewhere(hint), _) => return self.retry_elsewhere(ctx, token, hint),
         };
         self.end(ctx, token, end);
     }
 
     fn on_lost(&mut self, ctx: &mut Context<'_, Message>, peer: NodeId, unsent: bool) {
-        let asked = self.pending.iter().filter(|(_, pending)| pending.node == peer);
-        let asked: Vec<(Token, bool)> = asked.map(|(token, pending)| (*token, pending.is_mutation())).collect();
-        for (token, is_mutation) in asked {
+        let contacted = self.pending.iter().filter(|(_, pending)| pending.node == peer);
+        let contacted: Vec<(Token, bool)> = contacted.map(|(token, pending)| (*token, pending.is_mutation())).collect();
+        for (token, is_mutation) in contacted {
             match is_mutation && !unsent {
                 true => self.end(ctx, token, Completion::info(ErrorKind::Disconnected)),
-                false => self.go_elsewhere(ctx, token, None),
+                false => self.retry_elsewhere(ctx, token, None),
             }
         }
     }
 
     /// The attempt had no effect. Retries at another server after a pause, unless the operation
     /// must end.
-    fn go_elsewhere(&mut self, ctx: &mut Context<'_, Message>, token: Token, hint: Option<NodeId>) {
+    fn retry_elsewhere(&mut self, ctx: &mut Context<'_, Message>, token: Token, hint: Option<NodeId>) {
         let Some(pending) = self.pending.get(&token) else { return };
-        let (asked, waited) = (pending.node, ctx.now.monotonic.since(pending.invoked));
+        let (contacted, waited) = (pending.node, ctx.now.monotonic.since(pending.invoked));
         if pending.only_here() || waited > TIMEOUT {
             return self.end(ctx, token, Completion::fail(ErrorKind::NoLeader));
         }
-        let next = hint.filter(|hint| *hint != asked).unwrap_or(self.after(asked));
+        let next = hint.filter(|hint| *hint != contacted).unwrap_or(self.next_node(contacted));
         self.leader = next;
         self.pending.entry(token).and_modify(|pending| (pending.node, pending.id) = (next, 0));
         ctx.out.set_timer(TimerId(token.0), if hint.is_some() { Duration::ZERO } else { PAUSE });
@@ -133,7 +133,7 @@ impl Client {
         ctx.out.complete(token, end);
     }
 
-    fn after(&self, node: NodeId) -> NodeId {
+    fn next_node(&self, node: NodeId) -> NodeId {
         NodeId(((node.index() + 1) % self.nodes) as u16)
     }
 }

@@ -15,30 +15,30 @@ use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 
 #[derive(Default)]
 pub struct Journal {
-    /// Who the members are as long as there is no snapshot.
+    /// The initial membership, used until there is a snapshot.
     first_members: ConfState,
     state: HardState,
     snapshot: Snapshot,
-    /// Whether the library has requested a newer one.
+    /// Whether the library has requested a newer snapshot.
     wants_snapshot: Cell<bool>,
     /// Index and term of the entry before the first of `entries`.
     base: (u64, u64),
     entries: VecDeque<Entry>,
     /// The number of records so far, across restarts.
     records: u64,
-    /// When this write is durable, the records before the given one can go.
+    /// Once this barrier is durable, the records before this index can be discarded.
     checkpoint: Option<(Barrier, u64)>,
-    /// Entries up to this one are durable; and up to which one they will be with which write.
+    /// The index of the last durable entry.
     durable: u64,
     unsynced: VecDeque<PendingWrite>,
 }
 
-/// Entries that a write brings to the disk.
+/// An unsynced write of log entries.
 struct PendingWrite {
     write: Barrier,
-    /// Index and term of the last of them.
+    /// Index and term of its last entry.
     last: (u64, u64),
-    /// Up to where nothing was written over them since.
+    /// The last index that has not been overwritten since.
     valid: u64,
 }
 
@@ -62,14 +62,14 @@ impl Journal {
         let mut journal = Journal { first_members, records, ..Journal::default() };
         for bytes in &disk.log {
             match bytes[0] {
-                ENTRY => journal.replace_end(read(&bytes[1..])),
+                ENTRY => journal.put_entry(read(&bytes[1..])),
                 STATE => journal.state = read(&bytes[1..]),
-                _ => journal.begin_with(read(&bytes[1..])),
+                _ => journal.adopt_snapshot(read(&bytes[1..])),
             }
         }
         journal.state.commit = journal.state.commit.clamp(journal.base.0, journal.last());
-        // An entry may have been kept, and its term behind it not. Nothing was said in that term:
-        // to go on in it is as safe as to hear of it.
+        // A crash may keep an entry and lose the later record of its term. No message was sent in
+        // that term, so adopting it is as safe as learning it from a peer.
         let term = journal.term(journal.last()).expect("the last entry has one");
         if term > journal.state.term {
             (journal.state.term, journal.state.vote) = (term, 0);
@@ -106,7 +106,7 @@ impl Journal {
         self.entries.get(index.checked_sub(self.base.0 + 1)? as usize)
     }
 
-    /// Entries up to this one survive a crash.
+    /// The index of the last entry that survives a crash.
     pub fn durable(&self) -> u64 {
         self.durable
     }
@@ -115,18 +115,18 @@ impl Journal {
         self.base.0 + self.entries.len() as u64
     }
 
-    /// An entry that is there already comes again when the journal is compacted: those after it
-    /// stay.
-    fn replace_end(&mut self, entry: Entry) {
+    /// Appends an entry, truncating any conflicting suffix. Checkpoints repeat existing entries,
+    /// which changes nothing.
+    fn put_entry(&mut self, entry: Entry) {
         if self.entry(entry.index).is_none_or(|known| known.term != entry.term) {
             self.entries.truncate((entry.index - self.base.0 - 1) as usize);
             self.entries.push_back(entry);
         }
     }
 
-    /// What the snapshot has is gone from the log; and all of the log, if it is another than the
-    /// snapshot's.
-    fn begin_with(&mut self, snapshot: Snapshot) {
+    /// Adopts a snapshot and drops the entries that it covers, or the whole log if the log does not
+    /// contain the snapshot's last entry.
+    fn adopt_snapshot(&mut self, snapshot: Snapshot) {
         let (index, term) = (snapshot.get_metadata().index, snapshot.get_metadata().term);
         match self.entry(index).is_some_and(|entry| entry.term == term) {
             true => drop(self.entries.drain(..(index - self.base.0) as usize)),
@@ -149,29 +149,29 @@ impl Journal {
 
     pub fn append<M>(&mut self, out: &mut Out<M>, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
-        // What is written over is not what was synced.
+        // Overwritten entries no longer count as durable.
         let before = first.index - 1;
         self.durable = self.durable.min(before);
         self.unsynced.iter_mut().for_each(|unsynced| unsynced.valid = before.min(unsynced.valid));
         for entry in entries {
             self.write(out, record(ENTRY, entry));
-            self.replace_end(entry.clone());
+            self.put_entry(entry.clone());
         }
         self.await_sync(out.barrier());
     }
 
-    /// The leader's snapshot takes the place of the log.
+    /// Replaces the log with the leader's snapshot.
     pub fn install<M>(&mut self, out: &mut Out<M>, snapshot: Snapshot) {
-        // What was committed is in the snapshot as well; what else was synced no longer counts.
+        // The snapshot covers the committed entries. Later ones no longer count as durable.
         self.durable = self.durable.min(self.state.commit);
         let commit = self.state.commit;
         self.unsynced.iter_mut().for_each(|unsynced| unsynced.valid = commit.min(unsynced.valid));
-        self.begin_with(snapshot);
+        self.adopt_snapshot(snapshot);
         self.write_checkpoint(out);
     }
 
-    /// A snapshot of its own: the log before it can go, but for a tail for those who are a little
-    /// behind.
+    /// Stores a local snapshot and compacts the log, keeping the last `keep` covered entries for
+    /// lagging followers.
     pub fn compact<M>(&mut self, out: &mut Out<M>, mut snapshot: Snapshot, keep: u64) {
         let index = snapshot.get_metadata().index;
         snapshot.mut_metadata().term = self.term(index).expect("it was applied");
@@ -184,15 +184,15 @@ impl Journal {
         self.write_checkpoint(out);
     }
 
-    /// Writes all that counts behind the journal's end, so that what stands before can go as soon
-    /// as this is durable.
+    /// Appends the snapshot, the hard state and all later entries. Earlier records are discarded
+    /// once these are durable.
     fn write_checkpoint<M>(&mut self, out: &mut Out<M>) {
         let (start, index) = (self.records, self.snapshot_index());
         self.write(out, record(SNAPSHOT, &self.snapshot));
         self.write(out, record(STATE, &self.state));
-        for place in 0..self.entries.len() {
-            if self.entries[place].index > index {
-                self.write(out, record(ENTRY, &self.entries[place]));
+        for offset in 0..self.entries.len() {
+            if self.entries[offset].index > index {
+                self.write(out, record(ENTRY, &self.entries[offset]));
             }
         }
         self.checkpoint = Some((out.barrier(), start));
@@ -205,10 +205,10 @@ impl Journal {
         self.unsynced.push_back(PendingWrite { write, last: (last, term), valid: last });
     }
 
-    /// Writes up to this one are durable.
+    /// Records that all writes up to `barrier` are durable.
     pub fn synced<M>(&mut self, out: &mut Out<M>, barrier: Barrier) {
         while let Some(PendingWrite { last, valid, .. }) = self.unsynced.front().filter(|it| it.write <= barrier) {
-            // What was written over may have come back since, as it was.
+            // An overwritten entry may have been appended again with the same term.
             let is_there = self.entry(last.0).is_some_and(|entry| entry.term == last.1);
             self.durable = self.durable.max(if is_there { last.0 } else { *valid });
             self.unsynced.pop_front();
@@ -236,7 +236,7 @@ impl Storage for Journal {
         if low <= self.base.0 {
             return Err(Error::Store(StorageError::Compacted));
         }
-        // At least one, and as many more as there is room for.
+        // Return at least one entry, and more while they fit into `max_size`.
         let mut room = max_size.into().unwrap_or(u64::MAX);
         let fits = |entry: &&Entry| {
             let size = u64::from(entry.compute_size());
@@ -264,13 +264,13 @@ impl Storage for Journal {
         Ok(self.last())
     }
 
-    /// A server takes no snapshot of a cluster that it is not in: for a new one there must be a
-    /// newer.
+    /// A follower rejects a snapshot whose membership lacks it, so a new member needs a newer
+    /// snapshot.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let members = self.snapshot.get_metadata().get_conf_state();
-        let knows =
+        let is_member =
             [&members.voters, &members.learners, &members.voters_outgoing].into_iter().any(|it| it.contains(&to));
-        if knows && self.snapshot_index() >= request_index {
+        if is_member && self.snapshot_index() >= request_index {
             return Ok(self.snapshot.clone());
         }
         self.wants_snapshot.set(true);

@@ -30,7 +30,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Whether nothing was found.
+/// Runs the search or the replay. Returns whether no violation was found.
 fn command() -> Result<bool, String> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let value = |name: &str| arguments.iter().position(|word| word == name).and_then(|at| arguments.get(at + 1));
@@ -40,9 +40,9 @@ fn command() -> Result<bool, String> {
         let run = case.run(&RaftRsSubject, Transcript::Kinds)?;
         return Ok(print_counterexample(&run));
     }
-    let number = |name: &str, usual: u64| match value(name) {
+    let number = |name: &str, default: u64| match value(name) {
         Some(text) => text.parse().map_err(|_| format!("`{name}` wants a number, not `{text}`")),
-        None => Ok(usual),
+        None => Ok(default),
     };
     let (seconds, seed) = (number("--seconds", 60)? as f64, number("--seed", 1)?);
     let totals = search_seeds(&RaftRsSubject, &Scope::default(), seed, &mut |_| cpu_seconds() < seconds)?;

@@ -10,7 +10,7 @@ use crate::journal::Journal;
 use crate::server::{Server, id_of, node_of};
 use crate::settings::{Changes, Settings};
 
-/// Whose votes count for the library now.
+/// The current voters, according to the library.
 pub fn voters(node: &RawNode<Journal>) -> ReplicaVoters {
     let state = node.raft.prs().conf().to_conf_state();
     let set = |ids: &[u64]| ids.iter().copied().map(node_of).collect::<NodeSet>();
@@ -18,26 +18,26 @@ pub fn voters(node: &RawNode<Journal>) -> ReplicaVoters {
 }
 
 pub enum Change {
-    /// One server more, or one less.
+    /// Adds or removes one server.
     One(ConfChange),
-    /// Any number of them, through a joint step, or the end of such a step.
+    /// Enters or leaves a joint configuration, which may change several servers.
     Joint(ConfChangeV2),
 }
 
-/// The next step towards these members; `None` if there is none to take.
+/// The next configuration change towards `wanted`; `None` if none is needed.
 pub fn change(now: ReplicaVoters, wanted: NodeSet, settings: Settings) -> Option<Change> {
     if !now.outgoing.is_empty() {
         return (settings.changes == Changes::Explicit).then(|| Change::Joint(ConfChangeV2::default()));
     }
-    let gone = if settings.learners { ConfChangeType::AddLearnerNode } else { ConfChangeType::RemoveNode };
+    let removal = if settings.learners { ConfChangeType::AddLearnerNode } else { ConfChangeType::RemoveNode };
     let single = |node: NodeId, kind| {
         let mut change = ConfChangeSingle { node_id: id_of(node), ..ConfChangeSingle::default() };
         change.set_change_type(kind);
         change
     };
     // Additions come first, so that a voter always remains.
-    let come = wanted.without(now.incoming).iter().map(|node| single(node, ConfChangeType::AddNode));
-    let changes: Vec<_> = come.chain(now.incoming.without(wanted).iter().map(|node| single(node, gone))).collect();
+    let adds = wanted.without(now.incoming).iter().map(|node| single(node, ConfChangeType::AddNode));
+    let changes: Vec<_> = adds.chain(now.incoming.without(wanted).iter().map(|node| single(node, removal))).collect();
     let first = changes.first()?;
     if settings.changes == Changes::One {
         let mut change = ConfChange { node_id: first.node_id, ..ConfChange::default() };
@@ -52,8 +52,8 @@ pub fn change(now: ReplicaVoters, wanted: NodeSet, settings: Settings) -> Option
     Some(Change::Joint(change))
 }
 
-/// All that the oracles of replicated logs must know: election safety, leader completeness and the
-/// others come with it.
+/// Exposes the state that the generic oracles need to check election safety, leader completeness
+/// and the other Raft invariants.
 impl LogReplica for Server {
     fn status(&self) -> ReplicaStatus {
         let raft = &self.node.raft;

@@ -18,7 +18,7 @@ pub enum Message {
     Ask { id: u64, here: bool, access: Access },
     /// An admin request.
     Administer { id: u64, action: AdminAction },
-    /// A server answers.
+    /// A server's reply.
     Answer { id: u64, answer: Answer },
 }
 
@@ -27,7 +27,7 @@ pub enum Answer {
     Done(Bytes),
     /// A redirect, with the leader if it is known.
     Elsewhere(Option<NodeId>),
-    /// It may happen or not.
+    /// The request may or may not take effect.
     Unknown,
 }
 

@@ -22,10 +22,10 @@ use crate::members;
 use crate::message::{Answer, Message};
 use crate::settings::Settings;
 
-/// The library counts ticks. One timer stands for as many of them as nothing happens at.
+/// The length of a raft-rs tick. One timer covers all ticks until the next timeout.
 const TICK: Duration = Duration::from_millis(5);
 const TICKS: TimerId = TimerId(0);
-/// What is committed is applied when this fires: real stores apply on a thread of their own.
+/// Applies committed entries after a delay, like the apply thread of a real store.
 const APPLY: TimerId = TimerId(1);
 
 /// A read or a snapshot without a result after this long is retried.
@@ -36,39 +36,39 @@ pub type Ctx<'a, 'b> = &'a mut Context<'b, Message>;
 pub struct Server {
     pub(crate) node: RawNode<Journal>,
     settings: Settings,
-    /// Draws the election timeouts.
+    /// Seeds the election timeouts.
     seed: u64,
-    /// Up to when ticks were counted.
+    /// The time of the last counted tick.
     ticked: Time,
     /// The number of each unsynced `Ready`, and the barrier that it waits for.
     unsynced: VecDeque<(u64, Barrier)>,
     pub(crate) durable: Barrier,
-    /// The write of its present term and vote.
+    /// The barrier of the write that saved the current term and vote.
     pub(crate) leadership: Barrier,
-    /// What is committed and not yet applied.
+    /// Committed entries that are not yet applied.
     committed: VecDeque<Entry>,
-    /// Entries up to this one are in the store.
+    /// The index of the last applied entry.
     pub(crate) applied: u64,
     pub(crate) store: Kv,
     pub(crate) voters: ReplicaVoters,
-    /// Who waits for which command or change of members, by the number that stands in its entry.
+    /// The client that waits for each proposal, by the request id in the entry's context.
     waiting: BTreeMap<u64, Address>,
-    /// Reads, by the number that the library knows them by.
+    /// Pending reads, by their ReadIndex context.
     reads: BTreeMap<u64, Read>,
     next_read: u64,
     /// The nodes to which a snapshot is in flight, and since when.
     snapshots: BTreeMap<u64, Time>,
-    /// The write of a leader's snapshot that is in the store and not yet on the disk. The library
-    /// does not know then what is applied, and must not campaign.
+    /// The barrier of a leader's snapshot that is applied but not yet durable. Until it is durable,
+    /// the library's applied index is stale, so the server must not campaign.
     installing: Option<Barrier>,
 }
 
 struct Read {
     from: Address,
     id: u64,
-    question: Bytes,
-    asked: Time,
-    /// The state after this entry is recent enough.
+    query: Bytes,
+    sent_at: Time,
+    /// The read index: the read can be served once this entry is applied.
     index: Option<u64>,
 }
 
@@ -88,7 +88,7 @@ impl Actor for Server {
         self.count_ticks(ctx.now.monotonic);
         match input {
             Input::Message { message: Message::Raft(message), .. } => self.on_raft(*message),
-            Input::Message { from, message: Message::Ask { id, access, .. } } => self.on_ask(ctx, from, id, access),
+            Input::Message { from, message: Message::Ask { id, access, .. } } => self.on_request(ctx, from, id, access),
             Input::Message { from, message: Message::Administer { id, action } } => {
                 self.on_administer(ctx, from, id, action);
             }
@@ -96,14 +96,14 @@ impl Actor for Server {
                 self.node.report_unreachable(id_of(peer));
                 self.end_snapshot(id_of(peer));
             }
-            Input::Timer(TICKS) => self.try_again(ctx.now.monotonic),
+            Input::Timer(TICKS) => self.retry_overdue(ctx.now.monotonic),
             Input::Timer(APPLY) => self.apply(ctx),
             Input::Durable(barrier) => self.synced(ctx, barrier),
             Input::DiskFailed { error } => return ctx.out.halt(error),
             Input::BatchEnd => return,
             _ => {}
         }
-        self.settle(ctx);
+        self.process_ready(ctx);
     }
 
     fn observe(&self) -> Observation {
@@ -161,7 +161,7 @@ impl Server {
             installing: None,
         };
         server.voters = members::voters(&server.node);
-        server.settle(ctx);
+        server.process_ready(ctx);
         server
     }
 
@@ -171,15 +171,15 @@ impl Server {
         let passed = now.since(self.ticked).as_nanos() / TICK.as_nanos();
         self.ticked += TICK * passed as u32;
         // Ticks that a paused process missed are not made up for.
-        let most = if self.may_campaign() { self.quiet_ticks() } else { 0 };
-        for _ in 0..most.min(passed as usize) {
+        let max = if self.may_campaign() { self.ticks_until_timeout() } else { 0 };
+        for _ in 0..max.min(passed as usize) {
             self.node.tick();
             self.set_timeout();
         }
     }
 
-    /// After how many ticks something happens.
-    fn quiet_ticks(&self) -> usize {
+    /// The number of ticks until the next heartbeat or election timeout.
+    fn ticks_until_timeout(&self) -> usize {
         let raft = &self.node.raft;
         let election = match raft.state {
             StateRole::Leader => raft.election_timeout(),
@@ -193,24 +193,24 @@ impl Server {
         election.saturating_sub(raft.election_elapsed).min(heartbeat).max(1)
     }
 
-    /// raft-rs draws election timeouts from a generator of the thread, and one seed would not be
-    /// one run. What it drew is replaced before it matters.
+    /// Replaces the election timeout with a seeded one. raft-rs draws it from a thread-local RNG,
+    /// which would make runs nondeterministic.
     fn set_timeout(&mut self) {
-        let (least, most) = self.settings.election;
-        let drawn = mix(self.seed, self.node.raft.term) as usize % (most - least);
-        self.node.raft.set_randomized_election_timeout(least + drawn);
+        let (min, max) = self.settings.election;
+        let drawn = mix(self.seed, self.node.raft.term) as usize % (max - min);
+        self.node.raft.set_randomized_election_timeout(min + drawn);
     }
 
-    /// The library needs to be told the result of a snapshot, and drops reads that it could not
-    /// serve.
-    fn try_again(&mut self, now: Time) {
+    /// Fails overdue snapshots and resends overdue reads. The library waits for the result of a
+    /// snapshot, and silently drops reads that it cannot serve.
+    fn retry_overdue(&mut self, now: Time) {
         let late = |since: &Time| now.since(*since) > RETRY_AFTER;
         let snapshots: Vec<u64> = self.snapshots.iter().filter(|(_, sent)| late(sent)).map(|(peer, _)| *peer).collect();
         snapshots.into_iter().for_each(|peer| self.end_snapshot(peer));
-        let is_lost = |read: &Read| read.index.is_none() && late(&read.asked);
+        let is_lost = |read: &Read| read.index.is_none() && late(&read.sent_at);
         let reads: Vec<u64> = self.reads.iter().filter(|(_, read)| is_lost(read)).map(|(key, _)| *key).collect();
         for key in reads {
-            self.reads.remove(&key).into_iter().for_each(|read| self.read(Read { asked: now, ..read }));
+            self.reads.remove(&key).into_iter().for_each(|read| self.read(Read { sent_at: now, ..read }));
         }
     }
 
@@ -220,8 +220,8 @@ impl Server {
         }
     }
 
-    /// Who is the only voter is elected at once, and the library wants all of its log to be durable
-    /// then.
+    /// Whether an election is safe. A sole voter wins immediately, and the library then requires
+    /// its whole log to be durable.
     fn may_campaign(&self) -> bool {
         let alone = self.voters.outgoing.is_empty() && self.voters.incoming.count() == 1;
         self.installing.is_none() && (!alone || self.unsynced.is_empty())
@@ -229,24 +229,24 @@ impl Server {
 
     fn on_raft(&mut self, message: raft::eraftpb::Message) {
         if self.may_campaign() || message.get_msg_type() != MessageType::MsgTimeoutNow {
-            let _ = self.node.step(message); // an error means that the message was of no use
+            let _ = self.node.step(message); // an error means that the message was ignored
         }
     }
 
     // Clients.
 
-    /// Who leads, as far as it knows. Who is no voter may have missed that it is another.
+    /// The known leader. `None` on a non-voter, which may have missed a leader change.
     fn leader(&self) -> Option<NodeId> {
         let raft = &self.node.raft;
         (raft.leader_id != 0 && raft.promotable()).then(|| node_of(raft.leader_id))
     }
 
-    fn on_ask(&mut self, ctx: Ctx<'_, '_>, from: Address, id: u64, access: Access) {
+    fn on_request(&mut self, ctx: Ctx<'_, '_>, from: Address, id: u64, access: Access) {
         let (raft, leader) = (&self.node.raft, self.leader());
         match access {
             // Any server serves reads if it knows a leader to get a read index from.
-            Access::Query(question) if leader.is_some() => {
-                self.read(Read { from, id, question, asked: ctx.now.monotonic, index: None });
+            Access::Query(query) if leader.is_some() => {
+                self.read(Read { from, id, query, sent_at: ctx.now.monotonic, index: None });
             }
             Access::Command(command)
                 if raft.state == StateRole::Leader
@@ -258,7 +258,7 @@ impl Server {
         }
     }
 
-    /// Each attempt has a number of its own: a late word about an earlier one says nothing of this.
+    /// Starts a ReadIndex read. Each attempt has a new context, so a late reply cannot match it.
     fn read(&mut self, read: Read) {
         self.next_read += 1;
         self.node.read_index(self.next_read.to_le_bytes().to_vec());
@@ -292,18 +292,18 @@ impl Server {
             members::Change::One(change) => self.node.propose_conf_change(context, change),
             members::Change::Joint(change) => self.node.propose_conf_change(context, change),
         };
-        // A change that the library does not want to begin now becomes an entry without meaning.
+        // The library replaces a change that it cannot start now with an empty entry.
         let last = self.node.raft.raft_log.unstable_entries().last();
-        let begun = proposed.is_ok() && last.is_some_and(|entry| *entry.context == id.to_le_bytes());
-        if begun {
+        let accepted = proposed.is_ok() && last.is_some_and(|entry| *entry.context == id.to_le_bytes());
+        if accepted {
             self.waiting.insert(id, from);
         }
-        (!begun).then_some(Answer::Elsewhere(None))
+        (!accepted).then_some(Answer::Elsewhere(None))
     }
 
-    // What the library wants done.
+    // Processing `Ready`.
 
-    fn settle(&mut self, ctx: Ctx<'_, '_>) {
+    fn process_ready(&mut self, ctx: Ctx<'_, '_>) {
         loop {
             self.set_timeout();
             if self.node.has_ready() {
@@ -318,7 +318,7 @@ impl Server {
         if self.node.store().wants_snapshot() {
             self.take_snapshot(ctx);
         }
-        let next = self.ticked + TICK * self.quiet_ticks() as u32;
+        let next = self.ticked + TICK * self.ticks_until_timeout() as u32;
         // If the clock is slightly behind when the timer fires, avoid firing again immediately.
         ctx.out.set_timer(TICKS, next.since(ctx.now.monotonic).max(Duration::from_micros(10)));
     }
@@ -326,13 +326,12 @@ impl Server {
     fn take_ready(&mut self, ctx: Ctx<'_, '_>) {
         let mut ready = self.node.ready();
         if ready.ss().is_some() {
-            self.forget_clients(ctx);
+            self.release_clients(ctx);
         }
         if ready.snapshot().get_metadata().index > 0 {
             self.install(ctx, ready.snapshot().clone());
         }
-        // Entries first: the state says up to where they are committed, and a crash may keep the
-        // one without the other.
+        // Write entries first: a crash must not keep a commit index without its entries.
         self.node.mut_store().append(ctx.out, ready.entries());
         if let Some(state) = ready.hs() {
             let before = self.node.store().state();
@@ -371,7 +370,7 @@ impl Server {
     }
 
     /// Redirects the clients that wait for a deposed server or a lost leader.
-    fn forget_clients(&mut self, ctx: Ctx<'_, '_>) {
+    fn release_clients(&mut self, ctx: Ctx<'_, '_>) {
         for (_, read) in std::mem::take(&mut self.reads) {
             ctx.out.send_now(read.from, Message::Answer { id: read.id, answer: Answer::Elsewhere(None) });
         }
@@ -445,7 +444,7 @@ impl Server {
         let is_ready = |read: &Read| read.index.is_some_and(|index| index <= self.applied);
         let ready: Vec<u64> = self.reads.iter().filter(|(_, read)| is_ready(read)).map(|(key, _)| *key).collect();
         for read in ready.into_iter().filter_map(|key| self.reads.remove(&key)) {
-            let answer = Answer::Done(self.store.query(&read.question));
+            let answer = Answer::Done(self.store.query(&read.query));
             ctx.out.send_now(read.from, Message::Answer { id: read.id, answer });
         }
     }

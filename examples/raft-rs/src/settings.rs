@@ -11,7 +11,7 @@ use raft::Config;
 pub enum Changes {
     /// One server at a time.
     One,
-    /// Through a joint step that ends by itself.
+    /// Through a joint configuration that ends automatically.
     Joint,
     /// Through a joint configuration that ends with the next admin request.
     Explicit,
@@ -21,24 +21,24 @@ pub enum Changes {
 pub struct Settings {
     /// How many of the servers are members at the start.
     pub members: usize,
-    /// Election timeouts in ticks: at least, and less than.
+    /// The range `min..max` of election timeouts, in ticks.
     pub election: (usize, usize),
     pub pre_vote: bool,
     pub batch: bool,
-    /// Whether followers hear only by heartbeats what is committed.
+    /// Whether commits are not broadcast, but piggybacked on heartbeats and later appends.
     pub quiet: bool,
     /// The maximum number of append messages in flight to a follower.
     pub inflight: usize,
-    /// Most bytes of entries in a message, if they are more than one; and in what is handed over to
-    /// be applied.
+    /// The size limit for the entries of a message; `page_bytes` limits the committed entries of a
+    /// `Ready`. A single entry may exceed either.
     pub message_bytes: u64,
     pub page_bytes: u64,
     pub snapshot_entries: u64,
-    /// Entries that a snapshot has and that stay in the log.
+    /// How many entries covered by a snapshot stay in the log.
     pub snapshot_keep: u64,
     pub apply_within: Duration,
     pub changes: Changes,
-    /// Whether those who leave stay as learners.
+    /// Whether removed voters stay as learners.
     pub learners: bool,
 }
 
@@ -46,16 +46,16 @@ impl Settings {
     /// The settings of a cluster of `nodes` servers.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// If a parameter is invalid.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Settings, String> {
-        let number = |name: &str, usual: u64| match parameters.get(name) {
+        let number = |name: &str, default: u64| match parameters.get(name) {
             Some(text) => text.parse().map_err(|_| format!("`{name}` is a number, not `{text}`")),
-            None => Ok(usual),
+            None => Ok(default),
         };
-        let least = number("election", 20)? as usize;
+        let min_ticks = number("election", 20)? as usize;
         let settings = Settings {
             members: number("members", nodes as u64)? as usize,
-            election: (least, least + number("spread", 20)?.max(1) as usize),
+            election: (min_ticks, min_ticks + number("spread", 20)?.max(1) as usize),
             pre_vote: number("pre-vote", 1)? == 1,
             batch: number("batch", 0)? == 1,
             quiet: number("quiet", 0)? == 1,
@@ -74,7 +74,7 @@ impl Settings {
         }
     }
 
-    /// Settings for one run: what the defaults hide comes out by others.
+    /// Draws random settings for one run, to reach bugs that the defaults hide.
     pub fn draw(rng: &mut Rng, nodes: usize) -> Parameters {
         let mut chosen = Parameters::new();
         let mut draw = |rng: &mut Rng, name: &str, share: f64, from: &[u64]| {
@@ -100,8 +100,8 @@ impl Settings {
         chosen
     }
 
-    /// As the library reads them. Without `check_quorum` a server that was taken out of the cluster
-    /// would disturb it for ever.
+    /// The raft-rs configuration. Without `check_quorum`, a removed server would disrupt the
+    /// cluster forever.
     pub fn config(&self) -> Config {
         Config {
             election_tick: self.election.0,

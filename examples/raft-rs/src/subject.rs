@@ -23,23 +23,23 @@ impl SearchSubject for RaftRsSubject {
         Settings::draw(rng, nodes)
     }
 
-    /// Other members, other leaders, snapshots; mostly of one kind alone.
+    /// Draws membership changes, leader transfers and snapshots. Some runs use only one kind.
     ///
     /// At least three members remain. The library uses the membership changes that it has applied,
     /// and a crash may take a server back to before the last one. With one or two members, none
     /// might then be able to lead.
-    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(AdminAction, Target)> {
+    fn actions(&self, rng: &mut Rng, nodes: usize, count: usize) -> Vec<(AdminAction, Target)> {
         let kinds = *rng.pick(&[(0, 2), (0, 3), (0, 4), (2, 3)]);
         let node = |rng: &mut Rng| NodeId(rng.below(nodes as u64) as u16);
         let mut action = |_| match rng.within(kinds.0..=kinds.1 - 1) {
             0 | 1 => {
-                let gone: NodeSet = (0..rng.within(0..=nodes.saturating_sub(3) as u64)).map(|_| node(rng)).collect();
-                (AdminAction::Members(NodeSet::first(nodes).without(gone)), Target::Leader)
+                let removed: NodeSet = (0..rng.within(0..=nodes.saturating_sub(3) as u64)).map(|_| node(rng)).collect();
+                (AdminAction::Members(NodeSet::first(nodes).without(removed)), Target::Leader)
             }
             2 => (AdminAction::Transfer(node(rng)), Target::Leader),
             _ => (AdminAction::Compact, Target::Only(node(rng))),
         };
-        (0..most).map(&mut action).collect()
+        (0..count).map(&mut action).collect()
     }
 
     fn judge(&self, operations: &[Operation]) -> HistoryVerdict {

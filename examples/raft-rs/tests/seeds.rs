@@ -14,7 +14,7 @@ fn a_short_search_finds_nothing() {
     assert_eq!((totals.found, totals.undecided), (None, 0));
 }
 
-/// raft-rs draws its election timeouts from a generator of the thread. They are replaced, or two
+/// raft-rs draws election timeouts from a thread-local RNG. The server must replace them, or two
 /// runs of one seed would differ.
 #[test]
 fn one_seed_is_one_run() {

@@ -36,7 +36,7 @@ pub(crate) struct CoordinatorTxn {
     /// When the phase began.
     since: Time,
     /// The servers that have responded in the current phase.
-    pub(crate) heard: NodeSet,
+    pub(crate) responded: NodeSet,
     /// When to resend, and how often that has happened.
     due: Time,
     tries: u32,
@@ -72,7 +72,7 @@ impl CoordinatorTxn {
             began: now,
             phase,
             since: now,
-            heard: NodeSet::EMPTY,
+            responded: NodeSet::EMPTY,
             due: now,
             tries: 0,
             at,
@@ -96,7 +96,7 @@ impl CoordinatorTxn {
     }
 
     fn enter_phase(&mut self, phase: CoordinatorPhase, now: Time) {
-        (self.phase, self.since, self.heard, self.tries) = (phase, now, NodeSet::EMPTY, 0);
+        (self.phase, self.since, self.responded, self.tries) = (phase, now, NodeSet::EMPTY, 0);
     }
 }
 
@@ -152,10 +152,10 @@ impl Server {
         let Some(txn) = self.coordinating.get_mut(&id) else { return };
         txn.due = self.now + self.settings.repeat * (1 << txn.tries.min(3));
         txn.tries += 1;
-        let CoordinatorTxn { age, participants, phase, heard, at, .. } = *txn;
+        let CoordinatorTxn { age, participants, phase, responded, at, .. } = *txn;
         let steps_by_node = txn.steps_by_node.clone();
         let recipients = if phase == CoordinatorPhase::Proposing { self.settings.acceptors(id) } else { participants };
-        for node in recipients.without(heard).iter() {
+        for node in recipients.without(responded).iter() {
             match phase {
                 // A prepare promises nothing, so it need not wait for the disk.
                 CoordinatorPhase::Voting => {
@@ -189,13 +189,13 @@ impl Server {
             // The transaction was aborted; tell the participant without waiting for its inquiry.
             return self.on_inquire(ctx, from, id);
         };
-        if txn.phase != CoordinatorPhase::Voting || txn.heard.contains(from) {
+        if txn.phase != CoordinatorPhase::Voting || txn.responded.contains(from) {
             return;
         }
-        txn.heard.insert(from);
+        txn.responded.insert(from);
         txn.at = txn.at.max(at);
         txn.reads.extend_from_slice(reads);
-        if txn.participants.without(txn.heard).is_empty() {
+        if txn.participants.without(txn.responded).is_empty() {
             self.on_all_yes(ctx, id);
         }
     }
@@ -283,7 +283,7 @@ impl Server {
     pub(crate) fn on_lost(&mut self, ctx: Ctx, node: NodeId) {
         self.reachability.lost(node, self.now);
         let awaits_vote = |txn: &CoordinatorTxn| {
-            txn.phase == CoordinatorPhase::Voting && txn.participants.without(txn.heard).contains(node)
+            txn.phase == CoordinatorPhase::Voting && txn.participants.without(txn.responded).contains(node)
         };
         let affected = self.coordinating.iter().filter(|(_, txn)| awaits_vote(txn));
         let affected: Vec<(TxnId, Answer)> = affected.map(|(id, txn)| (*id, txn.answer_without_votes())).collect();
@@ -318,8 +318,7 @@ impl Server {
         }
     }
 
-    /// Answers the client, and forgets the transaction. What the answer relies on is durable
-    /// elsewhere.
+    /// Replies to the client, and drops the transaction. Its outcome is durable elsewhere.
     fn finish(&mut self, ctx: Ctx, id: TxnId, answer: impl FnOnce(Vec<(u16, Value)>) -> Answer) {
         let Some(txn) = self.coordinating.remove(&id) else { return };
         self.rounds.remove(&id);
@@ -334,8 +333,8 @@ impl Server {
     pub(crate) fn on_done(&mut self, ctx: Ctx, from: NodeId, id: TxnId) {
         let txn = self.coordinating.get_mut(&id);
         let Some(txn) = txn.filter(|txn| txn.phase == CoordinatorPhase::Committing) else { return };
-        txn.heard.insert(from);
-        if txn.participants.without(txn.heard).is_empty() {
+        txn.responded.insert(from);
+        if txn.participants.without(txn.responded).is_empty() {
             self.coordinating.remove(&id);
             self.append(ctx, &Record::Ended { id });
         }
@@ -366,7 +365,7 @@ impl Server {
         let (now, timeout, silence) = (self.now, self.settings.patience, self.settings.silence);
         let reachability = self.reachability.clone();
         let has_silent_participant = |txn: &CoordinatorTxn| {
-            let missing = txn.participants.without(txn.heard);
+            let missing = txn.participants.without(txn.responded);
             txn.phase == CoordinatorPhase::Voting
                 && missing.iter().any(|node| reachability.is_silent(node, now, silence))
         };
@@ -404,8 +403,8 @@ impl Server {
     pub(crate) fn on_pre_commit_ack(&mut self, from: NodeId, id: TxnId) -> bool {
         let txn = self.coordinating.get_mut(&id);
         let Some(txn) = txn.filter(|txn| txn.phase == CoordinatorPhase::PreCommitting) else { return false };
-        txn.heard.insert(from);
-        txn.participants.without(txn.heard).is_empty()
+        txn.responded.insert(from);
+        txn.participants.without(txn.responded).is_empty()
     }
 
     /// The participants of a transaction, if this server knows it.

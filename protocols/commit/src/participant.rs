@@ -31,7 +31,7 @@ pub(crate) struct ParticipantTxn {
     pub(crate) at: u64,
     /// When the server last heard from a node that is driving the transaction. If it is in doubt,
     /// it has been blocked since then.
-    pub(crate) heard: Time,
+    pub(crate) last_contact: Time,
     /// It was recovered from the log after a restart.
     pub(crate) recovered: bool,
 }
@@ -58,7 +58,7 @@ impl ParticipantTxn {
     pub(crate) fn new(id: TxnId, work: Work, now: Time) -> (Rank, ParticipantTxn) {
         let (rank, keys) = ((work.age, id), keys_of(&work.steps));
         let (stage, effect) = (ParticipantPhase::Waiting, TxnEffect::default());
-        (rank, ParticipantTxn { work, keys, stage, effect, at: 0, heard: now, recovered: false })
+        (rank, ParticipantTxn { work, keys, stage, effect, at: 0, last_contact: now, recovered: false })
     }
 }
 
@@ -78,7 +78,7 @@ impl Server {
             None => {}
         }
         if let Some(part) = self.parts.get_mut(&id) {
-            part.heard = self.now;
+            part.last_contact = self.now;
             if part.stage != ParticipantPhase::Waiting {
                 return self.vote(ctx, id);
             }
@@ -120,7 +120,7 @@ impl Server {
         let Ok(effect) = self.store.run(&part.work.steps) else { return self.vote_no(ctx, id, true) };
         self.clock = self.clock.saturating_add(1);
         let (at, reads_only, is_sole) = (self.clock, effect.writes.is_empty(), part.work.is_alone());
-        (part.effect, part.at, part.stage, part.heard) = (effect, at, ParticipantPhase::Prepared, self.now);
+        (part.effect, part.at, part.stage, part.last_contact) = (effect, at, ParticipantPhase::Prepared, self.now);
         if !(is_sole && reads_only) {
             let record = Record::Prepared { id, work: part.work.clone(), at };
             self.append(ctx, &record);
@@ -184,7 +184,7 @@ impl Server {
             self.store.apply(part.effect.writes, at);
         }
         if part.stage != ParticipantPhase::Waiting {
-            self.counters.blocked = self.counters.blocked.max(self.now.since(part.heard));
+            self.counters.blocked = self.counters.blocked.max(self.now.since(part.last_contact));
         }
     }
 
@@ -200,7 +200,7 @@ impl Server {
     pub(crate) fn tick_participant(&mut self, ctx: Ctx) {
         self.tick_terminations(ctx);
         let (repeat, silence) = (self.settings.repeat, self.settings.silence);
-        let parts = self.parts.iter().map(|(id, part)| (*id, part.stage, self.now.since(part.heard)));
+        let parts = self.parts.iter().map(|(id, part)| (*id, part.stage, self.now.since(part.last_contact)));
         let overdue: Vec<_> = parts.filter(|(_, _, idle)| *idle >= repeat).collect();
         for (id, stage, idle) in overdue {
             if stage == ParticipantPhase::Waiting {
@@ -275,7 +275,7 @@ impl Server {
     pub(crate) fn on_wait(&mut self, id: TxnId) {
         self.terminations.remove(&id);
         if let Some(part) = self.parts.get_mut(&id) {
-            part.heard = self.now;
+            part.last_contact = self.now;
         }
     }
 }

@@ -9,7 +9,7 @@ use base::{NodeId, Time};
 /// The servers that have sent nothing since they were asked for a vote.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Reachability {
-    /// When each was first and last asked.
+    /// For each server, when the first and the last unanswered request were sent.
     unanswered: BTreeMap<NodeId, (Time, Time)>,
 }
 
@@ -18,12 +18,12 @@ impl Reachability {
         self.unanswered.entry(node).or_insert((now, now)).1 = now;
     }
 
-    /// Any message arrived from the server.
-    pub(crate) fn heard(&mut self, node: NodeId) {
+    /// Marks the server as responsive, because a message arrived from it.
+    pub(crate) fn on_message(&mut self, node: NodeId) {
         self.unanswered.remove(&node);
     }
 
-    /// The connection to it broke.
+    /// Marks the server as unresponsive, because the connection to it broke.
     pub(crate) fn lost(&mut self, node: NodeId, now: Time) {
         self.unanswered.insert(node, (Time::ZERO, now));
     }
@@ -56,7 +56,7 @@ mod tests {
             !reachability.should_contact(node, ms(1_100), limits) && reachability.is_silent(node, ms(1_100), limits.0)
         );
         assert!(reachability.should_contact(node, ms(1_110), limits), "once more");
-        reachability.heard(node);
+        reachability.on_message(node);
         assert!(reachability.should_contact(node, ms(2_000), limits));
         reachability.lost(node, ms(2_000));
         assert!(!reachability.should_contact(node, ms(2_001), limits));

@@ -39,7 +39,7 @@ impl ReferenceProtocol for CommitKv {
     }
 }
 
-const PARAMETERS: &[Field] = &[
+pub(crate) const PARAMETERS: &[Field] = &[
     field("protocol", "`2pc` or `3pc`", "`\"2pc\"`", "two-phase or three-phase commit"),
     field(
         "coordinators",

@@ -146,8 +146,8 @@ impl Server {
         if ballot.round == 0 {
             let txn = self.coordinating.get_mut(&id);
             let Some(txn) = txn.filter(|txn| txn.phase == CoordinatorPhase::Proposing) else { return };
-            txn.heard.insert(from);
-            if txn.heard.count() >= majority {
+            txn.responded.insert(from);
+            if txn.responded.count() >= majority {
                 self.commit(ctx, id);
             }
             return;

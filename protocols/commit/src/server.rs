@@ -129,7 +129,7 @@ impl Actor for Server {
             Input::Message { from: Address::Node(from), message }
                 if from.index() < self.settings.nodes && self.is_well_formed(&message) =>
             {
-                self.reachability.heard(from);
+                self.reachability.on_message(from);
                 self.on_peer(ctx, from, message);
             }
             Input::Lost { peer: Address::Node(node), .. } => self.on_lost(ctx, node),
@@ -151,7 +151,7 @@ impl Actor for Server {
     fn observe(&self) -> Observation {
         let (role, epoch) = self.standing();
         let in_doubt = self.parts.values().filter(|part| part.stage != ParticipantPhase::Waiting);
-        let longest = in_doubt.clone().map(|part| self.now.since(part.heard)).max().unwrap_or_default();
+        let longest = in_doubt.clone().map(|part| self.now.since(part.last_contact)).max().unwrap_or_default();
         let TxnCounters { committed, aborted, blocked } = self.counters;
         let gauges = vec![
             ("in_doubt", in_doubt.count() as u64),
@@ -170,7 +170,7 @@ impl Actor for Server {
             ParticipantPhase::PreCommitted(_) => 8,
         };
         let phase = |txn: &CoordinatorTxn| match txn.phase {
-            CoordinatorPhase::Voting => 16 << u64::from(!txn.heard.is_empty()),
+            CoordinatorPhase::Voting => 16 << u64::from(!txn.responded.is_empty()),
             CoordinatorPhase::PreCommitting => 64,
             CoordinatorPhase::Proposing => 128,
             CoordinatorPhase::InDoubt => 256,

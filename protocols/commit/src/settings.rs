@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use base::units::{parse_count, parse_duration};
 use base::{NodeId, NodeSet};
-use proto::Parameters;
+use proto::{Parameters, parse_default};
 
 use crate::bugs::PlantedBug;
 use crate::id::TxnId;
+use crate::reference_protocol::PARAMETERS;
 
 /// The atomic commit protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -47,12 +48,12 @@ impl Settings {
         Settings {
             nodes,
             protocol: Commitment::TwoPhase,
-            coordinators: 1,
-            copies: 1,
-            repeat: Duration::from_millis(50),
-            silence: Duration::from_millis(250),
-            patience: Duration::from_millis(800),
-            checkpoint: 8192,
+            coordinators: parse_default(PARAMETERS, "coordinators", str::parse),
+            copies: parse_default(PARAMETERS, "copies", str::parse),
+            repeat: parse_default(PARAMETERS, "repeat", parse_duration),
+            silence: parse_default(PARAMETERS, "silence", parse_duration),
+            patience: parse_default(PARAMETERS, "patience", parse_duration),
+            checkpoint: parse_default(PARAMETERS, "checkpoint", str::parse),
             bug: None,
         }
     }
@@ -63,9 +64,7 @@ impl Settings {
     /// A message that starts with the setting's name.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
         let mut settings = Settings::new(nodes);
-        for (name, text) in parameters {
-            settings.set(name, text).map_err(|error| format!("`{name}`: {error}"))?;
-        }
+        proto::apply_parameters(parameters, |name, text| settings.set(name, text))?;
         settings.with_bug(settings.bug).validated()
     }
 

@@ -38,7 +38,7 @@ impl Server {
         let Some(part) = self.parts.get(&id).filter(|_| !self.terminations.contains_key(&id)) else { return };
         let others = part.work.participants.without(NodeSet::only(self.me));
         let rank = others.iter().filter(|other| *other < self.me && *other != id.node).count() as u32;
-        if self.now.since(part.heard) < self.settings.silence * (1 + 2 * rank) {
+        if self.now.since(part.last_contact) < self.settings.silence * (1 + 2 * rank) {
             return;
         }
         let termination = Termination { since: self.now, stages: BTreeMap::new(), unacknowledged: None };
@@ -51,7 +51,7 @@ impl Server {
         let is_coordinating = id.node == self.me && self.coordinating.contains_key(&id);
         let pre_committed = match self.parts.get_mut(&id).filter(|_| !is_coordinating) {
             Some(part) if part.stage != ParticipantPhase::Waiting => {
-                part.heard = self.now;
+                part.last_contact = self.now;
                 part.stage.pre_committed()
             }
             _ => return self.on_inquire(ctx, from, id),
@@ -109,7 +109,7 @@ impl Server {
             return;
         };
         if part.stage == ParticipantPhase::Prepared {
-            (part.stage, part.heard) = (ParticipantPhase::PreCommitted(at), self.now);
+            (part.stage, part.last_contact) = (ParticipantPhase::PreCommitted(at), self.now);
             self.append(ctx, &Record::PreCommitted { id, at });
         }
         self.send_durably(ctx, from, Message::PreCommitted { id });

@@ -44,7 +44,7 @@ impl ReferenceProtocol for Gossip {
     }
 }
 
-const PARAMETERS: &[Field] = &[
+pub(crate) const PARAMETERS: &[Field] = &[
     field("period", "duration", "`\"200ms\"`", "how often a member probes another"),
     field("timeout", "duration", "`\"60ms\"`", "how long the answer may take before other members probe indirectly"),
     field("relays", "number", "`3`", "how many members probe indirectly"),

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use base::units::{parse_count, parse_duration};
-use proto::Parameters;
+use proto::{Parameters, parse_default};
 
 use crate::bugs::PlantedBug;
+use crate::reference_protocol::PARAMETERS;
 
 /// How updates are exchanged with the random members contacted in each round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -78,19 +79,19 @@ impl Settings {
     pub fn new(nodes: usize) -> Self {
         Settings {
             nodes,
-            joined: false,
-            period: Duration::from_millis(200),
-            timeout: Duration::from_millis(60),
-            relays: 3,
-            suspicion: 4,
-            lifeguard: true,
-            round: Duration::from_millis(50),
-            fanout: 2,
+            joined: parse_default(PARAMETERS, "joined", str::parse),
+            period: parse_default(PARAMETERS, "period", parse_duration),
+            timeout: parse_default(PARAMETERS, "timeout", parse_duration),
+            relays: parse_default(PARAMETERS, "relays", str::parse),
+            suspicion: parse_default(PARAMETERS, "suspicion", str::parse),
+            lifeguard: parse_default(PARAMETERS, "lifeguard", str::parse),
+            round: parse_default(PARAMETERS, "round", parse_duration),
+            fanout: parse_default(PARAMETERS, "fanout", str::parse),
             spread: Spread::Push,
-            interest: 2.0,
-            repair: Duration::from_millis(500),
-            checkpoint: 8192,
-            patience: Duration::from_millis(800),
+            interest: parse_default(PARAMETERS, "interest", str::parse),
+            repair: parse_default(PARAMETERS, "repair", parse_duration),
+            checkpoint: parse_default(PARAMETERS, "checkpoint", str::parse),
+            patience: parse_default(PARAMETERS, "patience", parse_duration),
             bug: None,
         }
     }
@@ -101,9 +102,7 @@ impl Settings {
     /// A message that starts with the setting's name.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
         let mut settings = Settings::new(nodes);
-        for (name, text) in parameters {
-            settings.set(name, text).map_err(|error| format!("`{name}`: {error}"))?;
-        }
+        proto::apply_parameters(parameters, |name, text| settings.set(name, text))?;
         settings.validated()
     }
 
@@ -138,9 +137,7 @@ impl Settings {
                 let none = || format!("there is no `{text}`; choose `push`, `pull` or `push-pull`");
                 self.spread = known.ok_or_else(none)?.1;
             }
-            "interest" => {
-                self.interest = text.parse().map_err(|_| format!("`{text}` is not a number"))?;
-            }
+            "interest" => self.interest = text.parse().map_err(|_| format!("`{text}` is not a number"))?,
             "repair" => self.repair = parse_duration(text)?,
             "checkpoint" => self.checkpoint = parse_count(text)? as u64,
             "patience" => self.patience = parse_duration(text)?,

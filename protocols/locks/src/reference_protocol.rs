@@ -58,7 +58,7 @@ impl ReferenceProtocol for Locks {
     }
 }
 
-const OWN_PARAMETERS: &[Field] = &[
+pub(crate) const OWN_PARAMETERS: &[Field] = &[
     field("bug", "the name of a planted bug", "none", "a bug to plant, to see it found (`assize list systems`)"),
     field("lease", "duration", "`\"2s\"`", "how long a session lasts after the last message from its client"),
     field(

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use base::units::{parse_duration, parse_share};
-use proto::Parameters;
+use proto::{Parameters, parse_default};
 
 use crate::bugs::PlantedBug;
+use crate::reference_protocol::OWN_PARAMETERS;
 
 /// The settings of a lock service, shared by all its servers and clients.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,17 +38,16 @@ impl Settings {
     /// The default settings for `nodes` servers. Leases are shorter than Chubby's 12 s, because
     /// runs are short.
     pub fn new(nodes: usize) -> Self {
-        let ms = Duration::from_millis;
         Settings {
             raft: raft::Settings::new(nodes),
-            lease: ms(2_000),
-            grace: ms(4_000),
-            lock_delay: ms(500),
-            wait: ms(500),
-            drift: 0.1,
-            fencing: true,
-            stalls: 0.0,
-            stall: ms(4_000),
+            lease: parse_default(OWN_PARAMETERS, "lease", parse_duration),
+            grace: parse_default(OWN_PARAMETERS, "grace", parse_duration),
+            lock_delay: parse_default(OWN_PARAMETERS, "lock_delay", parse_duration),
+            wait: parse_default(OWN_PARAMETERS, "wait", parse_duration),
+            drift: parse_default(OWN_PARAMETERS, "drift", parse_share),
+            fencing: parse_default(OWN_PARAMETERS, "fencing", str::parse),
+            stalls: parse_default(OWN_PARAMETERS, "stalls", parse_share),
+            stall: parse_default(OWN_PARAMETERS, "stall", parse_duration),
             bug: None,
         }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::units::{parse_count, parse_duration, parse_size};
 use base::{Field, field};
-use proto::Parameters;
+use proto::{Parameters, parse_default};
 
 use crate::{PlantedBug, Program};
 
@@ -81,30 +81,30 @@ impl Settings {
                 return Err(format!("`{name}` needs `{needs}` beside it"));
             }
         }
-        let count = |name, default, max| read(parameters, name, default, |text| up_to(parse_count(text)?, max));
-        let size = |name, default, max| read(parameters, name, default, |text| up_to(parse_size(text)? as usize, max));
+        let count = |name, max| read(parameters, name, |text| up_to(parse_count(text)?, max));
+        let size = |name, max| read(parameters, name, |text| up_to(parse_size(text)? as usize, max));
         let backup = |text: &str| if text == "never" { Ok(None) } else { parse_duration(text).map(Some) };
         let period = |text: &str| match parse_duration(text)? {
             period if period < Duration::from_millis(1) => Err("it must be at least 1ms".into()),
             period => Ok(period),
         };
         Ok(Settings {
-            program: read(parameters, "program", "word-count", Program::parse)?,
-            maps: count("maps", "6", 10_000)?,
-            reduces: count("reduces", "3", 1_000)?,
-            lines: count("lines", "100", 100_000)?,
+            program: read(parameters, "program", Program::parse)?,
+            maps: count("maps", 10_000)?,
+            reduces: count("reduces", 1_000)?,
+            lines: count("lines", 100_000)?,
             input: parameters.get("input").cloned(),
-            split: size("split", "16MB", 1 << 30)?,
+            split: size("split", 1 << 30)?,
             mapper: parameters.get("mapper").cloned(),
             combiner: parameters.get("combiner").cloned(),
             reducer: parameters.get("reducer").cloned(),
-            jobs: count("jobs", "4", 1_000)?,
-            work: read(parameters, "work", "40ms", parse_duration)?,
-            backup: read(parameters, "backup", "150ms", backup)?,
-            heartbeat: read(parameters, "heartbeat", "50ms", period)?,
-            chunk: size("chunk", "256kB", 1 << 20)?,
-            checkpoint: count("checkpoint", "1000", usize::MAX)?,
-            bug: read(parameters, "bug", "none", PlantedBug::parse)?,
+            jobs: count("jobs", 1_000)?,
+            work: read(parameters, "work", parse_duration)?,
+            backup: read(parameters, "backup", backup)?,
+            heartbeat: read(parameters, "heartbeat", period)?,
+            chunk: size("chunk", 1 << 20)?,
+            checkpoint: count("checkpoint", usize::MAX)?,
+            bug: read(parameters, "bug", PlantedBug::parse)?,
         })
     }
 
@@ -113,13 +113,9 @@ impl Settings {
     }
 }
 
-fn read<T>(
-    parameters: &Parameters,
-    name: &str,
-    default: &str,
-    parse: impl Fn(&str) -> Result<T, String>,
-) -> Result<T, String> {
-    parse(parameters.get(name).map_or(default, String::as_str)).map_err(|error| format!("`{name}`: {error}"))
+fn read<T>(parameters: &Parameters, name: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
+    let Some(text) = parameters.get(name) else { return Ok(parse_default(PARAMETERS, name, parse)) };
+    parse(text).map_err(|error| format!("`{name}`: {error}"))
 }
 
 fn up_to(number: usize, max: usize) -> Result<usize, String> {

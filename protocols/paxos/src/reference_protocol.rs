@@ -28,7 +28,7 @@ impl ReferenceProtocol for PaxosRegister {
     }
 }
 
-const PARAMETERS: &[Field] = &[
+pub(crate) const PARAMETERS: &[Field] = &[
     field("prepare_quorum", "number", "a majority", "how many promises a proposer needs"),
     field("accept_quorum", "number", "a majority", "how many acceptances choose a value"),
     field("back_off", "duration", "`\"4ms\"`", "the first pause of a proposer that was refused; it doubles"),

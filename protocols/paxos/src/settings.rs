@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use base::units::{parse_count, parse_duration};
-use proto::Parameters;
+use proto::{Parameters, parse_default};
 
 use crate::bugs::PlantedBug;
+use crate::reference_protocol::PARAMETERS;
 
 /// Largest cluster: sets of acceptors are one 64-bit word.
 pub const MAX_NODES: usize = 64;
@@ -38,10 +39,10 @@ impl Settings {
             nodes,
             prepare_quorum: nodes / 2 + 1,
             accept_quorum: nodes / 2 + 1,
-            back_off: Duration::from_millis(4),
-            longest_back_off: Duration::from_millis(100),
-            repeat: Duration::from_millis(50),
-            patience: Duration::from_millis(800),
+            back_off: parse_default(PARAMETERS, "back_off", parse_duration),
+            longest_back_off: parse_default(PARAMETERS, "longest_back_off", parse_duration),
+            repeat: parse_default(PARAMETERS, "repeat", parse_duration),
+            patience: parse_default(PARAMETERS, "patience", parse_duration),
             bug: None,
         }
     }
@@ -50,9 +51,7 @@ impl Settings {
     /// `patience` and `bug`. Missing settings keep their defaults.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
         let mut settings = Settings::new(nodes);
-        for (name, text) in parameters {
-            settings.set(name, text).map_err(|error| format!("`{name}`: {error}"))?;
-        }
+        proto::apply_parameters(parameters, |name, text| settings.set(name, text))?;
         settings.validated()
     }
 

@@ -37,7 +37,7 @@ impl ReferenceProtocol for PbftKv {
     }
 }
 
-const PARAMETERS: &[Field] = &[
+pub(crate) const PARAMETERS: &[Field] = &[
     field(
         "view_timeout",
         "duration",

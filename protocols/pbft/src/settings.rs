@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use base::units::{parse_count, parse_duration, parse_size};
 use base::{ByzantineModes, NodeId, Seed};
-use proto::Parameters;
+use proto::{Parameters, parse_default};
 
 use crate::bugs::PlantedBug;
 use crate::keys::{Ed25519, Keys, SimulatedKeys};
+use crate::reference_protocol::PARAMETERS;
 
 /// Largest cluster: sets of servers are one 64-bit word.
 pub const MAX_NODES: usize = 64;
@@ -43,12 +44,12 @@ impl Settings {
     pub fn new(nodes: usize) -> Self {
         Settings {
             nodes,
-            view_timeout: Duration::from_millis(400),
-            status: Duration::from_millis(50),
-            repeat: Duration::from_millis(300),
-            batch_bytes: 64 << 10,
-            in_flight: 4,
-            checkpoint_every: 256,
+            view_timeout: parse_default(PARAMETERS, "view_timeout", parse_duration),
+            status: parse_default(PARAMETERS, "status", parse_duration),
+            repeat: parse_default(PARAMETERS, "repeat", parse_duration),
+            batch_bytes: parse_default(PARAMETERS, "batch_bytes", parse_size) as usize,
+            in_flight: parse_default(PARAMETERS, "in_flight", str::parse),
+            checkpoint_every: parse_default(PARAMETERS, "checkpoint_every", str::parse),
             keys: Arc::new(SimulatedKeys(Seed(0))),
             liar: None,
             bug: None,
@@ -61,9 +62,7 @@ impl Settings {
     /// A message that starts with the setting's name in backquotes.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
         let mut settings = Settings::new(nodes);
-        for (name, text) in parameters {
-            settings.set(name, text).map_err(|error| format!("`{name}`: {error}"))?;
-        }
+        proto::apply_parameters(parameters, |name, text| settings.set(name, text))?;
         settings.validated()
     }
 

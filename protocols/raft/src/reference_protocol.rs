@@ -71,7 +71,7 @@ impl ReferenceProtocol for RaftKv {
     }
 }
 
-const PARAMETERS: &[Field] = &[
+pub(crate) const PARAMETERS: &[Field] = &[
     field("heartbeat", "duration", "`\"30ms\"`", "how often a leader sends heartbeats"),
     field(
         "election_timeout",

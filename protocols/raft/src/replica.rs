@@ -43,7 +43,7 @@ pub struct Replica<S> {
 
     // On disk (paper figure 2, "persistent state"), with the log.
     pub(crate) term: u64,
-    /// Whom the node voted for in `term`.
+    /// The candidate that the node voted for in `term`.
     pub(crate) vote: Option<NodeId>,
     pub(crate) log: Log,
     /// `term` or `vote` changed and has not been written yet. False between steps.

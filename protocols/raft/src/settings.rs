@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use base::NodeSet;
 use base::units::{parse_count, parse_duration, parse_share, parse_size};
-use proto::Parameters;
+use proto::{Parameters, parse_default};
 
 use crate::bugs::PlantedBug;
+use crate::reference_protocol::PARAMETERS;
 
 /// Largest cluster: sets of voters are one 64-bit word.
 pub const MAX_NODES: usize = 64;
@@ -61,20 +62,20 @@ impl Settings {
     pub fn new(nodes: usize) -> Self {
         Settings {
             nodes,
-            heartbeat: Duration::from_millis(30),
-            election_timeout: Duration::from_millis(300)..=Duration::from_millis(600),
-            append_bytes: 256 << 10,
-            in_flight: 64,
-            in_flight_bytes: 4 << 20,
-            uncommitted: 16_384,
-            uncommitted_bytes: 16 << 20,
-            reads: 16_384,
+            heartbeat: parse_default(PARAMETERS, "heartbeat", parse_duration),
+            election_timeout: parse_default(PARAMETERS, "election_timeout", parse_range),
+            append_bytes: parse_default(PARAMETERS, "append_bytes", parse_size) as usize,
+            in_flight: parse_default(PARAMETERS, "in_flight", str::parse),
+            in_flight_bytes: parse_default(PARAMETERS, "in_flight_bytes", parse_size) as usize,
+            uncommitted: parse_default(PARAMETERS, "uncommitted", str::parse),
+            uncommitted_bytes: parse_default(PARAMETERS, "uncommitted_bytes", parse_size) as usize,
+            reads: parse_default(PARAMETERS, "reads", str::parse),
             members: None,
-            snapshot_entries: 65_536,
-            snapshot_keep: 4_096,
-            chunk_bytes: 256 << 10,
+            snapshot_entries: parse_default(PARAMETERS, "snapshot_entries", str::parse),
+            snapshot_keep: parse_default(PARAMETERS, "snapshot_keep", str::parse),
+            chunk_bytes: parse_default(PARAMETERS, "chunk_bytes", parse_size) as usize,
             lease_drift: None,
-            patience: Duration::from_millis(800),
+            patience: parse_default(PARAMETERS, "patience", parse_duration),
             bug: None,
         }
     }
@@ -85,9 +86,7 @@ impl Settings {
     /// Missing settings keep their defaults.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
         let mut settings = Settings::new(nodes);
-        for (name, text) in parameters {
-            settings.set(name, text).map_err(|error| format!("`{name}`: {error}"))?;
-        }
+        proto::apply_parameters(parameters, |name, text| settings.set(name, text))?;
         settings.validated()
     }
 
@@ -128,12 +127,9 @@ impl Settings {
             "patience" => self.patience = parse_duration(text)?,
             "bug" => self.bug = PlantedBug::parse(text)?,
             _ => {
-                return Err(
-                    "is not a setting of raft; known: append_bytes, bug, chunk_bytes, election_timeout, heartbeat, in_flight, \
-                            in_flight_bytes, lease_drift, members, patience, reads, snapshot_entries, snapshot_keep, uncommitted, \
-                            uncommitted_bytes"
-                        .into(),
-                );
+                let mut known: Vec<&str> = PARAMETERS.iter().map(|field| field.key).collect();
+                known.sort_unstable();
+                return Err(format!("is not a setting of raft; known: {}", known.join(", ")));
             }
         }
         Ok(())

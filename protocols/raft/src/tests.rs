@@ -48,7 +48,7 @@ impl<A: Actor<Message = Message>> Harness<A> {
         self.collect_outputs();
     }
 
-    fn hear(&mut self, from: u16, message: Message) {
+    fn receive(&mut self, from: u16, message: Message) {
         self.give(Input::Message { from: Address::Node(NodeId(from - 1)), message });
     }
 
@@ -116,8 +116,8 @@ fn leader_with(settings: Settings) -> Harness<Replica<Kv>> {
     let mut n1 = recovered(settings, RecoveredState::default());
     elect(&mut n1);
     n1.sync();
-    n1.hear(2, Message::Accepted { term: 1, index: 1, session: 0 });
-    n1.hear(3, Message::Accepted { term: 1, index: 1, session: 0 });
+    n1.receive(2, Message::Accepted { term: 1, index: 1, session: 0 });
+    n1.receive(3, Message::Accepted { term: 1, index: 1, session: 0 });
     assert_eq!(n1.actor.commit(), 1);
     n1.outputs.clear();
     n1
@@ -125,9 +125,9 @@ fn leader_with(settings: Settings) -> Harness<Replica<Kv>> {
 
 fn elect(n1: &mut Harness<Replica<Kv>>) {
     n1.wait(2000, ELECTION);
-    n1.hear(2, Message::PreVoteReply { term: 1, granted: true });
+    n1.receive(2, Message::PreVoteReply { term: 1, granted: true });
     n1.sync();
-    n1.hear(2, Message::VoteReply { term: 1, granted: true });
+    n1.receive(2, Message::VoteReply { term: 1, granted: true });
     assert!(n1.actor.is_leader());
 }
 
@@ -155,8 +155,8 @@ fn append(term: u64, prev: (u64, u64), terms: &[u64], commit: u64) -> Message {
 fn a_candidate_asks_twice_and_its_own_vote_counts_when_it_is_durable() {
     let mut n1 = replica(3);
     n1.wait(2000, ELECTION);
-    n1.hear(3, Message::PreVoteReply { term: 1, granted: true });
-    n1.hear(3, Message::VoteReply { term: 1, granted: true });
+    n1.receive(3, Message::PreVoteReply { term: 1, granted: true });
+    n1.receive(3, Message::VoteReply { term: 1, granted: true });
     n1.look(expect![[r#"
         → n2 pre-vote log 0@0 (term 1)
         → n3 pre-vote log 0@0 (term 1)
@@ -179,7 +179,7 @@ fn a_candidate_asks_twice_and_its_own_vote_counts_when_it_is_durable() {
 fn a_leader_sends_at_once_and_counts_itself_when_its_disk_has_the_entry() {
     let mut n1 = leader();
     n1.give(request(7, Request::write(1, 10)));
-    n1.hear(2, Message::Accepted { term: 1, index: 2, session: 0 });
+    n1.receive(2, Message::Accepted { term: 1, index: 2, session: 0 });
     n1.look(expect![[r#"
         disk 3: append Command of term 1
         → n2 append 1@1 +1 commit 1 (term 1)
@@ -212,7 +212,7 @@ fn commands_of_a_batch_travel_in_one_message_per_follower() {
 #[test]
 fn a_follower_acknowledges_what_its_disk_has() {
     let mut n1 = replica(3);
-    n1.hear(2, append(3, (0, 0), &[2, 3], 1));
+    n1.receive(2, append(3, (0, 0), &[2, 3], 1));
     n1.look(expect![[r#"
         disk 1: vote = term 3 for n0
         disk 2: append Noop of term 2
@@ -225,12 +225,12 @@ fn a_follower_acknowledges_what_its_disk_has() {
 #[test]
 fn a_conflict_truncates_the_log_and_a_delayed_append_does_not() {
     let mut n1 = replica(3);
-    n1.hear(2, append(2, (0, 0), &[1, 2, 2], 1));
-    n1.hear(2, append(2, (0, 0), &[1], 1));
+    n1.receive(2, append(2, (0, 0), &[1, 2, 2], 1));
+    n1.receive(2, append(2, (0, 0), &[1], 1));
     assert_eq!(n1.actor.log().last_index(), 3, "the append was late, not in conflict");
     n1.outputs.clear();
-    n1.hear(3, append(3, (1, 1), &[3], 1));
-    n1.hear(3, append(3, (9, 3), &[3], 1));
+    n1.receive(3, append(3, (1, 1), &[3], 1));
+    n1.receive(3, append(3, (9, 3), &[3], 1));
     n1.look(expect![[r#"
         disk 5: vote = term 3 for n0
         disk 6: Truncate { from: 1 }
@@ -243,16 +243,16 @@ fn a_conflict_truncates_the_log_and_a_delayed_append_does_not() {
 #[test]
 fn a_vote_is_refused_while_a_leader_is_heard_and_given_once_a_term() {
     let mut n1 = replica(3);
-    n1.hear(2, Message::Heartbeat { term: 1, commit: 0, context: 0 });
-    n1.hear(3, Message::Vote { term: 2, last_index: 9, last_term: 1, asked: false });
+    n1.receive(2, Message::Heartbeat { term: 1, commit: 0, context: 0 });
+    n1.receive(3, Message::Vote { term: 2, last_index: 9, last_term: 1, asked: false });
     n1.look(expect![[r#"
         → n2 heartbeat-reply round 0 (term 1)
         disk 1: vote = term 1 for n0
     "#]]);
     n1.now += Duration::from_secs(1);
-    n1.hear(3, Message::Vote { term: 2, last_index: 9, last_term: 1, asked: false });
-    n1.hear(2, Message::Vote { term: 2, last_index: 9, last_term: 1, asked: false });
-    n1.hear(3, Message::Vote { term: 2, last_index: 9, last_term: 1, asked: false });
+    n1.receive(3, Message::Vote { term: 2, last_index: 9, last_term: 1, asked: false });
+    n1.receive(2, Message::Vote { term: 2, last_index: 9, last_term: 1, asked: false });
+    n1.receive(3, Message::Vote { term: 2, last_index: 9, last_term: 1, asked: false });
     n1.look(expect![[r#"
         disk 2: vote = term 2 for n3
         → n3 vote-reply granted (term 2) [after 2]
@@ -274,7 +274,7 @@ fn a_vote_outlives_a_crash() {
     let blobs = blobs.expect("the vote was written");
     let disk = RecoveredState { blobs: blobs.into(), ..RecoveredState::default() };
     let mut n1 = recovered(Settings::new(3), disk);
-    n1.hear(2, Message::Vote { term: 5, last_index: 0, last_term: 0, asked: false });
+    n1.receive(2, Message::Vote { term: 5, last_index: 0, last_term: 0, asked: false });
     n1.look(expect![[r#"
         → n2 vote-reply refused (term 5)
     "#]]);
@@ -326,11 +326,11 @@ fn a_read_waits_for_a_quorum_and_a_late_acknowledgement_of_an_earlier_round_does
         → n2 heartbeat commit 1 round 2 (term 1)
         → n3 heartbeat commit 1 round 2 (term 1)
     "#]]);
-    n1.hear(2, Message::HeartbeatReply { term: 1, context: 1 });
+    n1.receive(2, Message::HeartbeatReply { term: 1, context: 1 });
     n1.look(expect![[r#"
         → c1 reply done, 1 B
     "#]]);
-    n1.hear(3, Message::HeartbeatReply { term: 1, context: 2 });
+    n1.receive(3, Message::HeartbeatReply { term: 1, context: 2 });
     n1.look(expect![[r#"
         → c1 reply done, 1 B
     "#]]);
@@ -344,7 +344,7 @@ fn a_read_waits_until_an_entry_of_the_term_is_committed() {
     n1.give(request(8, Request::read(1)));
     n1.look(expect![[""]]);
     n1.sync();
-    n1.hear(2, Message::Accepted { term: 1, index: 1, session: 0 });
+    n1.receive(2, Message::Accepted { term: 1, index: 1, session: 0 });
     n1.look(expect![[r#"
         → n2 heartbeat commit 1 round 1 (term 1)
         → n3 heartbeat commit 0 round 1 (term 1)
@@ -354,7 +354,7 @@ fn a_read_waits_until_an_entry_of_the_term_is_committed() {
 #[test]
 fn a_follower_that_must_answer_itself_asks_the_leader_for_an_index() {
     let mut n1 = replica(3);
-    n1.hear(2, append(1, (0, 0), &[1, 1], 1));
+    n1.receive(2, append(1, (0, 0), &[1, 1], 1));
     n1.outputs.clear();
     n1.give(client_request(8, Request::read(1), true));
     n1.give(client_request(9, Request::write(1, 2), true));
@@ -363,9 +363,9 @@ fn a_follower_that_must_answer_itself_asks_the_leader_for_an_index() {
         → c1 reply not leader, ask n2
     "#]]);
     let context = first_context();
-    n1.hear(2, Message::ReadIndexReply { term: 1, context, index: 2 });
+    n1.receive(2, Message::ReadIndexReply { term: 1, context, index: 2 });
     n1.look(expect![[""]]);
-    n1.hear(2, Message::Heartbeat { term: 1, commit: 2, context: 1 });
+    n1.receive(2, Message::Heartbeat { term: 1, commit: 2, context: 1 });
     n1.look(expect![[r#"
         → c1 reply done, 1 B
         → n2 heartbeat-reply round 1 (term 1)
@@ -385,13 +385,13 @@ fn an_entry_of_an_earlier_term_is_not_committed_by_counting() {
         let mut n1 = recovered(Settings { bug, ..Settings::new(3) }, disk);
         n1.sync();
         n1.wait(2000, ELECTION);
-        n1.hear(2, Message::PreVoteReply { term: 3, granted: true });
+        n1.receive(2, Message::PreVoteReply { term: 3, granted: true });
         n1.sync();
-        n1.hear(2, Message::VoteReply { term: 3, granted: true });
+        n1.receive(2, Message::VoteReply { term: 3, granted: true });
         n1.sync();
-        n1.hear(2, Message::Accepted { term: 3, index: 1, session: 0 });
+        n1.receive(2, Message::Accepted { term: 3, index: 1, session: 0 });
         assert_eq!(n1.actor.commit(), commit, "{bug:?}");
-        n1.hear(2, Message::Accepted { term: 3, index: 2, session: 0 });
+        n1.receive(2, Message::Accepted { term: 3, index: 2, session: 0 });
         assert_eq!(n1.actor.commit(), 2, "with one of its own, all before it are");
     }
 }
@@ -410,7 +410,7 @@ fn a_deposed_leader_learns_the_new_term_from_a_reply() {
     let mut n1 = leader();
     n1.give(request(7, Request::write(1, 10)));
     n1.outputs.clear();
-    n1.hear(2, Message::HeartbeatReply { term: 4, context: 0 });
+    n1.receive(2, Message::HeartbeatReply { term: 4, context: 0 });
     n1.look(expect![[r#"
         # stepped down at term 4
         → c1 reply leader changed
@@ -429,7 +429,7 @@ fn a_lost_append_is_noticed_at_the_next_heartbeats_and_sent_again() {
         → n2 append 2@1 +0 commit 1 (term 1)
         → n3 append 2@1 +0 commit 1 (term 1)
     "#]]);
-    n1.hear(2, Message::Rejected { term: 1, index: 2, hint_index: 1, hint_term: 1, session: 0 });
+    n1.receive(2, Message::Rejected { term: 1, index: 2, hint_index: 1, hint_term: 1, session: 0 });
     n1.look(expect![[r#"
         → n2 append 1@1 +1 commit 1 (term 1)
     "#]]);
@@ -438,13 +438,13 @@ fn a_lost_append_is_noticed_at_the_next_heartbeats_and_sent_again() {
 #[test]
 fn no_snapshot_is_taken_while_a_later_one_is_on_its_way_to_the_disk() {
     let mut n1 = recovered(Settings { snapshot_entries: 3, ..Settings::new(3) }, RecoveredState::default());
-    n1.hear(2, append(1, (0, 0), &[1, 1, 1], 0));
+    n1.receive(2, append(1, (0, 0), &[1, 1, 1], 0));
     n1.sync();
     let snapshot = Snapshot::new((5, 1), n1.actor.members(), &Kv::default().snapshot());
     let (size, chunk) = (snapshot.blob.len() as u64, snapshot.blob.clone());
     n1.outputs.clear();
-    n1.hear(2, Message::Snapshot { term: 1, session: 0, index: 5, last_term: 1, size, offset: 0, chunk });
-    n1.hear(2, Message::Heartbeat { term: 1, commit: 3, context: 0 });
+    n1.receive(2, Message::Snapshot { term: 1, session: 0, index: 5, last_term: 1, size, offset: 0, chunk });
+    n1.receive(2, Message::Heartbeat { term: 1, commit: 3, context: 0 });
     assert_eq!(n1.outputs.iter().filter(|line| line.contains("snapshot")).count(), 1, "{:?}", n1.outputs);
     assert_eq!(n1.actor.applied(), 3);
     n1.sync();
@@ -460,7 +460,7 @@ fn a_server_removed_by_an_uncommitted_change_still_campaigns() {
     Entry::encode(&mut change, 1, EntryKind::Members, &others.encode());
     let entries = [record(1), change.into()].into_iter().collect();
     let mut n1 = replica(3);
-    n1.hear(2, Message::Append { term: 1, prev_index: 0, prev_term: 0, commit: 1, entries, session: 0 });
+    n1.receive(2, Message::Append { term: 1, prev_index: 0, prev_term: 0, commit: 1, entries, session: 0 });
     n1.sync();
     n1.outputs.clear();
     n1.wait(2000, ELECTION);
@@ -468,7 +468,7 @@ fn a_server_removed_by_an_uncommitted_change_still_campaigns() {
         → n2 pre-vote log 2@1 (term 2) [after 3]
         → n3 pre-vote log 2@1 (term 2) [after 3]
     "#]]);
-    n1.hear(2, Message::Heartbeat { term: 1, commit: 2, context: 0 });
+    n1.receive(2, Message::Heartbeat { term: 1, commit: 2, context: 0 });
     n1.outputs.clear();
     n1.wait(2000, ELECTION);
     assert_eq!(n1.outputs, [""; 0], "it is no member any more");
@@ -489,7 +489,7 @@ fn a_leader_that_forgets_answers_before_its_disk_has_anything() {
     let settings = Settings { bug: Some(PlantedBug::Forgets), ..Settings::new(3) };
     let mut n1 = leader_with(settings);
     n1.give(request(7, Request::write(1, 10)));
-    n1.hear(2, Message::Accepted { term: 1, index: 2, session: 0 });
+    n1.receive(2, Message::Accepted { term: 1, index: 2, session: 0 });
     assert!(n1.outputs.iter().any(|line| line.contains("reply done")), "{:?}", n1.outputs);
 }
 
@@ -503,7 +503,7 @@ fn invoke(bench: &mut Harness<Client<Kv>>, token: u32, request: Request, target:
 }
 
 fn reply(bench: &mut Harness<Client<Kv>>, from: u16, id: u64, answer: Answer) {
-    bench.hear(from, Message::Reply { id, answer });
+    bench.receive(from, Message::Reply { id, answer });
 }
 
 const N1: Target = Target::Node(NodeId(0));
@@ -638,7 +638,7 @@ fn large_entries_are_compacted_by_their_size() {
         if let Message::Append { entries, .. } = &mut message {
             *entries = [record.clone()].into_iter().collect();
         }
-        n1.hear(2, message);
+        n1.receive(2, message);
         n1.sync();
         largest = largest.max(n1.actor.log.bytes());
     }

@@ -188,7 +188,7 @@ impl Chord {
 
     /// A node that has just booted is not a member yet. A member that adopted it would lose its
     /// known successors.
-    pub(crate) fn on_ask(&mut self, ctx: Ctx, from: NodeId, id: u64, alone: bool) {
+    pub(crate) fn on_stabilize(&mut self, ctx: Ctx, from: NodeId, id: u64, alone: bool) {
         if self.successors.is_empty() && !alone {
             return;
         }
@@ -197,7 +197,7 @@ impl Chord {
     }
 
     /// The successor or a candidate has replied. Its successors become this member's too.
-    pub(crate) fn on_tell(&mut self, ctx: Ctx, from: NodeId, id: u64, before: Option<NodeId>, after: &[NodeId]) {
+    pub(crate) fn on_neighbours(&mut self, ctx: Ctx, from: NodeId, id: u64, before: Option<NodeId>, after: &[NodeId]) {
         if self.request.take_if(|request| request.id == id && request.target == from).is_none() {
             return;
         }

@@ -123,7 +123,7 @@ impl Server {
     }
 
     /// A replica has reported its versions.
-    pub(crate) fn on_seen(&mut self, ctx: Ctx, from: NodeId, id: u64, versions: Versions) {
+    pub(crate) fn on_read_reply(&mut self, ctx: Ctx, from: NodeId, id: u64, versions: Versions) {
         let Some(operation) = self.operations.get_mut(&id) else { return };
         let QuorumPhase::Read { seen } = &mut operation.phase else { return };
         seen.insert(from, versions);
@@ -191,7 +191,7 @@ impl Server {
     }
 
     /// A node has stored a version durably.
-    pub(crate) fn on_kept(&mut self, ctx: Ctx, from: NodeId, id: u64) {
+    pub(crate) fn on_write_ack(&mut self, ctx: Ctx, from: NodeId, id: u64) {
         let Some(operation) = self.operations.get_mut(&id) else { return };
         let QuorumPhase::Write { acks, .. } = &mut operation.phase else { return };
         acks.insert(from);

@@ -32,7 +32,7 @@ impl ReferenceProtocol for RingKv {
     }
 }
 
-const PARAMETERS: &[Field] = &[
+pub(crate) const PARAMETERS: &[Field] = &[
     field("n", "number", "`3`", "N: how many nodes keep each key"),
     field(
         "r",

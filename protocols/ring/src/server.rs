@@ -191,8 +191,8 @@ impl Server {
 
     fn on_peer(&mut self, ctx: Ctx, from: NodeId, message: Message) {
         match message {
-            Message::Ask { id, alone } => self.chord.on_ask(ctx, from, id, alone),
-            Message::Tell { id, before, after } => self.chord.on_tell(ctx, from, id, before, &after),
+            Message::Ask { id, alone } => self.chord.on_stabilize(ctx, from, id, alone),
+            Message::Tell { id, before, after } => self.chord.on_neighbours(ctx, from, id, before, &after),
             Message::Notify => self.chord.on_notify(from),
             Message::Find { id, origin, place, hops, careful } => {
                 self.chord.on_find(ctx, id, origin, place, hops, careful);
@@ -205,7 +205,7 @@ impl Server {
                 let versions = self.store.versions(key);
                 self.send_durable(ctx, from, Message::Seen { id, versions });
             }
-            Message::Seen { id, versions } => self.on_seen(ctx, from, id, versions),
+            Message::Seen { id, versions } => self.on_read_reply(ctx, from, id, versions),
             Message::Keep { id, key, versions, home } => {
                 self.store.merge(ctx, key, &versions, home, false);
                 match self.chord.settings.has(PlantedBug::KeptBeforeDisk) {
@@ -213,9 +213,9 @@ impl Server {
                     false => self.send_durable(ctx, from, Message::Kept { id }),
                 }
             }
-            Message::Kept { id } => self.on_kept(ctx, from, id),
+            Message::Kept { id } => self.on_write_ack(ctx, from, id),
             Message::Compare { first, last, sums } => self.on_compare(ctx, from, first, last, &sums),
-            Message::Hand { key, versions } => self.on_hand(ctx, from, key, &versions),
+            Message::Hand { key, versions } => self.on_handoff(ctx, from, key, &versions),
             Message::Took { key, clock } => {
                 if clock.descends(&self.store.versions(key).clock()) {
                     self.store.remove_hint(key, from);
@@ -287,7 +287,7 @@ impl Server {
         }
     }
 
-    fn on_hand(&mut self, ctx: Ctx, from: NodeId, key: u32, versions: &Versions) {
+    fn on_handoff(&mut self, ctx: Ctx, from: NodeId, key: u32, versions: &Versions) {
         if !self.is_replica(key) {
             return;
         }

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use base::units::{parse_count, parse_duration};
-use proto::Parameters;
+use proto::{Parameters, parse_default};
 
 use crate::bugs::PlantedBug;
+use crate::reference_protocol::PARAMETERS;
 
 /// Largest cluster: nodes have numbers of 16 bits.
 pub const MAX_NODES: usize = 1 << 15;
@@ -57,22 +58,21 @@ pub struct Settings {
 impl Settings {
     /// The default settings for a cluster of `nodes`: three replicas and majority quorums.
     pub fn new(nodes: usize) -> Self {
-        let n = nodes.min(3);
-        let ms = Duration::from_millis;
+        let n = nodes.min(parse_default(PARAMETERS, "n", parse_count));
         Settings {
             nodes,
             n,
             r: n / 2 + 1,
             w: n / 2 + 1,
-            sloppy: false,
+            sloppy: parse_default(PARAMETERS, "sloppy", str::parse),
             repair: Repair::First,
             successors: (nodes.saturating_sub(1) / 2).clamp(1, 8),
-            period: ms(100),
-            tries: 3,
-            repeat: ms(50),
-            slow: ms(100),
-            patience: ms(500),
-            compare: ms(200),
+            period: parse_default(PARAMETERS, "period", parse_duration),
+            tries: parse_default(PARAMETERS, "tries", str::parse),
+            repeat: parse_default(PARAMETERS, "repeat", parse_duration),
+            slow: parse_default(PARAMETERS, "slow", parse_duration),
+            patience: parse_default(PARAMETERS, "patience", parse_duration),
+            compare: parse_default(PARAMETERS, "compare", parse_duration),
             bug: None,
         }
     }
@@ -84,9 +84,7 @@ impl Settings {
     /// A message that starts with the setting's name.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
         let mut settings = Settings::new(nodes);
-        for (name, text) in parameters {
-            settings.set(name, text).map_err(|error| format!("`{name}`: {error}"))?;
-        }
+        proto::apply_parameters(parameters, |name, text| settings.set(name, text))?;
         settings.validated(parameters)
     }
 

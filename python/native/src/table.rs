@@ -10,8 +10,8 @@ use pyo3::exceptions::{PyFileNotFoundError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-/// [`History`] numbers values that are no natural numbers from 2^63 on. A signed column holds them
-/// from here on.
+/// [`History`] assigns ids from 2^63 on to values that are not natural numbers. In a signed column,
+/// those ids start at this offset.
 const FIRST_TEXT: u64 = 1 << 62;
 
 /// A column's name and integers. With a dictionary, the integers are positions in it.

@@ -30,8 +30,8 @@ struct ReferenceSystem {
 impl ReferenceProtocol {
     /// Reads `[system]` as a cluster of this protocol.
     pub fn system(&'static self, table: &Table<'_>) -> System {
-        let nodes = table.or("nodes", 5);
-        let disk = table.or("disk", "durable".to_string());
+        let nodes = table.or_declared::<usize>(sut::SYSTEM_SECTION.fields, "nodes");
+        let disk = table.or_declared::<String>(sut::SYSTEM_SECTION.fields, "disk");
         if let Err(message) = parse_disk(&disk) {
             table.error("disk", message, "write `durable`, or `volatile:20ms`");
         }

@@ -1,5 +1,5 @@
-//! Chooses the operations that checks send. They are those of the plan's workload, on keys of their
-//! own.
+//! Generates the operations that checks send. They come from the plan's workload, but use separate
+//! keys.
 
 use std::sync::Mutex;
 
@@ -16,9 +16,9 @@ const MAX_STATE_READS: usize = 32;
 
 /// A set of keys that only one check uses.
 pub struct Keys {
-    /// Its `prefix` is the set's own.
+    /// The site, with a key `prefix` that is unique to this set.
     pub site: Site,
-    /// The one register. It is the set's own too, because the reference protocols know no prefix.
+    /// The set's register, derived from the prefix because the reference protocols ignore prefixes.
     register: u32,
 }
 
@@ -34,7 +34,7 @@ impl Keys {
     }
 }
 
-/// A source of operations, for any thread.
+/// A thread-safe generator of operations.
 pub struct Operations {
     /// The generator, and the index of its next operation.
     generator: Mutex<(Box<dyn Generator>, u64)>,
@@ -65,12 +65,12 @@ impl Operations {
             };
             return self.functions.contains(&request.function).then(|| request.into());
         }
-        // Successive operations then differ also where a workload takes the index modulo a number.
+        // With this stride, operations differ even if the workload uses the index modulo a number.
         *index += PROBE_SPACING + 1;
         generator.probe(if action == Action::Read { Access::Read } else { Access::Write }, *index, 0)
     }
 
-    /// The operations that come before all others.
+    /// The workload's setup operations.
     pub fn first(&self) -> Vec<Invocation> {
         lock(&self.generator).0.first()
     }
@@ -83,7 +83,7 @@ impl Operations {
         lock(&self.generator).0.last().into_iter().take(MAX_STATE_READS).collect()
     }
 
-    /// The reads that may show this write. A transaction is shown by reads of its own keys.
+    /// The reads that can observe this write. For a transaction, they read the keys that it used.
     pub fn reads_after(&self, write: Option<&Invocation>, keys: &Keys) -> Vec<Invocation> {
         let Some(write) = write.filter(|write| write.request.function == Function::Txn) else {
             return self.state_reads(keys);

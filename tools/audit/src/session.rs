@@ -128,7 +128,7 @@ impl Reply {
         std::str::from_utf8(self.received.strip_prefix(b"HTTP/1.")?.get(2..5)?).ok()?.parse().ok()
     }
 
-    /// Whether the node has done the operation. A 404 does not count: servers also hide keys so.
+    /// Whether the node served the operation. A 404 does not count: it may hide a forbidden key.
     pub fn is_served(&self) -> bool {
         self.answer.is_ok() && self.http_status().is_none_or(|status| status < 400)
     }
@@ -236,7 +236,7 @@ impl Session {
         Time::ZERO + self.epoch.elapsed()
     }
 
-    /// Returns the effects that follow from these. Writes to other nodes are dropped.
+    /// Applies effects, and returns the resulting ones. Writes to other nodes are dropped.
     fn apply(&mut self, effects: Effects, call: &mut Call) -> Effects {
         let mut next = Effects::default();
         for effect in effects.effects {

@@ -34,7 +34,7 @@ pub struct Security {
     pub accept: Vec<String>,
     /// Names of ports, numbers, and `udp/NUMBER`.
     pub ports: Option<Vec<String>>,
-    /// What needs no credentials.
+    /// The actions that need no credentials.
     pub anonymous: Vec<Action>,
     pub client_certificates: Option<bool>,
     /// The certificate and key files of an expired client certificate.

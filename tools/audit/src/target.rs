@@ -51,7 +51,7 @@ pub struct Target<'a> {
     pub timeout: Duration,
     pub progress: &'a RunProgress,
     pub stop: &'a Stop,
-    /// Takes lines of progress for the user.
+    /// The sink for progress messages.
     pub notes: Sender<String>,
     /// The start of the names of all keys and users that the audit creates.
     pub prefix: String,
@@ -154,7 +154,7 @@ impl Target<'_> {
         self.progress.has_reply.fetch_or(!received.is_empty(), Ordering::Relaxed);
     }
 
-    /// Tries one node after the other, from `first` on, until one has done an operation.
+    /// Tries each node in turn, starting at `first`, until one serves an operation.
     pub fn call_any(&self, first: NodeId, mut call: impl FnMut(NodeId) -> Reply) -> Result<Reply, String> {
         let (deadline, count) = (Instant::now() + RETRY_SPAN, self.servers().count());
         loop {
@@ -176,7 +176,7 @@ impl Target<'_> {
         Keys::new(self.site(), format!("{}{name}_", self.prefix))
     }
 
-    /// Creates what operations on these keys need, such as a table.
+    /// Runs the setup for these keys, such as creating a table.
     pub fn create(&self, login: &Login, keys: &Keys) -> Result<(), String> {
         let setup = Invocation::new(proto::client::SETUP, Function::Write, 0, Datum::Nil);
         for invocation in
@@ -187,7 +187,7 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Does a new write, and returns the reply of the node that took it.
+    /// Performs a new write, and returns the reply of the node that accepted it.
     pub fn write(&self, login: &Login, keys: &Keys) -> Result<(Invocation, Reply), String> {
         let write = self.operation(Action::Write, keys)?;
         let reply = self.call_any(NodeId(0), |node| self.call(login, keys, node, &write))?;
@@ -198,7 +198,7 @@ impl Target<'_> {
         self.operations.next(action, keys).ok_or_else(|| format!("the workload has no plain {}", action.name()))
     }
 
-    /// What these keys hold, as `node` or else the next node sees them.
+    /// The values of these keys, read from `node` or else from the next node.
     pub fn state(&self, login: &Login, keys: &Keys, node: NodeId) -> Result<Datum, String> {
         let read =
             |read: &Invocation| Ok(self.call_any(node, |node| self.call(login, keys, node, read))?.answer.value());

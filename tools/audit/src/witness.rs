@@ -15,15 +15,15 @@ use crate::target::{Login, Target};
 const MAX_WRITE_TRIES: u32 = 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// A write, and a read that has shown it.
+/// A write, and a read that observed it.
 pub struct Witness {
     /// `None` if the data was there before.
     pub write: Option<Invocation>,
     pub read: Invocation,
-    /// What the read has returned before and after the write.
+    /// The read's results before and after the write.
     pub before: Datum,
     after: Datum,
-    /// An upper bound of how long a write takes to show.
+    /// An upper bound on the delay until a write is visible.
     pub delay: Duration,
 }
 

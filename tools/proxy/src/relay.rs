@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A client's connection and its current request.
 pub(super) struct Relay<'a> {
     pub client: &'a mut TcpStream,
-    /// What was read from the client and not yet dropped; the request is at its front.
+    /// Buffered bytes from the client, starting with the current request.
     pub incoming: &'a mut Vec<u8>,
     pub request: RequestStart,
     /// How much of `incoming` belongs to the request.
@@ -98,7 +98,7 @@ impl Relay<'_> {
         self.stream(server, &head, bytes)
     }
 
-    /// Passes a response on while it arrives. `bytes` has its head, and what came with that.
+    /// Streams a response to the client. `bytes` has its head and any body bytes read with it.
     fn stream(
         &mut self,
         server: &mut TcpStream,

@@ -88,7 +88,7 @@ fn best_fit(values: &[f64]) -> usize {
     largest_cusum(&clipped.map(|value| value - mean).collect::<Vec<_>>()).map_or(at, |(at, _)| at)
 }
 
-/// Of values that sum to zero: the split at which `|sum of the left| / sqrt(left * right)` is largest.
+/// The split that maximizes `|sum of the left| / sqrt(left * right)`. The values must sum to zero.
 fn largest_cusum(values: &[f64]) -> Option<(usize, f64)> {
     let sums = values.iter().scan(0.0, |sum, value| {
         *sum += value;

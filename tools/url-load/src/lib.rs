@@ -29,12 +29,14 @@ mod objective;
 mod on_agents;
 mod page;
 mod protocol;
+mod settings;
 
 pub use http_driver::protocols::{Protocol, REPLY_HEADER, Schema, grpc_status_name};
 pub use objective::LoadObjective;
 pub use on_agents::{AGENT_KIND, agent_load, run_load_on_agents};
 pub use page::{TickSeries, render_page, server_results};
 pub use protocol::LoadProtocol;
+pub use settings::{choose_method, default_headers, header_lines, parse_replicas, read_body, warmup_and_length};
 
 /// A parsed and resolved URL.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -63,7 +63,7 @@ impl HostLinks {
         run_tool("nft", &["-f", "-"], &self.ruleset().to_string()).map(drop)
     }
 
-    /// What this host has dropped and delayed so far.
+    /// The counts of packets that this host has dropped and delayed.
     pub fn count(&self) -> Result<Vec<LinkCount>, String> {
         let listing = run_tool("nft", &["-j", "list", "counters", "table", "inet", &self.table], "")?;
         let dropped = parse_counters(&listing).into_iter().filter_map(|(name, count)| {

@@ -171,13 +171,13 @@ impl<'a> OrderBuilder<'a> {
     /// The fast method: insertion in order of `ei`. `None`: it takes too many moves.
     fn order_by_insertion(&self, order: &mut Vec<u64>) -> Option<()> {
         let mut moves_left = 32 * self.key.entering().len() + 1024;
-        let mut queue: Vec<Waiting> = Vec::with_capacity(self.key.entering().len() + self.empties.len());
-        let mut displaced: Vec<Waiting> = Vec::new();
+        let mut queue: Vec<QueuedItem> = Vec::with_capacity(self.key.entering().len() + self.empties.len());
+        let mut displaced: Vec<QueuedItem> = Vec::new();
         let mut latest = 0;
         self.for_each_dequeued(|value| {
             if latest <= value.dr {
                 latest = value.di.max(latest);
-                queue.push(Waiting { di: value.di, latest, entry: value.entry });
+                queue.push(QueuedItem { di: value.di, latest, entry: value.entry });
                 return Some(());
             }
             let mut start = queue.len();
@@ -187,21 +187,21 @@ impl<'a> OrderBuilder<'a> {
             moves_left = moves_left.checked_sub(queue.len() - start)?;
             latest = if start == 0 { 0 } else { queue[start - 1].latest };
             displaced.clear();
-            displaced.push(Waiting { di: value.di, latest: 0, entry: value.entry });
+            displaced.push(QueuedItem { di: value.di, latest: 0, entry: value.entry });
             displaced.extend(queue[start..].iter().filter(|waiting| waiting.di > value.dr));
             let mut end = start;
             for at in start..queue.len() {
                 let waiting = queue[at];
                 if waiting.di <= value.dr {
                     latest = waiting.di.max(latest);
-                    queue[end] = Waiting { latest, ..waiting };
+                    queue[end] = QueuedItem { latest, ..waiting };
                     end += 1;
                 }
             }
             queue.truncate(end);
             for &waiting in &displaced {
                 latest = waiting.di.max(latest);
-                queue.push(Waiting { latest, ..waiting });
+                queue.push(QueuedItem { latest, ..waiting });
             }
             Some(())
         })?;
@@ -241,7 +241,7 @@ impl<'a> OrderBuilder<'a> {
 
 /// A value that can still be overtaken.
 #[derive(Clone, Copy)]
-struct Waiting {
+struct QueuedItem {
     di: u64,
     /// The greatest `di` up to here.
     latest: u64,

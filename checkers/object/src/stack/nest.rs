@@ -30,17 +30,17 @@ impl Value {
 }
 
 /// An operation of the order, as (invocation, operation).
-type Placed = (u64, u32);
+type OrderEntry = (u64, u32);
 
 enum Task {
-    Emit(Placed),
+    Emit(OrderEntry),
     /// Values whose intervals leave no gap, in order of their pushes' returns.
     Nest(Vec<u32>),
 }
 
 /// An order of all operations, including `empties` (invocation, return, operation).
 pub(super) fn nest(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<u32>> {
-    let mut order: Vec<Placed> = Vec::with_capacity(values.len() * 2 + empties.len());
+    let mut order: Vec<OrderEntry> = Vec::with_capacity(values.len() * 2 + empties.len());
     let mut tasks = first_tasks(values, empties)?;
     while let Some(task) = tasks.pop() {
         match task {
@@ -105,7 +105,7 @@ fn bottom(values: &[Value], group: &[u32]) -> Option<usize> {
 }
 
 /// Inserts the values that are pushed and popped at one instant.
-fn insert_instantaneous(values: &[Value], order: Vec<Placed>) -> Option<Vec<u32>> {
+fn insert_instantaneous(values: &[Value], order: Vec<OrderEntry>) -> Option<Vec<u32>> {
     let mut instantaneous: Vec<(u64, &Value)> = Vec::new();
     for value in values.iter().filter(|value| value.is_instantaneous() && value.pop != u32::MAX) {
         let instant = value.pushed.0.max(value.popped.0);

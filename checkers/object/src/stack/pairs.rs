@@ -163,7 +163,7 @@ impl PairSearch<'_> {
         let (mut best, mut tops) = (Vec::new(), Map::default());
         for config in step.next {
             let mut top = [NONE; TOP_VALUES];
-            top.iter_mut().zip(self.stacks.down(config.top)).for_each(|(top, cell)| *top = cell.push);
+            top.iter_mut().zip(self.stacks.cells(config.top)).for_each(|(top, cell)| *top = cell.push);
             if best.len() < width && tops.insert((config.pushes, config.pops, top), ()).is_none() {
                 best.push(config);
             }
@@ -269,7 +269,7 @@ impl PairSearch<'_> {
     fn pop_empty(&mut self, config: StackConfig, empty: TimedOperation, to: &mut Vec<StackConfig>) {
         let since = config.popped.max(empty.invoked);
         if self.stacks.is_after(config.top, since) {
-            let top = self.stacks.after(config.top, since);
+            let top = self.stacks.narrow(config.top, since);
             to.push(StackConfig { top, popped: since, floor: since, ..config });
         }
     }

@@ -16,7 +16,7 @@ pub(super) const EMPTY: u32 = u32::MAX;
 pub(super) struct Cell {
     pub(super) push: u32,
     pub(super) value: u32,
-    /// When it was pushed, at the earliest and at the latest.
+    /// The earliest and the latest possible instant of the push.
     pub(super) span: (u64, u64),
     pub(super) below: u32,
 }
@@ -27,7 +27,7 @@ pub(super) struct Stacks(Interner<Cell>);
 
 impl Stacks {
     /// The values from the top down.
-    pub(super) fn down(&self, top: u32) -> impl Iterator<Item = &Cell> {
+    pub(super) fn cells(&self, top: u32) -> impl Iterator<Item = &Cell> {
         let mut next = top;
         std::iter::from_fn(move || {
             let cell = self.0.all.get(next as usize)?;
@@ -43,12 +43,12 @@ impl Stacks {
 
     /// Whether everything on the stack can have been pushed at `since` or later.
     pub(super) fn is_after(&self, top: u32, since: u64) -> bool {
-        self.down(top).all(|cell| cell.span.1 >= since)
+        self.cells(top).all(|cell| cell.span.1 >= since)
     }
 
     /// Narrows every push interval on the stack to begin at `since` or later.
-    pub(super) fn after(&mut self, top: u32, since: u64) -> u32 {
-        let all: Vec<Cell> = self.down(top).copied().collect();
+    pub(super) fn narrow(&mut self, top: u32, since: u64) -> u32 {
+        let all: Vec<Cell> = self.cells(top).copied().collect();
         all.into_iter().rev().fold(EMPTY, |below, Cell { push, value, span, .. }| {
             self.push(below, (push, value), (span.0.max(since), span.1))
         })
@@ -57,7 +57,7 @@ impl Stacks {
     /// The values that can be popped at `since` or later, with those above them, from the top down.
     pub(super) fn tops(&self, top: u32, since: u64) -> impl Iterator<Item = &Cell> {
         let mut latest = 0;
-        self.down(top).take_while(move |cell| {
+        self.cells(top).take_while(move |cell| {
             let is_poppable = cell.span.1 >= latest;
             if cell.span.1 < since {
                 latest = latest.max(cell.span.0);

@@ -148,7 +148,7 @@ impl MiddleState {
         let (begin, end) = (second.begin as usize, second.columns.len());
         let early = second.unwritten_in((begin..end).step_by(batch::LENGTH), end);
         let late = self.unwritten.iter().filter_map(|id| second.translate_id(*id));
-        // A failed compare-and-set may have expected what was there in the middle.
+        // A failed compare-and-set may have expected the value that was current at the middle.
         let missed = (0..).zip(&second.misses.keys).filter(|(_, has_misses)| **has_misses);
         let mut shared: SharedChains = missed.map(|(key, _)| (key, begin + 1)).collect();
         for id in (1..second.ids.first).chain(early).chain(late).chain(second.entered.iter().copied()) {

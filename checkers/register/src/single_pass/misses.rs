@@ -162,7 +162,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         self.misses.unresolved.drain(..).chain(open).filter(|i| *i as usize >= since).collect()
     }
 
-    /// Whether a miss fits the default install times, once all about its expected value is known.
+    /// Whether a miss fits the default install times. Its expected cluster must be final.
     pub(super) fn finds_instant(&self, i: u32) -> bool {
         let key = self.key_of(i as usize);
         let id = self.ids.for_value(key, self.columns.expected[i as usize]) as u32;
@@ -233,7 +233,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         if cluster.owner & !WRITTEN == key { self.zone_of(id as u32) } else { None }
     }
 
-    /// The zone of a value, if it was there.
+    /// The zone of a value, if it was installed.
     fn zone_of(&self, id: u32) -> Option<Zone> {
         let (f, s) = self.extent(id);
         let by = || if self.root_of(id) == id { f } else { self.instant(id, NEVER) };

@@ -11,7 +11,7 @@ pub enum WorkloadKind {
     /// Reads and writes of one register.
     #[default]
     Register,
-    /// Transactions of four micro-operations on a hundred lists, each given up after 32 appends.
+    /// Transactions of four micro-operations on a hundred lists, each retired after 32 appends.
     ListAppend,
     /// Transactions of four micro-operations on a thousand registers.
     RwRegister,
@@ -46,16 +46,16 @@ pub fn jepsen(kind: WorkloadKind, operations: u64, json: bool) -> String {
     while ended < operations {
         let process = writer.rng.below(PROCESSES);
         match open[process as usize].take() {
-            Some(asked) => {
+            Some(invoked) => {
                 ended += 1;
-                let value = object.complete(&asked, json);
-                writer.event("ok", process, asked.function, &value);
+                let value = object.complete(&invoked, json);
+                writer.event("ok", process, invoked.function, &value);
             }
             None if begun < operations => {
                 begun += 1;
-                let asked = object.ask(begun, &mut writer.rng, json);
-                writer.event("invoke", process, asked.function, &asked.shown);
-                open[process as usize] = Some(asked);
+                let invoked = object.invoke(begun, &mut writer.rng, json);
+                writer.event("invoke", process, invoked.function, &invoked.shown);
+                open[process as usize] = Some(invoked);
             }
             None => {}
         }
@@ -99,7 +99,7 @@ struct PendingInvocation {
     micro: Vec<(u64, bool)>,
 }
 
-/// What the operations are on, and its state.
+/// The object under test, and its state.
 #[derive(Default)]
 struct Object {
     kind: WorkloadKind,
@@ -113,7 +113,7 @@ struct Object {
 }
 
 impl Object {
-    fn ask(&mut self, number: u64, rng: &mut Rng, json: bool) -> PendingInvocation {
+    fn invoke(&mut self, number: u64, rng: &mut Rng, json: bool) -> PendingInvocation {
         let nil = if json { "null" } else { "nil" };
         let even = rng.chance(0.5);
         let plain = |function, shown: String| PendingInvocation { function, shown, value: number, micro: Vec::new() };
@@ -127,17 +127,17 @@ impl Object {
             WorkloadKind::ListAppend | WorkloadKind::RwRegister => {
                 let micro: Vec<(u64, bool)> =
                     (0..4).map(|_| (rng.below(self.live.len() as u64), rng.chance(0.5))).collect();
-                let micro = self.counted(micro);
-                let mut asked = PendingInvocation { function: "txn", shown: String::new(), value: number, micro };
-                asked.shown = self.show(&asked, json, |_, _| nil.to_string());
-                asked
+                let micro = self.assign_keys(micro);
+                let mut invoked = PendingInvocation { function: "txn", shown: String::new(), value: number, micro };
+                invoked.shown = self.show(&invoked, json, |_, _| nil.to_string());
+                invoked
             }
         }
     }
 
-    /// Turns places among the live keys into keys; a list is replaced when it was written 32 times,
-    /// and no transaction writes a key twice.
-    fn counted(&mut self, micro: Vec<(u64, bool)>) -> Vec<(u64, bool)> {
+    /// Maps indices of live keys to keys. A list is retired after 32 appends, and no transaction
+    /// writes a key twice.
+    fn assign_keys(&mut self, micro: Vec<(u64, bool)>) -> Vec<(u64, bool)> {
         let mut written = Vec::new();
         let mut out = Vec::with_capacity(micro.len());
         for (place, write) in micro {
@@ -156,51 +156,51 @@ impl Object {
         out
     }
 
-    fn show(&self, asked: &PendingInvocation, json: bool, mut read: impl FnMut(usize, u64) -> String) -> String {
+    fn show(&self, invoked: &PendingInvocation, json: bool, mut read: impl FnMut(usize, u64) -> String) -> String {
         let write = if self.kind == WorkloadKind::ListAppend { "append" } else { "w" };
         let (quote, colon, separator) = if json { ("\"", "", ",") } else { ("", ":", " ") };
         let mut shown = String::from("[");
-        for (i, (key, writes)) in asked.micro.iter().enumerate() {
+        for (i, (key, writes)) in invoked.micro.iter().enumerate() {
             let comma = if i > 0 { separator } else { "" };
-            let (name, value) = if *writes { (write, asked.value.to_string()) } else { ("r", read(i, *key)) };
+            let (name, value) = if *writes { (write, invoked.value.to_string()) } else { ("r", read(i, *key)) };
             let _ = write!(shown, "{comma}[{quote}{colon}{name}{quote}{separator}{key}{separator}{value}]");
         }
         shown + "]"
     }
 
-    fn complete(&mut self, asked: &PendingInvocation, json: bool) -> String {
+    fn complete(&mut self, invoked: &PendingInvocation, json: bool) -> String {
         let or_nil =
             |value: Option<u64>| value.map_or(if json { "null" } else { "nil" }.to_string(), |v| v.to_string());
-        match asked.function {
+        match invoked.function {
             "write" => {
-                self.register = Some(asked.value);
-                asked.shown.clone()
+                self.register = Some(invoked.value);
+                invoked.shown.clone()
             }
             "read" if self.kind == WorkloadKind::Register => or_nil(self.register),
             "read" if json => list(&self.set, ",", "[", "]"),
             "read" => list(&self.set, " ", "#{", "}"),
             "add" => {
-                self.set.push(asked.value);
-                asked.shown.clone()
+                self.set.push(invoked.value);
+                invoked.shown.clone()
             }
             "enqueue" => {
-                self.queue.push_back(asked.value);
-                asked.shown.clone()
+                self.queue.push_back(invoked.value);
+                invoked.shown.clone()
             }
             "dequeue" => or_nil(self.queue.pop_front()),
-            _ => self.transact(asked, json),
+            _ => self.transact(invoked, json),
         }
     }
 
-    fn transact(&mut self, asked: &PendingInvocation, json: bool) -> String {
+    fn transact(&mut self, invoked: &PendingInvocation, json: bool) -> String {
         let mut reads = Vec::new();
-        for (key, write) in &asked.micro {
+        for (key, write) in &invoked.micro {
             let versions = self.lists.entry(*key).or_default();
             if *write {
                 if self.kind == WorkloadKind::RwRegister {
                     versions.clear();
                 }
-                versions.push(asked.value);
+                versions.push(invoked.value);
             }
             let last = || versions.last().map_or(if json { "null" } else { "nil" }.to_string(), u64::to_string);
             reads.push(match self.kind {
@@ -208,7 +208,7 @@ impl Object {
                 _ => last(),
             });
         }
-        self.show(asked, json, |i, _| std::mem::take(&mut reads[i]))
+        self.show(invoked, json, |i, _| std::mem::take(&mut reads[i]))
     }
 }
 

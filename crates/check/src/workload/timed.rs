@@ -48,7 +48,7 @@ impl<'a> TimedOperation<'a> {
         self.pair.complete.filter(|_| self.is_ok())?.value().get(name).filter(|value| !value.is_nil())
     }
 
-    /// A sentence that says who did `what`, and when.
+    /// Describes the operation in a sentence: its process, the action `what`, and its times.
     pub fn describe(&self, what: &str) -> String {
         let until = if self.done == Time::MAX { ", outcome unknown".into() } else { format!(" to {}", self.done) };
         format!("p{} {what} ({}{until}).", self.pair.process, self.sent)

@@ -28,7 +28,7 @@ pub(super) fn transactions(history: &Transactions) -> Option<String> {
     (readers.peek().is_some() && !readers.any(|at| history.outcome[at] == Outcome::Ok)).then(|| NO_READ.to_string())
 }
 
-/// What the reads of an object must achieve.
+/// The condition that an object's reads must meet for a `valid` verdict.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
     /// As for registers: if there are reads, one succeeds.

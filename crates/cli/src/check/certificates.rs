@@ -17,10 +17,10 @@ pub fn write(
     file: &Path,
     subject: &Subject,
     workload: &str,
-    question: &CheckRequest,
+    request: &CheckRequest,
     report: &Report,
 ) -> CliResult<CertificateSummary> {
-    let certificate = certify(subject, workload, &question.settings, report, &question.options);
+    let certificate = certify(subject, workload, &request.settings, report, &request.options);
     std::fs::write(file, certificate.to_string()).map_err(|error| {
         Exit::Unavailable.error(format!("cannot write the certificate {}: {}", file.display(), explain(&error)))
     })?;

@@ -10,7 +10,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use ::check::Limit;
-use base::units::{parse_duration, parse_size, show_count, show_duration};
+use base::units::{parse_duration, parse_size, show_duration};
 
 use crate::memory;
 
@@ -125,7 +125,7 @@ impl<'a> Watchdog<'a> {
     fn new(limits: &'a CheckLimits) -> Watchdog<'a> {
         let limit = limits.memory.as_ref().map_or_else(Limit::new, |(max_bytes, text)| {
             memory::limit(*max_bytes);
-            Limit::with_memory(*max_bytes, leaked(format!("the memory limit of {text} was reached")))
+            Limit::with_memory(*max_bytes, format!("the memory limit of {text} was reached").leak())
         });
         let terminal = std::io::stderr().is_terminal();
         let first = progress_interval(terminal).max(Duration::from_secs(1));
@@ -148,9 +148,8 @@ impl<'a> Watchdog<'a> {
         let left = |until: Duration| until.saturating_sub(elapsed);
         let line = self.next_progress.map(left);
         let time = self.limits.time.as_ref().map(|(time, _)| left(*time).max(Duration::from_millis(2)));
-        let memory =
-            self.limits.memory.as_ref().map(|(max_bytes, _)| if self.resident_bytes * 2 < *max_bytes { 4 } else { 1 });
-        let memory = memory.map(Duration::from_millis);
+        let interval = |max_bytes: u64| Duration::from_millis(if self.resident_bytes * 2 < max_bytes { 4 } else { 1 });
+        let memory = self.limits.memory.as_ref().map(|(max_bytes, _)| interval(*max_bytes));
         [line, time, memory].into_iter().flatten().min().unwrap_or(Duration::from_secs(3600))
     }
 
@@ -184,7 +183,8 @@ impl<'a> Watchdog<'a> {
 
     fn stop(&self, reason: impl FnOnce() -> String) {
         if self.limit.exceeded().is_none() {
-            self.limit.stop(leaked(reason()));
+            // The leak is harmless, because a check is stopped only once.
+            self.limit.stop(reason().leak());
         }
     }
 
@@ -226,11 +226,6 @@ impl<'a> Watchdog<'a> {
     }
 }
 
-/// Leaks the stop reason. That is harmless, because a process stops a check only once.
-fn leaked(text: String) -> &'static str {
-    Box::leak(text.into_boxed_str())
-}
-
 /// How often progress is shown.
 fn progress_interval(terminal: bool) -> Duration {
     if terminal { Duration::from_millis(100) } else { Duration::from_secs(10) }
@@ -239,9 +234,4 @@ fn progress_interval(terminal: bool) -> Duration {
 /// How long a check that was asked to stop may take to answer.
 fn grace(limit: Duration) -> Duration {
     (limit / 16).clamp(Duration::from_millis(50), Duration::from_secs(1))
-}
-
-/// `checking 1 000 operations of a.jsonl`.
-pub fn checking(count: usize, what: &str, file: &std::path::Path) -> String {
-    format!("checking {} {what} of {}", show_count(count as u64), file.display())
 }

@@ -44,8 +44,8 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, object
     if !errors.is_empty() {
         row("errors", errors.join("   "));
     }
-    if let Some(doubt) = report.trust().warning() {
-        row("untrusted", doubt.to_string());
+    if let Some(warning) = report.trust().warning() {
+        row("untrusted", warning.to_string());
     }
     for objective in objectives {
         let (measured, met) = objective.evaluate(outcome);

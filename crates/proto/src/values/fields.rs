@@ -8,7 +8,7 @@ use history::{Datum, Function, Invocation, NIL};
 pub struct OperationFields<'a> {
     /// The operation.
     pub invocation: &'a Invocation,
-    /// Goes before every key.
+    /// The prefix of every key.
     pub prefix: &'a str,
     /// The process that invokes it.
     pub process: u32,
@@ -73,7 +73,7 @@ impl<'a> OperationFields<'a> {
         }
     }
 
-    /// The one log of this request, and the offset; of a send, the value.
+    /// The single log of this request, with its offset or, for a send, its value.
     pub fn log(&self) -> Option<(Datum, Datum)> {
         if self.invocation.request.function == Function::Send {
             let [_, log, value] = self.invocation.body.items().first()?.items() else { return None };

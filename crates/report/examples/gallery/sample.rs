@@ -38,7 +38,7 @@ pub fn green() -> RunResults {
     results
 }
 
-/// A run in which reads were stale, a write was lost and the system was slow to come back.
+/// A run in which reads were stale, a write was lost and recovery was slow.
 pub fn red() -> RunResults {
     let faults = vec![
         fault(1, "partition", "leader", &["n1"], (6.0, 14.0), "n1 → n2: cut ended: 1 204 dropped"),
@@ -85,7 +85,7 @@ pub fn unknown() -> RunResults {
     results
 }
 
-/// Every text tries to break out.
+/// A run in which every text attempts an injection, to test escaping.
 pub fn hostile() -> RunResults {
     let evil = "</script><script>alert('x')</script>\"'&<b>\u{1b}[31m\u{0}\u{202e}]]>--><!--";
     let mut results = red();
@@ -246,7 +246,7 @@ fn about(name: &str, seed: u64) -> RunResults {
     results
 }
 
-/// Three operations of which the last read what was overwritten, as the checker would tell it.
+/// A stale read among three operations, as the checker would report it.
 fn anomalies() -> Vec<Anomaly> {
     let operation = |process, request, (sent, done): (f64, f64), result| Operation {
         node: NodeId(process as u16 % 5),

@@ -10,7 +10,7 @@ use crate::results::{ObjectiveStatus, RunResults};
 /// row.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct CompareTable {
-    /// What the rows differ in: `plan`, or the name of a setting.
+    /// The varied parameter: `plan`, or the name of a setting.
     pub over: String,
     /// Whether the runs are paired.
     pub method: CompareMethod,
@@ -56,14 +56,14 @@ pub struct CompareMetric {
     pub name: &'static str,
     /// Its unit: `/s`, `us`, or empty.
     pub unit: &'static str,
-    /// Whether more of it is better.
+    /// Whether higher values are better.
     pub more_is_better: bool,
     /// The value of each run; `null` if it is missing or infinite.
     pub runs: Vec<Option<f64>>,
     /// The median. It may be infinite (`null` in JSON), and is `None` if a run has no value.
     pub median: Option<f64>,
-    /// As a multiple of the first row's; `null` in the first row, and where there is no number to
-    /// compare.
+    /// The estimated ratio to the first row's metric. `null` in the first row, and if a value is
+    /// missing.
     pub found: Option<RatioEstimate>,
 }
 
@@ -76,7 +76,7 @@ pub enum Difference {
     Worse,
     /// No significant difference. One of this relative size would have been detected.
     Below(f64),
-    /// There are too few runs to find any.
+    /// Too few runs to detect a difference.
     Unresolved,
 }
 

@@ -8,7 +8,7 @@ use crate::show;
 
 /// The width of a metric's column.
 const COLUMN: usize = 16;
-/// The longest name of a row that is shown whole.
+/// Longer row names are truncated.
 const MAX_LABEL_CHARS: usize = 32;
 
 impl CompareTable {
@@ -16,12 +16,12 @@ impl CompareTable {
     pub fn text(&self, width: usize) -> String {
         let names = self.rows.iter().map(|row| row_label(&row.name).chars().count());
         let name_width = names.max().unwrap_or(0).max(self.over.chars().count());
-        let figures = self.rows.first().map_or(0, |row| row.figures.len());
+        let metric_count = self.rows.first().map_or(0, |row| row.figures.len());
         let columns_per_block = (width.saturating_sub(name_width + 2 + "valid  ".len()) / COLUMN).max(1);
         let mut text = String::new();
-        for from in (0..figures).step_by(columns_per_block) {
+        for from in (0..metric_count).step_by(columns_per_block) {
             text.push('\n');
-            self.block(&mut text, name_width, from..figures.min(from + columns_per_block));
+            self.write_block(&mut text, name_width, from..metric_count.min(from + columns_per_block));
         }
         text.push('\n');
         let warnings = self.rows.iter().flat_map(warnings);
@@ -38,19 +38,19 @@ impl CompareTable {
         text
     }
 
-    fn block(&self, text: &mut String, name_width: usize, columns: std::ops::Range<usize>) {
+    fn write_block(&self, text: &mut String, name_width: usize, columns: std::ops::Range<usize>) {
         let mut line = |first: &str, valid: &str, cells: Vec<String>| {
             let cells: String = cells.iter().map(|cell| format!("{cell:<COLUMN$}")).collect();
             let _ = writeln!(text, "{}", format!("{first:<name_width$}  {valid:<7}{cells}").trim_end());
         };
-        let heads = self.rows.first().into_iter().flat_map(|row| &row.figures[columns.clone()]);
-        line(&self.over, "valid", heads.map(|metric| heading(metric.name).to_string()).collect());
+        let headers = self.rows.first().into_iter().flat_map(|row| &row.figures[columns.clone()]);
+        line(&self.over, "valid", headers.map(|metric| heading(metric.name).to_string()).collect());
         for row in &self.rows {
-            let figures = &row.figures[columns.clone()];
+            let metrics = &row.figures[columns.clone()];
             let valid = format!("{}/{}", row.side.valid, row.runs());
-            line(&row_label(&row.name), &valid, figures.iter().map(median).collect());
+            line(&row_label(&row.name), &valid, metrics.iter().map(median).collect());
             for format_cell in [difference, interval] {
-                let cells: Vec<String> = figures.iter().map(format_cell).collect();
+                let cells: Vec<String> = metrics.iter().map(format_cell).collect();
                 if cells.iter().any(|cell| !cell.is_empty()) {
                     line("", "", cells);
                 }
@@ -58,7 +58,7 @@ impl CompareTable {
         }
     }
 
-    /// How the runs were made and what the signs of the table mean, a line each.
+    /// The legend: one line each for the comparison method, the symbols in use and the notes.
     pub(super) fn legend(&self) -> Vec<String> {
         let metrics = self.rows.iter().flat_map(|row| &row.figures);
         let differences = metrics.filter_map(|metric| Some(metric.found.as_ref()?.difference(metric.more_is_better)));
@@ -83,7 +83,7 @@ impl CompareTable {
 }
 
 impl CompareRow {
-    /// How many runs it has.
+    /// The number of runs in this row, valid or not.
     pub fn runs(&self) -> usize {
         self.side.valid + self.side.broken.len()
     }
@@ -127,17 +127,17 @@ pub(super) fn quantity(value: f64, unit: &str) -> String {
 }
 
 pub(super) fn difference(metric: &CompareMetric) -> String {
-    let Some(found) = &metric.found else { return String::new() };
-    match found.difference(metric.more_is_better) {
-        Difference::Better => format!("× {} better", ratio(found.ratio)),
-        Difference::Worse => format!("× {} worse", ratio(found.ratio)),
+    let Some(estimate) = &metric.found else { return String::new() };
+    match estimate.difference(metric.more_is_better) {
+        Difference::Better => format!("× {} better", ratio(estimate.ratio)),
+        Difference::Worse => format!("× {} worse", ratio(estimate.ratio)),
         Difference::Below(share) => format!("same ± {:.0} %", (share * 100.0).ceil()),
-        Difference::Unresolved => format!("× {} ?", ratio(found.ratio)),
+        Difference::Unresolved => format!("× {} ?", ratio(estimate.ratio)),
     }
 }
 
 pub(super) fn interval(metric: &CompareMetric) -> String {
-    let interval = metric.found.as_ref().and_then(|found| found.interval);
+    let interval = metric.found.as_ref().and_then(|estimate| estimate.interval);
     interval.map_or(String::new(), |(low, high)| format!("{} … {}", ratio(low), ratio(high)))
 }
 

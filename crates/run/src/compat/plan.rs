@@ -108,7 +108,7 @@ pub fn read(source: &Source<'_>) -> Result<Plan, Diagnostics> {
         testbed: *testbed,
         simulated: Surroundings::from_plan(&root.section("simulated")),
         traced: traced::Surroundings::from_plan(&root.section("virtual")),
-        relays: root.or("relays", true),
+        relays: root.or_declared(&[local_backend::RELAYS], "relays"),
         client: plan.client,
         generator: plan.generator,
         initial: plan.initial,

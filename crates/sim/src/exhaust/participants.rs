@@ -30,7 +30,7 @@ pub(super) enum ActorEvent {
     Sync,
     /// A server crashes, and this many of its unsynced writes survive.
     Crash(u8),
-    /// A server comes up.
+    /// A server boots.
     Restart,
 }
 

@@ -86,7 +86,7 @@ pub trait System: Send + Sync {
     fn endpoints(&self, site: &Site) -> Vec<SocketAddr> {
         NodeId::all(self.nodes()).map(|node| site.address(node, CLIENT_PORT)).collect()
     }
-    /// The system that this one wraps, if [`from_current`] made it.
+    /// The `sut::System` that this one wraps, if [`from_current`] made it.
     fn current(&self) -> Option<sut::System> {
         None
     }

@@ -51,7 +51,7 @@ impl<T> Question<T> {
         self.probe.read(bytes, ended)
     }
 
-    /// Sends what the public fields hold now, and hands the bytes of the response to the parser.
+    /// Sends the request in the public fields, and passes the response's bytes to the parser.
     pub fn ask(&self) -> Result<T, String> {
         self.probe.send_to(self.address, &self.request, self.limit).map_err(|error| error.to_string())
     }

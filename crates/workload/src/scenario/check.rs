@@ -1,4 +1,4 @@
-//! Reads `check` and `until` of a step: what its response must be.
+//! Reads `check` and `until` of a step: the assertions on its response.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

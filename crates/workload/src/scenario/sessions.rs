@@ -49,7 +49,7 @@ impl Sessions {
         self.script.calendar = calendar;
     }
 
-    /// The sum of the scenarios' `users`, and whether a weighted scenario exists for other users.
+    /// Returns (users assigned to fixed scenarios, whether any scenario has a weight for the rest).
     pub fn claimed_users(&self) -> (usize, bool) {
         let scenarios = &self.script.scenarios;
         let claimed = scenarios.iter().filter_map(|scenario| scenario.users).fold(0, usize::saturating_add);
@@ -76,7 +76,7 @@ impl Sessions {
     pub fn begin_setup(&mut self) -> Option<u64> {
         let setup = self.script.setup();
         let has_steps = !self.script.blocks[self.script.scenarios[setup].root].children.is_empty();
-        has_steps.then(|| self.begin(0, setup, SETUP_INDEX, Time::ZERO)).map(|()| SETUP_INDEX)
+        has_steps.then(|| self.begin_iteration(0, setup, SETUP_INDEX, Time::ZERO)).map(|()| SETUP_INDEX)
     }
 
     /// Ends the setup, and returns its values for [`share`](Sessions::share). They may be secret.
@@ -86,7 +86,7 @@ impl Sessions {
         let blocks = &self.script.blocks;
         let steps = &self.script.steps[self.script.scenarios[self.script.setup()].steps.clone()];
         let is_extracted = |name: &String| steps.iter().any(|step| step.takes.contains(name));
-        let is_set = |name: &String| blocks.iter().flat_map(|block| block.assignments()).any(|(set, _)| set == name);
+        let is_set = |name: &String| blocks.iter().flat_map(|block| block.assignments()).any(|(key, _)| key == name);
         let export = |values: Values| {
             let defined = values.into_iter().filter(|(name, _)| is_extracted(name) || is_set(name));
             Datum::map(defined.map(|(name, value)| (Datum::from(&*name), value)))
@@ -111,7 +111,7 @@ impl Sessions {
 
     /// Starts a scenario on process 0. The scenario's index is also the operation index.
     pub fn begin_scenario(&mut self, scenario: usize) {
-        self.begin(0, scenario, scenario as u64, Time::ZERO);
+        self.begin_iteration(0, scenario, scenario as u64, Time::ZERO);
     }
 
     /// Drains the log of the skips, choices and pauses of process 0. The first call enables it.
@@ -136,18 +136,18 @@ impl Sessions {
     }
 
     /// Ends a user's current iteration, and begins another.
-    fn begin(&mut self, process: usize, scenario_index: usize, index: u64, due: Time) {
+    fn begin_iteration(&mut self, process: usize, scenario_index: usize, index: u64, due: Time) {
         self.end_iteration(process);
         let (scenario, user) = (&self.script.scenarios[scenario_index], &mut self.users[process]);
         let mut rows = Vec::with_capacity(scenario.data.len());
         for &data in &scenario.data {
-            let kept = user.kept_rows.iter().find(|(kept, _)| *kept == data).copied();
-            let Some(row) = kept.or_else(|| Some((data, self.pools[data].take(&self.script.data[data], index)?)))
+            let kept_row = user.kept_rows.iter().find(|(data_set, _)| *data_set == data).copied();
+            let Some(row) = kept_row.or_else(|| Some((data, self.pools[data].take(&self.script.data[data], index)?)))
             else {
                 continue;
             };
             let held_rows = if scenario.kept_data.contains(&data) { &mut user.kept_rows } else { &mut user.rows };
-            held_rows.extend(kept.is_none().then_some(row));
+            held_rows.extend(kept_row.is_none().then_some(row));
             rows.push(row);
         }
         let mut values = self.script.values(mix(self.seed ^ 1, index), &rows);
@@ -180,12 +180,12 @@ impl Sessions {
         self.script.steps[step].invocation(step as u32, &bindings, position)
     }
 
-    fn audits(&self) -> Vec<Invocation> {
-        let audit_invocations = |audit: &Audit| {
+    fn audit_invocations(&self) -> Vec<Invocation> {
+        let invoke_per_row = |audit: &Audit| {
             let (step, rows) = (audit.step, self.script.rows_of(audit).into_iter().zip(0..));
             rows.map(move |(values, row)| self.userless_invocation(step, &values, mix(self.seed ^ step as u64, row)))
         };
-        self.script.audits.iter().flat_map(audit_invocations).collect()
+        self.script.audits.iter().flat_map(invoke_per_row).collect()
     }
 }
 
@@ -219,7 +219,7 @@ impl Generator for Sessions {
     fn prepare(&mut self, index: u64, process: u32, due: Time) -> Option<Continuation> {
         let user_index = process as usize;
         if self.user(user_index).index != Some(index) {
-            self.begin(user_index, self.pick_scenario(index, user_index), index, due);
+            self.begin_iteration(user_index, self.pick_scenario(index, user_index), index, due);
         }
         let user = &mut self.users[user_index];
         (user.now, user.pause) = (due, Duration::ZERO);
@@ -248,14 +248,14 @@ impl Generator for Sessions {
         }
     }
 
-    /// The audits run before the load.
+    /// The operations before the load: the audit steps.
     fn first(&self) -> Vec<Invocation> {
-        self.audits()
+        self.audit_invocations()
     }
 
-    /// The audits run again as the final reads.
+    /// The final reads: the audit steps again.
     fn last(&self) -> Vec<Invocation> {
-        self.audits()
+        self.audit_invocations()
     }
 
     fn model(&self) -> Option<&'static str> {
@@ -272,12 +272,12 @@ impl Generator for Sessions {
         owners.any(|scenario| scenario.weight > 0.0 || scenario.users.is_some_and(|users| users > 0))
     }
 
-    /// Users need completions, to extract values and choose their next step.
+    /// Requests completion callbacks: users extract values from responses and branch on them.
     fn listens(&self) -> bool {
         true
     }
 
-    /// Completion callback for callers without a clock.
+    /// Completion callback for callers without a clock: uses the user's last known time.
     fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
         let now = self.user(process as usize).now;
         self.complete(process, invoked, &mut answer.clone(), now);
@@ -300,7 +300,7 @@ impl Generator for Sessions {
         Some(self)
     }
 
-    /// The user's think time, and the iteration that it continues afterwards.
+    /// The user's think time, and the index of the iteration to continue after it.
     fn rest(&self, process: u32) -> Continuation {
         let user = self.users.get(process as usize);
         user.map_or_else(Continuation::default, |user| Continuation { pause: user.pause, then: user.index })
@@ -315,7 +315,7 @@ impl Generator for Sessions {
         unshared.for_each(|(pool, data)| pool.keep(data, first, stride));
     }
 
-    /// Each user needs an exclusive row, so the smallest unshared data set limits the users.
+    /// The user limit: the size and name of the smallest unshared data set (one row per user).
     fn most_users(&self) -> Option<(usize, String)> {
         let scenarios = &self.script.scenarios[..self.script.setup()];
         let is_used = |data: &usize| scenarios.iter().any(|scenario| scenario.data.contains(data));

@@ -3,7 +3,7 @@
 //!
 //! **Object**: transactions, because a scan is a transaction that reads records in order.
 //! **Guarantee under test**: strict serializability, or the weaker level that the plan names.
-//! **Anomalies**: scans that see half of what was written.
+//! **Anomalies**: scans that see only some of the writes.
 
 use base::{Seed, mix};
 use history::{Datum, Function, Invocation};
@@ -42,7 +42,7 @@ struct Scans {
 
 impl Scans {
     fn from_plan(section: &Table<'_>, seed: Seed) -> Option<Scans> {
-        let records = keys::count_named(section, "records", 1000);
+        let records = keys::count_from_plan(section, YCSB_E.options, "records");
         let insert = section.or_declared::<bool>(YCSB_E.options, "insert");
         let max_scan_length = section.or_declared::<u64>(YCSB_E.options, "scan_length");
         if !(1..=1000).contains(&max_scan_length) {

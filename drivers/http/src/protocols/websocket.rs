@@ -134,7 +134,7 @@ impl WebSocketLink {
         }
         let close_error = self.read_frames(frames, effects).err();
         if close_error.is_some() {
-            // A request that is still to be sent is not sent now.
+            // Cancel a request that has not been sent yet.
             self.state = SocketState::Closed;
             effects.close(self.node);
         }

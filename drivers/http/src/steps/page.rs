@@ -34,7 +34,7 @@ impl<'a> ResponseBody<'a> {
         self.text.contains(text) || (self.is_markup && decode_html_entities(&*self.text).contains(text))
     }
 
-    /// Each text between two others; without `after`, up to the next white space.
+    /// Each text between two delimiters; without `after`, up to the next white space.
     pub(super) fn between(&self, before: &str, after: &str) -> impl Iterator<Item = Datum> {
         self.text.match_indices(before).map_while(move |(at, _)| self.text_from(at + before.len(), after))
     }

@@ -98,7 +98,7 @@ fn run(target: &Target<'_>, gate: LoadGate) -> CheckResult {
     missing = missing.or_else(|| unproven(&attempts, "without credentials"));
     let mut findings = findings(&attempts);
     let wrong = plan.with_wrong_password();
-    // Where clients need a certificate, its absence hides whether they need their password too.
+    // A refusal for a missing certificate does not show whether a password is required too.
     let with_certificate = plan.text("client.cert").filter(|_| !wrong.is_empty()).map(|_| plan.without_password());
     for (name, edits, rule, how) in [
         (
@@ -258,7 +258,7 @@ impl Prober<'_> {
         Ok(attempts)
     }
 
-    /// What the plan's own client reads from the written keys on each node. Empty without a witness.
+    /// The written keys' values on each node, read by the plan's client. Empty without a witness.
     fn read_back(&self, keys: &ProbedKeys) -> Result<Vec<Datum>, String> {
         let target = self.target;
         let Some(witness) = keys.witness.get() else { return Ok(Vec::new()) };

@@ -118,7 +118,7 @@ impl Campaign<'_> {
     fn explain(&mut self, node: NodeId, batch: &[Input], harm: &Harm) -> Finding {
         let (deadline, mut latest) = (Instant::now() + MINIMIZE_LIMIT, None);
         let mut reproduces = |inputs: &[Input]| {
-            // Otherwise what earlier trials have leaked would count against these inputs.
+            // Otherwise memory leaked by earlier trials would be attributed to these inputs.
             if harm.symptom == Symptom::Memory {
                 self.health.request_restart(node);
             }

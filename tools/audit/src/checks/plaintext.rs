@@ -77,7 +77,7 @@ fn run(target: &Target<'_>, gate: LoadGate) -> CheckResult {
     Ok(Outcome::new(summary, findings(target, &flows, &markers)).unless_missing(missing))
 }
 
-/// Writes and reads marked keys. Returns what the audit's own connections have sent.
+/// Writes and reads marked keys. Returns the bytes sent on the audit's own connections.
 fn write_marked(target: &Target<'_>, login: &Login, markers: &mut Vec<Marker>) -> Result<Flows, String> {
     let (keys, mut flows) = (target.keys("marked"), Flows::new());
     markers.push(Marker::text("the marked key", &keys.site.prefix));
@@ -192,7 +192,7 @@ fn read_flows(socket: &OwnedFd, is_done: &AtomicBool) -> Flows {
     let (mut flows, mut buffer) = (Flows::new(), vec![0; 64 << 10]);
     while !is_done.load(Ordering::Relaxed) {
         let Ok((length, _)) = net::recv(socket, &mut buffer[..], RecvFlags::empty()) else { continue };
-        // What a node sends to itself is on no link.
+        // A node's packets to itself cross no link.
         let on_link = |(from, to, _): &(SocketAddr, SocketAddr, &[u8])| from.ip() != to.ip() && !to.ip().is_loopback();
         if let Some((from, to, payload)) = parse_packet(&buffer[..length]).filter(on_link).filter(|it| !it.2.is_empty())
         {

@@ -29,7 +29,7 @@ pub const FORGERY: Check = Check {
 
 /// How long an effect may take to show.
 const EFFECT_WAIT: Duration = Duration::from_millis(300);
-/// How many writes are tried until one is of use.
+/// The maximum number of tries to get a usable write.
 const MAX_WRITE_TRIES: usize = 10;
 const MAX_READS_UNTIL_STABLE: usize = 10;
 
@@ -106,7 +106,7 @@ impl<'a> Experiment<'a> {
         matches!(self.target.plan.client_kind(), "http" | "etcd")
     }
 
-    /// Does a write. Returns it, and its bytes.
+    /// Performs a write. Returns the operation and its bytes.
     fn record_write(&mut self) -> Result<(Invocation, Vec<u8>), String> {
         let (write, mut recorded) = (self.target.operation(Action::Write, &self.keys)?, Vec::new());
         let reply = self.target.call_any(self.writer, |node| {
@@ -121,7 +121,7 @@ impl<'a> Experiment<'a> {
         Ok((write, recorded))
     }
 
-    /// Does a write that the reads show. Without one, unchanged data would prove nothing.
+    /// Performs a write that reads can observe. Without one, unchanged data would prove nothing.
     fn write_visibly(&mut self) -> Result<(), String> {
         let before = self.stable_state()?;
         for _ in 0..MAX_WRITE_TRIES {

@@ -18,8 +18,8 @@ pub const CHECK: Check = Check::new("sockets", "nodes listen only where the plan
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The tables of /proc/PID/net, each with its protocol and the state of a socket that waits for
-/// anybody: `TCP_LISTEN`, or `TCP_CLOSE` for a UDP socket without a peer.
+/// The tables of /proc/PID/net, each with its protocol and the state of a listening socket:
+/// `TCP_LISTEN`, or `TCP_CLOSE` for a UDP socket without a peer.
 const TABLES: [(&str, &str, &str); 4] =
     [("tcp", "tcp", "0A"), ("tcp6", "tcp", "0A"), ("udp", "udp", "07"), ("udp6", "udp", "07")];
 

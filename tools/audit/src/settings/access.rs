@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::reference::ACCESS;
 
-/// What may be done to keys.
+/// An action on keys that a right can permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Action {

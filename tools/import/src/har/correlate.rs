@@ -49,7 +49,7 @@ pub(super) struct Correlator<'a> {
     sources: BTreeMap<String, Source>,
     /// By name and value. Small ids are equal by chance, so a field of the same name comes first.
     named_sources: BTreeMap<(String, String), Source>,
-    /// What the user typed. A response that repeats it is not its source.
+    /// Values that the user typed. A response that echoes one is not its source.
     typed: BTreeSet<String>,
     takes: Vec<Take>,
 }

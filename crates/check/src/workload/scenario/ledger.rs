@@ -109,8 +109,8 @@ fn record<'a>(
     Ok(())
 }
 
-/// `12`, `12.50`, `"12.50"`. What is smaller than a millionth is rounded: servers that add floats
-/// answer 0.30000000000000004.
+/// `12`, `12.50`, `"12.50"`. Amounts are rounded to millionths: servers that add floats answer
+/// 0.30000000000000004.
 fn amount(value: Value<'_>) -> Option<Amount> {
     if let Some(number) = value.integer() {
         return Some(Amount::from(number) * ONE);
@@ -193,7 +193,7 @@ impl<'a> Account<'a> {
         self.reads.iter().map(bound).collect()
     }
 
-    /// The sale after which more was sold than there can have been.
+    /// Finds the sale at which the total sold exceeds the maximum possible stock.
     fn oversold(&self, upper: &Bound<'a>, name: &str) -> Option<Anomaly> {
         let (credits_begun, debits_ended) = (self.change_sums(true, false), self.change_sums(false, true));
         let mut sales: Vec<&Change> = self.changes.iter().filter(|change| change.ok && change.amount < 0).collect();

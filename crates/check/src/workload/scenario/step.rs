@@ -53,7 +53,7 @@ impl<'a> Step<'a> {
         self.invocation().get("step").and_then(Value::word).unwrap_or("a step")
     }
 
-    /// What is wrong with the answer, if the plan expects another one.
+    /// How the response differs from the plan's expectation, if it does.
     pub(super) fn wrong(&self) -> Option<&'a str> {
         self.answer("wrong")?.word()
     }
@@ -66,7 +66,7 @@ impl<'a> Step<'a> {
         })
     }
 
-    /// What the user sent: `POST /transfer {"from":1}`.
+    /// The request: `POST /transfer {"from":1}`.
     fn request(&self) -> String {
         const MAX_REQUEST_CHARS: usize = 100;
         let sent: Vec<&str> =

@@ -28,29 +28,15 @@ pub fn page(rows: &[BugMeasurement], options: &SimOptions, before: &str) -> Stri
                 continue;
             }
             let summary = |level| BugSummary::from_rows(rows, info.name, bug.name, level);
-            let cell = |level| summary(level).cell();
-            let guided = summary("guided");
-            text.push_str(&format!(
-                "| `{}` | {} | {} | {} | {} | {} | {} | {} | {} |\n",
-                bug.name,
-                cell("clock"),
-                cell("swarm"),
-                cell("triggers"),
-                guided.cell(),
-                cell("exhaustive"),
-                guided.steps(),
-                guided.by(),
-                bug.source.replace('|', "\\|"),
-            ));
+            let (times, guided) = (COLUMNS.map(|level| summary(level).cell()).join(" | "), summary("guided"));
+            let (steps, by, source) = (guided.steps(), guided.by(), bug.source.replace('|', "\\|"));
+            text.push_str(&format!("| `{}` | {times} | {steps} | {by} | {source} |\n", bug.name));
         }
         text.push('\n');
     }
     let old_introduction = before.split("## ").next().filter(|_| kept);
-    [old_introduction.map_or_else(|| introduction(options), Into::into), totals(&text), text]
-        .concat()
-        .trim_end()
-        .to_string()
-        + "\n"
+    let introduction = old_introduction.map_or_else(|| introduction(options), Into::into);
+    [introduction, totals(&text), text].concat().trim_end().to_string() + "\n"
 }
 
 /// The row of a bug on a page, with the end of its line.

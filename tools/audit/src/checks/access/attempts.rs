@@ -13,7 +13,7 @@ use crate::session::Session;
 use crate::settings::Action;
 use crate::witness::has_content;
 
-/// A node that is cut off may not answer for long, and other attempts would have to wait.
+/// Limits how long a partitioned node can delay the other attempts.
 const MAX_TIMEOUT_UNDER_LOAD: Duration = Duration::from_secs(1);
 /// How many sessions are held open on each node.
 const MAX_HELD_SESSIONS: usize = 4;
@@ -145,7 +145,7 @@ impl<'a> Prober<'a> {
     fn send_on(&self, session: &mut Session, account: usize, right @ (action, keys): Right) -> Response {
         let target = self.matrix.target;
         let is_read_back = self.matrix.hides_refusals && action == Action::Write;
-        // No other account or node may overwrite what is to be read back.
+        // Other accounts and nodes must not overwrite the value before it is read back.
         let offset = if is_read_back { 1 + account * target.system.nodes() + self.node.index() } else { 0 };
         let keys = self.matrix.keys[keys].with_register(offset as u32);
         let Some(invocation) = target.operations.next(action, &keys) else {

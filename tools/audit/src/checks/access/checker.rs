@@ -108,7 +108,7 @@ mod tests {
         Operation { kind, account, right: (Action::Read, 0), start, end, response, node: 0, is_kept: false }
     }
 
-    /// Tries every order that respects real time. What is left at the attempt happens later or never.
+    /// Tries every order that respects real time. Operations may also follow the attempt.
     fn has_legal_order(left: &[&Operation], attempt: &Operation, is_granted: bool, grace: f64) -> bool {
         let end = |it: &Operation| match (it.response, it.kind) {
             (Response::Ok, Revoke) => it.end + grace,

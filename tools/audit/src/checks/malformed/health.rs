@@ -18,7 +18,7 @@ use crate::settings::Action;
 use crate::target::Target;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// How much of what a batch has added to a log is read.
+/// The limit on new log bytes that are read after a batch.
 const MAX_LOG_BYTES: u64 = 64 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -190,7 +190,7 @@ impl<'a> Health<'a> {
         Some(Harm { symptom: Symptom::Crash, evidence })
     }
 
-    /// The sum over a node's processes of the most memory that each has had resident.
+    /// The peak resident memory of a node's processes, summed.
     fn peak_memory(&self, node: NodeId) -> u64 {
         let peak = |pid: u32| {
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;

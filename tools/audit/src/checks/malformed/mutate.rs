@@ -37,7 +37,7 @@ pub fn mutate(request: &[u8], max_size: usize, rng: &mut Rng) -> (&'static str, 
 
 fn truncate(request: &[u8], _: usize, rng: &mut Rng) -> Vec<u8> {
     let at = rng.below(request.len() as u64) as usize;
-    // With correct lengths the node parses what is left, instead of waiting for more.
+    // With corrected lengths the node parses the truncated request instead of waiting for more.
     if rng.chance(0.5) { replace(request, at..request.len(), &[]) } else { request[..at].to_vec() }
 }
 
@@ -105,7 +105,7 @@ fn replace(request: &[u8], part: Range<usize>, new: &[u8]) -> Vec<u8> {
 struct LengthField {
     span: Range<usize>,
     value: usize,
-    /// The bytes after it that it counts.
+    /// The following bytes that this length counts.
     counted: Range<usize>,
     encoding: Encoding,
 }
@@ -127,7 +127,7 @@ impl LengthField {
     }
 }
 
-/// What looks like a length, in order and without overlaps.
+/// The probable length fields, in order and without overlaps.
 fn length_fields(request: &[u8]) -> Vec<LengthField> {
     let (mut fields, mut at) = (Vec::new(), 0);
     while at < request.len() {

@@ -7,81 +7,80 @@ use crate::workload::{Digest, System, Workload, value};
 pub trait Node {
     type Message;
 
-    /// Takes a proposal.
+    /// Submits a value for replication.
     fn propose(&mut self, value: Vec<u8>);
 
-    /// Takes a message.
-    fn hear(&mut self, message: Self::Message);
+    /// Handles a message from another replica.
+    fn receive(&mut self, message: Self::Message);
 
-    /// Nothing more comes in this round: does what there is to do and sends, each message to a
-    /// node.
+    /// Processes the round's input, and passes each outgoing message to `send` with its receiver.
     fn end_round(&mut self, send: impl FnMut(usize, Self::Message));
 
-    /// Time passes. Not while measuring.
+    /// Advances the replica's clock. Not called during the measurement.
     fn tick(&mut self);
 
-    fn leads(&self) -> bool;
+    fn is_leader(&self) -> bool;
 
     fn digest(&self) -> Digest;
 }
 
-pub struct Trio<N: Node> {
+pub struct RoundCluster<N: Node> {
     nodes: [N; 3],
-    /// Who has taken something since it ended a round.
-    touched: [bool; 3],
-    /// What is delivered in the next round, and to whom.
-    mail: Vec<(usize, N::Message)>,
-    /// What is being delivered. Empty between rounds; keeps its memory.
+    /// For each node, whether it has had input since its last `end_round`.
+    dirty: [bool; 3],
+    /// The messages for the next round, each with the index of its receiver.
+    queue: Vec<(usize, N::Message)>,
+    /// A spare buffer that is swapped with `queue`, so that rounds do not allocate.
     delivered: Vec<(usize, N::Message)>,
 }
 
-impl<N: Node> Trio<N> {
-    /// Lets time pass for the first until it leads, and for the others as far as it needs them.
+impl<N: Node> RoundCluster<N> {
+    /// Ticks all nodes until the first one is the leader.
     pub fn new(nodes: [N; 3]) -> Self {
-        let mut trio = Trio { nodes, touched: [true; 3], mail: Vec::new(), delivered: Vec::new() };
-        while !trio.nodes[0].leads() {
-            trio.tick();
+        let mut cluster = RoundCluster { nodes, dirty: [true; 3], queue: Vec::new(), delivered: Vec::new() };
+        while !cluster.nodes[0].is_leader() {
+            cluster.tick();
         }
-        trio
+        cluster
     }
 
     fn tick(&mut self) {
         self.nodes.iter_mut().for_each(N::tick);
-        self.touched = [true; 3];
+        self.dirty = [true; 3];
         self.round();
-        while !self.mail.is_empty() {
+        while !self.queue.is_empty() {
             self.round();
         }
     }
 
     fn round(&mut self) {
         self.end_rounds();
-        let mut delivered = std::mem::replace(&mut self.mail, std::mem::take(&mut self.delivered));
+        let mut delivered = std::mem::replace(&mut self.queue, std::mem::take(&mut self.delivered));
         for (to, message) in delivered.drain(..) {
-            self.touched[to] = true;
-            self.nodes[to].hear(message);
+            self.dirty[to] = true;
+            self.nodes[to].receive(message);
         }
         self.delivered = delivered;
         self.end_rounds();
     }
 
     fn end_rounds(&mut self) {
-        for (node, touched) in self.nodes.iter_mut().zip(&mut self.touched) {
-            if std::mem::take(touched) {
-                node.end_round(|to, message| self.mail.push((to, message)));
+        for (node, dirty) in self.nodes.iter_mut().zip(&mut self.dirty) {
+            if std::mem::take(dirty) {
+                node.end_round(|to, message| self.queue.push((to, message)));
             }
         }
     }
 }
 
-impl<N: Node> System for Trio<N> {
+impl<N: Node> System for RoundCluster<N> {
     async fn run(&mut self, workload: Workload, count: u64) {
         let mut applied = self.nodes[0].digest().applied;
         let (mut proposed, end) = (applied, applied + count);
         while applied < end {
             while proposed < applied + workload.clients {
                 proposed += 1;
-                self.touched[0] = true;
+                self.dirty[0] = true;
                 self.nodes[0].propose(value(proposed, workload.size));
             }
             self.round();
