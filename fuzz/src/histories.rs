@@ -1,4 +1,4 @@
-//! Imported histories, and certificates.
+//! Fuzz targets for the history importers and the certificate parser.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -13,7 +13,7 @@ use crate::input::{Target, choose, files, numbered, scratch_file, with_text};
 /// the read size.
 pub const IMPORT: Target = (import, || {
     let small = files("corpus/histories", "").into_iter().filter(|file| file.len() < 2_000);
-    small.enumerate().map(|(index, file)| numbered(format_number(&file).unwrap_or(index % 16), file)).collect()
+    small.enumerate().map(|(index, file)| numbered(format_index(&file).unwrap_or(index % 16), file)).collect()
 });
 
 /// Files as `assize check` opens them, compressed ones too.
@@ -29,7 +29,7 @@ fn formats() -> Vec<Format> {
     Format::ALL.iter().copied().filter(|format| format.has_events()).collect()
 }
 
-fn format_number(file: &[u8]) -> Option<usize> {
+fn format_index(file: &[u8]) -> Option<usize> {
     let format = Format::recognise(file).ok()?;
     formats().iter().position(|known| *known == format)
 }
@@ -38,31 +38,31 @@ fn import(bytes: &[u8]) {
     let Some((choice, file)) = bytes.split_first() else { return };
     let _ = Format::recognise(file);
     match formats().get(usize::from(choice % 16)) {
-        Some(format) => events(file, *format, usize::from(choice / 16) * 7 + 1),
+        Some(format) => check_import(file, *format, usize::from(choice / 16) * 7 + 1),
         None => with_text(file, history::jsonl::parse),
     }
 }
 
-fn events(file: &[u8], format: Format, portion: usize) {
+fn check_import(file: &[u8], format: Format, portion: usize) {
     let whole = import::read(file, format);
     let parts = import::read_stream(file, format, portion);
-    assert_eq!(whole.as_ref().ok().map(text), parts.as_ref().ok().map(text), "{portion} bytes at a time");
+    assert_eq!(whole.as_ref().ok().map(edn), parts.as_ref().ok().map(edn), "{portion} bytes at a time");
     if let Err(error) = &whole {
         assert!(error.at <= file.len() && !error.message.is_empty());
     }
     if let Ok(events) = &whole {
-        columns(events);
+        check_export(events);
     }
     if let Ok((events, _)) = import::read_lenient(file, format) {
         assert!(events.operations().is_ok(), "a lenient import is well formed");
-        columns(&events);
+        check_export(&events);
     }
 }
 
-fn columns(events: &Events) {
-    let exported = text(events);
+fn check_export(events: &Events) {
+    let exported = edn(events);
     let again = import::read(&exported, Format::JepsenEdn).expect("what is exported can be read");
-    assert_eq!(exported, text(&again), "and stays the same");
+    assert_eq!(exported, edn(&again), "and stays the same");
     let _ = history::register::from_events(events);
     let _ = history::object::from_events(events);
     let _ = history::txn::from_events(events, true);
@@ -70,7 +70,7 @@ fn columns(events: &Events) {
 }
 
 /// The events as EDN.
-fn text(events: &Events) -> Vec<u8> {
+fn edn(events: &Events) -> Vec<u8> {
     let mut out = Vec::new();
     event::export(events, Notation::Edn, &mut out).expect("memory");
     out

@@ -27,7 +27,7 @@ impl NodeLauncher for LocalLauncher<'_> {
         if self.stop.is_set() {
             return Err(RunError::Interrupted { folder: self.deployed.site.folder.display().to_string() });
         }
-        // The time until a cluster is ready is a measurement.
+        // Startup time is measured, so cap the pause between readiness probes.
         std::thread::sleep(span.min(Duration::from_millis(100)));
         Ok(())
     }

@@ -26,7 +26,7 @@ mod files;
 /// The argument of `assize agent` for plans.
 pub const AGENT_KIND: &str = "plan";
 
-/// The description in an agent's job.
+/// What an agent needs to build its clients; sent as the `description` of its [`Job`].
 #[derive(Clone, Serialize, Deserialize)]
 struct PlanJob {
     plan: PortablePlan,
@@ -87,8 +87,8 @@ impl PlanAgents {
         self.settings.agents.len() * self.threads
     }
 
-    /// Stores the results of the load phase. Those of a warm-up are stored only if it has lost an
-    /// agent, since the run may end there.
+    /// Stores the results of the load phase. Warm-up results are stored only if an agent was
+    /// lost, since the run may end there.
     pub(crate) fn save_report(&self, phase: Phase) -> io::Result<()> {
         let report = self.team.as_ref().map(AgentTeam::report);
         let report = report.filter(|report| phase == Phase::Load || !report.missing_load().is_empty());
@@ -146,7 +146,7 @@ fn build_load(
     let nodes = nodes.into_iter().zip(0..).map(|((ip, ports), node)| NodeAddress { node: NodeId(node), ip, ports });
     let site =
         Site { layout: Layout::new(nodes.collect()), folder: std::path::absolute(folder)?, prefix, seed: Seed(seed) };
-    // The names are in effect for the life of the agent, because client commands have them.
+    // Keep the system's node names until the agent exits, because client commands contain them.
     std::mem::forget(plan.system.use_node_names());
     let mut options = plan.engine_options(&site);
     options.programs = plan.system.client_programs(&site).map(|make| {

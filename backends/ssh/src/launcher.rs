@@ -32,7 +32,7 @@ impl NodeLauncher for RemoteLauncher<'_> {
         if self.stop.is_set() {
             return Err(RunError::Interrupted { folder: self.nodes.site.folder.display().to_string() });
         }
-        // The time until a cluster is ready is a measurement.
+        // Startup time is measured, so cap the pause between readiness probes.
         std::thread::sleep(span.min(Duration::from_millis(100)));
         Ok(())
     }
@@ -92,7 +92,7 @@ impl RemoteLauncher<'_> {
     /// Creates a node's data folder with its files. Returns whether a setup command was started.
     fn begin_setup(&self, node: NodeId) -> Result<bool, RunError> {
         let (host, system, folder) = (self.nodes.host(node), &self.nodes.system, self.nodes.site.node_folder(node));
-        // Clients read certificates and scripts from here.
+        // Keep a copy on the controller, where clients read certificates and scripts.
         write_files(&folder.join("data"), &system.node_setup(node, &self.nodes.site).files)?;
         let folders = folder.read_dir()?.flatten().filter(|entry| entry.path().is_dir());
         let folders = folders.map(|entry| entry.file_name().display().to_string()).collect();

@@ -20,9 +20,9 @@ use crate::tap::Tap;
 mod setup;
 mod trial;
 
-/// How long answers are awaited when the load phase ends.
+/// How long to wait for outstanding responses when the load phase ends.
 const LOAD_DRAIN: Duration = Duration::from_secs(1);
-/// For how long one batch of reads or probes is sent.
+/// The time limit for sending one batch of reads or probes.
 const BATCH_LIMIT: Duration = Duration::from_secs(5);
 
 /// Takes a backend through the phases of a plan.
@@ -231,7 +231,7 @@ impl<'a> PhaseRunner<'a> {
         }
     }
 
-    /// Waits before a retry. The first one after the load tells the user why the run goes on.
+    /// Waits before a retry. The first retry after the load announces "waiting for recovery".
     fn pause(&mut self, phase: Phase, stages: &mut dyn Stages) -> Result<(), RunError> {
         if phase == Phase::Final && !std::mem::replace(&mut self.announced_recovery, true) {
             stages.enter("waiting for recovery")?;

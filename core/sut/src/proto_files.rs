@@ -1,10 +1,10 @@
-//! Collects a `.proto` file and its imports into one text, the bundle, which load agents can get.
+//! Collects a `.proto` file and its imports into one text, the bundle, to send to load agents.
 
 use std::path::{Path, PathBuf};
 
 use base::io_error::at;
 
-/// Goes before each name and each content.
+/// Precedes each file's name and each file's content in a bundle.
 const SEPARATOR: char = '\u{1e}';
 const MAX_BUNDLE_BYTES: u64 = 16 << 20;
 
@@ -56,7 +56,7 @@ fn too_large(file: &Path) -> String {
     format!("`{}` and its imports have more than {} MiB", file.display(), MAX_BUNDLE_BYTES >> 20)
 }
 
-/// Every quoted name that ends in `.proto`. One in a comment does no harm.
+/// Every quoted name that ends in `.proto`. A false match in a comment is harmless.
 fn imports(text: &str) -> impl Iterator<Item = &str> {
     text.split(['"', '\'']).filter(|word| word.ends_with(".proto") && !word.contains('\n'))
 }

@@ -1,5 +1,5 @@
 //! Parses the command line so that no option is dropped silently. Options before the subcommand are
-//! moved behind it, and options that the chosen mode does not use get a warning.
+//! moved after it, and options that the chosen mode does not use get a warning.
 
 use std::ffi::OsString;
 
@@ -15,7 +15,7 @@ pub fn parse(words: Vec<OsString>) -> Result<(Arguments, Vec<String>), clap::Err
     let mut root = arguments::parser();
     let mut matches = root.try_get_matches_from_mut(&words)?;
     let mut warnings = Vec::new();
-    if let Some(moved) = move_behind_subcommand(&root, &matches, &words, &mut warnings) {
+    if let Some(moved) = move_after_subcommand(&root, &matches, &words, &mut warnings) {
         matches = root.try_get_matches_from_mut(moved)?;
     }
     warnings.extend(modes::unused(&GivenOptions::innermost(&root, &matches)));
@@ -68,9 +68,9 @@ fn name_of(arg: &Arg) -> &str {
     arg.get_long().unwrap_or(arg.get_id().as_str())
 }
 
-/// The command line with the options that precede the subcommand moved behind it; `None` if there
+/// The command line with the options that precede the subcommand moved after it; `None` if there
 /// are none. An option that the subcommand lacks, or that is repeated after it, gets a warning.
-fn move_behind_subcommand(
+fn move_after_subcommand(
     root: &clap::Command,
     matches: &ArgMatches,
     words: &[OsString],

@@ -246,8 +246,8 @@ impl Document {
             return;
         }
         let source = &self.sources[span.source];
-        let place = Location::new(&source.name, &source.text, span.start, span.end);
-        let diagnostic = Diagnostic::new(severity, place, &message, &help);
+        let location = Location::new(&source.name, &source.text, span.start, span.end);
+        let diagnostic = Diagnostic::new(severity, location, &message, &help);
         self.reports.borrow_mut().push(PendingDiagnostic { span, diagnostic, about });
     }
 
@@ -255,7 +255,7 @@ impl Document {
         self.reports.borrow().iter().filter(|report| report.diagnostic.severity == severity).count()
     }
 
-    /// Where a missing section would be added: behind the last line of the plan itself.
+    /// Where a missing section would be added: after the last line of the plan itself.
     pub(crate) fn end(&self) -> Span {
         let at = self.sources[0].text.trim_end().len();
         Span { source: 0, start: at, end: at }
@@ -369,10 +369,10 @@ impl Document {
         [self.reports.borrow().clone(), unknown].concat()
     }
 
-    fn collect_unknown(&self, branch: &TableNode, path: &str, errors: &mut Vec<PendingDiagnostic>) {
+    fn collect_unknown(&self, node: &TableNode, path: &str, errors: &mut Vec<PendingDiagnostic>) {
         let known_keys = self.known_keys.borrow();
         let known = known_keys.get(path).map_or(&[][..], Vec::as_slice);
-        for entry in &branch.entries {
+        for entry in &node.entries {
             let entry_path = join(path, &entry.key);
             match known.iter().find(|it| it.key == entry.key).map(|it| it.role) {
                 None if errors.len() >= MAX_REPORTS || self.is_abandoned(path) => {}
@@ -393,8 +393,8 @@ impl Document {
         }
     }
 
-    /// Whether this section or an enclosing one was given up. The root table does not count as
-    /// enclosing.
+    /// Whether this section or an enclosing one was passed to `give_up`. The root table does not
+    /// count as enclosing.
     fn is_abandoned(&self, path: &str) -> bool {
         let abandoned_sections = self.abandoned_sections.borrow();
         abandoned_sections.contains(path)
@@ -424,13 +424,13 @@ impl Document {
             (None, None) => format!("known here: {}", listed(known.iter().map(|it| it.key.as_str()))),
         };
         let source = &self.sources[entry.key_span.source];
-        let place = Location::new(&source.name, &source.text, entry.key_span.start, entry.key_span.end);
+        let location = Location::new(&source.name, &source.text, entry.key_span.start, entry.key_span.end);
         let message = format!("unknown {what} `{}`{in_section}", entry.key);
         let meant = suggestion.map(|name| join(path, name));
         let about = ErrorSubject::Unknown { path: join(path, &entry.key), table: path.to_owned(), meant, is_section };
         PendingDiagnostic {
             span: entry.key_span,
-            diagnostic: Diagnostic::new(Severity::Error, place, &message, &help),
+            diagnostic: Diagnostic::new(Severity::Error, location, &message, &help),
             about,
         }
     }
@@ -460,16 +460,16 @@ fn sorted(mut all: Vec<PendingDiagnostic>) -> Diagnostics {
     Diagnostics { list }
 }
 
-fn insert(branch: &mut TableNode, path: &[&str], key_span: Span, item: Item) -> Result<(), String> {
+fn insert(node: &mut TableNode, path: &[&str], key_span: Span, item: Item) -> Result<(), String> {
     let [key, rest @ ..] = path else { return Err("`--set` names no setting".to_owned()) };
     if key.is_empty() {
         return Err("`--set` names no setting".to_owned());
     }
-    if branch.get(key).is_none() {
+    if node.get(key).is_none() {
         let value = Value::Table(TableNode::default());
-        branch.entries.push(Entry { key: (*key).to_owned(), key_span, item: Item { span: key_span, value } });
+        node.entries.push(Entry { key: (*key).to_owned(), key_span, item: Item { span: key_span, value } });
     }
-    let entry = branch.get_mut(key).expect("just added");
+    let entry = node.get_mut(key).expect("just added");
     if rest.is_empty() {
         entry.key_span = key_span;
     }

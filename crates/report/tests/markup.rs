@@ -1,7 +1,7 @@
 //! A small, strict parser with which the tests check that HTML and XML are well-formed.
 
-/// Reads markup to its end and returns the names of its elements in order, or says what is wrong
-/// with it. `html` knows elements without end tags, and those whose content is no markup.
+/// Parses markup and returns the names of its elements in order, or the first error. With `html`,
+/// it accepts void elements (no end tag) and raw text elements (`script`, `style`).
 pub fn elements(text: &str, html: bool) -> Result<Vec<String>, String> {
     let mut reader = Reader { rest: text, html, open: Vec::new(), seen: Vec::new() };
     while !reader.rest.is_empty() {
@@ -43,7 +43,7 @@ impl Reader<'_> {
     fn text(&mut self) -> Result<(), String> {
         let end = self.rest.find('<').unwrap_or(self.rest.len());
         let (text, rest) = self.rest.split_at(end);
-        characters(text)?;
+        check_characters(text)?;
         if text.contains('>') {
             return Err("`>` in text".into());
         }
@@ -94,7 +94,7 @@ impl Reader<'_> {
             return Err("no attribute".into());
         }
         self.rest = &self.rest[name.len()..];
-        // HTML knows attributes without a value.
+        // HTML allows attributes without a value.
         let Some(value) = self.rest.strip_prefix("=\"") else {
             return if self.html { Ok(Some(name)) } else { Err(format!("attribute `{name}` without a quoted value")) };
         };
@@ -102,13 +102,13 @@ impl Reader<'_> {
         if value.contains('<') {
             return Err("`<` in an attribute".into());
         }
-        characters(value)?;
+        check_characters(value)?;
         self.rest = rest;
         Ok(Some(name))
     }
 }
 
-fn characters(text: &str) -> Result<(), String> {
+fn check_characters(text: &str) -> Result<(), String> {
     if let Some(c) = text.chars().find(|c| c.is_control() && !"\n\t".contains(*c)) {
         return Err(format!("control character {c:?}"));
     }

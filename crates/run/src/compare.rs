@@ -68,8 +68,8 @@ pub struct BaselineRuns {
     pub elsewhere: bool,
 }
 
-/// The settings that may differ between runs of the same plan. From the fourth on they identify the
-/// build.
+/// The settings that may differ between runs of the same plan. The `system.*` entries (`[3..]`)
+/// identify the build.
 const IGNORED_SETTINGS: [&str; 9] = [
     "format",
     "name",
@@ -210,7 +210,7 @@ mod tests {
         crate::read_plan(&PlanSource { name: "p.toml", text: PLAN, set: &set, seed: Some(3) }).expect("reads")
     }
 
-    fn keep(folder: &Path, name: &str, plan: &RunPlan, processor: &str) {
+    fn save_run(folder: &Path, name: &str, plan: &RunPlan, processor: &str) {
         let mut results = RunResults::default();
         (results.plan, results.started) = (plan.effective.clone(), name.into());
         results.machine = vec![Fact::new("processor", processor)];
@@ -222,18 +222,18 @@ mod tests {
     fn runs_of_this_plan_are_found_among_others() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path();
-        let opened = |plan: &RunPlan| BaselineRuns::read(path, &plan.effective).map_err(|error| error.to_string());
-        assert!(opened(&plan(&[])).is_err_and(|error| error.contains("no finished run")));
-        keep(path, "1", &plan(&[("phases.load", "5s")]), "Z80");
-        keep(path, "2", &plan(&[("seed", "9")]), "Z80");
-        let error = opened(&plan(&[("phases.load", "7s")])).expect_err("no such run");
+        let read = |plan: &RunPlan| BaselineRuns::read(path, &plan.effective).map_err(|error| error.to_string());
+        assert!(read(&plan(&[])).is_err_and(|error| error.contains("no finished run")));
+        save_run(path, "1", &plan(&[("phases.load", "5s")]), "Z80");
+        save_run(path, "2", &plan(&[("seed", "9")]), "Z80");
+        let error = read(&plan(&[("phases.load", "7s")])).expect_err("no such run");
         assert!(error.contains("`phases.load` is `5s` and here `7s`"), "{error}");
-        let kept = opened(&plan(&[])).expect("one run");
-        assert_eq!((kept.runs.len(), kept.runs[0].started.as_str(), kept.elsewhere), (1, "2", true));
+        let baseline = read(&plan(&[])).expect("one run");
+        assert_eq!((baseline.runs.len(), baseline.runs[0].started.as_str(), baseline.elsewhere), (1, "2", true));
         assert!(
-            kept.notes[0].contains("its processor is `Z80`") && kept.notes[1].contains("1 run in"),
+            baseline.notes[0].contains("its processor is `Z80`") && baseline.notes[1].contains("1 run in"),
             "{:?}",
-            kept.notes
+            baseline.notes
         );
         assert_eq!(BaselineRuns::read(&path.join("2"), &plan(&[]).effective).expect("a run folder").runs.len(), 1);
     }

@@ -20,14 +20,14 @@ pub struct PrimaryBackup {
     pub hasty: bool,
 }
 
-/// A message kind and its fields: `ASK` id, function, key, value, expected value · `ANSWER` id,
-/// whether it was refused, value held · `COPY` version, key, value · `COPIED` version. The rest is
-/// 0.
+/// A message kind, then its fields, padded with zeros:
+/// - `[REQUEST, id, function, key, value, expected]` and its `[REPLY, id, refused, old value]`
+/// - `[COPY, log index, key, value]` to a backup, and its acknowledgement `[COPIED, log length]`
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Message([u64; 6]);
 
-const ASK: u64 = 0;
-const ANSWER: u64 = 1;
+const REQUEST: u64 = 0;
+const REPLY: u64 = 1;
 const COPY: u64 = 2;
 const COPIED: u64 = 3;
 
@@ -54,8 +54,8 @@ pub struct Server {
     log: Vec<[u64; 2]>,
     /// How much of the log each server has on its disk, as far as is known.
     durable: Vec<usize>,
-    /// Its unsynced writes, each with the length of the log after it.
-    writing: VecDeque<(Barrier, usize)>,
+    /// This server's unsynced writes, each with the length of the log after it.
+    unsynced: VecDeque<(Barrier, usize)>,
     /// Pending replies, each with the log length that must first be durable on every server.
     waiting: VecDeque<(usize, Address, Message)>,
 }
@@ -65,13 +65,13 @@ impl Actor for Server {
 
     fn step(&mut self, ctx: &mut Context<'_, Message>, input: Input<Message>) {
         match input {
-            Input::Message { from, message: Message([ASK, id, function, key, value, expected]) } => {
-                let held = self.log.iter().rev().find(|write| write[0] == key).map_or(NIL, |write| write[1]);
-                let refused = function == Function::Cas as u64 && held != expected;
+            Input::Message { from, message: Message([REQUEST, id, function, key, value, expected]) } => {
+                let current = self.log.iter().rev().find(|write| write[0] == key).map_or(NIL, |write| write[1]);
+                let refused = function == Function::Cas as u64 && current != expected;
                 if function != Function::Read as u64 && !refused {
                     self.append(ctx, [key, value]);
                 }
-                let answer = Message([ANSWER, id, refused.into(), held, 0, 0]);
+                let answer = Message([REPLY, id, refused.into(), current, 0, 0]);
                 self.waiting.push_back((self.log.len(), from, answer));
             }
             Input::Message { from, message: Message([COPY, version, key, value, ..]) } => {
@@ -84,8 +84,8 @@ impl Actor for Server {
                 self.durable[from.index()] = self.durable[from.index()].max(version as usize);
             }
             Input::Durable(barrier) => {
-                while let Some(&(_, length)) = self.writing.front().filter(|(write, _)| *write <= barrier) {
-                    self.writing.pop_front();
+                while let Some(&(_, length)) = self.unsynced.front().filter(|(write, _)| *write <= barrier) {
+                    self.unsynced.pop_front();
                     self.durable[self.me.index()] = length;
                 }
             }
@@ -105,7 +105,7 @@ impl Server {
     fn append(&mut self, ctx: &mut Context<'_, Message>, write: [u64; 2]) {
         self.log.push(write);
         let record = write.map(u64::to_le_bytes).concat();
-        self.writing.push_back((ctx.out.append(record.into()), self.log.len()));
+        self.unsynced.push_back((ctx.out.append(record.into()), self.log.len()));
         if self.hasty {
             self.durable[self.me.index()] = self.log.len();
         }
@@ -133,13 +133,13 @@ impl Actor for Client {
             Input::Invoke { token, request, .. } => {
                 self.0.insert(token);
                 let (function, key) = (request.function as u64, request.key.into());
-                let ask = [ASK, token.0.into(), function, key, request.argument, request.expected];
-                ctx.out.send(Address::Node(NodeId(0)), Message(ask));
+                let fields = [REQUEST, token.0.into(), function, key, request.argument, request.expected];
+                ctx.out.send(Address::Node(NodeId(0)), Message(fields));
             }
-            Input::Message { message: Message([ANSWER, id, refused, held, ..]), .. } => {
+            Input::Message { message: Message([REPLY, id, refused, current, ..]), .. } => {
                 let (token, refusal) = (Token(id as u32), Completion::fail(ErrorKind::Precondition));
                 if self.0.remove(&token) {
-                    ctx.out.complete(token, if refused == 1 { refusal } else { Completion::ok(held) });
+                    ctx.out.complete(token, if refused == 1 { refusal } else { Completion::ok(current) });
                 }
             }
             Input::Abandon(token) => _ = self.0.remove(&token),
@@ -157,7 +157,7 @@ impl Protocol for PrimaryBackup {
         let number = |bytes: &[u8]| u64::from_le_bytes(*bytes.first_chunk().expect("it was written whole"));
         let log: Vec<[u64; 2]> = disk.log.iter().map(|record| [number(record), number(&record[8..])]).collect();
         let durable = (0..self.servers).map(|server| if server == me.index() { log.len() } else { 0 }).collect();
-        let mut server = Server { me, hasty: self.hasty, log, durable, writing: [].into(), waiting: [].into() };
+        let mut server = Server { me, hasty: self.hasty, log, durable, unsynced: [].into(), waiting: [].into() };
         server.copy(ctx);
         server
     }

@@ -37,7 +37,7 @@ pub(crate) struct CoordinatorTxn {
     since: Time,
     /// The servers that have responded in the current phase.
     pub(crate) responded: NodeSet,
-    /// When to resend, and how often that has happened.
+    /// When to resend the current phase's message; `tries` counts its sends.
     due: Time,
     tries: u32,
     /// The highest logical time of any vote, which becomes the commit time.
@@ -80,7 +80,7 @@ impl CoordinatorTxn {
         }
     }
 
-    /// The record that a checkpoint needs for it, if any.
+    /// The log record that a checkpoint must keep for this transaction, if any.
     pub(crate) fn record(&self, id: TxnId) -> Option<Record> {
         let CoordinatorTxn { participants, at, .. } = *self;
         (self.phase != CoordinatorPhase::Voting).then_some(Record::Ready { id, participants, at })
@@ -143,11 +143,11 @@ impl Server {
         self.sequence += 1;
         let id = TxnId { node: self.me, sequence: self.sequence };
         self.coordinating.insert(id, txn);
-        self.request_answers(ctx, id);
+        self.send_phase_message(ctx, id);
     }
 
     /// Sends the current phase's message to every server that has not responded to it.
-    fn request_answers(&mut self, ctx: Ctx, id: TxnId) {
+    fn send_phase_message(&mut self, ctx: Ctx, id: TxnId) {
         let oldest = self.coordinating.keys().next().map_or(0, |first| first.sequence);
         let Some(txn) = self.coordinating.get_mut(&id) else { return };
         txn.due = self.now + self.settings.repeat * (1 << txn.tries.min(3));
@@ -220,7 +220,7 @@ impl Server {
     fn enter_phase(&mut self, ctx: Ctx, id: TxnId, phase: CoordinatorPhase) {
         if let Some(txn) = self.coordinating.get_mut(&id) {
             txn.enter_phase(phase, self.now);
-            self.request_answers(ctx, id);
+            self.send_phase_message(ctx, id);
         }
     }
 
@@ -360,7 +360,7 @@ impl Server {
         true
     }
 
-    /// Resends where responses are missing, or times out.
+    /// Resends unanswered messages, and times out overdue transactions.
     pub(crate) fn tick_coordinator(&mut self, ctx: Ctx) {
         let (now, timeout, silence) = (self.now, self.settings.patience, self.settings.silence);
         let reachability = self.reachability.clone();
@@ -392,7 +392,7 @@ impl Server {
                 _ if timed_out => txn.waiter.take().into_iter().for_each(|waiter| reply(ctx, waiter, Answer::Unknown)),
                 _ => {}
             }
-            self.request_answers(ctx, id);
+            self.send_phase_message(ctx, id);
             if phase_expired && self.coordinating.get(&id).is_some_and(|txn| txn.phase == CoordinatorPhase::Proposing) {
                 self.start_recovery_round(ctx, id);
             }

@@ -1,4 +1,4 @@
-//! Looks at the host before anything is started: its disk, the system's programs, free ports, and
+//! Checks the host before anything is started: its disk, the system's programs, free ports, and
 //! whether packets can be dropped and delayed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use testbed::RunTag;
 use super::{delay, links};
 use crate::protocol::{HostCheck, HostFacts, HostPlan};
 
-/// statfs(2).
+/// The `f_type` of tmpfs; see statfs(2).
 const TMPFS_MAGIC: u64 = 0x0102_1994;
 
 pub(super) fn describe(folder: &Path) -> io::Result<HostFacts> {
@@ -41,7 +41,7 @@ pub(super) fn read_system(kinds: &[SystemKind], section: &str) -> Result<(System
     Ok((system, patterns.iter().flat_map(|pattern| command_system::matching_paths(pattern)).collect()))
 }
 
-/// A host needs only the deployment of a system.
+/// A placeholder driver: a host only starts nodes, and never runs clients.
 struct NoClients;
 
 impl Driver for NoClients {
@@ -58,15 +58,15 @@ pub(super) fn check(system: &System, plan: &HostPlan, tag: &RunTag) -> Result<Ho
     let sources = plan.peers.iter().filter_map(|peer| source_address(*peer)).chain([address]);
     let no_filter = plan.has_link_faults.then(|| links::unavailable(tag.run())).flatten();
     let no_delay = (plan.has_link_faults && no_filter.is_none()).then(|| delay::unavailable(plan)).flatten();
-    let name = |(why, hint)| (format!("the host {address} {why}"), hint);
+    let with_host = |(why, hint)| (format!("the host {address} {why}"), hint);
     Ok(HostCheck {
         missing: system.missing(),
         versions: system.deployment.versions(),
         notes: Vec::new(),
         ports,
         sources: BTreeSet::from_iter(sources).into_iter().collect(),
-        no_filter: no_filter.map(name),
-        no_delay: no_delay.map(name),
+        no_filter: no_filter.map(with_host),
+        no_delay: no_delay.map(with_host),
     })
 }
 

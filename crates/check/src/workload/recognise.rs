@@ -63,7 +63,7 @@ pub fn interpretations(events: &Events) -> Vec<Interpretation> {
     let functions: BTreeSet<&str> = events.functions().collect();
     let has = |name: &str| functions.contains(name);
     if has("txn") {
-        return vec![Interpretation::new(micro_operations(events), "`txn`")];
+        return vec![Interpretation::new(txn_workload(events), "`txn`")];
     }
     let first_has = |field: &str| events.iter().next().is_some_and(|event| event.value().get(field).is_some());
     if first_has("job") && has("submit") {
@@ -81,18 +81,18 @@ pub fn interpretations(events: &Events) -> Vec<Interpretation> {
         return vec![Interpretation::new(workload, format!("`{function}`"))];
     }
     if ["add", "increment", "inc", "decrement", "dec"].into_iter().any(has) {
-        additions(events)
+        guess_from_adds(events)
     } else if has("write") {
-        writes(events)
+        guess_from_writes(events)
     } else if has("read") {
-        only_reads(events)
+        guess_from_reads(events)
     } else {
         Vec::new()
     }
 }
 
 /// Recognises a transactional workload by its micro-operations.
-fn micro_operations(events: &Events) -> &'static str {
+fn txn_workload(events: &Events) -> &'static str {
     let mut workload = "rw-register";
     if !["append", "send", "poll", "read", "write"].iter().any(|name| events.contains_text(name)) {
         // Without writes, the reads show whether the values are lists.
@@ -112,43 +112,43 @@ fn micro_operations(events: &Events) -> &'static str {
 }
 
 /// Reads and writes are taken for registers, unless the values indicate another object.
-fn writes(events: &Events) -> Vec<Interpretation> {
+fn guess_from_writes(events: &Events) -> Vec<Interpretation> {
     let register = Interpretation::new("register", "it has `write` and `read` of values");
     let has_any = values(events, "write").next().is_some();
     if has_any && values(events, "write").all(is_micro_operations) && values(events, "read").all(is_micro_operations) {
         return vec![Interpretation::new("long-fork", "its values are lists of reads and writes")];
     }
     let rows = Interpretation::new("comments", "what is written one by one is read as lists");
-    match rows_are_read(events) {
-        Rows::Certainly => vec![rows],
-        Rows::Perhaps => vec![rows, register],
-        Rows::No => vec![register],
+    match reads_rows(events) {
+        ReadsRows::Certainly => vec![rows],
+        ReadsRows::Perhaps => vec![rows, register],
+        ReadsRows::No => vec![register],
     }
 }
 
-enum Rows {
+enum ReadsRows {
     Certainly,
     Perhaps,
     No,
 }
 
-/// Whether reads return lists of all written values. That is certain if one shows several rows and
-/// nothing unwritten is read; otherwise a list may be a register's value.
-fn rows_are_read(events: &Events) -> Rows {
+/// Whether each write inserts a row and reads list the rows (`comments`). Certain if some read has
+/// several rows and every row read was written; otherwise a list may be a register's value.
+fn reads_rows(events: &Events) -> ReadsRows {
     let lists = || results(events, "read").filter(|value| !value.is_nil());
     let is_row = |value: Value<'_>| !value.is_sequence() && !value.is_map();
     if lists().next().is_none() || !lists().all(Value::is_sequence) || !values(events, "write").all(is_row) {
-        return Rows::No;
+        return ReadsRows::No;
     }
     let mut written = Interner::default();
     values(events, "write").for_each(|value| _ = written.id(value));
     let are_written = lists().flat_map(Value::items).all(|row| written.find(row).is_some());
     let has_several_rows = lists().any(|list| list.items().nth(1).is_some());
-    if are_written && has_several_rows { Rows::Certainly } else { Rows::Perhaps }
+    if are_written && has_several_rows { ReadsRows::Certainly } else { ReadsRows::Perhaps }
 }
 
 /// Without mutations, only the values decide.
-fn only_reads(events: &Events) -> Vec<Interpretation> {
+fn guess_from_reads(events: &Events) -> Vec<Interpretation> {
     let register = Interpretation::new("register", "it has `read` of values");
     let has_reads = values(events, "read").next().is_some();
     if has_reads && values(events, "read").all(is_micro_operations) {
@@ -182,7 +182,7 @@ fn acquires_give_tokens(events: &Events) -> bool {
 }
 
 /// A counter if reads return numbers, else a set: `set-full` if it is read while it grows.
-fn additions(events: &Events) -> Vec<Interpretation> {
+fn guess_from_adds(events: &Events) -> Vec<Interpretation> {
     let keyed = register::is_keyed(events);
     // Whether a value is (nil, a list, a number).
     let classify = |value: Value<'_>| match value.tuple() {

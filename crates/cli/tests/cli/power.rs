@@ -7,7 +7,7 @@ use crate::bench::Bench;
 
 /// Runs a plan of `examples/store` with faults of this kind, and returns the results.
 fn run(plan: &str, fault: &str) -> Value {
-    let kinds = [0, 1].map(|place| format!("faults.at.{place}.kind={fault}"));
+    let kinds = [0, 1].map(|index| format!("faults.at.{index}.kind={fault}"));
     let (code, results) = Bench::new().run_example(&format!("store/{plan}"), 1, &[&kinds[0], &kinds[1]]);
     assert_ne!(code, 2, "{}", results["reasons"]);
     results
