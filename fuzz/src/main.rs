@@ -17,6 +17,7 @@ mod input;
 mod local;
 mod mutator;
 mod plans;
+mod programs;
 mod protocols;
 mod runs;
 mod sandbox;
@@ -66,6 +67,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("line-coverage", tools::LINE_COVERAGE),
     ("advisory", audit::ADVISORY),
     ("mutation", audit::MUTATION),
+    ("elf", programs::ELF),
     ("packet", copied::PACKET),
     ("frame", local::FRAME),
     ("output", local::OUTPUT),

@@ -6,6 +6,7 @@ Each returns its exit code. Spark and pyarrow are optional, so each command impo
 from __future__ import annotations
 
 import json
+import os
 import shlex
 import sys
 import textwrap
@@ -90,6 +91,14 @@ def run(master: str, plan: str, flags: list[str], first: int, times: int, runs: 
         return _print_seeds(results, times, Path(runs), "assize report", as_json)
 
 
+def explore(master: str) -> int:
+    from .spark._trials import serve
+
+    with _spark(master) as spark:
+        serve(spark, Path(os.environ["ASSIZE_RUNS"]))
+    return 0
+
+
 def _print_seeds(results: Iterable[SeedResult], times: int, parent: Path, viewer: str, as_json: bool) -> int:
     """Saves and prints the failures as they come, and then the totals."""
     ran, codes = 0, Counter[int]()
@@ -146,7 +155,8 @@ def _worst(codes: Iterable[int]) -> int:
 
 
 def main(name: str, arguments: str) -> int:
-    commands: dict[str, Callable[..., int]] = {"check": check, "sim": sim, "run": run, "export": export}
+    all_commands: list[Callable[..., int]] = [check, sim, run, explore, export]
+    commands = {command.__name__: command for command in all_commands}
     try:
         return commands[name](**json.loads(arguments))
     except KeyboardInterrupt:

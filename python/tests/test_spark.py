@@ -3,7 +3,12 @@
 import json
 import os
 import random
+import signal
 import subprocess
+import sys
+import time
+from pathlib import Path
+from subprocess import PIPE
 
 import assize
 import assize.spark
@@ -11,7 +16,7 @@ import pyarrow
 import pytest
 from assize._binary import BINARY
 from assize.spark import _seeds
-from helpers import FRESH, ROOT, STALE, command, executor_killed, operation
+from helpers import FRESH, ROOT, STALE, command, descendants, executor_killed, operation, read
 from pyarrow import parquet
 
 SCHEMA = (
@@ -149,6 +154,20 @@ def test_a_lost_executor_loses_no_seed(spark):
     with executor_killed(spark, after_tasks=1):
         results = list(_seeds.simulations(spark, "paxos-register", ["--whole"], range(1, 401)))
     assert [seed for result in results for seed in range(result.seed, result.seed + result.runs)] == list(range(1, 401))
+
+
+def test_a_search_loses_no_run_with_its_executor(tmp_path):
+    plan = ROOT / "examples/compaction/right.toml"
+    arguments = ["explore", plan, "--times", "24", "--spark", "local-cluster[2,1,1024]", "--json"]
+    trials = tmp_path / "runs/explore/latest/trials.jsonl"
+    with subprocess.Popen([Path(sys.executable).with_name("assize"), *arguments], cwd=tmp_path, stdout=PIPE) as search:
+        while read(trials).count("\n") < 4 and search.poll() is None:
+            time.sleep(0.1)
+        executor = next(pid for pid in descendants(search.pid) if "ExecutorBackend" in read(f"/proc/{pid}/cmdline"))
+        os.kill(executor, signal.SIGKILL)
+        summary = json.load(search.stdout)
+    assert (search.returncode, summary["runs"], summary["passed"]) == (0, 24, 24)
+    assert sorted(json.loads(line)["number"] for line in read(trials).splitlines()) == list(range(24))
 
 
 def test_the_command_line(tmp_path):

@@ -32,7 +32,7 @@ use tools::HostTools;
 pub const BACKEND: BackendKind = {
     let about = "Docker containers, for systems of the kind `compose`; kill, pause, partition and loss";
     let mut kind = BackendKind::new("compose", about, |_, _| Box::new(ComposeBackend));
-    kind.transports = &[Transport::Containers];
+    (kind.transports, kind.faults) = (&[Transport::Containers], local_backend::MECHANISM_FAULTS);
     kind
 };
 

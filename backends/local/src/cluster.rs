@@ -18,6 +18,7 @@ use runner::{
 };
 use sut::System;
 
+use crate::actions::Actions;
 use crate::command_faults::CommandFaults;
 use crate::nodes::LocalNodes;
 use crate::processes::failed;
@@ -40,7 +41,11 @@ pub(crate) struct LocalCluster<'a> {
 
 /// The fault mechanisms of all backends that run by the wall clock.
 pub(crate) fn mechanisms<'a>() -> FaultMechanisms<LocalCluster<'a>> {
-    FaultMechanisms::new(vec![Box::new(CommandFaults::default()), Box::new(ByzantineFaults::default())])
+    FaultMechanisms::new(vec![
+        Box::new(Actions::default()),
+        Box::new(CommandFaults::default()),
+        Box::new(ByzantineFaults::default()),
+    ])
 }
 
 impl Cluster for LocalCluster<'_> {

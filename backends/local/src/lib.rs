@@ -13,6 +13,7 @@ use runner::{Backend, BackendKind, Journal, RunPlan, Stop};
 use sut::RunError;
 use testbed::Guard;
 
+mod actions;
 mod admin;
 mod assertion_terminals;
 mod cluster;
@@ -44,10 +45,15 @@ pub const RELAYS: Field =
     field("relays", "true or false", "`true`", "whether links on loopback run through relays, which can break them");
 
 /// The registry entry of `testbed = "loopback"`.
-pub const LOOPBACK: BackendKind =
-    BackendKind::new("loopback", "real processes on 127.0.0.1; links of our own systems can be broken", |plan, _| {
-        read(Network::Loopback, plan)
-    });
+pub const LOOPBACK: BackendKind = {
+    let about = "real processes on 127.0.0.1; links of our own systems can be broken";
+    let mut kind = BackendKind::new("loopback", about, |plan, _| read(Network::Loopback, plan));
+    kind.faults = MECHANISM_FAULTS;
+    kind
+};
+
+/// [`BackendKind::faults`] of all backends that share [`run_nodes`].
+pub const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::ACTION];
 
 /// The registry entry of `testbed = "namespaces"`.
 pub const NAMESPACES: BackendKind = with_regions(BackendKind::new(
@@ -63,7 +69,7 @@ pub const AUTO: BackendKind =
     }));
 
 const fn with_regions(mut kind: BackendKind) -> BackendKind {
-    kind.supports_regions = true;
+    (kind.supports_regions, kind.faults) = (true, MECHANISM_FAULTS);
     kind
 }
 

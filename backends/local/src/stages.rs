@@ -129,6 +129,10 @@ impl Stages for LocalStages<'_> {
         Ok(())
     }
 
+    fn read_replica(&mut self, node: base::NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        Ok(self.system.read_replica(node, self.site).map(|call| call.run(&mut || self.control.is_stopped())))
+    }
+
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
         self.send(RunMessage::Ended(record));
         Ok(())

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use base::NodeId;
 use sut::{
-    Deployment, DeploymentInfo, Instrumentation, LEADER_COMMAND_TIMEOUT, LeaderProbe, Lifecycle, NodeSpec, NodeStatus,
-    ProbeError, ReadinessProbe, Site,
+    Administration, Deployment, DeploymentInfo, Instrumentation, LEADER_COMMAND_TIMEOUT, LeaderProbe, Lifecycle,
+    NodeCall, NodeSpec, NodeStatus, ProbeError, ReadinessProbe, Site,
 };
 
 use crate::nodes::{Host, RemoteNodes};
@@ -69,6 +69,25 @@ impl Deployment for RemoteDeployment {
 
     fn as_instrumented(&self) -> Option<&dyn Instrumentation> {
         Some(self.0.system.instrumentation())
+    }
+
+    fn as_administered(&self) -> Option<&dyn Administration> {
+        Some(self)
+    }
+}
+
+/// Only the requests: a command would not find the node's files on this machine.
+impl Administration for RemoteDeployment {
+    fn actions(&self) -> Vec<String> {
+        self.0.system.actions()
+    }
+
+    fn action(&self, name: &str, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.inner().as_administered()?.action(name, node, site).filter(|call| matches!(call, NodeCall::Request(_)))
+    }
+
+    fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.0.system.read_replica(node, site).filter(|call| matches!(call, NodeCall::Request(_)))
     }
 }
 

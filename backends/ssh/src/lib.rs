@@ -36,6 +36,7 @@ pub const BACKEND: BackendKind = {
     let about = "real processes on other hosts, through OpenSSH; kill, pause, partition, loss and delay";
     let mut kind = BackendKind::new("ssh", about, |plan, is_chosen| Box::new(SshSettings::from_plan(plan, is_chosen)));
     (kind.sections, kind.extension, kind.is_remote) = (&[settings::SECTION], Some(&settings::EXTENSION), true);
+    kind.faults = local_backend::MECHANISM_FAULTS;
     kind
 };
 

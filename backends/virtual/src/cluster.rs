@@ -29,8 +29,10 @@ use crate::host::ProgramHost;
 use crate::probes::{PendingProbe, PendingReadiness};
 use crate::transport::{AdminTransport, Dialer};
 
+mod action;
 mod damaged_file;
 mod failing_disk;
+mod hold;
 mod power_cut;
 mod programs;
 
@@ -62,8 +64,9 @@ pub(crate) struct VirtualCluster<'a> {
     full: BTreeMap<NodeId, u64>,
     /// The ranges of log lines written during a disk fault, when a panic is legitimate.
     disk_fault_lines: Vec<(PathBuf, Range<u64>)>,
-    /// The first exit of each node that no fault caused, and that a later restart would hide.
+    /// The first failure of each node that no fault caused, and that a later restart would hide.
     hidden_exits: BTreeMap<NodeId, NodeProblem>,
+    actions: Vec<action::RunningAction>,
     mechanisms: FaultMechanisms<Self>,
 }
 
@@ -97,7 +100,10 @@ impl<'a> VirtualCluster<'a> {
             full: BTreeMap::new(),
             disk_fault_lines: Vec::new(),
             hidden_exits: BTreeMap::new(),
+            actions: Vec::new(),
             mechanisms: FaultMechanisms::new(vec![
+                Box::new(action::Actions),
+                Box::new(hold::Holds),
                 Box::new(failing_disk::FailingDisks::default()),
                 Box::new(power_cut::PowerCuts),
                 Box::new(damaged_file::DamagedFiles),
@@ -212,7 +218,7 @@ impl<'a> VirtualCluster<'a> {
     }
 
     fn problem(&self, node: NodeId) -> Option<NodeProblem> {
-        let exit = self.exit(node).filter(|_| !self.leaders.is_down(node)).map(|(name, exit)| match name {
+        let exit = self.unexpected_exit(node).map(|(name, exit)| match name {
             Some(name) => format!("{} of its program `{name}`", describe_exit(exit)),
             None => describe_exit(exit),
         });
@@ -233,6 +239,17 @@ impl<'a> VirtualCluster<'a> {
         };
         let evidence = [vec![first], problem.evidence].concat();
         Some(NodeProblem { node: node.to_string(), text, evidence, ..NodeProblem::default() })
+    }
+
+    /// Ends a node that has this problem.
+    pub(crate) fn give_up(&mut self, node: NodeId, problem: NodeProblem) {
+        self.hidden_exits.entry(node).or_insert(problem);
+        self.kill(node);
+    }
+
+    /// The first of a node's programs that has ended, unless a fault holds the node down.
+    pub(crate) fn unexpected_exit(&self, node: NodeId) -> Option<(Option<String>, Exit)> {
+        self.exit(node).filter(|_| !self.leaders.is_down(node))
     }
 
     /// Records a node's unexpected exit before a fault stops it or fails its disk, which would hide
@@ -281,13 +298,7 @@ impl<'a> VirtualCluster<'a> {
             },
             FaultAction::Wipe(node) => {
                 self.kill(node);
-                if let Some(world) = self.shared.borrow_mut().world.world_mut() {
-                    world.new_disk(node.index());
-                }
-                self.running[node.index()] = NodePrograms::default();
-                let data = self.node_folder(node).join("data");
-                let wiped = std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir_all(&data));
-                FaultEvidence::new(wiped.is_ok(), format!("{node} is down, its disk empty"))
+                FaultEvidence::new(self.wipe(node).is_ok(), format!("{node} is down, its disk empty"))
             }
             FaultAction::Start(node) => {
                 let started = self.start(node);

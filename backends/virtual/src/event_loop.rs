@@ -1,19 +1,21 @@
 //! The event loop of a virtual run: advances servers, clients and scheduled faults, and writes the
 //! nodes' log lines and messages into the run folder.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use base::Time;
+use base::{NodeId, Time};
 use runner::folder::JsonLinesFile;
+use runner::record::NodeProblem;
 use runner::startup::NodeLauncher as _;
 use runner::{Cluster as _, FaultScheduler, Journal, OutputLine, Stop};
-use sut::{MessageRecord, RunError};
+use sut::{MessageRecord, RunError, StartContext};
 
 use crate::cluster::VirtualCluster;
 use crate::connections::{ConnectionOwner, SharedState};
 use crate::console::Console;
+use crate::livelock::LivelockDetector;
 
 /// The limit of `messages.jsonl`, so that the run folder stays small.
 const MAX_MESSAGE_LOG_BYTES: usize = 64 << 20;
@@ -32,6 +34,13 @@ pub(crate) struct VirtualRun<'a, 'j> {
     /// For nodes without sockets: `messages.jsonl`, and how many more bytes it may take.
     message_log: Option<(JsonLinesFile, usize)>,
     console: Console,
+    pub(crate) livelock: LivelockDetector,
+    /// The last time at which a fault was in force.
+    last_fault: Option<Time>,
+    /// From `fixture.setup` until its writes are durable. A search must not crash a node then.
+    pub(crate) is_in_fixture: bool,
+    /// The node that did not get ready at the start, if one did not.
+    pub(crate) late_node: Cell<Option<NodeId>>,
     /// The error that ended the run while the load engine was waiting.
     pub(crate) error: Option<RunError>,
 }
@@ -42,6 +51,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         scheduler: FaultScheduler,
         journal: &'a mut Journal<'j>,
         stop: Stop,
+        max_calls: Option<u64>,
     ) -> Result<VirtualRun<'a, 'j>, RunError> {
         let output_log = journal.folder().append(OutputLine::FILE)?;
         let shared = Rc::clone(&nodes.shared);
@@ -49,7 +59,21 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         let has_router = shared.borrow().stdio.is_some();
         let message_log = has_router.then(open_log).transpose()?.map(|lines| (lines, MAX_MESSAGE_LOG_BYTES));
         let console = Console::new(nodes.system, journal.folder());
-        Ok(VirtualRun { nodes, scheduler, journal, stop, shared, output_log, message_log, console, error: None })
+        Ok(VirtualRun {
+            nodes,
+            scheduler,
+            journal,
+            stop,
+            shared,
+            output_log,
+            message_log,
+            console,
+            livelock: LivelockDetector::new(max_calls),
+            last_fault: None,
+            is_in_fixture: false,
+            late_node: Cell::new(None),
+            error: None,
+        })
     }
 
     /// Advances time to `until`. With `wake_load`, returns as soon as the load has an event.
@@ -63,7 +87,9 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             self.journal.set_now(self.nodes.now());
             self.nodes.finish_setups()?;
             self.nodes.poll_leader();
+            self.nodes.poll_actions();
             self.scheduler.run_due(&mut self.nodes, self.journal)?;
+            self.follow_faults()?;
             let now = self.nodes.now();
             if now >= until || (wake_load && self.shared.borrow().has_ready(ConnectionOwner::Load)) {
                 self.write_messages()?;
@@ -79,6 +105,64 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
                 self.console.warn_of_spinning(world, self.journal)?;
             }
         }
+    }
+
+    /// Tells the event watcher which nodes may go down, and ends a livelock. No fault follows one,
+    /// because a restart would only repeat it.
+    fn follow_faults(&mut self) -> Result<(), RunError> {
+        let (shared, is_healed) = (self.shared.borrow(), self.scheduler.is_healed());
+        let Some(world) = shared.world.world() else { return Ok(()) };
+        self.last_fault = if is_healed { self.last_fault } else { Some(world.now()) };
+        let protected =
+            NodeId::all(self.nodes.nodes()).filter(|node| self.is_in_fixture || !self.scheduler.may_take_down(*node));
+        shared.events.borrow_mut().protected = protected.collect();
+        let Some((node, problem)) = self.livelock.check(world, is_healed) else { return Ok(()) };
+        drop(shared);
+        self.nodes.give_up(node, problem);
+        self.scheduler.cancel(&mut self.nodes, self.journal)
+    }
+
+    /// An error before the load is a failure of the system if a fault has left a node broken.
+    /// Returns the error otherwise: the plan's `init` or setup need not survive a crash.
+    pub(crate) fn blame_fault(&mut self, error: RunError) -> Result<(), RunError> {
+        let (system, site) = (self.nodes.system, self.nodes.site);
+        // An operator would repeat the arguments of a first start that has failed.
+        let starts_anew = |node| {
+            let (mut context, first) =
+                (StartContext::default(), system.node_programs(node, site, &StartContext::default()));
+            context.is_restart = true;
+            first.iter().zip(system.node_programs(node, site, &context)).any(|(a, b)| a.spec.args != b.spec.args)
+        };
+        let is_early = self.last_fault.is_some() && self.shared.borrow().events.borrow().load_start.is_none();
+        let RunError::Unavailable(text) = &error else { return Err(error) };
+        let failed_setup = |node| self.nodes.is_in_setup(node) && self.nodes.unexpected_exit(node).is_some();
+        if !is_early || NodeId::all(system.nodes()).any(|node| starts_anew(node) || failed_setup(node)) {
+            return Err(error);
+        }
+        if let Some(node) = self.late_node.get()
+            && !self.gets_ready_after_faults(node)?
+        {
+            let (name, evidence) = (node.to_string(), plan::secret::redact(text).lines().map(String::from).collect());
+            let text = "has not come up after a fault during its start".into();
+            self.nodes.give_up(node, NodeProblem { node: name, text, evidence, ..NodeProblem::default() });
+        }
+        if self.nodes.problems().iter().all(|problem| problem.survived) {
+            return Err(error);
+        }
+        self.scheduler.cancel(&mut self.nodes, self.journal)?;
+        self.journal.note("there was no load, because a fault before it left a node broken".to_string())
+    }
+
+    /// Gives a node its whole start time again, from the end of the last fault.
+    fn gets_ready_after_faults(&mut self, node: NodeId) -> Result<bool, RunError> {
+        let timeout = self.nodes.system.info().start_timeout;
+        while self.last_fault.is_some_and(|last| self.nodes.now() < last + timeout) {
+            if self.probe(node, None)?.is_ok() {
+                return Ok(true);
+            }
+            self.sleep(timeout / 20)?;
+        }
+        Ok(false)
     }
 
     /// Runs the settle phase. By the wall clock it ends early once all replicas have converged.

@@ -1,33 +1,64 @@
-//! Watches the nodes' syncs, renames, unlinks, sends and log lines. It stops the world at the event
-//! of a fault, and records the distinct events of the load phase: the crash points that a search can
-//! try.
+//! Watches the nodes' changes to files, their sends and their log lines. It stops the world at the
+//! event of a fault, and records the distinct events until the end of the load: the crash points that
+//! a search can try.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 
-use base::NodeId;
+use base::{NodeId, Time};
 use fault::{ArmedTriggers, EventKind, TriggerHit};
 use runner::folder::Folder;
 use serde::{Deserialize, Serialize};
-use tracer::{Breakpoint, World};
+use tracer::{Breakpoint, NodeEvent, ProgramId, World};
 
 /// The file of the run folder that lists its [`CrashPoint`]s.
 pub const FILE: &str = "crash-points.json";
 
 /// The limit of distinct events of each kind, because paths and lines may contain random words.
 const MAX_POINTS_PER_KIND: usize = 500;
+/// How many occurrences of each point are kept.
+const MAX_SAMPLES: u64 = 3;
+/// Computing takes no time, so a program has mostly recovered by this long after its first event.
+const START_TIME: Duration = Duration::from_millis(700);
+/// Stands in a context for the calls before a thread's first.
+const THREAD_START: &str = "start";
 
-/// Events of one kind whose subjects differ only in numbers.
+/// Events of one kind and context whose subjects differ only in numbers.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct CrashPoint {
     /// The kind, as in `faults.at[].after`.
     pub event: String,
     /// The subjects, as in `faults.at[].matching`.
     pub matching: String,
+    /// For a call on a file, the two before it, as in `faults.at[].following`.
+    pub following: Option<String>,
     /// How often it happened, on all nodes together.
     pub count: u64,
+    /// Whether it has happened when its program was no longer starting or recovering.
+    pub is_steady: bool,
+    /// Some of those times, at which `faults.max_down` would have allowed a crash.
+    pub samples: Vec<Occurrence>,
+    /// Whether a fault has begun right before it.
+    pub fault_before: bool,
+    /// Whether a fault has begun right after it.
+    pub fault_after: bool,
+}
+
+/// One time that a crash point was reached. The same run with a fault that has this `node` and
+/// `nth`, and `from_start`, has its fault there.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Occurrence {
+    /// The name of the node.
+    pub node: String,
+    /// Its number among that node's occurrences of the point.
+    pub nth: u64,
+    /// The time since the start of the load; `None` if it was before.
+    pub at_ms: Option<u64>,
 }
 
 #[derive(Default)]
@@ -35,45 +66,95 @@ pub(crate) struct EventWatcher {
     pub(crate) armed: ArmedTriggers,
     /// The hits whose breakpoints the world has not reached yet.
     pub(crate) hits: BTreeMap<u32, TriggerHit>,
-    /// Only the events of the load phase count.
-    pub(crate) in_load_phase: bool,
-    /// The counts, by kind and pattern.
-    points: BTreeMap<EventKind, BTreeMap<String, u64>>,
+    pub(crate) load_start: Option<Time>,
+    /// Events after the load phase do not count.
+    pub(crate) load_is_over: bool,
+    /// The nodes that must not go down now, as by `faults.max_down`.
+    pub(crate) protected: BTreeSet<NodeId>,
+    /// The latest two calls on files of each thread. Equal calls in a row count once.
+    recent_calls: BTreeMap<(ProgramId, i32), [String; 2]>,
+    /// The time of each program's first event.
+    starts: BTreeMap<ProgramId, Time>,
+    /// By kind, then by pattern and context.
+    points: BTreeMap<EventKind, BTreeMap<(String, String), PointCounts>>,
+}
+
+#[derive(Default)]
+struct PointCounts {
+    point: CrashPoint,
+    by_node: BTreeMap<NodeId, u64>,
 }
 
 impl EventWatcher {
     /// Lets the watcher see the events of a world.
     pub(crate) fn attach(watcher: &Rc<RefCell<EventWatcher>>, world: &mut World) {
         let watcher = Rc::clone(watcher);
-        world.observe_events(Box::new(move |node, event, subject| {
-            watcher.borrow_mut().observe(NodeId(node as u16), event, subject)
-        }));
+        world.observe_nodes(Box::new(move |event| watcher.borrow_mut().observe(event)));
     }
 
-    fn observe(&mut self, node: NodeId, event: EventKind, subject: &str) -> Option<(u32, Breakpoint)> {
-        if !self.in_load_phase {
+    fn observe(&mut self, event: &NodeEvent<'_>) -> Option<(u32, Breakpoint)> {
+        if self.load_is_over {
             return None;
         }
-        let subject = plan::secret::redact(subject);
+        let (node, subject) = (NodeId(event.node as u16), plan::secret::redact(event.subject));
         // Keep the number in a receiver's name, which a pattern would generalize.
-        let pattern = if event == EventKind::Send { format!("^{subject}$") } else { fault::pattern_of(&subject) };
-        let points = self.points.entry(event).or_default();
-        if points.len() < MAX_POINTS_PER_KIND || points.contains_key(&pattern) {
-            *points.entry(pattern).or_default() += 1;
-        }
-        let hit = self.armed.observe(node, event, &subject)?;
+        let pattern = if event.kind == EventKind::Send { format!("^{subject}$") } else { fault::pattern_of(&subject) };
+        let context = if event.kind.is_file_call() { self.take_context(event, &pattern) } else { String::new() };
+        let hit = self.armed.observe_in_context(node, event.kind, &subject, &context);
+        self.count(event, (pattern, context), hit.as_ref());
+        let hit = hit?;
         let breakpoint = (hit.id, if hit.before { Breakpoint::Before } else { Breakpoint::After });
         self.hits.insert(hit.id, hit);
         Some(breakpoint)
     }
 
+    /// Returns the context of a call, like `create wal/*.log, append wal/*.log`, and adds the call to it.
+    fn take_context(&mut self, event: &NodeEvent<'_>, pattern: &str) -> String {
+        let recent = self.recent_calls.entry(event.thread).or_insert_with(|| [String::new(), THREAD_START.into()]);
+        let context = if recent[0].is_empty() { recent[1].clone() } else { recent.join(", ") };
+        let path = pattern.trim_start_matches('^').trim_end_matches('$').replace(".*", "*").replace('\\', "");
+        let call = format!("{} {path}", if event.appends { "append" } else { event.kind.name() });
+        if call != recent[1] {
+            recent[0] = std::mem::replace(&mut recent[1], call);
+        }
+        context
+    }
+
+    fn count(&mut self, event: &NodeEvent<'_>, key: (String, String), hit: Option<&TriggerHit>) {
+        let (node, points) = (NodeId(event.node as u16), self.points.entry(event.kind).or_default());
+        if points.len() >= MAX_POINTS_PER_KIND && !points.contains_key(&key) {
+            return;
+        }
+        let PointCounts { point, by_node } = points.entry(key).or_default();
+        let nth = *by_node.entry(node).and_modify(|count| *count += 1).or_insert(1);
+        point.count += 1;
+        let start = *self.starts.entry(event.thread.0).or_insert(event.at);
+        point.is_steady |= self.load_start.is_some() && event.at.since(start) > START_TIME;
+        if self.protected.contains(&node) {
+            return;
+        }
+        point.fault_before |= hit.is_some_and(|hit| hit.before);
+        point.fault_after |= hit.is_some_and(|hit| !hit.before);
+        // Reservoir sampling, with the time as its source of randomness.
+        let slot =
+            if (point.samples.len() as u64) < MAX_SAMPLES { 0 } else { base::mix(event.at.nanos(), 0) % point.count };
+        if slot < MAX_SAMPLES {
+            let at_ms = self.load_start.map(|start| event.at.since(start).as_millis() as u64);
+            point.samples.push(Occurrence { node: node.to_string(), nth, at_ms });
+            if point.samples.len() as u64 > MAX_SAMPLES {
+                point.samples.swap_remove(slot as usize);
+            }
+        }
+    }
+
     pub(crate) fn write(&self, folder: &Folder) -> std::io::Result<()> {
         let mut all = Vec::new();
         for (event, points) in &self.points {
-            all.extend(points.iter().map(|(pattern, &count)| CrashPoint {
+            all.extend(points.iter().map(|((pattern, context), counts)| CrashPoint {
                 event: event.name().into(),
                 matching: pattern.clone(),
-                count,
+                following: event.is_file_call().then(|| context.clone()),
+                ..counts.point.clone()
             }));
         }
         folder.write_json(FILE, &all)

@@ -8,7 +8,7 @@ use runner::{Cluster as _, POLL_INTERVAL};
 use sut::{ReadinessProbe, RunError};
 use tracer::Exit;
 
-use crate::cluster::describe_exit;
+use crate::cluster::{VirtualCluster, describe_exit};
 use crate::determinism;
 use crate::event_loop::VirtualRun;
 use crate::probes::PendingReadiness;
@@ -28,7 +28,7 @@ impl NodeLauncher for VirtualRun<'_, '_> {
     fn start(&mut self, nodes: &[NodeId], deadline: Time) -> Result<(), RunError> {
         nodes.iter().try_for_each(|node| self.nodes.start(*node))?;
         while let Some(&node) = nodes.iter().find(|node| self.nodes.is_in_setup(**node)) {
-            if let Some((_, exit)) = self.nodes.exit(node) {
+            if let Some((_, exit)) = self.nodes.unexpected_exit(node) {
                 let what = format!("was not set up: `setup` ended with {}", describe_exit(exit));
                 return Err(self.start_error(node, &what));
             }
@@ -45,6 +45,7 @@ impl NodeLauncher for VirtualRun<'_, '_> {
     }
 
     fn run_command(&mut self, line: &str, limit: Duration) -> Result<Result<(), String>, RunError> {
+        self.is_in_fixture = true;
         let mut pending = PendingReadiness::new(&self.nodes, NodeId(0), Some(ReadinessProbe::Command(line.into())));
         pending.command_timeout = limit;
         Ok(self.wait_for_probe(pending)?.map_err(|failure| failure.reason))
@@ -52,7 +53,7 @@ impl NodeLauncher for VirtualRun<'_, '_> {
 
     fn exit_error(&mut self, _awaited: NodeId) -> Option<RunError> {
         let (node, (program, exit)) =
-            NodeId::all(self.nodes.nodes()).find_map(|node| Some((node, self.nodes.exit(node)?)))?;
+            NodeId::all(self.nodes.nodes()).find_map(|node| Some((node, self.nodes.unexpected_exit(node)?)))?;
         let subject = program.map(|name| format!("lost its program `{name}`, which ")).unwrap_or_default();
         let background = match exit {
             Exit::Code(0) => {
@@ -65,6 +66,7 @@ impl NodeLauncher for VirtualRun<'_, '_> {
 
     /// The start error, with any likely reason why the program makes no progress in virtual time.
     fn start_error(&self, node: NodeId, what: &str) -> RunError {
+        self.late_node.set(Some(node).filter(|_| what.starts_with(runner::startup::NOT_READY)));
         let host = &self.nodes.shared.borrow().world;
         let spins = host.world().is_some_and(|world| world.stats().forced > 0);
         let cause = determinism::describe(host, self.nodes.nodes());
@@ -80,14 +82,23 @@ impl NodeLauncher for VirtualRun<'_, '_> {
                 self.sleep(STEP)?;
             }
         }
+        self.is_in_fixture = false;
         Ok(())
     }
 }
 
 impl VirtualRun<'_, '_> {
     fn wait_for_probe(&mut self, mut pending: PendingReadiness) -> Result<Result<(), NotReady>, RunError> {
+        self.wait_for(|nodes| pending.poll(nodes))
+    }
+
+    /// Advances time until `poll` has a result.
+    pub(crate) fn wait_for<T>(
+        &mut self,
+        mut poll: impl FnMut(&VirtualCluster<'_>) -> Option<T>,
+    ) -> Result<T, RunError> {
         loop {
-            match pending.poll(&self.nodes) {
+            match poll(&self.nodes) {
                 Some(result) => return Ok(result),
                 None => self.sleep(STEP)?,
             }

@@ -23,6 +23,7 @@ use runner::{Backend, BackendKind, FaultScheduler, Journal, PhaseRunner, RunPlan
 use sut::{Launch, Layout, NodeAddress, PortSpec, RunError, Site, StdioProtocol, System, Transport};
 use tracer::{DiskModel, Program};
 
+use self::activity::Activity;
 use self::cluster::VirtualCluster;
 use self::connections::{ConnectionOwner, SharedState};
 use self::event_loop::VirtualRun;
@@ -31,6 +32,7 @@ use self::stages::VirtualStages;
 use self::stdio::StdioLinks;
 use self::transport::{Dialer, LoadTransport, MakeProgram};
 
+pub mod activity;
 pub mod checkpoints;
 mod cluster;
 mod compat;
@@ -44,6 +46,7 @@ mod event_loop;
 pub mod events;
 mod host;
 mod launcher;
+mod livelock;
 mod network;
 mod pipes;
 mod probes;
@@ -58,6 +61,9 @@ pub const NAME: &str = "virtual";
 /// The testbed on which nodes without sockets run by the wall clock.
 const WALL_CLOCK_TESTBED: &str = "loopback";
 
+/// The kinds of faults that only a mechanism can inject.
+const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::HOLD, &fault::ACTION];
+
 /// The registry entry of `testbed = "virtual"`.
 pub const BACKEND: BackendKind = {
     let about = "any programs, unmodified, in virtual time; every run repeats";
@@ -66,7 +72,7 @@ pub const BACKEND: BackendKind = {
         Box::new(section.map(|table| VirtualSettings::from_plan(&table)).unwrap_or_default())
     });
     (kind.sections, kind.virtual_time, kind.supports_regions) = (&[SECTION], true, true);
-    kind.traces_programs = true;
+    (kind.traces_programs, kind.faults) = (true, MECHANISM_FAULTS);
     (kind.transports, kind.default_for) = (&[Transport::Sockets, Transport::Stdio], Some(Transport::Stdio));
     kind
 };
@@ -108,6 +114,18 @@ const SECTION: Section = Section {
             "whether threads take turns, or the seed chooses after every call which thread continues, which finds races",
         ),
         field(
+            "max_calls",
+            "whole number",
+            "no limit",
+            "more system calls than this, while no fault is in force and no write succeeds, are a livelock and fail the run",
+        ),
+        field(
+            "functions",
+            "`true` or `false`",
+            "`false`",
+            "whether `activity.json` lists the functions that ran during the load",
+        ),
+        field(
             "stop_at",
             "duration",
             "none",
@@ -144,6 +162,8 @@ struct VirtualSettings {
     disk: DiskModel,
     date: Option<SystemTime>,
     stop_at: Option<Duration>,
+    max_calls: Option<u64>,
+    records_functions: bool,
 }
 
 impl VirtualSettings {
@@ -157,6 +177,8 @@ impl VirtualSettings {
             ),
             date: date::read(table),
             stop_at: table.get("stop_at"),
+            max_calls: table.get("max_calls"),
+            records_functions: table.get_or_declared(SECTION.fields, "functions"),
         }
     }
 }
@@ -257,7 +279,7 @@ fn run(
     let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
     let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
     let shared = Rc::new(RefCell::new(shared_state(world, settings, plan, stop)));
-    let outcome = run_phases(plan, stop, journal, &site, &shared, recorder);
+    let outcome = run_phases(settings, plan, stop, journal, &site, &shared, recorder);
     if settings.stop_at.is_some() {
         write_recent_calls(&shared.borrow().world, plan.system.nodes(), journal.folder())?;
     }
@@ -268,6 +290,7 @@ fn run(
         return Ok(());
     }
     shared.borrow().events.borrow().write(journal.folder())?;
+    journal.folder().write_json(Activity::FILE, &shared.borrow().world.world().map(Activity::from_world))?;
     digest::write(journal.folder())
 }
 
@@ -349,6 +372,7 @@ fn world(all: &VirtualSettings, plan: &RunPlan, folder: &Path) -> Result<tracer:
 
 /// Starts the nodes and the load engine, and runs the phases.
 fn run_phases(
+    settings: &VirtualSettings,
     plan: &mut RunPlan,
     stop: &Stop,
     journal: &mut Journal<'_>,
@@ -361,10 +385,13 @@ fn run_phases(
     let options = plan.engine_options(site);
     let (mut phases, system) = PhaseRunner::new(plan);
     let nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
-    let run_state = RefCell::new(VirtualRun::new(nodes, scheduler, journal, stop.clone())?);
+    let run_state = RefCell::new(VirtualRun::new(nodes, scheduler, journal, stop.clone(), settings.max_calls)?);
     let started = run_state.borrow_mut().start_all();
-    if started.is_err() {
-        return started.and(run_state.into_inner().tear_down());
+    if let Err(error) = started {
+        let mut run_state = run_state.into_inner();
+        run_state.blame_fault(error).and(run_state.tear_down())?;
+        run_state.finish();
+        return recorder.finish().map(drop).map_err(|error| RunError::Unavailable(error.to_string()));
     }
     let tls = system.tls().settings(&system.servers(site));
     let dialer = Dialer {
@@ -377,9 +404,10 @@ fn run_phases(
     let transport =
         LoadTransport { run_state: &run_state, dialer, programs, started: BTreeMap::new(), answered: false };
     let engine = Engine::with_transport(transport, options, recorder)?;
+    let (control, records_functions) = (Control::new(), settings.records_functions);
     let mut stages =
-        VirtualStages { engine, control: Control::new(), run_state: &run_state, answered: 0, settling: false };
-    let outcome = phases.run_phases(&mut stages);
+        VirtualStages { engine, control, run_state: &run_state, answered: 0, settling: false, records_functions };
+    let outcome = phases.run_phases(&mut stages).or_else(|error| run_state.borrow_mut().blame_fault(error));
     let answered = stages.answered;
     let finished = stages.finish();
     let mut run_state = run_state.into_inner();

@@ -1,4 +1,4 @@
-//! Sends readiness and leader probes in the virtual world, without blocking the event loop.
+//! Sends probes and other calls to the nodes in the virtual world, without blocking the event loop.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use runner::Cluster as _;
 use runner::startup::NotReady;
-use sut::{Probe, ReadinessProbe};
+use sut::{NodeCall, Probe, ReadinessProbe};
 use tracer::{Exit, Program, ProgramId};
 
 use crate::cluster::{VirtualCluster, describe_exit};
@@ -153,5 +153,82 @@ impl PendingPart {
         let output = runner::folder::log_tail(&program.log, log_start, 8).join("\n");
         let reason = format!("`{}` ended with {how}\n{output}", program.args[1]);
         Some(Err(NotReady::new(reason.trim_end().to_string(), code)))
+    }
+}
+
+/// A [`NodeCall`] that has no result yet. Dropping it ends it.
+pub(crate) enum PendingCall {
+    Request(Box<PendingProbe<NodeCall>>),
+    Command(Box<PipedCommand>),
+    Done(Result<String, String>),
+}
+
+/// A command whose standard output is read.
+pub(crate) struct PipedCommand {
+    part: PendingPart,
+    running: ProgramId,
+    pipe: Connection,
+    output: Vec<u8>,
+}
+
+impl PendingCall {
+    pub(crate) fn new(cluster: &VirtualCluster<'_>, call: NodeCall) -> PendingCall {
+        match call {
+            NodeCall::Request(probe) => PendingCall::Request(Box::new(PendingProbe::new(probe, &cluster.shared))),
+            NodeCall::Command(line) => match PipedCommand::start(cluster, &line) {
+                Ok(command) => PendingCall::Command(Box::new(command)),
+                Err(error) => PendingCall::Done(Err(tracer::setup_hint(&error))),
+            },
+            NodeCall::Done(text) => PendingCall::Done(Ok(text)),
+            _ => PendingCall::Done(Err("this kind of call is not possible in virtual time".into())),
+        }
+    }
+
+    /// The result; `None` while it is pending.
+    pub(crate) fn poll(&mut self, cluster: &VirtualCluster<'_>) -> Option<Result<String, String>> {
+        match self {
+            PendingCall::Request(probe) => {
+                *self =
+                    probe.poll()?.map_or_else(|why| PendingCall::Done(Err(why)), |it| PendingCall::new(cluster, it));
+                self.poll(cluster)
+            }
+            PendingCall::Command(command) => command.poll(cluster),
+            PendingCall::Done(result) => Some(result.clone()),
+        }
+    }
+}
+
+impl PipedCommand {
+    fn start(cluster: &VirtualCluster<'_>, line: &str) -> std::io::Result<PipedCommand> {
+        // The pipe is its standard input too.
+        let arguments = vec!["-c".into(), format!("exec </dev/null; {line}")];
+        let program = cluster.helper_program("/bin/sh".into(), arguments, "calls.log");
+        let (log_start, deadline) =
+            (program.log.metadata().map_or(0, |log| log.len()), cluster.now() + NodeCall::TIMEOUT);
+        let world = &mut cluster.shared.borrow_mut().world;
+        let (running, id) = world.start_piped(world.client_node(), &program)?;
+        let part = PendingPart::Command { program, running, log_start, deadline };
+        Ok(PipedCommand { part, running, pipe: Connection::plain(id, &cluster.shared), output: Vec::new() })
+    }
+
+    fn poll(&mut self, cluster: &VirtualCluster<'_>) -> Option<Result<String, String>> {
+        let mut buffer = [0; 16 << 10];
+        let is_open = loop {
+            match self.pipe.receive(&mut buffer) {
+                Ok(Some(length @ 1..)) => self.output.extend_from_slice(&buffer[..length]),
+                end => break matches!(end, Ok(None)),
+            }
+        };
+        match self.part.poll(cluster) {
+            Some(Err(failure)) => Some(Err(failure.reason)),
+            Some(Ok(())) if !is_open => Some(NodeCall::text(&self.output)),
+            _ => (self.output.len() > NodeCall::MAX_OUTPUT_BYTES).then(|| NodeCall::text(&self.output)),
+        }
+    }
+}
+
+impl Drop for PipedCommand {
+    fn drop(&mut self) {
+        self.pipe.shared.borrow_mut().world.kill(self.running);
     }
 }

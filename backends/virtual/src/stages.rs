@@ -4,14 +4,15 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use base::Time;
 use base::io_error::explain;
+use base::{NodeId, Time};
 use history::{Answer, Phase, Recorder};
 use load::{Control, Engine, Stage};
 use runner::{Cluster as _, EndRecord, POLL_INTERVAL, Stages};
 use sut::RunError;
 
 use crate::event_loop::VirtualRun;
+use crate::probes::PendingCall;
 use crate::transport::LoadTransport;
 
 /// The load engine and the run that it drives.
@@ -23,6 +24,7 @@ pub(crate) struct VirtualStages<'s, 'a, 'j> {
     pub(crate) answered: u64,
     /// Whether the phase is the one between the load and the final reads.
     pub(crate) settling: bool,
+    pub(crate) records_functions: bool,
 }
 
 impl VirtualStages<'_, '_, '_> {
@@ -37,7 +39,11 @@ impl Stages for VirtualStages<'_, '_, '_> {
     fn enter(&mut self, phase: &'static str) -> Result<(), RunError> {
         self.settling = phase == "settle";
         let run_state = &mut *self.run_state.borrow_mut();
-        run_state.nodes.shared.borrow().events.borrow_mut().in_load_phase = false;
+        if self.settling {
+            let shared = &mut *run_state.nodes.shared.borrow_mut();
+            shared.events.borrow_mut().load_is_over = true;
+            shared.world.world_mut().into_iter().for_each(|world| world.record_functions(false));
+        }
         run_state.journal.set_now(run_state.nodes.now());
         run_state.journal.phase(phase)
     }
@@ -46,7 +52,10 @@ impl Stages for VirtualStages<'_, '_, '_> {
         let run_state = &mut *self.run_state.borrow_mut();
         let now = run_state.nodes.now();
         run_state.scheduler.begin(now);
-        run_state.nodes.shared.borrow().events.borrow_mut().in_load_phase = true;
+        run_state.nodes.shared.borrow().events.borrow_mut().load_start = Some(now);
+        if let Some(world) = run_state.nodes.shared.borrow_mut().world.world_mut() {
+            world.record_functions(self.records_functions);
+        }
         run_state.journal.set_now(now);
         run_state.journal.load_began(now)
     }
@@ -100,6 +109,13 @@ impl Stages for VirtualStages<'_, '_, '_> {
         let run_state = &mut *self.run_state.borrow_mut();
         let end = run_state.nodes.now() + span;
         if self.settling { run_state.settle(end) } else { run_state.advance(end, false) }
+    }
+
+    fn read_replica(&mut self, node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        let run_state = &mut *self.run_state.borrow_mut();
+        let Some(call) = run_state.nodes.system.read_replica(node, run_state.nodes.site) else { return Ok(None) };
+        let mut call = PendingCall::new(&run_state.nodes, call);
+        run_state.wait_for(|nodes| call.poll(nodes)).map(Some)
     }
 
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {

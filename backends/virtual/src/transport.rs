@@ -106,6 +106,10 @@ impl Transport for LoadTransport<'_, '_, '_> {
         self.answered = true;
     }
 
+    fn completed(&mut self, function: history::Function, is_answered: bool) {
+        self.run_state.borrow_mut().livelock.operation_completed(function, is_answered);
+    }
+
     fn failure(&self) -> Option<String> {
         let shared = self.dialer.shared.borrow();
         let exit = self.started.values().find_map(|running| shared.world.exit(*running)).filter(|_| !self.answered)?;

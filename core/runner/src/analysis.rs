@@ -138,7 +138,10 @@ impl StoredRun {
             false => History::default(),
         };
         let faults = folder.read_lines("faults.jsonl").into_iter();
-        let (dropped, faults): (Vec<_>, _) = faults.partition(|fault| plan.fault_policy.optional && was_idle(fault));
+        let is_optional = |fault: &FaultRecord| {
+            plan.fault_policy.optional || plan.faults.iter().any(|it| it.id == fault.id && it.spec().optional)
+        };
+        let (dropped, faults): (Vec<_>, _) = faults.partition(|fault| was_idle(fault) && is_optional(fault));
         let admin = folder.read_lines("admin.jsonl");
         let metrics = folder.read_json("metrics.json");
         let end = folder.read_json(end_record::FILE);

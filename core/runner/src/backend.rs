@@ -66,6 +66,16 @@ impl FaultEvidence {
         FaultEvidence::new(count > 0, format!("{node}: {calls} failed with an I/O error"))
     }
 
+    /// The evidence of an operator's action, from its result.
+    pub fn action(node: NodeId, name: &str, result: Result<String, String>) -> FaultEvidence {
+        match result {
+            Ok(_) => FaultEvidence::new(true, format!("{node} has carried out `{name}`")),
+            Err(why) => {
+                FaultEvidence::new(false, format!("`{name}` failed on {node}: {}", crate::oracles::excerpt(&why)))
+            }
+        }
+    }
+
     /// The evidence of a kill that finds one of a node's programs dead. The restart must not hide
     /// that.
     pub fn program_had_ended(node: NodeId, program: &str, exit: &str) -> FaultEvidence {
@@ -89,6 +99,11 @@ impl ResolvedFault {
     /// The nodes that it names without acting on them, which `Resume` stands for.
     pub fn named(&self) -> Vec<NodeId> {
         self.nodes(|action| matches!(action, FaultAction::Resume(_)))
+    }
+
+    /// The name of its action, if it is an operator's action that the system has.
+    pub fn operator_action(&self, system: &sut::System) -> Option<String> {
+        self.spec.effect.mechanism()?.downcast_ref::<fault::OperatorAction>()?.choose(system.actions(), self.id)
     }
 
     /// The nodes whose disks it fails.
@@ -264,6 +279,11 @@ pub trait Stages {
 
     /// Lets time pass without load.
     fn idle(&mut self, span: Duration) -> Result<(), RunError>;
+
+    /// Makes the call that lists a node's own copy of the data. `None` if the node is no replica.
+    fn read_replica(&mut self, _node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        Ok(None)
+    }
 
     /// Stores the outcome of the final reads and the probes.
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError>;

@@ -19,6 +19,21 @@ pub struct EndRecord {
     pub ended_ns: u64,
     /// The last lines of each node's log before it was stopped, if something failed.
     pub logs: Vec<(String, Vec<String>)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replicas: Option<ReplicasRecord>,
+}
+
+/// The comparison of the nodes' own copies.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ReplicasRecord {
+    /// How many keys there are, and how many of them were never the same on all nodes.
+    pub keys: u64,
+    pub differing: u64,
+    /// Some of those, each with its values and their nodes.
+    pub examples: Vec<String>,
+    /// Why a copy could not be read in the last round.
+    pub error: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -5,6 +5,7 @@
 //!
 //! - [`recovery`]: the system accepts writes and answers reads at the end;
 //! - [`final_reads`]: acknowledged writes were looked for;
+//! - [`replicas`]: the nodes' own copies have converged;
 //! - [`failover`]: another node took over wherever the plan says so;
 //! - [`answers`]: every answer had the shape that its operation expects;
 //! - [`steps`]: every step of every scenario succeeded.
@@ -27,6 +28,7 @@ mod failover;
 mod final_reads;
 pub mod load;
 mod recovery;
+mod replicas;
 mod steps;
 
 /// The parts of a finished run that evidence is drawn from.
@@ -54,7 +56,7 @@ impl Evidence {
     /// Applies every rule.
     pub(crate) fn collect(run: &EvidenceSource<'_>) -> Evidence {
         let mut evidence = Evidence::default();
-        for rule in [recovery::check, final_reads::check, failover::check, steps::check, load::check] {
+        for rule in [recovery::check, final_reads::check, replicas::check, failover::check, steps::check, load::check] {
             rule(run, &mut evidence);
         }
         evidence

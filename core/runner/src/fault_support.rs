@@ -50,10 +50,11 @@ pub fn leave_out(
             None => plan.faults.push(injection),
         }
     }
-    if plan.strict && !left_out.is_empty() {
+    if (plan.strict || plan.fault_policy.required) && !left_out.is_empty() {
         let why = report::skipped::refusal_reasons(&left_out).join("\n");
+        let option = if plan.fault_policy.required { "faults.required" } else { "--strict" };
         return Err(RunError::Unavailable(format!(
-            "{why}\nnothing was started; without `--strict` the plan runs without"
+            "{why}\nnothing was started; without `{option}` the plan runs without"
         )));
     }
     Ok(left_out)
@@ -64,17 +65,24 @@ fn unsupported_by_plan(injection: &Injection, plan: &RunPlan) -> Option<Unsuppor
     if effect.mechanism().is_some() && plan.mechanisms.iter().all(|supported| supported.name != kind.name) {
         return Some(Unsupported::new("this testbed has no mechanism for it", "choose another `testbed`"));
     }
+    if kind.name == fault::ACTION.name && plan.system.actions().is_empty() {
+        return Some(Unsupported::new(
+            "the system has no actions",
+            "let the run start the nodes, and write `system.actions`",
+        ));
+    }
     let hint = "take the fault out, or choose one of them (`assize list systems`)";
     let is_unsupported = !effect.lies().is_empty() && !plan.system.info().supports_byzantine;
     is_unsupported.then(|| Unsupported::new("only the reference protocols can be made Byzantine", hint))
 }
 
 fn unsupported_event(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
-    let event = injection.spec().trigger?.event;
+    let fault::Trigger { event, from_start, .. } = injection.spec().trigger?;
     let starts_processes = matches!(plan.system.info().launch, sut::Launch::Processes { .. });
     let has_live_logs = starts_processes && !plan.has_remote_nodes && !plan.virtual_time;
     let reason = match event {
         _ if plan.traces_programs => return None,
+        _ if from_start => "events before the load are seen only in virtual time",
         EventKind::Log if !has_live_logs => "the logs of these nodes cannot be read while they run",
         _ if event.is_system_call() => "system calls are seen only in virtual time",
         _ => return None,

@@ -35,8 +35,10 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Applies the faults and admin operations of a plan to a [`Cluster`].
 pub struct FaultScheduler {
-    /// The start of the load phase, to which all scheduled times are relative.
+    /// The start of the load phase, to which the plan's times are relative.
     start: Option<Time>,
+    /// The faults that wait for that start.
+    planned: Vec<Injection>,
     next_poll: Time,
     transitions: VecDeque<FaultTransition>,
     events: EventFaults,
@@ -60,7 +62,7 @@ pub struct FaultScheduler {
 /// The start or end of a fault.
 #[derive(Clone, Debug)]
 struct FaultTransition {
-    /// The offset from the start of the load phase.
+    /// The time since the start of the run. So is the `at` of the injection.
     at: Duration,
     begins: bool,
     injection: Injection,
@@ -85,12 +87,15 @@ struct ActiveFault {
 }
 
 impl FaultScheduler {
-    /// Nothing happens before [`begin`](FaultScheduler::begin).
+    /// Before [`begin`](FaultScheduler::begin), only faults that wait from the start can happen.
     pub fn new(faults: &[Injection], admin: &[AdminStep]) -> FaultScheduler {
+        let (early, planned): (Vec<_>, _) =
+            faults.iter().cloned().partition(|it| it.spec().trigger.is_some_and(|trigger| trigger.from_start));
         FaultScheduler {
             start: None,
             next_poll: Time::ZERO,
-            transitions: transitions(faults).into(),
+            planned,
+            transitions: early.into_iter().map(FaultTransition::beginning).collect(),
             events: EventFaults::default(),
             down_limit: DownLimit::default(),
             in_force: ActiveFaults::default(),
@@ -116,6 +121,21 @@ impl FaultScheduler {
     /// Starts the schedule at the start of the load phase.
     pub fn begin(&mut self, start: Time) {
         self.start = Some(start);
+        for mut injection in std::mem::take(&mut self.planned) {
+            injection.at = injection.at.saturating_add(start.since(Time::ZERO));
+            self.schedule(FaultTransition::beginning(injection));
+        }
+        self.events.waiting().into_iter().for_each(|injection| self.schedule_deadline(injection));
+    }
+
+    /// Whether no fault is in force.
+    pub fn is_healed(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Whether `faults.max_down` lets this node go down now.
+    pub fn may_take_down(&self, node: NodeId) -> bool {
+        !self.down_limit.is_exceeded_by(self.down_nodes().into_iter().chain([node]).collect())
     }
 
     /// The latest time at which [`run_due`](Self::run_due) must be called again.
@@ -126,7 +146,7 @@ impl FaultScheduler {
     /// Whether the schedule is complete and every fault is healed.
     pub fn is_over(&self) -> bool {
         let is_healed = self.transitions.is_empty() && self.open.is_empty() && self.restarting.is_empty();
-        is_healed && self.admin.is_empty() && self.pending_admin.is_none()
+        is_healed && self.planned.is_empty() && self.admin.is_empty() && self.pending_admin.is_none()
     }
 
     /// Performs everything that is due.
@@ -156,7 +176,7 @@ impl FaultScheduler {
         }
         while let Some((mut injection, hit)) = self.events.take_due(cluster) {
             self.transitions.retain(|deadline| deadline.injection.id != injection.id);
-            injection.at = now.since(self.start.unwrap_or_default());
+            injection.at = now.since(Time::ZERO);
             self.begin_fault(injection, Some(hit), cluster, journal)?;
         }
         while self.next_transition() <= now {
@@ -175,10 +195,12 @@ impl FaultScheduler {
     /// # Errors
     /// If the journal cannot be written.
     pub fn cancel(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        self.planned.clear();
         self.transitions.clear();
         self.admin.clear();
         self.pending_admin = None;
-        let active_ids: Vec<u32> = self.open.keys().copied().chain(self.events.waiting()).collect();
+        let active_ids: Vec<u32> =
+            self.open.keys().copied().chain(self.events.waiting().iter().map(|it| it.id)).collect();
         active_ids.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))
     }
 
@@ -195,14 +217,22 @@ impl FaultScheduler {
 
     /// When the next fault begins or ends.
     pub fn next_transition(&self) -> Time {
-        self.start.zip(self.transitions.front()).map_or(Time::MAX, |(start, transition)| start + transition.at)
+        self.transitions.front().map_or(Time::MAX, |transition| Time::ZERO + transition.at)
     }
 
     /// Arms a fault's trigger. If the event does not occur in time, the fault is recorded as
     /// missed.
     fn arm(&mut self, injection: Injection, trigger: Trigger, cluster: &mut dyn Cluster, journal: &Journal<'_>) {
-        self.schedule(FaultTransition { at: trigger.until, begins: false, injection: injection.clone(), hit: None });
+        self.schedule_deadline(injection.clone());
         self.events.arm(injection, trigger, cluster, journal.folder());
+    }
+
+    /// Schedules the end of a fault's wait for its event, once the start of the load is known.
+    fn schedule_deadline(&mut self, injection: Injection) {
+        if let Some((start, trigger)) = self.start.zip(injection.spec().trigger) {
+            let at = trigger.until.saturating_add(start.since(Time::ZERO));
+            self.schedule(FaultTransition { at, begins: false, injection, hit: None });
+        }
     }
 
     fn begin_fault(
@@ -212,15 +242,15 @@ impl FaultScheduler {
         cluster: &mut dyn Cluster,
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
-        let (now, start) = (cluster.now(), self.start.unwrap_or_default());
+        let (now, elapsed) = (cluster.now(), cluster.now().since(Time::ZERO));
         let (leader, trigger) = (cluster.leader(), injection.spec().trigger);
         if let Some(hit) = hit.as_ref().filter(|_| trigger.as_ref().is_some_and(|it| it.targets_event_node)) {
             injection.set_target(FaultTarget::Node(hit.node));
         }
         let awaits_leader =
             injection.spec().target == FaultTarget::Leader && leader.is_none() && cluster.expects_leader();
-        if !self.healing.is_empty() || (awaits_leader && now < start + injection.at + LEADER_TIMEOUT) {
-            self.schedule(FaultTransition { at: now.since(start) + POLL_INTERVAL, begins: true, injection, hit });
+        if !self.healing.is_empty() || (awaits_leader && elapsed < injection.at.saturating_add(LEADER_TIMEOUT)) {
+            self.schedule(FaultTransition { at: elapsed + POLL_INTERVAL, begins: true, injection, hit });
             return Ok(());
         }
         if matches!(injection.spec().target, FaultTarget::Leader | FaultTarget::Follower) && leader.is_none() {
@@ -239,7 +269,7 @@ impl FaultScheduler {
             return Ok(());
         }
         // A fault that begins late still lasts its whole time.
-        let began = if now.since(start) > injection.at + POLL_INTERVAL / 2 { now.since(start) } else { injection.at };
+        let began = if elapsed > injection.at + POLL_INTERVAL / 2 { elapsed } else { injection.at };
         let end = began.saturating_add(injection.lasts);
         self.schedule(FaultTransition { at: end, begins: false, injection: injection.clone(), hit: None });
         let mut active = self.inject(&injection, actions, cluster);
@@ -297,13 +327,14 @@ impl FaultScheduler {
         }
     }
 
-    /// A rolling restart waits for a node that another fault has killed or paused, and ends as soon
-    /// as it is done.
+    /// A rolling restart waits for a node that another fault has killed or paused, and for
+    /// `faults.max_down`. It ends as soon as it is done.
     fn advance_restarts(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
         let (down, mut done) = (self.down_nodes(), Vec::new());
         for (id, restart) in self.open.iter_mut().filter_map(|(id, open)| Some((*id, open.restart.as_mut()?))) {
             match restart.current() {
                 Some(node) if down.contains(&node) => {}
+                Some(node) if restart.is_waiting() && self.down_limit.is_exceeded_by(&down | &[node].into()) => {}
                 Some(_) => restart.advance(cluster),
                 None => done.push(id),
             }
@@ -338,7 +369,14 @@ impl FaultScheduler {
             entry.remove();
         let mut observed = [end_evidence, healed].concat();
         match restart {
-            Some(restart) => observed.extend(restart.finish(cluster)),
+            Some(restart) => {
+                self.down_limit
+                    .restarted(Vec::from_iter(restart.current().filter(|_| !restart.is_waiting())), cluster.now());
+                if fault.spec.optional && !restart.has_begun() {
+                    record.nodes.clear();
+                }
+                observed.extend(restart.finish(cluster, fault.spec.optional));
+            }
             None => self.down_limit.restarted(fault.killed(), cluster.now()),
         }
         let actions = fault.actions;
@@ -382,23 +420,15 @@ impl FaultScheduler {
 }
 
 impl FaultTransition {
+    /// The start of a fault. Its end is scheduled when it starts.
+    fn beginning(injection: Injection) -> FaultTransition {
+        FaultTransition { at: injection.at, begins: true, injection, hit: None }
+    }
+
     /// At the same instant, ends come before beginnings.
     fn order(&self) -> (Duration, bool, u32) {
         (self.at, self.begins, self.injection.id)
     }
-}
-
-/// The starts of the faults, in order of time. The end of each is scheduled when it starts.
-fn transitions(schedule: &[Injection]) -> Vec<FaultTransition> {
-    let beginning = |injection: &Injection| FaultTransition {
-        at: injection.at,
-        begins: true,
-        injection: injection.clone(),
-        hit: None,
-    };
-    let mut transitions: Vec<FaultTransition> = schedule.iter().map(beginning).collect();
-    transitions.sort_by_key(FaultTransition::order);
-    transitions
 }
 
 /// The record of a fault that begins now.

@@ -84,7 +84,7 @@ fn add(findings: &mut OracleFindings, OracleResult { name, failures, undecided }
 }
 
 /// The start of a text from a node, without secrets and control characters.
-fn excerpt(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     const MAX_CHARACTERS: usize = 600;
     plan::secret::redact(text).chars().take(MAX_CHARACTERS).map(base::escape::printable).collect()
 }

@@ -1,5 +1,5 @@
 //! The phases of a run, which are the same on every backend: warm-up, load with faults, heal,
-//! settle, final reads and recovery probes.
+//! settle, final reads, recovery probes and the comparison of replicas.
 
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use crate::final_reads::{FinalReads, RETRY_PAUSE, describe_error};
 use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
 use crate::tap::Tap;
 
+mod replicas;
 mod setup;
 mod trial;
 
@@ -154,7 +155,7 @@ impl<'a> PhaseRunner<'a> {
         stages.run(Stage { phase, work, drain }).map(drop)
     }
 
-    /// The final reads, then the probes.
+    /// The final reads, then the probes. If the system works, its replicas are compared.
     fn run_final_phase(&mut self, stages: &mut dyn Stages) -> Result<EndRecord, RunError> {
         let mut reads = FinalReads::after_load(&*self.generator, self.system, stages.next_index());
         self.read_all(&mut reads, Phase::Final, stages)?;
@@ -170,6 +171,9 @@ impl<'a> PhaseRunner<'a> {
             }
         }
         record.ended_ns = stages.now().nanos();
+        if record.final_reads.unanswered == 0 && record.probes.iter().all(|probe| probe.succeeded) {
+            record.replicas = replicas::compare(self.system.nodes(), self.recovery, stages)?;
+        }
         Ok(record)
     }
 

@@ -99,6 +99,8 @@ pub struct RunPlan {
 pub struct FaultPolicy {
     /// Whether a fault without effect is dropped, instead of making the run `unknown`.
     pub optional: bool,
+    /// Whether a fault that the backend cannot inject is an error.
+    pub(crate) required: bool,
     /// How many nodes may be killed, paused or not yet ready again at once.
     pub max_down: Option<usize>,
     /// Whether drawn faults may leave no majority alive.
@@ -110,6 +112,7 @@ impl FaultPolicy {
         let is_set = |key| faults.get(key).unwrap_or(false);
         FaultPolicy {
             optional: is_set("optional"),
+            required: is_set("required"),
             max_down: faults.get("max_down"),
             beyond_quorum: is_set("beyond_quorum"),
         }

@@ -488,14 +488,21 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
     }
 }
 
-/// Reports unknown placeholders in the commands of faults, and the upgrade of a system without a
-/// binary.
+/// Reports unknown placeholders in the commands of faults, unknown actions, and the upgrade of a
+/// system without a binary.
 fn check_faults(section: &Table<'_>, system: &System, faults: &[Injection]) {
     for fault in fault::CommandFault::all_from_plan(section) {
         for (key, template) in [("inject", &fault.inject), ("heal", &fault.heal), ("prove", &fault.prove)] {
             if let Err(error) = sut::NodeTemplates::check(template, system.info(), base::NodeId(0)) {
                 section.section("commands").section(&fault.name).error(key, error.message, error.help);
             }
+        }
+    }
+    let actions = system.actions();
+    for spec in faults.iter().map(Injection::spec).filter(|_| !actions.is_empty()) {
+        let action = spec.effect.mechanism().and_then(|it| it.downcast_ref::<fault::OperatorAction>());
+        if let Some(name) = action.and_then(|action| action.name.as_ref()).filter(|name| !actions.contains(name)) {
+            section.error("", format!("the system has no action `{name}`"), format!("known: {}", actions.join(", ")));
         }
     }
     if crate::fault_support::upgrade_binaries(faults).next().is_some() && !system.info().supports_upgrade {

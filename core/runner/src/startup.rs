@@ -17,6 +17,9 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The exit code with which the clients' setup command wants to be retried (`EX_TEMPFAIL`).
 const TRY_AGAIN: i32 = 75;
 
+/// What [`NodeLauncher::start_error`] is told first about a node that never gets ready.
+pub const NOT_READY: &str = "did not come up in time";
+
 /// The backend operations that [`start_cluster`] needs.
 pub trait NodeLauncher {
     /// The run's clock.
@@ -99,7 +102,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
     if let Some(command) = &init {
         for &node in &nodes[..info.serving_nodes()] {
             let port = || Probe::open_port(site.address(node, CLIENT_PORT), Duration::from_secs(1));
-            startup.wait(node, &|| Some(ReadinessProbe::Request(port())), "did not come up in time", &|_| true)?;
+            startup.wait(node, &|| Some(ReadinessProbe::Request(port())), NOT_READY, &|_| true)?;
         }
         // The shell's codes for a program that is missing or not executable.
         startup.run(command, "`system.init`", &|code| !matches!(code, 126 | 127))?;
@@ -123,7 +126,7 @@ struct Startup<'a> {
 
 impl Startup<'_> {
     fn wait_ready(&mut self, node: NodeId) -> Result<(), RunError> {
-        self.wait(node, &|| None, "did not come up in time", &|_| true)
+        self.wait(node, &|| None, NOT_READY, &|_| true)
     }
 
     /// Runs a command until it succeeds.

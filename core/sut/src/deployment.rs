@@ -10,6 +10,7 @@ use std::time::Duration;
 use base::{ByzantineModes, NodeId, Seed};
 
 use crate::layout::{Layout, PortSpec};
+use crate::node_call::NodeCall;
 use crate::node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
 use crate::probe::{LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe};
 
@@ -112,6 +113,11 @@ pub trait Deployment: Send + Sync {
         None
     }
 
+    /// Its operators' actions and how to read its replicas, if it has either.
+    fn as_administered(&self) -> Option<&dyn Administration> {
+        None
+    }
+
     /// The system as state machines, for a backend that runs no programs. The deployment and that
     /// backend agree on the type.
     fn state_machines(&self) -> Option<&dyn Any> {
@@ -162,6 +168,19 @@ pub trait Instrumentation {
     fn byzantine_switch(&self, _node: NodeId, _site: &Site, _modes: ByzantineModes) -> Option<Probe<()>> {
         None
     }
+}
+
+/// The capability of a [`Deployment`] whose nodes take calls beside the load.
+pub trait Administration {
+    /// The names of what an operator may do to a running node without harming its data.
+    fn actions(&self) -> Vec<String>;
+
+    /// The call that carries out an action on a node; `None` if that node has no such action.
+    fn action(&self, name: &str, node: NodeId, site: &Site) -> Option<NodeCall>;
+
+    /// The call that lists a node's own copy of the data, with a key and its value on each line.
+    /// `None` if the node is no replica.
+    fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall>;
 }
 
 /// The properties of a deployment that do not depend on the backend.

@@ -6,7 +6,8 @@
 //! - its [`Driver`]: how operations are sent to it.
 //!
 //! Each has a few required methods. Optional capabilities are separate traits:
-//! [`Lifecycle`], [`Instrumentation`], [`ClientTls`], [`ClientPrograms`] and [`StdioProtocol`].
+//! [`Lifecycle`], [`Instrumentation`], [`Administration`], [`ClientTls`], [`ClientPrograms`] and
+//! [`StdioProtocol`].
 //!
 //! Both return descriptions (command lines, [`Probe`]s, sans-IO clients) that a backend executes
 //! with its own processes, sockets and clock. Nodes without sockets also bring a [`MessageRouter`].
@@ -24,6 +25,7 @@ mod further_host;
 mod layout;
 mod links;
 pub mod log_scan;
+mod node_call;
 mod node_start;
 mod probe;
 pub mod proto_files;
@@ -36,8 +38,8 @@ mod template;
 pub mod tls;
 
 pub use deployment::{
-    CLIENT_PORT, Deployment, DeploymentInfo, Instrumentation, Launch, Lifecycle, MissingDependency, Role, Site,
-    find_program,
+    Administration, CLIENT_PORT, Deployment, DeploymentInfo, Instrumentation, Launch, Lifecycle, MissingDependency,
+    Role, Site, find_program,
 };
 pub use driver::{
     ClientCertificate, ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, Servers, TlsSettings,
@@ -48,6 +50,7 @@ pub use fixture::Fixture;
 pub use further_host::FurtherHost;
 pub use layout::{Layout, NodeAddress, PortSpec};
 pub use links::LinkCounters;
+pub use node_call::NodeCall;
 pub use node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
 pub use probe::{
     LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe, run_command, run_command_in,

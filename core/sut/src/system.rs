@@ -13,6 +13,7 @@ use crate::deployment::{Deployment, DeploymentInfo, Instrumentation, Lifecycle, 
 use crate::driver::{ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, Servers};
 use crate::fixture::Fixture;
 use crate::further_host::FurtherHost;
+use crate::node_call::NodeCall;
 use crate::node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
 
 /// A system under test.
@@ -53,6 +54,25 @@ impl System {
     /// The test counters and switches of its nodes.
     pub fn instrumentation(&self) -> &dyn Instrumentation {
         self.deployment.as_instrumented().unwrap_or(&self.deployment)
+    }
+
+    /// The names of what an operator may do to its nodes.
+    pub fn actions(&self) -> Vec<String> {
+        self.deployment.as_administered().map(|nodes| nodes.actions()).unwrap_or_default()
+    }
+
+    /// The call that carries out an action on a node.
+    ///
+    /// # Errors
+    /// If that node has no such action.
+    pub fn action(&self, name: &str, node: NodeId, site: &Site) -> Result<NodeCall, String> {
+        let call = self.deployment.as_administered().and_then(|nodes| nodes.action(name, node, site));
+        call.ok_or_else(|| "it cannot be sent to this node".into())
+    }
+
+    /// The call that lists a node's own copy of the data; `None` if the node is no replica.
+    pub fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.deployment.as_administered()?.read_replica(node, site)
     }
 
     /// How its clients use TLS.

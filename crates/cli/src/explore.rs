@@ -16,8 +16,8 @@ use crate::status_line::StatusLine;
 use crate::trial::printable;
 
 pub const HELP: &str = "\
-The plan needs no fault schedule. Each seed draws its own faults, latencies, client timeouts and workload, and crashes \
-nodes at the system calls and log lines that earlier runs have shown. The section `[explore]` says which faults the \
+The plan needs no fault schedule. Each seed draws its own faults, latencies, client timeouts and workload. Other runs \
+repeat an earlier one, and crash a node at one of its system calls or log lines. The section `[explore]` says which faults the \
 system should survive, and which of its settings may vary. Failures are grouped, minimised and saved as plain plans.
 
 The exit code is 1 if a run has failed, 0 if most runs have passed, and 2 otherwise.
@@ -57,6 +57,9 @@ pub struct ExploreOptions {
     /// without crash points, and failures may not repeat
     #[arg(long)]
     real_time: bool,
+    /// Spread the runs over the executors of this Spark master, like `local[4]` or `spark://host:7077`
+    #[arg(long, value_name = "MASTER", conflicts_with = "real_time")]
+    spark: Option<String>,
     /// Override a setting of the plan, like `phases.load=15s`; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<Setting>,
@@ -75,6 +78,7 @@ pub fn command(options: ExploreOptions) -> CliResult {
     (search.time, search.minimize_time, search.run_timeout) = (options.time, options.minimize_for, options.run_timeout);
     (search.max_runs, search.until_invalid) = (options.times.unwrap_or(u64::MAX), options.until_invalid);
     (search.resume, search.real_time) = (options.resume, options.real_time);
+    search.spark_command = options.spark.as_deref().map(crate::python::explore).transpose()?;
     let (stop, start, mut line) = (stop_on_signals()?, Instant::now(), StatusLine::new());
     let summary = search.run(&stop, &mut |event| {
         if !options.json {
@@ -123,7 +127,7 @@ fn print_summary(summary: &ExploreSummary) {
     summary.details().iter().for_each(|line| println!("  {}", printable(line)));
     for failure in &summary.failures {
         println!("\n{} ({} of the runs)", printable(&failure.symptom), failure.runs);
-        failure.cause().iter().for_each(|line| println!("  {}", printable(line)));
+        failure.evidence.iter().chain(&failure.cause()).for_each(|line| println!("  {}", printable(line)));
         println!("  repeat it: assize run {}", shell_word(&failure.plan));
     }
     println!("\nreport  {}/report.html", summary.folder);

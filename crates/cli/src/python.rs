@@ -65,6 +65,11 @@ pub fn run(master: &str, plan: &str, options: &RunOptions) -> CliResult {
     hand_over("--spark", "run", arguments)
 }
 
+/// The command that runs the cases of `assize explore --spark`. The search stays in this process.
+pub fn explore(master: &str) -> CliResult<Vec<OsString>> {
+    package_command("--spark", "explore", &json!({ "master": master }))
+}
+
 /// `assize export --format parquet`.
 pub fn export(path: &Path) -> CliResult {
     hand_over("--format parquet", "export", json!({ "path": text(path)? }))
@@ -80,14 +85,16 @@ fn text(path: &Path) -> CliResult<&str> {
 
 /// Returns only if the package cannot be started.
 fn hand_over(option: &str, command: &str, arguments: Value) -> CliResult {
+    let words = package_command(option, command, &arguments)?;
+    let error = Command::new(&words[0]).args(&words[1..]).exec();
+    Err(Exit::Unavailable.error(base::io_error::at(Path::new(&words[0]), error)))
+}
+
+/// The program and the arguments of a command of the package. `-P` imports nothing from the current
+/// folder.
+fn package_command(option: &str, command: &str, arguments: &Value) -> CliResult<Vec<OsString>> {
     let program = std::env::var_os(PYTHON).unwrap_or_else(|| OsString::from("python3"));
-    let python = || {
-        let mut python = Command::new(&program);
-        // `-P`: import nothing from the current folder.
-        python.arg("-P");
-        python
-    };
-    let found = python().args(["-c", "import assize._native"]).stdin(Stdio::null()).output();
+    let found = Command::new(&program).args(["-P", "-c", "import assize._native"]).stdin(Stdio::null()).output();
     if !found.is_ok_and(|found| found.status.success()) {
         return Err(Exit::Unavailable.error(format!(
             "`{option}` needs the Python package `assize`, which `{}` cannot import\n\
@@ -96,6 +103,6 @@ fn hand_over(option: &str, command: &str, arguments: Value) -> CliResult {
             program.display()
         )));
     }
-    let error = python().args(["-m", "assize._commands", command, &arguments.to_string()]).exec();
-    Err(Exit::Unavailable.error(base::io_error::at(Path::new(&program), error)))
+    let arguments = ["-P", "-m", "assize._commands", command, &arguments.to_string()].map(OsString::from);
+    Ok([program].into_iter().chain(arguments).collect())
 }

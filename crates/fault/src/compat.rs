@@ -193,7 +193,10 @@ impl From<&Fault> for FaultSpec {
         match fault.action.carried_spec().cloned() {
             Some(spec) if Selector::nearest(&spec.target) == fault.target => FaultSpec { kind, ..spec },
             Some(spec) => FaultSpec { kind, target, ..spec },
-            None => FaultSpec { kind, target, effect: fault.action.clone(), trigger: fault.action.trigger().cloned() },
+            None => FaultSpec {
+                trigger: fault.action.trigger().cloned(),
+                ..FaultSpec::new(kind, fault.action.clone(), target)
+            },
         }
     }
 }

@@ -26,6 +26,10 @@ pub struct FaultSpec {
     pub target: FaultTarget,
     /// The event at which it begins, if it does not begin at a fixed time.
     pub trigger: Option<Trigger>,
+    /// The seed of the choices that the backend makes for it, if that is not the run's.
+    pub seed: Option<Seed>,
+    /// Whether it is dropped if it has no effect, as all faults are with `faults.optional`.
+    pub optional: bool,
 }
 
 /// A kind of fault together with its options. It is pure data that resolves to [`FaultAction`]s.
@@ -93,7 +97,7 @@ pub struct FaultContext<'a> {
 impl FaultSpec {
     /// A fault that begins at a fixed time.
     pub fn new(kind: &'static FaultKind, effect: Arc<dyn FaultEffect>, target: FaultTarget) -> FaultSpec {
-        FaultSpec { kind, effect, target, trigger: None }
+        FaultSpec { kind, effect, target, trigger: None, seed: None, optional: false }
     }
 
     /// The name of its kind in the plan.

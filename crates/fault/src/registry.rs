@@ -32,6 +32,8 @@ pub static FAULTS: &[&FaultKind] = &[
     &damage::TRUNCATE_FILE,
     &wipe::WIPE,
     &lie::LIE,
+    &crate::HOLD,
+    &crate::ACTION,
 ];
 
 /// A kind of fault: its documentation, and how to read its options from a plan.
@@ -97,7 +99,8 @@ pub fn page() -> String {
         let needs: Vec<String> = needs.iter().map(Requirement::to_string).collect();
         out.push_str(&format!("## {name}\n\n{}\n\n", reference::sentence(about)));
         out.push_str(&format!("- effect: {effect}\n- may reveal: {reveals}\n"));
-        out.push_str(&format!("- evidence: {evidence}\n- needs: {}\n\n", needs.join(", ")));
+        let needs = if needs.is_empty() { String::new() } else { format!("- needs: {}\n", needs.join(", ")) };
+        out.push_str(&format!("- evidence: {evidence}\n{needs}\n"));
         out.push_str(&reference::table(options));
     }
     out.push_str(&reference::markdown(&crate::schedule::SECTIONS));

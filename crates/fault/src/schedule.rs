@@ -71,7 +71,7 @@ impl fmt::Display for Injection {
 /// The faults of a run in the order of time.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Schedule {
-    /// Sorted by [`Injection::at`]; ids count from 1.
+    /// Sorted by [`Injection::at`], with those that wait from the start last; ids count from 1.
     pub injections: Vec<Injection>,
 }
 
@@ -112,7 +112,8 @@ impl Schedule {
             let drawn = constraints.random(&random, &planned, &mut seed.derive("random").rng());
             planned.extend(drawn);
         }
-        planned.sort_by_key(|it| (it.at, it.lasts));
+        // Adding a fault that waits from the start changes neither the ids nor the seeds of the others.
+        planned.sort_by_key(|it| (it.fault.trigger.as_ref().is_some_and(|it| it.from_start), it.at, it.lasts));
         let numbered = planned.into_iter().zip(1..).map(|(PlannedFault { at, lasts, fault }, id)| Injection {
             id,
             at,
@@ -224,7 +225,8 @@ impl<'k> Constraints<'k> {
         if let Some(node) = trigger.as_ref().and_then(|trigger| trigger.node) {
             self.check_target(entry, "node", &FaultTarget::Node(node));
         }
-        let fault = FaultSpec { kind: kind?.kind(), effect: effect?, target: target?, trigger };
+        let (seed, optional) = (entry.get("seed").map(Seed), entry.get("optional") == Some(true));
+        let fault = FaultSpec { kind: kind?.kind(), effect: effect?, target: target?, trigger, seed, optional };
         if self.check_target(entry, "target", &fault.target) {
             self.check_effect(entry, &fault);
         }
@@ -435,6 +437,12 @@ const FAULTS_SECTION: Section = Section {
             "whether a fault that was skipped or had no effect is dropped; otherwise it makes the run `unknown`",
         ),
         field(
+            "required",
+            "`true` or `false`",
+            "`false`",
+            "whether a fault that the testbed cannot inject is an error, as with `--strict`",
+        ),
+        field(
             "max_down",
             "whole number",
             "no limit",
@@ -470,19 +478,44 @@ const AT_SECTION: Section = Section {
         ),
         field(
             "after",
-            "`fsync`, `rename`, `unlink`, `send`, `log` or `leader-change`",
+            "a call as for `before`, `log` or `leader-change`",
             "none",
-            "the event right after which it begins; the first four need virtual time",
+            "the event right after which it begins",
         ),
-        field("before", "`fsync`, `rename`, `unlink` or `send`", "none", "the call right before which it begins"),
+        field(
+            "before",
+            "`create`, `write`, `truncate`, `allocate`, `fsync`, `link`, `rename`, `unlink` or `send`",
+            "none",
+            "the call right before which it begins; calls need virtual time",
+        ),
         field(
             "matching",
             "regular expression",
             "all",
             "which events count, by their path below `{dir}`, receiver, log line or new leader",
         ),
+        field("pattern", "text", "any", "only the events that `crash-points.json` lists with this `matching` count"),
         field("node", "a node like `n1`", "all", "whose events count"),
+        field(
+            "following",
+            "text",
+            "any",
+            "the calls on files that the thread made right before: `\"truncate data, write data\"`",
+        ),
         crate::trigger::NTH,
+        field(
+            "from_start",
+            "`true` or `false`",
+            "`false`",
+            "whether events count from the nodes' setup and first start on",
+        ),
+        field("seed", "whole number", "the run's", "decides which unsynced writes this power cut undoes"),
+        field(
+            "optional",
+            "`true` or `false`",
+            "`false`",
+            "as `faults.optional`, for this fault alone; a rolling restart then need not finish",
+        ),
     ],
 };
 

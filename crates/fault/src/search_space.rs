@@ -36,7 +36,7 @@ pub enum SettingRange {
 }
 
 impl SearchSpace {
-    /// The kinds that a search cannot draw: they are procedures, or need a cooperating node.
+    #[doc(hidden)]
     pub const UNDRAWABLE: [&str; 2] = ["rolling-restart", "lie"];
 
     /// The reference of the section.
@@ -47,7 +47,7 @@ impl SearchSpace {
         if !table.is_present() {
             return SearchSpace::default();
         }
-        let drawable = FAULTS.iter().filter(|kind| !SearchSpace::UNDRAWABLE.contains(&kind.name));
+        let drawable = FAULTS.iter().filter(|kind| kind.name != crate::LIE.name);
         let faults = table.choices("faults", &Vec::from_iter(drawable.map(|kind| (kind.name, *kind))));
         let settings = table.table("settings").map(|settings| ranges(&settings, "")).unwrap_or_default();
         let nodes: Option<Vec<NodeId>> = table.get("nodes");
@@ -106,7 +106,7 @@ const SECTION: Section = Section {
         field(
             "faults",
             "list of kinds of faults",
-            "kill, pause, partition, delay, loss, flaky, slow-disk, and those of the plan's schedule that destroy no synced data",
+            "kill, pause, rolling-restart, partition, delay, loss, flaky, slow-disk, hold, action, and those of the plan's schedule that destroy no synced data",
             "the failure model: the faults that the system should survive",
         ),
         field("nodes", "list of nodes", "all", "the nodes that faults may hit"),

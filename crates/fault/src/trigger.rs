@@ -1,5 +1,5 @@
-//! Faults at events: a fault can begin at the nth sync, rename, unlink or send of a node, at a line
-//! of its log, or at a change of leader. That gives any program failpoints.
+//! Faults at events: a fault can begin at the nth call of a node that changes a file or sends, at a
+//! line of its log, or at a change of leader. That gives any program failpoints.
 
 use std::fmt;
 use std::time::Duration;
@@ -27,16 +27,31 @@ pub enum EventKind {
     Log,
     /// The node has become leader. The subject is its name.
     LeaderChange,
+    /// A new file or directory. The subject of this and the following kinds is the path.
+    Create,
+    /// A write to a regular file.
+    Write,
+    /// `truncate`, `ftruncate`, or an `open` that empties a file.
+    Truncate,
+    /// `fallocate`.
+    Allocate,
+    /// A new hard or symbolic link.
+    Link,
 }
 
 impl EventKind {
-    const NAMES: [(&str, EventKind); 6] = [
+    const NAMES: [(&str, EventKind); 11] = [
         ("fsync", EventKind::Fsync),
         ("rename", EventKind::Rename),
         ("unlink", EventKind::Unlink),
         ("send", EventKind::Send),
         ("log", EventKind::Log),
         ("leader-change", EventKind::LeaderChange),
+        ("create", EventKind::Create),
+        ("write", EventKind::Write),
+        ("truncate", EventKind::Truncate),
+        ("allocate", EventKind::Allocate),
+        ("link", EventKind::Link),
     ];
 
     /// Its name in plans.
@@ -47,6 +62,11 @@ impl EventKind {
     /// Whether only a tracer can see it. A fault can also begin before such an event.
     pub fn is_system_call(self) -> bool {
         !matches!(self, EventKind::Log | EventKind::LeaderChange)
+    }
+
+    /// Whether it is a system call that changes or syncs a file.
+    pub fn is_file_call(self) -> bool {
+        self.is_system_call() && self != EventKind::Send
     }
 }
 
@@ -66,7 +86,13 @@ pub struct Trigger {
     pub targets_event_node: bool,
     /// The latest start, from the start of the load phase.
     pub until: Duration,
+    /// Whether events count from the first start of the nodes, instead of from the fault's `at`.
+    pub from_start: bool,
     matching: Option<Regex>,
+    /// What [`pattern_of`] must return for the subject. As a regular expression it would match more.
+    pattern: Option<String>,
+    /// The end of the context that an event must have: see [`ArmedTriggers::observe_in_context`].
+    following: Option<String>,
 }
 
 impl Trigger {
@@ -77,8 +103,8 @@ impl Trigger {
 
     /// Reads the trigger of an entry, if it has one. Errors are reported to the table.
     pub(crate) fn from_plan(entry: &Table<'_>, until: Duration) -> Option<Trigger> {
-        let (before, after) =
-            (entry.choice("before", &EventKind::NAMES[..4]), entry.choice("after", &EventKind::NAMES));
+        let calls = Vec::from_iter(EventKind::NAMES.into_iter().filter(|(_, event)| event.is_system_call()));
+        let (before, after) = (entry.choice("before", &calls), entry.choice("after", &EventKind::NAMES));
         if !Trigger::is_named(entry) {
             return None;
         }
@@ -97,13 +123,25 @@ impl Trigger {
         });
         let (node, targets_event_node) = (entry.get("node"), !entry.keys().contains(&"target"));
         let event = before.or(after)?;
-        Some(Trigger { event, before: before.is_some(), nth, node, targets_event_node, until, matching })
+        let (following, from_start) = (entry.get::<String>("following"), entry.get("from_start") == Some(true));
+        if following.is_some() && !event.is_file_call() {
+            entry.error("following", format!("`{path}.following` is only for calls on files"), "take it out");
+        }
+        if from_start && entry.get::<Duration>("at").is_some_and(|at| !at.is_zero()) {
+            entry.error("at", format!("`{path}` has both `at` and `from_start`"), "take one of them out");
+        }
+        let (before, pattern) = (before.is_some(), entry.get("pattern"));
+        Some(Trigger { event, before, nth, node, targets_event_node, until, from_start, matching, pattern, following })
     }
 
-    fn matches(&self, node: NodeId, event: EventKind, subject: &str) -> bool {
+    fn matches(&self, node: NodeId, event: EventKind, subject: &str, context: &str) -> bool {
+        let ends_context =
+            |calls: &String| context.strip_suffix(calls).is_some_and(|rest| rest.is_empty() || rest.ends_with(", "));
         event == self.event
+            && self.following.as_ref().is_none_or(ends_context)
             && self.node.is_none_or(|wanted| wanted == node)
             && self.matching.as_ref().is_none_or(|pattern| pattern.is_match(subject))
+            && self.pattern.as_ref().is_none_or(|pattern| *pattern == pattern_of(subject))
     }
 
     fn timing(&self) -> &'static str {
@@ -116,7 +154,9 @@ impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} {}", self.timing(), self.event.name(), self.nth)?;
         self.node.iter().try_for_each(|node| write!(f, " of {node}"))?;
-        self.matching.iter().try_for_each(|pattern| write!(f, " that matches `{pattern}`"))
+        self.matching.iter().try_for_each(|pattern| write!(f, " that matches `{pattern}`"))?;
+        self.pattern.iter().try_for_each(|pattern| write!(f, " with the pattern `{pattern}`"))?;
+        self.following.iter().try_for_each(|calls| write!(f, " following `{calls}`"))
     }
 }
 
@@ -158,8 +198,20 @@ impl ArmedTriggers {
     /// Counts an event, and disarms the trigger that it fires. If several are due, the first armed
     /// one fires and the others wait for their next event.
     pub fn observe(&mut self, node: NodeId, event: EventKind, subject: &str) -> Option<TriggerHit> {
+        self.observe_in_context(node, event, subject, "")
+    }
+
+    /// As [`observe`](Self::observe), for an event whose context is known: the calls that its thread
+    /// made before, like `truncate data, write data`.
+    pub fn observe_in_context(
+        &mut self,
+        node: NodeId,
+        event: EventKind,
+        subject: &str,
+        context: &str,
+    ) -> Option<TriggerHit> {
         let mut hit = None;
-        for (id, trigger, seen) in self.waiting.iter_mut().filter(|(_, it, _)| it.matches(node, event, subject)) {
+        for (id, trigger, seen) in self.waiting.iter_mut().filter(|it| it.1.matches(node, event, subject, context)) {
             *seen = seen.saturating_add(1);
             if *seen >= trigger.nth && hit.is_none() {
                 let subject: String = subject.chars().take(MAX_SUBJECT_CHARACTERS).collect();
@@ -221,6 +273,17 @@ mod tests {
         assert_eq!(observe(1, EventKind::Rename, "dump").unwrap(), "after n2's rename `dump`");
         assert_eq!(observe(0, EventKind::Rename, "log").unwrap(), "before n1's rename `log`");
         assert_eq!(observe(1, EventKind::Rename, "dump"), None);
+    }
+
+    #[test]
+    fn a_context_must_end_with_the_whole_calls_of_following() {
+        let fires = |context| {
+            let mut armed = ArmedTriggers::default();
+            armed.arm(1, trigger("before = 'fsync'\nfollowing = 'write data'"));
+            armed.observe_in_context(NodeId(0), EventKind::Fsync, "data", context).is_some()
+        };
+        assert_eq!(["write data", "truncate data, write data"].map(fires), [true; 2]);
+        assert_eq!(["", "write data, fsync data", "write log, unlink write data"].map(fires), [false; 3]);
     }
 
     #[test]

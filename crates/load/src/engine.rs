@@ -401,7 +401,8 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let needs_response = self.generator.as_ref().is_some_and(|generator| generator.listens());
         let invocation = needs_response.then(|| Box::new(invocation));
         let balanced = (list_index.is_none() && engine.balancer.is_some()).then(|| target.node_or(NodeId(0)));
-        let in_flight = InFlight { due, sent, node, slot, list_index, invocation, balanced };
+        let function = claim.request.function;
+        let in_flight = InFlight { due, sent, node, slot, list_index, invocation, balanced, function };
         engine.processes.begin(next.process, in_flight, sent + engine.timeout);
         engine.network.perform_effects(group, sent)?;
         let earliest_send = free_since.max(next.ready);

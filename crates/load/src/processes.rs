@@ -54,6 +54,7 @@ pub(crate) struct InFlight {
     pub(crate) invocation: Option<Box<Invocation>>,
     /// The node that a balancer chose.
     pub(crate) balanced: Option<NodeId>,
+    pub(crate) function: history::Function,
 }
 
 /// A token has the process's index in these low bits, and its generation above.

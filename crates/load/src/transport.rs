@@ -69,6 +69,9 @@ pub trait Transport {
     /// Notes that a response has arrived, which [`failure`](Transport::failure) may depend on.
     fn answered(&mut self) {}
 
+    /// Notes that an operation has completed, and whether the system has answered it.
+    fn completed(&mut self, _function: history::Function, _is_answered: bool) {}
+
     /// Why no response has ever arrived, if the reason is known.
     fn failure(&self) -> Option<String> {
         None

@@ -38,7 +38,7 @@ products! {
     "mariadb": "plan.toml" "repeatable-read.toml" "no-flush.toml" "client.py";
     "galera": "plan.toml" "lost-update.toml" "stale-reads.toml" "client.py";
     "zookeeper": "plan.toml" "stale-reads.toml" "no-sync.toml" "client.py";
-    "nats": "plan.toml" "power-cut.toml" "direct-get.toml" "client.py";
+    "nats": "plan.toml" "power-cut.toml" "direct-get.toml" "client.py" "replica.py";
     "rabbitmq": "plan.toml" "mirrored.toml" "no-confirms.toml" "client.py";
     "mongodb": "plan.toml" "w1.toml" "stale-reads.toml" "client.py";
     "spark": "plan.toml" "side-effects.toml" "job.py";

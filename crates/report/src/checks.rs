@@ -7,6 +7,8 @@ pub const FINISHED: &str = "runs to its end";
 pub const RECOVERY: &str = "works at the end";
 /// Acknowledged writes were looked for.
 pub const FINAL_READS: &str = "final reads answered";
+/// The nodes' own copies of the data are the same at the end.
+pub const REPLICAS: &str = "replicas converge";
 /// Another node took over after each fault that has `failover = true`.
 pub const FAILOVER: &str = "failover happened";
 /// Every step of every scenario succeeded at least once.
@@ -22,5 +24,5 @@ pub const LOG_PATTERNS: &str = "logs are clean";
 pub const DATA: &str = "data is intact";
 
 pub(crate) fn is_evidence(name: &str) -> bool {
-    [FINISHED, RECOVERY, FINAL_READS, FAILOVER, STEPS, AGENTS, ASSERTIONS, LOG_PATTERNS, DATA].contains(&name)
+    [FINISHED, RECOVERY, FINAL_READS, REPLICAS, FAILOVER, STEPS, AGENTS, ASSERTIONS, LOG_PATTERNS, DATA].contains(&name)
 }

@@ -144,6 +144,8 @@ pub struct RunResults {
 impl Problem {
     /// The phrase in a problem's title for a node that exited without a fault.
     pub const NODE_EXIT: &str = "ended by itself";
+    /// Follows the name of a node that was busy for long while no operation succeeded.
+    pub const LIVELOCK: &str = "has a livelock";
 
     /// How the title of a failed assertion begins. Its message follows.
     pub const FAILED_ASSERTION: &str = "assertion failed: ";

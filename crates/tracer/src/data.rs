@@ -83,6 +83,67 @@ pub enum Breakpoint {
 /// [`World::take_breakpoint`](crate::World::take_breakpoint) returns the breakpoint's number.
 pub type EventObserver = Box<dyn FnMut(usize, fault::EventKind, &str) -> Option<(u32, Breakpoint)>>;
 
+/// A system call or a log line of a node.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct NodeEvent<'a> {
+    /// The virtual time.
+    pub at: Time,
+    /// The node's index.
+    pub node: usize,
+    /// The thread's program, and its id there.
+    pub thread: (ProgramId, i32),
+    /// What happens.
+    pub kind: fault::EventKind,
+    /// The path, the receiver or the line.
+    pub subject: &'a str,
+    /// Whether it is a write that makes its file longer.
+    pub appends: bool,
+}
+
+/// As [`EventObserver`], with all that is known of the event.
+pub type NodeObserver = Box<dyn FnMut(&NodeEvent<'_>) -> Option<(u32, Breakpoint)>>;
+
+/// What a hold has done on a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HoldStats {
+    /// The names that no program of the node has.
+    pub unknown: Vec<String>,
+    /// How often a thread has entered one of the functions.
+    pub calls: u64,
+    /// How many of those calls were held.
+    pub held: u64,
+}
+
+/// The functions of an executable or a library that have run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ModuleCoverage {
+    /// The name of its file.
+    pub name: String,
+    /// How many functions it has.
+    pub functions: usize,
+    /// Those that have run, as a hold names them.
+    pub reached: Vec<String>,
+}
+
+/// A thread, and how much it has done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BusyThread {
+    /// The node's index.
+    pub node: usize,
+    /// Its name, which is that of its program unless it has set one.
+    pub name: String,
+    /// Its id on its node.
+    pub id: i32,
+    /// Its intercepted system calls so far.
+    pub calls: u64,
+    /// The name of the latest of them.
+    pub last_call: &'static str,
+}
+
 /// A process killed by a signal that indicates a bug, such as `SIGSEGV`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

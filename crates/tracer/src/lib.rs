@@ -13,7 +13,9 @@
 //!   if not.
 //! - [`World::checkpoints`], [`World::nondeterminism`]: checkpoints that show where two runs diverge, and the
 //!   reason why a run may not be reproducible.
-//! - [`World::observe_events`]: stops at chosen system calls and log lines, for faults at events.
+//! - [`World::observe_nodes`]: stops at chosen system calls and log lines, for faults at events.
+//! - [`World::begin_hold`], [`World::record_functions`]: hold threads at functions, and find the
+//!   functions that run.
 //! - [`World::record_calls`]: keeps each node's latest system calls.
 //! - [`World::run_until`]: advances time until a deadline or an [`Event`].
 //!
@@ -54,9 +56,9 @@ mod x86_64;
 #[doc(hidden)]
 pub use compat::*;
 pub use data::{
-    Breakpoint, Checkpoint, ConnectionId, Crash, DiskModel, Event, EventObserver, Exit, HOME, LinkStats, LogLine,
-    MachineFaultStats, Nondeterminism, Options, PowerCutReport, PowerCutStats, Program, ProgramId, TracerStats,
-    address, name,
+    Breakpoint, BusyThread, Checkpoint, ConnectionId, Crash, DiskModel, Event, EventObserver, Exit, HOME, HoldStats,
+    LinkStats, LogLine, MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options,
+    PowerCutReport, PowerCutStats, Program, ProgramId, TracerStats, address, name,
 };
 pub use probe::try_world;
 #[cfg(not(all(target_arch = "x86_64", not(assize_foreign))))]

@@ -84,6 +84,15 @@ methods! {
     is_closed(&Self, ConnectionId) -> bool;
     close(&mut Self, ConnectionId);
     observe_events(&mut Self, crate::EventObserver);
+    observe_nodes(&mut Self, crate::NodeObserver);
+    begin_hold(&mut Self, u32, usize, &fault::Hold);
+    end_hold(&mut Self, u32, usize) -> crate::HoldStats;
+    record_functions(&mut Self, bool);
+    function_coverage(&Self) -> Vec<crate::ModuleCoverage>;
+    node_calls(&Self, usize) -> u64;
+    busiest_threads(&Self) -> Vec<crate::BusyThread>;
+    reseed(&mut Self, base::Seed);
+    make_durable(&mut Self, usize);
     take_breakpoint(&mut Self) -> Option<u32>;
     record_calls(&mut Self);
     recent_calls(&Self, usize) -> Vec<String>;

@@ -4,8 +4,8 @@
 - `check_path`: the same for Parquet, JSON Lines, a run folder or another history file.
 - `session`: starts Spark as `--spark MASTER` does.
 
-`_models` says which models may be split, `_executor` runs in the executors, and `_seeds` spreads
-seed searches.
+`_models` says which models may be split, `_executor` runs in the executors, `_seeds` spreads
+seed searches, and `_trials` the runs of `assize explore`.
 """
 
 from importlib.util import find_spec

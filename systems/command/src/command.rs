@@ -1,15 +1,16 @@
 //! The deployment of a system whose nodes are set up, started, probed and stopped by the plan's
 //! shell commands.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use base::NodeId;
 use plan::Table;
 use sut::{
-    CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle, MissingDependency,
-    NodeProgram, NodeSetup, NodeSpec, NodeTemplates, PortSpec, ReadinessProbe, Servers, Site, StartContext, System,
-    shell,
+    Administration, CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle,
+    MissingDependency, NodeCall, NodeProgram, NodeSetup, NodeSpec, NodeTemplates, PortSpec, ReadinessProbe, Servers,
+    Site, StartContext, System, shell,
 };
 use testbed::{User, is_root};
 
@@ -93,6 +94,11 @@ impl CommandSystem {
     fn spec(&self, command: &str, node: NodeId, site: &Site, bin: Option<&String>) -> NodeSpec {
         let args = vec!["-c".to_string(), shell::with_exec(&self.fill(command, node, site, bin))];
         NodeSpec::new("/bin/sh".into(), args, &site.node_folder(node))
+    }
+
+    fn call(&self, action: Option<&str>, node: NodeId, site: &Site) -> Option<NodeCall> {
+        let fill = |command: &str| self.fill(command, node, site, None);
+        self.settings(node).probes.call(action, &Servers::new(self, site), node, &fill)
     }
 
     fn check_templates(&self, system: &Table<'_>, ports: &[PortSpec], uses_tls: bool) {
@@ -223,6 +229,25 @@ impl Deployment for CommandSystem {
 
     fn as_lifecycle(&self) -> Option<&dyn Lifecycle> {
         Some(self)
+    }
+
+    fn as_administered(&self) -> Option<&dyn Administration> {
+        Some(self)
+    }
+}
+
+impl Administration for CommandSystem {
+    fn actions(&self) -> Vec<String> {
+        let names: BTreeSet<&String> = self.roles.iter().flat_map(|role| role.probes.actions()).collect();
+        names.into_iter().cloned().collect()
+    }
+
+    fn action(&self, name: &str, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.call(Some(name), node, site)
+    }
+
+    fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.call(None, node, site)
     }
 }
 

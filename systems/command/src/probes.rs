@@ -1,5 +1,7 @@
-//! Reads `ready` and `leader`: the probes that show whether a node serves, and whether it leads.
+//! Reads the requests and commands that go to a node beside the load: `ready` and `leader`, which
+//! show whether it serves and whether it leads, `replica`, and `actions`.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -7,7 +9,7 @@ use base::NodeId;
 use http_driver::ResponseMatch;
 use plan::Table;
 use plan::escape::Escape;
-use sut::{CLIENT_PORT, LeaderProbe, NodeStatus, NodeTemplates, Probe, ReadinessProbe, Servers};
+use sut::{CLIENT_PORT, LeaderProbe, NodeCall, NodeStatus, NodeTemplates, Probe, ReadinessProbe, Servers};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -20,6 +22,8 @@ pub struct NodeProbes {
     /// All must succeed. Without any, an open client port is enough.
     ready: Vec<Check>,
     leader: Option<Check>,
+    replica: Option<Check>,
+    actions: BTreeMap<String, Check>,
 }
 
 /// One probe. Its texts are templates.
@@ -34,19 +38,20 @@ enum Check {
 }
 
 impl NodeProbes {
-    /// Reads `ready`, `leader` and `leader_when`.
+    /// Reads `ready`, `leader`, `leader_when`, `replica` and `actions`.
     pub fn from_plan(system: &Table<'_>) -> NodeProbes {
         let leader = NodeProbes::leader_from_plan(system).leader;
-        NodeProbes { ready: read_checks(system, "ready"), leader }
+        let actions = system.table("actions").into_iter().flat_map(|table| {
+            table.keys().into_iter().filter_map(move |name| Some((name.to_string(), read_check(&table, name)?)))
+        });
+        let (ready, replica) = (read_checks(system, "ready"), read_check(system, "replica"));
+        NodeProbes { ready, leader, replica, actions: actions.collect() }
     }
 
     /// Reads only `leader` and `leader_when`.
     pub(crate) fn leader_from_plan(system: &Table<'_>) -> NodeProbes {
-        let mut leader = read_checks(system, "leader");
-        if leader.len() > 1 {
-            system.error("leader", "`leader` is a list", "write one probe");
-        }
-        match (system.table("leader_when").map(|table| ResponseMatch::from_plan(&table)), leader.first_mut()) {
+        let mut leader = read_check(system, "leader");
+        match (system.table("leader_when").map(|table| ResponseMatch::from_plan(&table)), leader.as_mut()) {
             (Some(leads), Some(Check::Http { matches, .. })) => *matches = leads,
             (Some(_), _) => {
                 let help = "add `leader = \"GET /status\"`; a command answers with its exit code";
@@ -54,14 +59,16 @@ impl NodeProbes {
             }
             (None, _) => {}
         }
-        NodeProbes { ready: Vec::new(), leader: leader.pop() }
+        NodeProbes { leader, ..NodeProbes::default() }
     }
 
     /// Fills unset probes from `general`.
     #[must_use]
     pub fn or(self, general: &NodeProbes) -> NodeProbes {
         let ready = if self.ready.is_empty() { general.ready.clone() } else { self.ready };
-        NodeProbes { ready, leader: self.leader.or_else(|| general.leader.clone()) }
+        let NodeProbes { leader, replica, actions, .. } = general.clone();
+        let actions = actions.into_iter().chain(self.actions).collect();
+        NodeProbes { ready, leader: self.leader.or(leader), replica: self.replica.or(replica), actions }
     }
 
     /// Whether the plan sets `ready`.
@@ -83,7 +90,9 @@ impl NodeProbes {
     ) -> Option<ReadinessProbe> {
         let probe = |check: &Check| match check {
             Check::Command(command) => Some(ReadinessProbe::Command(fill(command))),
-            _ => Some(ReadinessProbe::Request(check.request(servers, node)?.and_then(|passed| passed))),
+            _ => Some(ReadinessProbe::Request(
+                check.request(servers, node, PROBE_TIMEOUT)?.and_then(|passed| passed.map(drop)),
+            )),
         };
         match &self.ready[..] {
             [] => Some(ReadinessProbe::Request(Probe::open_port(servers.address(node, CLIENT_PORT)?, PROBE_TIMEOUT))),
@@ -94,10 +103,33 @@ impl NodeProbes {
 
     /// The probe that shows whether this node leads.
     pub fn leader(&self, servers: &Servers<'_>, node: NodeId, fill: &dyn Fn(&str) -> String) -> Option<LeaderProbe> {
-        let status = |passed: Result<(), String>| Ok(NodeStatus { leads: passed.is_ok(), ..NodeStatus::default() });
+        let status =
+            |passed: Result<Vec<u8>, String>| Ok(NodeStatus { leads: passed.is_ok(), ..NodeStatus::default() });
         match self.leader.as_ref()? {
             Check::Command(command) => Some(LeaderProbe::Command(fill(command))),
-            check => Some(LeaderProbe::Request(check.request(servers, node)?.and_then(status))),
+            check => Some(LeaderProbe::Request(check.request(servers, node, PROBE_TIMEOUT)?.and_then(status))),
+        }
+    }
+
+    /// The names of the actions.
+    pub fn actions(&self) -> impl Iterator<Item = &String> {
+        self.actions.keys()
+    }
+
+    /// The call of an action, or without a name that of `replica`.
+    pub fn call(
+        &self,
+        action: Option<&str>,
+        servers: &Servers<'_>,
+        node: NodeId,
+        fill: &dyn Fn(&str) -> String,
+    ) -> Option<NodeCall> {
+        match action.map_or(self.replica.as_ref(), |name| self.actions.get(name))? {
+            Check::Command(command) => (!command.is_empty()).then(|| NodeCall::Command(fill(command))),
+            check => {
+                let request = check.request(servers, node, NodeCall::TIMEOUT)?;
+                Some(NodeCall::Request(request.and_then(|response| NodeCall::text(&response?).map(NodeCall::Done))))
+            }
         }
     }
 
@@ -110,7 +142,9 @@ impl NodeProbes {
 
     fn checks(&self) -> impl Iterator<Item = (&'static str, &Check)> {
         let ready = self.ready.iter().map(|check| ("ready", check));
-        ready.chain(self.leader.iter().map(|check| ("leader", check)))
+        let others = [("leader", &self.leader), ("replica", &self.replica)];
+        let others = others.into_iter().filter_map(|(key, check)| Some((key, check.as_ref()?)));
+        ready.chain(others).chain(self.actions.values().map(|check| ("actions", check)))
     }
 
     /// Reports probes that go to a port which is not among `ports`, or in plain HTTP to a client
@@ -132,9 +166,9 @@ impl NodeProbes {
 }
 
 impl Check {
-    /// The network probe; `None` for a command. Its inner error says why the response did not
-    /// match.
-    fn request(&self, servers: &Servers<'_>, node: NodeId) -> Option<Probe<Result<(), String>>> {
+    /// The network probe; `None` for a command. Its inner result is the response, or why that did
+    /// not match.
+    fn request(&self, servers: &Servers<'_>, node: NodeId, limit: Duration) -> Option<Probe<Result<Vec<u8>, String>>> {
         let templates = NodeTemplates::new(servers, node);
         match self {
             Check::Command(_) => None,
@@ -145,12 +179,12 @@ impl Check {
                     Ok(if !matches.names_status() && response.status >= 300 {
                         Err(format!("{address} answers with status {}", response.status))
                     } else if matches.matches(&response) && contains(&response.body, &expect) {
-                        Ok(())
+                        Ok(response.body.to_vec())
                     } else {
                         Err(unexpected(address, &response.body))
                     })
                 };
-                Some(http_driver::probe::request(address, method, &templates.text(path), b"", PROBE_TIMEOUT, read))
+                Some(http_driver::probe::request(address, method, &templates.text(path), b"", limit, read))
             }
             Check::Tcp { port, send, expect, reject } => {
                 let (address, expect) = (servers.address(node, port)?, unescape(&templates.text(expect)));
@@ -158,11 +192,11 @@ impl Check {
                 let read = move |bytes: &[u8], ended: bool| {
                     let is_rejected = reject.as_ref().is_some_and(|reject| contains(bytes, reject));
                     if !is_rejected && contains(bytes, &expect) {
-                        return Some(Ok(Ok(())));
+                        return Some(Ok(Ok(bytes.to_vec())));
                     }
                     (is_rejected || ended).then(|| Ok(Err(unexpected(address, bytes))))
                 };
-                Some(Probe::new(address, unescape(&templates.text(send)), PROBE_TIMEOUT, read))
+                Some(Probe::new(address, unescape(&templates.text(send)), limit, read))
             }
         }
     }
@@ -190,6 +224,14 @@ fn unexpected(address: SocketAddr, bytes: &[u8]) -> String {
     let text: String =
         plan::secret::redact(&String::from_utf8_lossy(bytes)).chars().take(MAX_SHOWN_CHARACTERS).collect();
     format!("{address} answers `{}`", text.trim().escape_debug())
+}
+
+fn read_check(table: &Table<'_>, key: &str) -> Option<Check> {
+    let mut checks = read_checks(table, key);
+    if checks.len() > 1 {
+        table.error(key, format!("`{key}` is a list"), "write one probe");
+    }
+    checks.pop()
 }
 
 fn read_checks(system: &Table<'_>, key: &str) -> Vec<Check> {

@@ -5,7 +5,10 @@ use sut::REQUIREMENT_FIELDS;
 
 pub(crate) fn command_sections() -> Vec<Section> {
     let leader = Section { path: "system.leader", about: "The leader probe as a table, like `system.ready`.", ..PROBE };
-    vec![COMMAND, ROLE, PROBE, leader, LEADER_WHEN, REQUIRES]
+    let replica =
+        Section { path: "system.replica", about: "The read of a replica as a table, like `system.ready`.", ..PROBE };
+    let action = Section { path: "system.actions.NAME", about: "An action as a table, like `system.ready`.", ..PROBE };
+    vec![COMMAND, ROLE, PROBE, leader, replica, action, LEADER_WHEN, REQUIRES]
 }
 
 pub(crate) const COMMAND: Section = Section {
@@ -109,6 +112,18 @@ pub(crate) const COMMAND: Section = Section {
             "what the leader's response to `leader` has: `{ json = { \"/state\" = \"leader\" } }`, `{ text = \"primary\" }`, `{ status = [200] }`",
         ),
         field(
+            "replica",
+            "text or table",
+            "none",
+            "a command or `GET /path` that lists one node's own copy of the data, so that [replicas are compared](../guides/exploring.md#oracles)",
+        ),
+        field(
+            "actions",
+            "a table of texts or tables",
+            "none",
+            "[what an operator may do](../guides/exploring.md#operators-actions) to a node, by name: a command, `POST /path`, or a table",
+        ),
+        field(
             "start_limit",
             "duration",
             "`\"20s\"`",
@@ -138,7 +153,7 @@ pub(crate) const ROLE: Section = Section {
     path: "system.roles.NAME",
     when: None,
     about: "A group of nodes. Roles take the nodes in the order in which they are written. A role may set `start`, `first_start`, `setup`, \
-        `stop`, `ready` and `leader` anew, and add to `vars`, `files` and `env`.",
+        `stop`, `ready`, `leader` and `replica` anew, and add to `vars`, `files`, `env` and `actions`.",
     fields: &[
         field("nodes", "whole number", "`1`", "how many nodes have this role"),
         field(

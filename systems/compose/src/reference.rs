@@ -64,6 +64,8 @@ pub(crate) const COMPOSE: Section = Section {
             "as for `command`; in commands, `{container}` is the node's container",
         ),
         field("leader_when", "a table", "any 2xx response", "as for `command`"),
+        field("replica", "text or table", "none", "as for `command`, with `{container}`"),
+        field("actions", "a table of texts or tables", "none", "as for `command`, with `{container}`"),
         field("init", "text", "none", "a command of this machine that forms the cluster, as for `command`"),
         // A healthcheck first runs after its `interval`, which is 30 s by default.
         field("start_limit", "duration", "`\"90s\"`", "how long the start may take after images are pulled and built"),

@@ -8,8 +8,8 @@ use base::NodeId;
 use command_system::NodeProbes;
 use plan::{Document, Table};
 use sut::{
-    CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle, MissingDependency, NodeSpec,
-    NodeTemplates, PortSpec, ProbeError, ReadinessProbe, Servers, Site, System,
+    Administration, CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle,
+    MissingDependency, NodeCall, NodeSpec, NodeTemplates, PortSpec, ProbeError, ReadinessProbe, Servers, Site, System,
 };
 
 use crate::isolation::violations;
@@ -130,6 +130,10 @@ impl ComposeSystem {
         NodeTemplates::new(&Servers::new(self, site), node).with("{container}", container).command(command)
     }
 
+    fn call(&self, action: Option<&str>, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.probes.call(action, &Servers::new(self, site), node, &|command| self.fill(command, node, site))
+    }
+
     fn serves_clients(&self, node: NodeId) -> bool {
         node.index() < self.info.serving_nodes()
     }
@@ -175,6 +179,24 @@ impl Deployment for ComposeSystem {
 
     fn as_lifecycle(&self) -> Option<&dyn Lifecycle> {
         Some(self)
+    }
+
+    fn as_administered(&self) -> Option<&dyn Administration> {
+        Some(self)
+    }
+}
+
+impl Administration for ComposeSystem {
+    fn actions(&self) -> Vec<String> {
+        self.probes.actions().cloned().collect()
+    }
+
+    fn action(&self, name: &str, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.call(Some(name), node, site)
+    }
+
+    fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.call(None, node, site).filter(|_| self.serves_clients(node))
     }
 }
 

@@ -26,6 +26,7 @@ use sut::{
     TlsSettings, find_program,
 };
 
+mod administration;
 mod client;
 
 pub use client::Gateway;
@@ -216,6 +217,10 @@ impl Deployment for Etcd {
     }
 
     fn as_instrumented(&self) -> Option<&dyn Instrumentation> {
+        Some(self)
+    }
+
+    fn as_administered(&self) -> Option<&dyn sut::Administration> {
         Some(self)
     }
 }

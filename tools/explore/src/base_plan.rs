@@ -1,25 +1,37 @@
 //! The user's plan: the search space it allows, and the concrete plan for each case.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::NodeId;
 use fault::{FAULTS, FaultKind, Requirement, SearchSpace, SettingRange};
-use plan::{Diagnostics, Document, FromValue, Size};
+use plan::{Diagnostics, Document, EffectivePlan, FromValue, Rate, Size};
 use run::{PlanSource, REGISTRY, RunError, RunPlan};
+use virtual_backend::events::Occurrence;
 use workload::Profile;
 
-use crate::case::Case;
+use crate::case::{Case, DrawnFault};
 
-/// The faults that every replicated system should survive.
-const DEFAULT_FAULTS: [&str; 7] = ["kill", "pause", "partition", "delay", "loss", "flaky", "slow-disk"];
+/// The faults that every replicated system should survive: on any testbed, and in virtual time.
+const DEFAULT_FAULTS: [&str; 5] = ["kill", "pause", "rolling-restart", "partition", "action"];
+const DEFAULT_VIRTUAL_FAULTS: [&str; 5] = ["delay", "loss", "flaky", "slow-disk", "hold"];
+/// The failure model of a stored search may lack these.
+const LATER_FAULTS: [&str; 3] = ["rolling-restart", "hold", "action"];
+/// These overlap with no other fault. A node may legitimately exit during a disk fault, and another
+/// fault could delay that exit until it counts as a crash. A rolling restart takes a node down that
+/// `faults.max_down` does not count.
+pub(crate) const EXCLUSIVE_FAULTS: [&str; 3] = ["full-disk", "failing-disk", "rolling-restart"];
 /// These destroy synced data. A system that survives one of them need not survive many.
 pub(crate) const DESTRUCTIVE_FAULTS: [&str; 3] = ["wipe", "flip-bit", "truncate-file"];
 /// Speed is not what is tested, so the other objectives are dropped.
 const SAFETY_OBJECTIVES: [&str; 3] = ["model", "other_models", "lost_writes"];
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 7] =
-    ["faults.at", "faults.random", "faults.only", "faults.seed", "phases.until", "check.stop", "explore"];
+const REPLACED_SETTINGS: [&str; 6] =
+    ["faults.at", "faults.random", "faults.only", "faults.seed", "phases.until", "check.stop"];
+/// A lower rate still has this many operations a second, and in a run.
+const MIN_RATE: f64 = 10.0;
+const MIN_OPERATIONS: f64 = 150.0;
 /// Long partitions make TCP and reconnecting clients back off, so recovery gets at least this long.
 const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -40,6 +52,13 @@ pub(crate) struct BasePlan {
     pub kinds: Vec<&'static str>,
     /// Whether faults may hit a majority.
     pub beyond_quorum: bool,
+    /// The names of the system's actions.
+    pub actions: Vec<String>,
+    /// The setting that lowers the load, and its values from the highest load to the lowest.
+    pub rate_setting: &'static str,
+    pub lower_rates: Vec<String>,
+    /// How many times the work of the first run another may need without any progress.
+    pub budget_factor: u64,
     pub ranges: Vec<(String, SettingRange)>,
     pub load_ms: u64,
     /// The end of the load phase that is free of faults.
@@ -62,7 +81,22 @@ impl BasePlan {
         if !real_time {
             set.push(("testbed".into(), virtual_backend::NAME.into()));
         }
-        let mut plan = run::read_plan(&PlanSource { set: &set, seed: Some(1), ..source.clone() })?;
+        // Of the plan's own schedule only the kinds count, so its times need not fit.
+        let scheduled = RefCell::new(Vec::new());
+        let without_schedule = |document: &mut Document| {
+            document.edit_strings(&mut |setting, _, text| {
+                let is_kind = setting.starts_with("faults.random.kinds[")
+                    || (setting.starts_with("faults.at[") && setting.ends_with("].kind"));
+                scheduled.borrow_mut().extend(is_kind.then(|| text.clone()));
+            });
+            REPLACED_SETTINGS.iter().for_each(|path| document.remove(path));
+            Ok(())
+        };
+        let mut plan = REGISTRY.read_plan_with(
+            &PlanSource { set: &set, seed: Some(1), ..source.clone() },
+            &without_schedule,
+            &[],
+        )?;
         let (document, space): (_, SearchSpace) =
             (plan.settings.document(), plan.extensions.take().unwrap_or_default());
         let (root, is_traced) = (document.root(), plan.testbed == virtual_backend::NAME);
@@ -73,6 +107,9 @@ impl BasePlan {
             client.get::<String>("kind").is_some_and(|kind| ["python", "stdio"].contains(&&*kind));
         let _names = plan.system.use_node_names();
         let targets = space.nodes.clone().unwrap_or_else(|| NodeId::all(plan.system.nodes()).collect());
+        let (rate_setting, lower_rates) = lower_rates(&plan, root.section("load").get("rate"));
+        // A run that waits for recovery lasts longer than the first, and its nodes idle meanwhile.
+        let longest_wait = plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT) + Duration::from_secs(20);
         let base = BasePlan {
             file: source.name.into(),
             text: source.text.into(),
@@ -84,7 +121,11 @@ impl BasePlan {
             targets: targets.iter().map(NodeId::to_string).collect(),
             min_gap_ms: space.min_gap.map(millis),
             has_leader: plan.system.info().reports_leader,
-            kinds: failure_model(&plan, &space, is_traced),
+            kinds: failure_model(&plan, &space, &scheduled.borrow(), is_traced),
+            actions: plan.system.actions(),
+            rate_setting,
+            lower_rates,
+            budget_factor: (2 * millis(longest_wait) / millis(plan.phases.total()).max(1)).max(10),
             beyond_quorum: plan.fault_policy.beyond_quorum,
             ranges: space.settings.clone(),
             load_ms: millis(plan.phases.load),
@@ -105,8 +146,33 @@ impl BasePlan {
 
     /// The plan of a case, with all its settings.
     pub(crate) fn render(&self, case: &Case) -> Result<String, Diagnostics> {
+        Ok(self.read_case(case, &|_| {})?.effective)
+    }
+
+    /// The plan of a case as a regression test. It has no defaults and no paths of this machine, and
+    /// it cannot pass without the faults that had an effect.
+    pub(crate) fn render_for_saving(&self, case: &Case) -> Result<String, Diagnostics> {
+        let mut case = Case { records_functions: false, ..case.clone() };
+        for idle in case.faults.iter_mut().filter(|fault| fault.began_ms.is_none()) {
+            idle.options.insert("optional".into(), "true".into());
+        }
+        let written = RefCell::new(Default::default());
+        let plan = self.read_case(&case, &|document| *written.borrow_mut() = document.effective_plan())?;
+        // The plan that was read has full paths, and placeholders instead of secrets.
+        let (mut document, texts) =
+            (EffectivePlan::document(&written.borrow()), BTreeMap::from_iter(plan.settings.texts()));
+        document
+            .edit_strings(&mut |setting, _, text| texts.get(setting).into_iter().for_each(|it| text.clone_from(it)));
+        REGISTRY.make_paths_relative(&mut document, &self.file);
+        document.remove("faults.optional");
+        document.set("faults.required", "true")?;
+        Ok(document.effective())
+    }
+
+    /// Reads the plan of a case. `inspect` sees its settings before any default is added.
+    fn read_case(&self, case: &Case, inspect: &dyn Fn(&Document)) -> Result<RunPlan, Diagnostics> {
         let edit = |document: &mut Document| {
-            REPLACED_SETTINGS.iter().for_each(|path| document.remove(path));
+            REPLACED_SETTINGS.iter().chain(&["explore", "security"]).for_each(|path| document.remove(path));
             let objectives = document.root().section("objectives").keys().into_iter();
             let dropped = objectives.filter(|key| !SAFETY_OBJECTIVES.contains(key));
             Vec::from_iter(dropped.map(|key| format!("objectives.{key}")))
@@ -115,10 +181,17 @@ impl BasePlan {
             self.common.iter().try_for_each(|(key, value)| document.set(key, value))?;
             document.set("faults.recover", &format!("{}ms", self.recover_ms))?;
             document.set("faults.at", &case.faults_toml())?;
-            case.settings.iter().try_for_each(|(key, value)| document.set(key, &as_setting(key, value)))
+            case.settings.iter().try_for_each(|(key, value)| document.set(key, &as_setting(key, value)))?;
+            let max_calls = case.max_calls.filter(|_| !document.has("virtual.max_calls"));
+            max_calls.iter().try_for_each(|calls| document.set("virtual.max_calls", &calls.to_string()))?;
+            if case.records_functions {
+                document.set("virtual.functions", "true")?;
+            }
+            inspect(document);
+            Ok(())
         };
         let source = PlanSource { name: &self.file, text: &self.text, set: &self.set, seed: Some(case.seed) };
-        Ok(REGISTRY.read_plan_with(&source, &edit, &[])?.effective)
+        REGISTRY.read_plan_with(&source, &edit, &[])
     }
 
     /// Whether faults may hit any node.
@@ -126,10 +199,32 @@ impl BasePlan {
         self.targets.len() >= self.node_count
     }
 
-    /// A description of the search space, which must match when a search is resumed.
-    pub(crate) fn description(&self) -> Result<String, Diagnostics> {
-        let model = (&self.kinds, &self.targets, self.min_gap_ms, &self.ranges);
-        Ok(format!("# {model:?}\n{}", self.render(&Case::default())?))
+    /// Whether the failure model allows one more fault at this moment of a case's run.
+    pub(crate) fn may_crash(&self, case: &Case, at: &Occurrence) -> bool {
+        let mut earlier = case.faults.iter().filter(|fault| fault.from_start || Some(fault.at_ms) <= at.at_ms);
+        // A late fault needs a longer load, in which those that wait for an event would wait longer.
+        let (at_ms, load_ms) = (at.at_ms.unwrap_or(0), case.load_ms().unwrap_or(self.load_ms));
+        let has_expired = |it: &DrawnFault| it.began_ms.is_none() && at_ms + it.lasts_ms + self.recover_ms >= load_ms;
+        self.targets.contains(&at.node)
+            && at_ms < load_ms
+            && !earlier.clone().any(|fault| fault.trigger.is_some() && !fault.from_start && has_expired(fault))
+            && earlier.all(|fault| self.min_gap_ms.is_none() && !EXCLUSIVE_FAULTS.contains(&&*fault.kind))
+    }
+
+    /// The descriptions of the search space, today's first. One must match when a search is resumed.
+    pub(crate) fn descriptions(&self) -> Result<[String; 2], Diagnostics> {
+        let plan = self.render(&Case::default())?;
+        let describe =
+            |kinds: Vec<&&str>| format!("# {:?}\n{plan}", (kinds, &self.targets, self.min_gap_ms, &self.ranges));
+        let earlier = self.kinds.iter().filter(|kind| !LATER_FAULTS.contains(kind));
+        Ok([describe(self.kinds.iter().collect()), describe(earlier.collect())])
+    }
+
+    /// Sets how long the nodes get to converge after a case's faults, if the model needs that.
+    pub(crate) fn set_settle_time(&self, case: &mut Case) {
+        if self.needs_convergence && !case.faults.is_empty() {
+            case.settings.insert("phases.settle".into(), format!("{}ms", self.settle_ms + 2 * case.longest_fault_ms()));
+        }
     }
 
     /// Tries each listed value and both ends of each range, so that a mistake shows at once.
@@ -167,17 +262,39 @@ fn common_settings(plan: &RunPlan) -> Vec<(String, String)> {
 }
 
 /// The kinds of `explore.faults`, or else the default ones and those of the plan's own schedule.
-fn failure_model(plan: &RunPlan, space: &SearchSpace, is_traced: bool) -> Vec<&'static str> {
+fn failure_model(plan: &RunPlan, space: &SearchSpace, scheduled: &[String], is_traced: bool) -> Vec<&'static str> {
     let is_default = |kind: &&FaultKind| {
-        let is_scheduled = plan.faults.iter().any(|injection| injection.spec().kind.name == kind.name);
-        let is_harmless = ![&DESTRUCTIVE_FAULTS[..], &SearchSpace::UNDRAWABLE].concat().contains(&kind.name);
-        // Few real testbeds can inject more than the first three.
-        let defaults = if is_traced { &DEFAULT_FAULTS[..] } else { &DEFAULT_FAULTS[..3] };
-        defaults.contains(&kind.name) || (is_scheduled && is_harmless)
+        let is_harmless = !DESTRUCTIVE_FAULTS.contains(&kind.name) && kind.name != fault::LIE.name;
+        let is_built_in = !plan.settings.has(&format!("faults.commands.{}", kind.name));
+        DEFAULT_FAULTS.contains(&kind.name)
+            || (is_traced && DEFAULT_VIRTUAL_FAULTS.contains(&kind.name))
+            || (is_harmless && is_built_in && scheduled.iter().any(|name| name == kind.name))
     };
     let kinds = space.faults.clone().unwrap_or_else(|| FAULTS.iter().copied().filter(is_default).collect());
-    let has_effect = |kind: &&FaultKind| plan.system.nodes() > 1 || !kind.needs.contains(&Requirement::LinkRules);
+    let has_effect = |kind: &&FaultKind| match kind.name {
+        "action" => !plan.system.actions().is_empty(),
+        "hold" => is_traced,
+        _ => plan.system.nodes() > 1 || !kind.needs.contains(&Requirement::LinkRules),
+    };
     kinds.into_iter().filter(has_effect).map(|kind| kind.name).collect()
+}
+
+/// The setting that lowers the load, and its values: each has a quarter of the rate of the one before.
+fn lower_rates(plan: &RunPlan, rate: Option<Rate>) -> (&'static str, Vec<String>) {
+    /// Without think time, a closed loop makes more operations a second than four times this.
+    const HIGHEST_CLOSED_RATE: f64 = 400.0;
+    let floor = MIN_RATE.max(MIN_OPERATIONS / plan.phases.load.as_secs_f64());
+    let from = |highest: f64| (0..4).map(move |step| highest / 4f64.powi(step)).take_while(move |rate| *rate >= floor);
+    match (&plan.profile, rate) {
+        _ if plan.shape != Default::default() || !plan.generator.steps().is_empty() => ("", Vec::new()),
+        (Profile::Closed { processes, think }, _) => {
+            let pauses = from(HIGHEST_CLOSED_RATE).map(|rate| (*processes as f64 * 1000.0 / rate).ceil() as u64);
+            ("load.think", pauses.filter(|ms| *ms > 2 * millis(*think)).map(|ms| format!("{ms}ms")).collect())
+        }
+        (_, rate) => {
+            ("load.rate", rate.iter().flat_map(|it| from(it.0 / 4.0)).map(|it| format!("{it:.0}/s")).collect())
+        }
+    }
 }
 
 fn millis(span: Duration) -> u64 {

@@ -10,9 +10,17 @@ pub(crate) struct Case {
     pub seed: u64,
     /// Overrides, as for `--set`.
     pub settings: BTreeMap<String, String>,
-    /// Invariant: sorted by start and length as the runner sorts them, so that fault `i` has the id
-    /// `i + 1`.
+    /// Invariant: sorted as the runner sorts them, so that fault `i` has the id `i + 1`.
     pub faults: Vec<DrawnFault>,
+    /// `virtual.max_calls`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_calls: Option<u64>,
+    /// `virtual.functions`.
+    #[serde(default)]
+    pub records_functions: bool,
+    /// Whether it repeats an earlier run to reach a crash point. Its last fault is then the one there.
+    #[serde(default)]
+    pub is_aimed: bool,
 }
 
 /// One entry of `[[faults.at]]`.
@@ -27,6 +35,12 @@ pub(crate) struct DrawnFault {
     pub trigger: Option<(Failpoint, u64)>,
     /// When it began in the case's run; `None` if it had no effect there.
     pub began_ms: Option<u64>,
+    /// Whether its events count from the first start.
+    #[serde(default)]
+    pub from_start: bool,
+    /// Where a `hold` holds threads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub functions: Vec<String>,
 }
 
 /// An event in a program that can trigger a fault.
@@ -34,12 +48,22 @@ pub(crate) struct DrawnFault {
 pub(crate) struct Failpoint {
     pub event: String,
     pub matching: String,
+    #[serde(default)]
+    pub following: Option<String>,
     pub before: bool,
 }
 
+/// The setting that a case has if its load is not as long as the plan's.
+pub(crate) const LOAD: &str = "phases.load";
+
 impl Case {
     pub(crate) fn sort_faults(&mut self) {
-        self.faults.sort_by_key(|fault| (fault.at_ms, fault.lasts_ms));
+        self.faults.sort_by_key(|fault| (fault.from_start, fault.at_ms, fault.lasts_ms));
+    }
+
+    /// The length of its load, if it sets one.
+    pub(crate) fn load_ms(&self) -> Option<u64> {
+        self.settings.get(LOAD)?.strip_suffix("ms")?.parse().ok()
     }
 
     /// The value of `faults.at`.
@@ -62,10 +86,13 @@ impl Case {
     }
 
     /// Whether this case has a fault of every class in `other`. A triggered fault also matches a
-    /// timed fault of the same kind.
+    /// timed fault of the same kind, and a hold matches one at some of its functions.
     pub(crate) fn has_faults_like(&self, other: &Case) -> bool {
         other.effective_faults().all(|wanted| {
-            self.effective_faults().any(|fault| [fault.class(), fault.kind.clone()].contains(&wanted.class()))
+            self.effective_faults().any(|fault| {
+                [fault.class(), fault.kind.clone()].contains(&wanted.class())
+                    || wanted.functions.iter().any(|function| fault.functions.contains(function))
+            })
         })
     }
 }
@@ -74,7 +101,8 @@ impl DrawnFault {
     /// Its kind and its failpoint, without times and nodes.
     pub(crate) fn class(&self) -> String {
         match &self.trigger {
-            None => self.kind.clone(),
+            _ if !self.functions.is_empty() => format!("{} at `{}`", self.kind, self.functions.join("`, `")),
+            None => self.options.get("name").map_or(self.kind.clone(), |name| format!("{} {name}", self.kind)),
             Some((point, _)) if point.matching.is_empty() => {
                 format!("{} {} {}", self.kind, point.timing(), point.event)
             }
@@ -89,11 +117,16 @@ impl DrawnFault {
 
     fn to_toml(&self) -> String {
         let DrawnFault { at_ms, lasts_ms, kind, .. } = self;
-        let mut pairs = vec![format!(r#"at = "{at_ms}ms", lasts = "{lasts_ms}ms", kind = "{kind}""#)];
+        let start = if self.from_start { "from_start = true".into() } else { format!(r#"at = "{at_ms}ms""#) };
+        let mut pairs = vec![format!(r#"{start}, lasts = "{lasts_ms}ms", kind = "{kind}""#)];
+        pairs.extend((!self.functions.is_empty()).then(|| format!("functions = {}", self.functions.literal())));
         pairs.extend(self.options.iter().map(|(key, value)| format!("{key} = {value}")));
         if let Some((point, nth)) = &self.trigger {
             pairs.push(format!("{} = {}, nth = {nth}", point.timing(), point.event.literal()));
-            pairs.extend((!point.matching.is_empty()).then(|| format!("matching = {}", point.matching.literal())));
+            let key =
+                if point.matching.contains(".*") || !point.matching.ends_with('$') { "pattern" } else { "matching" };
+            pairs.extend((!point.matching.is_empty()).then(|| format!("{key} = {}", point.matching.literal())));
+            pairs.extend(point.following.as_ref().map(|calls| format!("following = {}", calls.literal())));
         }
         format!("{{ {} }}", pairs.join(", "))
     }

@@ -4,21 +4,24 @@
 //! plan, which runs in a child process. That run is a *trial*.
 //!
 //! - `base_plan`: the user's plan, its failure model, and the plan of a case.
-//! - `case`, `swarm`: what a case is, and how it is drawn.
-//! - `trial`: runs a case and reads its outcome.
-//! - `coverage`: what the trials have reached, and which crash point is tried next.
+//! - `case`: what a case is. `swarm` draws a new one, and `aim` adds a crash to an earlier one.
+//! - `trial`: runs a case and reads its outcome, on this machine or through `spark`.
+//! - `coverage`: what the trials have reached and cost. `crash_points` says which is tried next.
 //! - [`Exploration`]: the search and its folder, from which it can resume.
 //! - `minimize`: groups the failures, and shrinks one of each group.
 //! - [`ExploreSummary`]: the result, as JSON and as a page.
 
 #![forbid(unsafe_code)]
 
+mod aim;
 mod base_plan;
 mod case;
 mod coverage;
+mod crash_points;
 mod minimize;
 mod page;
 mod search;
+mod spark;
 mod summary;
 mod swarm;
 mod trial;

@@ -12,7 +12,7 @@ use run::shrink::PlanShrinker;
 use runner::seeds::SeedJob;
 
 use crate::base_plan::BasePlan;
-use crate::case::{Case, DrawnFault};
+use crate::case::{Case, DrawnFault, Failpoint, LOAD};
 use crate::trial::{Trial, TrialRunner};
 
 /// The last group of a symptom takes all remaining trials.
@@ -70,8 +70,16 @@ fn split_deadline(deadline: Instant, parts: usize) -> Instant {
 /// Makes smaller cases, the most promising first.
 type ShrinkRule = fn(&Case) -> Vec<Case>;
 
-const RULES: [ShrinkRule; 5] =
-    [without_later_faults, without_a_class, without_some_faults, with_earlier_faults, without_settings];
+const RULES: [ShrinkRule; 8] = [
+    without_later_faults,
+    without_a_class,
+    without_some_faults,
+    without_context,
+    with_fewer_functions,
+    with_earlier_faults,
+    without_settings,
+    with_shorter_load,
+];
 
 /// Returns the smallest trial with the symptom, and whether `first` has failed again.
 fn shrink(
@@ -112,17 +120,15 @@ fn shrink(
 /// The cases that are valid plans, each with a load that ends soon after its last fault.
 fn candidates(mut cases: Vec<Case>, seed_offset: u64, plan: &BasePlan) -> Vec<Case> {
     for case in &mut cases {
-        case.seed = case.seed.wrapping_add(seed_offset);
+        (case.seed, case.records_functions) = (case.seed.wrapping_add(seed_offset), false);
         if let Some(end_ms) = case.faults.iter().map(DrawnFault::end_ms).max() {
-            let load_ms = (end_ms + plan.recover_ms).next_multiple_of(1000).min(plan.load_ms);
+            let load_ms = (end_ms + plan.recover_ms).next_multiple_of(1000).min(case.load_ms().unwrap_or(plan.load_ms));
             case.settings.insert(LOAD.into(), format!("{load_ms}ms"));
         }
     }
     cases.retain(|case| plan.render(case).is_ok());
     cases
 }
-
-const LOAD: &str = "phases.load";
 
 fn filter_faults(case: &Case, keep: impl Fn(usize, &DrawnFault) -> bool) -> Case {
     let kept = case.effective_faults().enumerate().filter(|(index, fault)| keep(*index, fault));
@@ -154,6 +160,46 @@ fn without_some_faults(case: &Case) -> Vec<Case> {
     let sizes = sizes.into_iter().rev().filter(|size| *size > 0);
     let chunks = sizes.flat_map(|size| (0..count).step_by(size).map(move |first| first..first + size));
     chunks.map(|chunk| filter_faults(case, |index, _| !chunk.contains(&index))).collect()
+}
+
+/// Finds the event of a fault by its time or its number, instead of the calls before it. A fix often
+/// changes those calls, and the saved plan could then never pass.
+fn without_context(case: &Case) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for (index, fault) in case.faults.iter().enumerate() {
+        let Some((point, nth)) = fault.trigger.as_ref().filter(|(point, _)| point.following.is_some()) else {
+            continue;
+        };
+        let at =
+            |nth| DrawnFault { trigger: Some((Failpoint { following: None, ..point.clone() }, nth)), ..fault.clone() };
+        let by_time =
+            fault.began_ms.filter(|ms| *ms > 0).map(|ms| DrawnFault { at_ms: ms - 1, from_start: false, ..at(1) });
+        for simpler in by_time.into_iter().chain([at(*nth)]) {
+            let mut case = case.clone();
+            case.faults[index] = simpler;
+            case.sort_faults();
+            cases.push(case);
+        }
+    }
+    cases
+}
+
+/// Takes out either half of the functions of a hold.
+fn with_fewer_functions(case: &Case) -> Vec<Case> {
+    let holds = case.faults.iter().enumerate().filter(|(_, fault)| fault.functions.len() > 1);
+    let halves = holds
+        .flat_map(|(index, hold)| hold.functions.chunks(hold.functions.len().div_ceil(2)).map(move |it| (index, it)));
+    let with_half = |(index, half): (usize, &[String])| {
+        let mut case = case.clone();
+        case.faults[index].functions = half.to_vec();
+        case
+    };
+    halves.map(with_half).collect()
+}
+
+/// Leaves the faults as they are: every candidate gets the shortest load that they allow.
+fn with_shorter_load(case: &Case) -> Vec<Case> {
+    Vec::from_iter((case.load_ms().is_none() && !case.faults.is_empty()).then(|| case.clone()))
 }
 
 /// Moves all faults towards the start.

@@ -20,7 +20,8 @@ pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial]) -> String {
 
 fn failure(failure: &Failure) -> Markup {
     let link = failure.run.as_ref().map(|run| markup!(r#"<li><a href="runs/{}/report.html">its report</a></li>"#, run));
-    let lines = [vec![format!("seen in {}", counted(failure.runs, "run"))], failure.cause()].concat();
+    let lines =
+        [vec![format!("seen in {}", counted(failure.runs, "run"))], failure.evidence.clone(), failure.cause()].concat();
     markup!("<h3>{}</h3>", failure.symptom)
         + html::list("", html::items(&lines) + link.unwrap_or_default())
         + html::code("command", &format!("assize run {}", shell_word(&failure.plan)))

@@ -8,17 +8,19 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use base::Seed;
 use run::{PlanSource, RunError, Stop};
 use runner::seeds::{self, SeedJob};
 
+use crate::aim;
 use crate::base_plan::BasePlan;
 use crate::case::Case;
 use crate::coverage::Coverage;
 use crate::minimize;
+use crate::spark::SparkExecutors;
 use crate::summary::{ExploreSummary, reason_signature};
 use crate::swarm::Swarm;
 use crate::trial::{Outcome, Trial, TrialRunner};
@@ -27,6 +29,8 @@ const PLAN_FILE: &str = "search.toml";
 const TRIALS_FILE: &str = "trials.jsonl";
 /// Drawn settings may contradict each other or the plan. The seed then draws again, this often.
 const MAX_DRAWS: u64 = 20;
+/// The share of the runs that aim at a crash point. The others find new points, and other bugs.
+const AIMED_SHARE: f64 = 0.55;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A search for bugs in the system of one plan.
@@ -51,6 +55,8 @@ pub struct Exploration<'a> {
     pub run_timeout: Duration,
     /// Whether the plan runs on its own testbed instead of in virtual time.
     pub real_time: bool,
+    /// If set, the runs go to Spark through this command of the Python package.
+    pub spark_command: Option<Vec<std::ffi::OsString>>,
 }
 
 /// The progress of a search.
@@ -99,7 +105,18 @@ impl<'a> Exploration<'a> {
         let minutes = |count: u64| Duration::from_secs(60 * count);
         let (time, minimize_time, run_timeout) = (minutes(10), minutes(3), minutes(10));
         let (resume, max_runs, until_invalid, real_time) = (None, u64::MAX, false, false);
-        Exploration { source, runs, resume, time, max_runs, until_invalid, minimize_time, run_timeout, real_time }
+        Exploration {
+            source,
+            runs,
+            resume,
+            time,
+            max_runs,
+            until_invalid,
+            minimize_time,
+            run_timeout,
+            real_time,
+            spark_command: None,
+        }
     }
 
     /// Searches and minimises. If the user stops it, the summary has what was found until then.
@@ -111,8 +128,12 @@ impl<'a> Exploration<'a> {
         let folder = self.open_folder(&plan)?;
         // Parallel real-time runs would disturb each other.
         let cores = if plan.is_traced { run::search::cores() } else { vec![0] };
-        let runner = TrialRunner { plan: &plan, runs: folder.join("runs"), timeout: self.run_timeout, stop, cores };
-        let state = self.search(&runner, SearchState::load(&folder)?, &folder, emit)?;
+        let (state, runs) = (SearchState::load(&folder, &plan)?, folder.join("runs"));
+        let spark = self.spark_command.as_ref().map(|command| SparkExecutors::start(command, &runs)).transpose()?;
+        let cores = spark.as_ref().map_or(cores, |spark| vec![0; spark.cores]);
+        let (timeout, first_run) = (self.run_timeout, OnceLock::new());
+        let runner = TrialRunner { plan: &plan, runs, timeout, stop, cores, spark, first_run };
+        let state = self.search(&runner, state, &folder, emit)?;
         let mut on_progress = |symptom: &str, case: &Case| {
             emit(ExploreEvent::Minimizing { symptom, faults: case.effective_faults().count() });
         };
@@ -125,16 +146,16 @@ impl<'a> Exploration<'a> {
     }
 
     fn open_folder(&self, plan: &BasePlan) -> Result<PathBuf, RunError> {
-        let description = plan.description()?;
+        let descriptions = plan.descriptions()?;
         let Some(folder) = &self.resume else {
             let folder = run::Folder::create(&self.runs.join("explore"), &plan.name, self.source.seed.unwrap_or(1))?;
-            folder.write(PLAN_FILE, description.as_bytes())?;
+            folder.write(PLAN_FILE, descriptions[0].as_bytes())?;
             folder.close();
             fs::create_dir(folder.file("runs"))?;
             return Ok(folder.path().into());
         };
         match fs::read_to_string(folder.join(PLAN_FILE)) {
-            Ok(stored) if stored == description => Ok(folder.canonicalize()?),
+            Ok(stored) if descriptions.contains(&stored) => Ok(folder.canonicalize()?),
             Ok(_) => Err(RunError::Unavailable(format!(
                 "the search in `{}` had another plan or other options; repeat its command, or leave `--resume` out",
                 folder.display()
@@ -151,8 +172,9 @@ impl<'a> Exploration<'a> {
         emit: &mut dyn FnMut(ExploreEvent<'_>),
     ) -> Result<SearchState, RunError> {
         let (plan, deadline) = (runner.plan, deadline(self.time));
-        let stored_seed = state.trials.iter().find(|trial| trial.number == 0).map(|trial| trial.case.seed);
-        let first_seed = stored_seed.or(self.source.seed).unwrap_or(1);
+        let stored_first = state.trials.iter().find(|trial| trial.number == 0);
+        stored_first.inspect(|trial| _ = runner.first_run.set((trial.seconds, trial.calls)));
+        let first_seed = stored_first.map(|trial| trial.case.seed).or(self.source.seed).unwrap_or(1);
         let first = state.trials.iter().map(|trial| trial.number + 1).max().unwrap_or(0);
         emit(ExploreEvent::Started { folder, kinds: &plan.kinds, seed: first_seed.wrapping_add(first) });
         let (state, (sender, new_failures)) = (Mutex::new(state), mpsc::channel());
@@ -163,6 +185,7 @@ impl<'a> Exploration<'a> {
                 return Ok(None);
             }
             let case = lock().draw(plan, job.seed, first_seed.wrapping_add(job.seed))?;
+            let case = Case { max_calls: runner.call_budget(), ..case };
             let Some(trial) = runner.run_with_control(case, job.worker, &|| job.is_obsolete())? else {
                 return Ok(None);
             };
@@ -170,6 +193,7 @@ impl<'a> Exploration<'a> {
                 let hint = if plan.is_traced { "\nif it cannot run in virtual time, add `--real-time`" } else { "" };
                 return Err(RunError::Unavailable(format!("the plan does not run even without faults: {error}{hint}")));
             }
+            let _ = runner.first_run.set((trial.seconds, trial.calls));
             let (has_failed, run) =
                 (trial.symptoms().next().is_some(), runner.runs.join(trial.run.clone().unwrap_or_default()));
             let new_symptoms = lock().add(Trial { number: job.seed, ..trial }, runner)?;
@@ -182,7 +206,14 @@ impl<'a> Exploration<'a> {
         base::thread::scope(|scope| {
             let workers = scope.spawn(move || {
                 let (mut last, run_trial) = (Ok(false), |job: &SeedJob<'_>| run_trial(job).transpose());
-                seeds::search(numbers, runner.cores.len(), &run_trial, &is_last, &mut |result| last = result);
+                // The first run sets the budgets of the others, and shows what they can aim at.
+                let has_first_run = runner.first_run.get().is_some();
+                let rest = *numbers.start() + u64::from(!has_first_run)..=*numbers.end();
+                for numbers in (!has_first_run).then_some(first..=first).into_iter().chain([rest]) {
+                    if !numbers.is_empty() && !is_last(&last) {
+                        seeds::search(numbers, runner.cores.len(), &run_trial, &is_last, &mut |result| last = result);
+                    }
+                }
                 last
             });
             loop {
@@ -205,7 +236,7 @@ fn deadline(time: Duration) -> Instant {
 
 impl SearchState {
     /// Reads the trials so far, and locks their file against a second search.
-    fn load(folder: &Path) -> Result<SearchState, RunError> {
+    fn load(folder: &Path, plan: &BasePlan) -> Result<SearchState, RunError> {
         let mut log = fs::File::options().create(true).append(true).open(folder.join(TRIALS_FILE))?;
         if log.try_lock().is_err() {
             return Err(RunError::Unavailable(format!("the search in `{}` is still running", folder.display())));
@@ -216,9 +247,11 @@ impl SearchState {
             log.write_all(b"\n")?;
         }
         let mut state = SearchState { trials: Vec::new(), coverage: Coverage::default(), log, seen: BTreeSet::new() };
-        for trial in lines.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Trial>(line).ok()) {
-            state.coverage.count_tries(&trial.case);
-            state.coverage.add(&trial);
+        for mut trial in
+            lines.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Trial>(line).ok())
+        {
+            state.coverage.count_draws(&trial.case);
+            state.coverage.add(&mut trial, plan);
             state.seen.extend(signatures(&trial));
             state.trials.push(trial);
         }
@@ -228,15 +261,19 @@ impl SearchState {
     /// The first trial is the plan without faults: it shows that the plan runs, and its crash points.
     fn draw(&mut self, plan: &BasePlan, number: u64, seed: u64) -> Result<Case, RunError> {
         if number == 0 {
-            return Ok(Case { seed, ..Case::default() });
+            return Ok(Case { seed, records_functions: plan.is_traced, ..Case::default() });
         }
         let mut attempt = 0;
         loop {
-            let case = Swarm::new(plan, &self.coverage, Seed(seed).derive("swarm").nth(attempt)).draw(seed);
+            let mut rng = Seed(seed).derive("aim").nth(attempt).rng();
+            let aimed = rng.chance(AIMED_SHARE).then(|| aim::draw(plan, &mut self.coverage.points, &mut rng)).flatten();
+            let swarm = || Swarm::new(plan, &self.coverage, Seed(seed).derive("swarm").nth(attempt)).draw(seed);
+            let mut case = aimed.unwrap_or_else(swarm);
+            plan.set_settle_time(&mut case);
             attempt += 1;
             match plan.render(&case) {
                 Ok(_) => {
-                    self.coverage.count_tries(&case);
+                    self.coverage.count_draws(&case);
                     return Ok(case);
                 }
                 Err(diagnostics) if attempt == MAX_DRAWS => return Err(diagnostics.into()),
@@ -256,8 +293,7 @@ impl SearchState {
         if new.is_empty() {
             runner.remove_run(&mut trial);
         }
-        self.coverage.keep_new(&mut trial);
-        self.coverage.add(&trial);
+        self.coverage.add(&mut trial, runner.plan);
         self.log.write_all((serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n").as_bytes())?;
         new.retain(|_| matches!(trial.outcome, Outcome::Failed(_)));
         self.trials.push(trial);

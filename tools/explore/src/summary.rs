@@ -9,9 +9,13 @@ use runner::folder::short_path;
 use serde::Serialize;
 
 use crate::base_plan::BasePlan;
+use crate::case::Case;
 use crate::coverage::Coverage;
 use crate::minimize::FailureGroup;
 use crate::trial::{Outcome, Trial};
+
+/// How many executables and libraries the details name.
+const MAX_LISTED_MODULES: usize = 4;
 
 /// The results of a search, including its earlier sessions if it was resumed.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -19,6 +23,8 @@ use crate::trial::{Outcome, Trial};
 pub struct ExploreSummary {
     /// The version of this format.
     pub format: u32,
+    /// `invalid` if a run has failed, `valid` if the exit code is 0, and otherwise `unknown`.
+    pub verdict: String,
     /// The plan's name.
     pub name: String,
     /// The search's folder.
@@ -37,6 +43,12 @@ pub struct ExploreSummary {
     pub run_seconds: f64,
     /// The faults that had an effect.
     pub faults: usize,
+    /// The same by kind.
+    pub faults_by_kind: BTreeMap<String, usize>,
+    /// How many of the runs that aimed at a crash point had their fault there, and how many there were.
+    pub aimed_runs: (usize, usize),
+    /// For each executable and library: how many of its functions ran during a load, and how many it has.
+    pub functions: BTreeMap<String, (usize, usize)>,
     /// The distinct events and assertions that runs have reached.
     pub reached: usize,
     /// How many runs in a row have reached nothing new.
@@ -55,6 +67,8 @@ pub struct ExploreSummary {
 pub struct Failure {
     /// What went wrong.
     pub symptom: String,
+    /// What the smallest run has to show for it: its reason, or the end of a broken node's log.
+    pub evidence: Vec<String>,
     /// How many runs of the search belong to it.
     pub runs: usize,
     /// The faults of the smallest run, by kind and crash point, each with its count.
@@ -77,8 +91,14 @@ impl ExploreSummary {
         for reason in trials.iter().filter_map(|trial| reason_signature(&trial.outcome)) {
             *undecided.entry(reason).or_default() += 1;
         }
-        ExploreSummary {
+        let mut faults_by_kind = BTreeMap::from_iter(plan.kinds.iter().map(|kind| (kind.to_string(), 0)));
+        for fault in trials.iter().flat_map(|trial| trial.case.effective_faults()) {
+            *faults_by_kind.entry(fault.kind.clone()).or_default() += 1;
+        }
+        let aimed = trials.iter().filter_map(Trial::has_hit_target);
+        let summary = ExploreSummary {
             format: 1,
+            verdict: String::new(),
             name: plan.name.clone(),
             folder: short_path(folder),
             fault_kinds: plan.kinds.iter().map(|kind| kind.to_string()).collect(),
@@ -87,13 +107,21 @@ impl ExploreSummary {
             failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
             undecided,
             run_seconds: trials.iter().map(|trial| trial.seconds).sum(),
-            faults: trials.iter().map(|trial| trial.case.effective_faults().count()).sum(),
+            faults: faults_by_kind.values().sum(),
+            faults_by_kind,
+            aimed_runs: (aimed.clone().filter(|has_hit| *has_hit).count(), aimed.count()),
+            functions: coverage
+                .modules
+                .iter()
+                .map(|(name, it)| (name.clone(), (it.reached.len(), it.functions)))
+                .collect(),
             reached: trials.iter().map(Trial::reached).sum(),
             runs_since_new: trials.iter().rev().take_while(|trial| trial.reached() == 0).count(),
-            crash_points: coverage.failpoint_counts(),
+            crash_points: coverage.points.counts(),
             unreached_assertions: coverage.unreached_assertions(),
             failures: Vec::new(),
-        }
+        };
+        ExploreSummary { verdict: ["valid", "invalid", "unknown"][usize::from(summary.exit_code())].into(), ..summary }
     }
 
     /// 1 if a run failed. 0 if most runs passed and, unless the failure model is empty, some fault
@@ -121,6 +149,7 @@ impl ExploreSummary {
     pub fn details(&self) -> Vec<String> {
         let (faults, minutes) = (counted(self.faults, "fault"), self.run_seconds / 60.0);
         let mut lines = vec![format!("{faults} with an effect, in {minutes:.1} minutes of runs")];
+        lines.extend(listed("by kind", self.faults_by_kind.iter().map(|(kind, count)| format!("{kind} {count}"))));
         if self.reached > 0 {
             let trend = match self.runs_since_new {
                 0 => "the last run reached new ones".to_string(),
@@ -129,8 +158,14 @@ impl ExploreSummary {
             };
             lines.push(format!("{} distinct events and assertions reached; {trend}", self.reached));
         }
-        let points = self.crash_points.iter().map(|(event, (hit, all))| format!("{event} {hit} of {all}"));
-        lines.extend(points.reduce(|all, next| format!("{all}, {next}")).map(|it| format!("crash points tried: {it}")));
+        let share = |(name, (part, all)): (&String, &(usize, usize))| format!("{name} {part} of {all}");
+        lines.extend(listed("crash points tried", self.crash_points.iter().map(share)));
+        if let (fired, aimed @ 1..) = self.aimed_runs {
+            lines.push(format!("{} aimed at a crash point, and {fired} had the fault there", counted(aimed, "run")));
+        }
+        let mut modules = Vec::from_iter(&self.functions);
+        modules.sort_by_key(|(_, (reached, _))| std::cmp::Reverse(*reached));
+        lines.extend(listed("functions reached", modules.into_iter().take(MAX_LISTED_MODULES).map(share)));
         lines.extend(self.unreached_assertions.iter().map(|it| format!("never reached or never true: {it}")));
         lines.extend(
             self.undecided
@@ -160,6 +195,7 @@ impl ExploreSummary {
             case.effective_faults().for_each(|fault| *faults.entry(fault.class()).or_default() += 1);
             let failure = Failure {
                 symptom: symptom.clone(),
+                evidence: smallest.evidence.clone(),
                 runs: trials.len(),
                 faults,
                 settings: case.settings.clone(),
@@ -173,7 +209,8 @@ impl ExploreSummary {
             let header: String =
                 [format!("Found by `assize explore`: {symptom}")].iter().chain(&failure.cause()).map(comment).collect();
             fs::create_dir_all(&folder)?;
-            fs::write(file, header + &plan.render(case)?)?;
+            let max_calls = case.max_calls.filter(|_| symptom.ends_with(report::Problem::LIVELOCK));
+            fs::write(file, header + &plan.render_for_saving(&Case { max_calls, ..case.clone() })?)?;
             self.failures.push(failure);
         }
         Ok(())
@@ -200,6 +237,11 @@ impl Failure {
 pub(crate) fn reason_signature(outcome: &Outcome) -> Option<String> {
     let (Outcome::Undecided(reason) | Outcome::Error(reason)) = outcome else { return None };
     Some(run_index::message_signature(reason))
+}
+
+/// `title: a, b`; `None` without any items.
+fn listed(title: &str, items: impl Iterator<Item = String>) -> Option<String> {
+    items.reduce(|all, next| format!("{all}, {next}")).map(|items| format!("{title}: {items}"))
 }
 
 pub(crate) fn counted(count: usize, noun: &str) -> String {

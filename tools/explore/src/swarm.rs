@@ -2,8 +2,7 @@
 //! with its own timing and settings. Mixing everything in every run finds fewer bugs, because one
 //! fault can mask the conditions that another needs.
 //!
-//! Cases are independent, except that they use the crash points of earlier runs. Varying the runs
-//! that reached something new found bugs no sooner (`docs/measurements/found-bugs.md`).
+//! These cases are independent, except that they use the crash points and functions of earlier runs.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -12,7 +11,8 @@ use base::{Rng, Seed};
 use fault::SettingRange;
 use plan::FromValue;
 
-use crate::base_plan::{BasePlan, DESTRUCTIVE_FAULTS};
+use crate::aim;
+use crate::base_plan::{BasePlan, DESTRUCTIVE_FAULTS, EXCLUSIVE_FAULTS};
 use crate::case::{Case, DrawnFault, Failpoint};
 use crate::coverage::Coverage;
 
@@ -24,9 +24,12 @@ const GAPS: [RangeInclusive<u64>; 3] = [100..=600, 500..=2_000, 1_500..=4_000];
 const MAX_FAULTS_PER_SERIES: usize = 25;
 /// Clients that wait through a fault need more processes, or the load stops.
 const LONG_TIMEOUT_PROCESSES: usize = 100;
-/// A node may legitimately exit during a disk fault. Another fault could delay that exit until it
-/// counts as a crash, so such runs have one fault at a time.
-const GAP_WITH_DISK_FAULTS_MS: u64 = 500;
+/// The pause between faults in a run with one that overlaps with no other.
+const EXCLUSIVE_GAP_MS: u64 = 500;
+/// The shortest times for which a thread is held, in microseconds. The longest is three times that.
+const HOLD_SPANS_US: [u64; 8] = [5, 30, 100, 300, 1_000, 1_000, 3_000, 20_000];
+/// Holding at more functions at once finds a window sooner, but slows the threads that must pass it.
+const FUNCTIONS_PER_HOLD: [usize; 4] = [1, 4, 8, 16];
 const CRASHES: [&str; 2] = ["kill", "power-cut"];
 
 pub(crate) struct Swarm<'a> {
@@ -35,6 +38,8 @@ pub(crate) struct Swarm<'a> {
     rng: Rng,
     /// The only node whose synced data may be destroyed.
     victim: String,
+    /// Actions are taken in turn, so that one run shows the crash points of all.
+    next_action: usize,
 }
 
 /// Consecutive faults with common ranges for length and gap.
@@ -44,19 +49,20 @@ struct Series {
     gap: RangeInclusive<u64>,
     /// The target of all faults; if `None`, each fault draws a node.
     target: Option<String>,
-    /// The failpoint that triggers the faults, and the maximum `nth`.
-    failpoint: Option<(Failpoint, u64)>,
+    /// Whether each fault waits for a change of leader, and hits the new one.
+    follows_election: bool,
 }
 
 impl<'a> Swarm<'a> {
     pub(crate) fn new(plan: &'a BasePlan, coverage: &'a Coverage, seed: Seed) -> Swarm<'a> {
         let mut rng = seed.rng();
-        Swarm { victim: rng.pick(&plan.targets).clone(), plan, coverage, rng }
+        Swarm { victim: rng.pick(&plan.targets).clone(), next_action: rng.below(1000) as usize, plan, coverage, rng }
     }
 
     pub(crate) fn draw(mut self, seed: u64) -> Case {
         let mut case = Case { seed, ..Case::default() };
         self.add_faults(&mut case);
+        case.records_functions = self.plan.is_traced && self.rng.chance(0.2);
         case.settings.extend(self.settings(case.longest_fault_ms()));
         case
     }
@@ -78,6 +84,7 @@ impl<'a> Swarm<'a> {
         if plan.value_size.is_some_and(|size| size < 1024) && self.rng.chance(0.5) {
             self.draw_setting(&mut settings, "workload.value_size", &["1KiB".into(), "16KiB".into()]);
         }
+        settings.extend(self.coverage.next_rate(plan).map(|rate| (plan.rate_setting.to_string(), rate)));
         settings.extend(plan.ranges.iter().filter_map(|(key, range)| Some((key.clone(), self.value_in(range)?))));
         settings
     }
@@ -123,61 +130,68 @@ impl<'a> Swarm<'a> {
     }
 
     fn add_faults(&mut self, case: &mut Case) {
-        if self.plan.kinds.is_empty() {
+        let (plan, mut kinds) = (self.plan, self.plan.kinds.clone());
+        kinds.retain(|kind| *kind != "hold" || self.coverage.can_hold());
+        if kinds.is_empty() {
             return;
         }
-        let triggered = self.rng.chance(0.5).then(|| self.event_series()).flatten();
-        // Many events happen only after another fault.
-        let needs_timed = triggered.as_ref().and_then(|series| series.failpoint.as_ref());
-        let needs_timed = needs_timed.is_none_or(|(point, _)| self.coverage.needs_faults(point));
-        let timed = if needs_timed || self.rng.chance(0.25) { self.timed_series() } else { Vec::new() };
-        for series in triggered.iter().chain(&timed) {
-            case.faults.extend(self.faults(series));
+        for series in self.all_series(kinds) {
+            case.faults.extend(self.faults(&series));
+        }
+        let is_exclusive = case.faults.iter().any(|fault| EXCLUSIVE_FAULTS.contains(&&*fault.kind));
+        let min_gap_ms = plan.min_gap_ms.max(is_exclusive.then_some(EXCLUSIVE_GAP_MS));
+        if min_gap_ms.is_none() && self.rng.chance(0.4) {
+            let span_ms = 0..=plan.load_ms - plan.recover_ms;
+            case.faults.extend(aim::further_faults(plan, &self.coverage.points, span_ms, &mut self.rng));
         }
         case.sort_faults();
-        let has_disk_faults = case.faults.iter().any(|fault| ["full-disk", "failing-disk"].contains(&&*fault.kind));
-        let min_gap_ms = self.plan.min_gap_ms.max(has_disk_faults.then_some(GAP_WITH_DISK_FAULTS_MS));
         min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
-        if self.plan.needs_convergence {
-            let longest = case.longest_fault_ms();
-            case.settings.insert("phases.settle".into(), format!("{}ms", self.plan.settle_ms + 2 * longest));
-        }
     }
 
-    /// One to three kinds, either in turn or overlapping.
-    fn timed_series(&mut self) -> Vec<Series> {
-        let count = *self.rng.pick(&[1, 1, 2, 2, 3]);
-        let kinds: Vec<&str> = (0..count).map(|_| self.kind()).collect();
-        match self.rng.chance(0.6) && self.plan.min_gap_ms.is_none() {
+    /// One to three kinds, either in turn or overlapping. The first is the one that was drawn least.
+    fn all_series(&mut self, mut model: Vec<&'static str>) -> Vec<Series> {
+        self.rng.shuffle(&mut model);
+        let mut kinds = Vec::from_iter(model.iter().copied().min_by_key(|kind| self.coverage.draws(kind)));
+        for _ in 0..*self.rng.pick(&[0, 1, 1, 2, 2]) {
+            kinds.push(self.kind(&model));
+        }
+        // Slowdowns that overlap multiply, and one sync could then outlast the time for recovery.
+        let mut has_slow_disk = false;
+        kinds.retain(|kind| *kind != "slow-disk" || !std::mem::replace(&mut has_slow_disk, true));
+        let may_overlap = self.plan.min_gap_ms.is_none() && !kinds.iter().any(|kind| EXCLUSIVE_FAULTS.contains(kind));
+        let mut all = match may_overlap && self.rng.chance(0.6) {
             true => kinds.into_iter().map(|kind| self.series(vec![kind])).collect(),
             false => vec![self.series(kinds)],
+        };
+        model.retain(|kind| ["kill", "power-cut", "pause", "partition"].contains(kind));
+        let has_elections = self.plan.has_leader && self.plan.node_count > 1 && self.plan.may_hit_all();
+        if may_overlap && has_elections && !model.is_empty() && self.rng.chance(0.15) {
+            let kind = self.kind(&model);
+            all.push(Series { follows_election: true, ..self.series(vec![kind]) });
         }
+        all
     }
 
-    /// Crashes and partitions find most bugs, so they are drawn more often.
-    fn kind(&mut self) -> &'static str {
+    /// Crashes and partitions find most bugs, so they are added to other kinds more often.
+    fn kind(&mut self, model: &[&'static str]) -> &'static str {
         let weight = |kind: &str| match kind {
             "partition" => 6,
             _ if CRASHES.contains(&kind) => 4,
-            "pause" => 2,
+            "pause" | "hold" | "action" => 2,
             _ => 1,
         };
-        let weighted: Vec<&str> = self.plan.kinds.iter().flat_map(|kind| vec![*kind; weight(kind)]).collect();
+        let weighted: Vec<&str> = model.iter().flat_map(|kind| vec![*kind; weight(kind)]).collect();
         self.rng.pick::<&str>(&weighted)
-    }
-
-    fn event_series(&mut self) -> Option<Series> {
-        let failpoint = self.coverage.next_failpoint(self.plan, &mut self.rng)?;
-        let crashes: Vec<&str> = self.plan.kinds.iter().copied().filter(|kind| CRASHES.contains(kind)).collect();
-        let crashes_here = ["rename", "unlink", "fsync"].contains(&&*failpoint.0.event) || self.rng.chance(0.7);
-        let kind = if crashes_here && !crashes.is_empty() { *self.rng.pick(&crashes) } else { self.kind() };
-        Some(Series { failpoint: Some(failpoint), target: None, ..self.series(vec![kind]) })
     }
 
     fn series(&mut self, kinds: Vec<&'static str>) -> Series {
         // TCP hides a short outage. A short crash is as good as a long one, and leaves room for more.
-        let only_crashes = kinds.iter().all(|kind| CRASHES.contains(kind));
-        let length = *self.rng.pick(if only_crashes { &[0, 0, 1, 1, 2, 3] } else { &[1, 2, 2, 3, 3, 3] });
+        let length = *self.rng.pick::<usize>(match kinds[..] {
+            _ if kinds.iter().all(|kind| CRASHES.contains(kind)) => &[0, 0, 1, 1, 2, 3],
+            ["action"] => &[1],
+            ["hold"] => &[2],
+            _ => &[1, 2, 2, 3, 3, 3],
+        });
         let target = match self.rng.below(6) {
             _ if !self.plan.may_hit_all() => None,
             0 | 1 if self.plan.has_leader => Some("leader".to_string()),
@@ -185,9 +199,10 @@ impl<'a> Swarm<'a> {
             3 if self.plan.node_count >= 5 && self.plan.min_gap_ms.is_none() => Some("minority".to_string()),
             _ => None,
         };
-        let (gap, min_gap) = (self.rng.pick(&GAPS), self.plan.min_gap_ms.unwrap_or(0));
+        let gap = if matches!(kinds[..], ["action" | "hold"]) { &GAPS[0] } else { self.rng.pick(&GAPS) };
+        let min_gap = self.plan.min_gap_ms.unwrap_or(0);
         let gap = gap.start() + min_gap..=gap.end() + min_gap;
-        Series { kinds, length: LENGTHS[length].clone(), gap, target, failpoint: None }
+        Series { kinds, length: LENGTHS[length].clone(), gap, target, follows_election: false }
     }
 
     fn faults(&mut self, series: &Series) -> Vec<DrawnFault> {
@@ -195,33 +210,37 @@ impl<'a> Swarm<'a> {
         let mut faults = Vec::new();
         // The first fault comes in the first half, however short the load is.
         let mut at_ms = (self.rng.within(series.gap.clone()) - self.plan.min_gap_ms.unwrap_or(0)).min(end_ms / 2);
-        // A rare event may happen only at the start.
-        if series.failpoint.as_ref().is_some_and(|(_, per_second)| *per_second == 1) {
-            at_ms = 0;
-        }
         while at_ms < end_ms && faults.len() < MAX_FAULTS_PER_SERIES {
-            let lasts_ms = self.rng.within(series.length.clone()).min(end_ms - at_ms);
-            let kind = *self.rng.pick(&series.kinds);
-            let mut options = self.options(kind);
-            options.extend(self.target(series, kind).map(|target| ("target".to_string(), target.literal())));
-            if series.failpoint.is_some() && !self.plan.may_hit_all() {
-                options.insert("node".into(), self.rng.pick(&self.plan.targets).literal());
+            let kind = if faults.is_empty() { series.kinds[0] } else { *self.rng.pick(&series.kinds) };
+            // A rolling restart ends as soon as it is done, and `lasts` only limits it.
+            let length = if kind == "rolling-restart" { &LENGTHS[3] } else { &series.length };
+            let lasts_ms = self.rng.within(length.clone()).min(end_ms - at_ms);
+            let mut fault =
+                DrawnFault { at_ms, lasts_ms, kind: kind.into(), options: self.options(kind), ..DrawnFault::default() };
+            if series.follows_election {
+                let (event, matching) = ("leader-change".into(), String::new());
+                fault.trigger = Some((Failpoint { event, matching, following: None, before: false }, 1));
+            } else {
+                fault.options.insert("target".into(), self.target(series, kind).literal());
             }
-            let trigger = series.failpoint.clone().map(|(point, max_nth)| (point, self.rng.within(1..=max_nth)));
-            faults.push(DrawnFault { at_ms, lasts_ms, kind: kind.into(), options, trigger, began_ms: None });
+            if kind == "hold" {
+                let count = *self.rng.pick(&FUNCTIONS_PER_HOLD);
+                fault.functions.extend((0..count).filter_map(|_| self.coverage.draw_function(&mut self.rng).cloned()));
+            }
+            faults.push(fault);
             at_ms += lasts_ms + self.rng.within(series.gap.clone());
         }
         faults
     }
 
-    /// Draws a fault's target. `None` means the node where the triggering event occurs.
-    fn target(&mut self, series: &Series, kind: &str) -> Option<String> {
+    fn target(&mut self, series: &Series, kind: &str) -> String {
+        let has_no_limits = self.plan.may_hit_all() && self.plan.min_gap_ms.is_none();
         match &series.target {
-            _ if DESTRUCTIVE_FAULTS.contains(&kind) => Some(self.victim.clone()),
-            _ if series.failpoint.is_some() => None,
+            _ if DESTRUCTIVE_FAULTS.contains(&kind) => self.victim.clone(),
+            _ if ["hold", "rolling-restart"].contains(&kind) && has_no_limits => "all".into(),
             // Partitioning `all` nodes from the rest would cut no link.
-            Some(target) if !(target == "all" && kind == "partition") => Some(target.clone()),
-            _ => Some(self.rng.pick(&self.plan.targets).clone()),
+            Some(target) if !(target == "all" && kind == "partition") => target.clone(),
+            _ => self.rng.pick(&self.plan.targets).clone(),
         }
     }
 
@@ -236,6 +255,20 @@ impl<'a> Swarm<'a> {
             "clock" => {
                 let step = number(1..=10_000, "ms");
                 vec![(*rng.pick(&["ahead", "behind"]), step)]
+            }
+            "rolling-restart" => vec![
+                ("pause", number(0..=500, "ms")),
+                ("grace", number(500..=3_000, "ms")),
+                ("optional", "true".into()),
+            ],
+            "action" => {
+                self.next_action += 1;
+                vec![("name", self.plan.actions[self.next_action % self.plan.actions.len()].literal())]
+            }
+            "hold" => {
+                let shortest = rng.pick(&HOLD_SPANS_US);
+                let span = format!("\"{shortest}us..{}us\"", 3 * shortest);
+                vec![("span", span), ("share", rng.pick(&["\"10%\"", "\"50%\"", "\"50%\""]).to_string())]
             }
             "slow-disk" => vec![("times", rng.pick(&["10", "100"]).to_string())],
             "partition" => {
@@ -290,7 +323,12 @@ mod tests {
     fn cases(explore: &str) -> Vec<Case> {
         let text = format!("system = {{ kind = 'raft-kv', nodes = 5 }}\nload.rate = '10/s'\n[explore]\n{explore}");
         let plan = BasePlan::read(&PlanSource { name: "plan", text: &text, ..PlanSource::default() }, false).unwrap();
-        let cases = (0..60).map(|seed| Swarm::new(&plan, &Coverage::default(), Seed(seed)).draw(seed));
+        let mut coverage = Coverage::default();
+        let cases = (0..60).map(|seed| {
+            let case = Swarm::new(&plan, &coverage, Seed(seed)).draw(seed);
+            coverage.count_draws(&case);
+            case
+        });
         cases.inspect(|case| assert!(plan.render(case).unwrap().contains("max_down = 2"))).collect()
     }
 
@@ -298,7 +336,26 @@ mod tests {
     fn by_default_nothing_unsynced_or_stored_is_destroyed() {
         let kinds: std::collections::BTreeSet<String> =
             cases("").into_iter().flat_map(|it| it.faults).map(|it| it.kind).collect();
-        assert_eq!(Vec::from_iter(kinds), ["delay", "flaky", "kill", "loss", "partition", "pause", "slow-disk"]);
+        assert_eq!(
+            Vec::from_iter(kinds),
+            ["delay", "flaky", "kill", "loss", "partition", "pause", "rolling-restart", "slow-disk"]
+        );
+    }
+
+    #[test]
+    fn every_kind_gets_its_share_of_the_runs() {
+        let cases = cases("faults = ['kill', 'partition', 'clock', 'full-disk', 'duplicate', 'rolling-restart']");
+        for kind in ["clock", "full-disk", "duplicate", "rolling-restart"] {
+            let runs = cases.iter().filter(|case| case.faults.iter().any(|fault| fault.kind == kind)).count();
+            assert!(runs >= cases.len() / 6, "{kind} is in {runs} runs");
+        }
+    }
+
+    #[test]
+    fn slow_disks_never_overlap() {
+        for case in cases("faults = ['slow-disk']") {
+            assert!(case.faults.windows(2).all(|pair| pair[0].end_ms() <= pair[1].at_ms));
+        }
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Runs one case and reads its outcome. The tracer takes over its whole process, so each run is a
 //! child process of this binary.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use report::{ObjectiveStatus, Problem, RunResults, Severity, Verdict};
@@ -12,13 +13,21 @@ use run::{Folder, RunError, Stop};
 use runner::oracles::{AssertionRecord, OracleFindings};
 use serde::{Deserialize, Serialize};
 use testbed::child::StopReason;
+use virtual_backend::activity::{Activity, ReachedFunctions};
 use virtual_backend::events::{self, CrashPoint};
 
 use crate::base_plan::BasePlan;
-use crate::case::Case;
+use crate::case::{Case, Failpoint};
+use crate::crash_points::failpoint;
+use crate::spark::SparkExecutors;
 
 /// The title of the problem that a report lists when the system does not recover.
 const NO_RECOVERY: &str = "did not recover";
+/// A run may take this many times as long as the first, and at least [`MIN_TIME_BUDGET`].
+const TIME_BUDGET_FACTOR: f64 = 30.0;
+const MIN_TIME_BUDGET: Duration = Duration::from_secs(60);
+/// However little the first run did, fewer system calls than this are no livelock.
+const MIN_CALL_BUDGET: u64 = 200_000;
 
 /// One run of a search: a line of `trials.jsonl`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -34,6 +43,29 @@ pub(crate) struct Trial {
     /// The crash points reached. Only those new to the search are stored.
     pub points: Vec<CrashPoint>,
     pub assertions: Vec<AssertionRecord>,
+    /// The failpoints at which its faults began; `None` in a search that has only its case to go by.
+    #[serde(default)]
+    pub hits: Option<Vec<Failpoint>>,
+    /// The functions reached. Only those new to the search are stored.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub modules: BTreeMap<String, ReachedFunctions>,
+    /// The system calls of the nodes, and the most threads of one.
+    #[serde(default)]
+    pub calls: u64,
+    #[serde(default)]
+    pub threads: usize,
+    /// If it has failed, a few lines that say how.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub evidence: Vec<String>,
+}
+
+/// How a run has ended, wherever it ran.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct RunExit {
+    pub folder: Option<PathBuf>,
+    pub error: String,
+    pub seconds: f64,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -53,6 +85,23 @@ impl Trial {
         (if let Outcome::Failed(symptoms) = &self.outcome { Some(symptoms) } else { None }).into_iter().flatten()
     }
 
+    /// Whether its run is worth repeating with one more fault: a failure would only come again.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        self.outcome == Outcome::Passed
+    }
+
+    /// Whether the aimed fault began at its crash point; `None` if the run had none, or no verdict.
+    pub(crate) fn has_hit_target(&self) -> Option<bool> {
+        let is_aimed = self.case.is_aimed && !matches!(self.outcome, Outcome::Error(_));
+        let (target, _) = self.case.faults.last().filter(|_| is_aimed)?.trigger.as_ref()?;
+        Some(self.hits.as_ref()?.contains(target))
+    }
+
+    pub(crate) fn failpoints_hit(&self) -> Vec<Failpoint> {
+        let triggers = self.case.effective_faults().filter_map(|fault| Some(fault.trigger.clone()?.0));
+        self.hits.clone().unwrap_or_else(|| triggers.collect())
+    }
+
     /// The number of crash points and assertions reached.
     pub(crate) fn reached(&self) -> usize {
         self.points.len() + self.assertions.iter().filter(|it| crate::coverage::is_reached(it)).count()
@@ -68,31 +117,65 @@ pub(crate) struct TrialRunner<'a> {
     pub stop: &'a Stop,
     /// The core of each worker.
     pub cores: Vec<usize>,
+    /// If present, the runs go there instead, and `cores` only counts the workers.
+    pub spark: Option<SparkExecutors>,
+    /// The seconds and the system calls of the first run, to which the budgets are relative.
+    pub first_run: OnceLock<(f64, u64)>,
 }
 
 impl TrialRunner<'_> {
-    /// Runs a case. `None` if the user has stopped the search, or `is_obsolete` has returned true.
-    fn run(&self, case: Case, worker: usize, is_obsolete: &dyn Fn() -> bool) -> Result<Option<Trial>, RunError> {
+    /// The system calls without progress that make a livelock.
+    pub(crate) fn call_budget(&self) -> Option<u64> {
+        let (_, calls) = self.first_run.get().filter(|(_, calls)| *calls > 0)?;
+        Some(MIN_CALL_BUDGET.max(calls * self.plan.budget_factor))
+    }
+
+    fn time_budget(&self) -> Duration {
+        let relative =
+            |(seconds, _): &(f64, u64)| MIN_TIME_BUDGET.max(Duration::from_secs_f64(seconds * TIME_BUDGET_FACTOR));
+        self.first_run.get().map_or(Duration::MAX, relative).min(self.timeout)
+    }
+
+    fn run_here(&self, plan: &str, worker: usize, is_cancelled: &dyn Fn() -> bool) -> Result<RunExit, RunError> {
         if self.plan.is_traced {
             run::search::pin_to_core(self.cores[worker]);
         }
-        let plan = self.runs.join(format!("worker-{worker}.toml"));
-        fs::write(&plan, self.plan.render(&case)?)?;
-        let start = Instant::now();
-        let has_timed_out = || start.elapsed() > self.timeout;
-        let mut must_stop = || StopReason::from_flags(self.stop.is_set(), is_obsolete() || has_timed_out());
-        let child = run::search::run_in_child(plan.as_os_str(), &[], &self.runs, &mut must_stop)?;
-        fs::remove_file(plan)?;
-        let folder = child.folder.and_then(|folder| Folder::open(&folder).ok());
-        let error = if has_timed_out() { "it takes longer than `--run-timeout`".into() } else { child.error };
+        let file = self.runs.join(format!("worker-{worker}.toml"));
+        fs::write(&file, plan)?;
+        let (start, budget) = (Instant::now(), self.time_budget());
+        let mut must_stop = || StopReason::from_flags(self.stop.is_set(), is_cancelled() || start.elapsed() > budget);
+        let child = run::search::run_in_child(file.as_os_str(), &[], &self.runs, &mut must_stop)?;
+        fs::remove_file(file)?;
+        Ok(RunExit { folder: child.folder, error: child.error, seconds: start.elapsed().as_secs_f64() })
+    }
+
+    /// Runs a case. `None` if the user has stopped the search, or `is_obsolete` has returned true.
+    fn run(&self, case: Case, worker: usize, is_obsolete: &dyn Fn() -> bool) -> Result<Option<Trial>, RunError> {
+        let (plan, budget) = (self.plan.render(&case)?, self.time_budget());
+        let RunExit { folder, error, seconds } = match &self.spark {
+            Some(spark) => spark.run(&plan, budget, &|| self.stop.is_set() || is_obsolete())?,
+            None => self.run_here(&plan, worker, is_obsolete)?,
+        };
+        let folder = folder.and_then(|folder| Folder::open(&folder).ok());
+        let error = match seconds > budget.as_secs_f64() {
+            true if budget == self.timeout => "it takes longer than `--run-timeout`".into(),
+            true => "it takes far longer than the first run".into(),
+            false if error.is_empty() => "it was killed".into(),
+            false => error,
+        };
         let mut trial = Trial {
             number: 0,
             case,
-            outcome: Outcome::Error(if error.is_empty() { "it was killed".into() } else { error }),
-            seconds: start.elapsed().as_secs_f64(),
+            outcome: Outcome::Error(error),
+            seconds,
             run: folder.as_ref().map(Folder::id),
             points: Vec::new(),
             assertions: Vec::new(),
+            hits: Some(Vec::new()),
+            modules: BTreeMap::new(),
+            calls: 0,
+            threads: 0,
+            evidence: Vec::new(),
         };
         trial.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
         if self.stop.is_set() || is_obsolete() {
@@ -143,19 +226,42 @@ impl TrialRunner<'_> {
 fn read_run(trial: &mut Trial, folder: &Folder) {
     let has_outcome = |results: &RunResults| !results.cut_short || results.verdict == Verdict::Invalid;
     let Some(results) = folder.read_json("results.json").filter(has_outcome) else { return };
-    let load_start_ns = folder.read_json("run.json").and_then(|record: RunRecord| record.load_start_ns).unwrap_or(0);
-    for fault in &results.faults {
+    // A kill of a node that another fault holds down has no evidence. Without a load, every fault counts as before it.
+    let load_start_ns = folder.read_json("run.json").and_then(|it: RunRecord| it.load_start_ns).unwrap_or(u64::MAX);
+    for fault in results.faults.iter().filter(|fault| fault.proven && !fault.evidence.is_empty()) {
         if let Some(drawn) = (fault.id as usize).checked_sub(1).and_then(|index| trial.case.faults.get_mut(index)) {
             drawn.began_ms = Some((fault.start * 1e3 - load_start_ns as f64 / 1e6).ceil() as u64);
         }
     }
     trial.points = folder.read_json(events::FILE).unwrap_or_default();
+    let hits = trial.points.iter().flat_map(|point| {
+        [(point.fault_before, true), (point.fault_after, false)]
+            .map(|(is_hit, before)| is_hit.then(|| failpoint(point, before)))
+    });
+    trial.hits = Some(hits.flatten().collect());
+    let Activity { calls, threads, modules, .. } = folder.read_json(Activity::FILE).unwrap_or_default();
+    (trial.calls, trial.threads, trial.modules) = (calls, threads, modules);
     trial.assertions = folder.read_json::<OracleFindings>(OracleFindings::FILE).unwrap_or_default().assertions;
+    trial.evidence = if results.exit_code == 1 { evidence(&results) } else { Vec::new() };
     trial.outcome = match results.exit_code {
         0 => Outcome::Passed,
         1 => Outcome::Failed(symptoms(results)),
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
+}
+
+/// The reason for a failed run's verdict. A broken node also shows the end of its log, and a
+/// livelock its busiest thread.
+fn evidence(results: &RunResults) -> Vec<String> {
+    const MAX_LINES: usize = 3;
+    const MAX_CHARACTERS: usize = 240;
+    let is_about_node = |it: &&Problem| results.nodes.iter().any(|node| it.title.starts_with(&format!("{node} ")));
+    let lines = match results.problems.iter().filter(|it| it.severity == Severity::Critical).find(is_about_node) {
+        Some(Problem { title, evidence, .. }) if title.ends_with(Problem::LIVELOCK) => evidence.get(1..2),
+        Some(Problem { evidence, .. }) => evidence.get(evidence.len().saturating_sub(MAX_LINES)..),
+        None => results.reasons.get(..1),
+    };
+    lines.unwrap_or_default().iter().map(|line| line.chars().take(MAX_CHARACTERS).collect()).collect()
 }
 
 /// The symptoms of a failed run. One bug causes many kinds of anomaly, so all history anomalies
@@ -169,7 +275,7 @@ fn symptoms(mut results: RunResults) -> BTreeSet<String> {
     });
     let history_symptom = history_symptom.or(has_lost_writes.then(|| "acknowledged writes are lost".into()));
     let anomalies = std::mem::take(&mut results.anomalies);
-    let has_dead_node = results.problems.iter().any(Problem::is_node_exit);
+    let has_dead_node = results.problems.iter().any(|it| it.is_node_exit() || it.title.ends_with(Problem::LIVELOCK));
     results.problems.retain(|Problem { title, severity, .. }| {
         let is_history_anomaly = title.contains("acknowledged write") || anomalies.iter().any(|it| it.title == *title);
         let is_consequence = has_dead_node && title == NO_RECOVERY;

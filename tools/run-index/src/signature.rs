@@ -7,7 +7,8 @@ use report::{ObjectiveStatus, Problem, RunResults, Severity, Verdict, checks};
 
 const LOST_WRITES: &str = "acknowledged writes are lost";
 /// The checks whose failures are described by problems of their own.
-const EXPLAINED_BY_PROBLEMS: [&str; 4] = ["nodes stay up", checks::ASSERTIONS, checks::LOG_PATTERNS, checks::DATA];
+const EXPLAINED_BY_PROBLEMS: [&str; 5] =
+    ["nodes stay up", checks::REPLICAS, checks::ASSERTIONS, checks::LOG_PATTERNS, checks::DATA];
 const MAX_CHARACTERS: usize = 160;
 
 /// The signatures of a run that failed, sorted; none for other runs.

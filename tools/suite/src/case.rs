@@ -25,6 +25,8 @@ pub(crate) enum Target {
     Plan(String),
     /// `assize audit PLAN`.
     Audit(String),
+    /// `assize explore PLAN`.
+    Explore(String),
     /// `assize sim PROTOCOL`.
     SeedSearch(String),
 }
@@ -112,10 +114,11 @@ fn read_target(table: &Table<'_>) -> Option<Target> {
     let targets = [
         table.get("plan").map(Target::Plan),
         table.get("audit").map(Target::Audit),
+        table.get("explore").map(Target::Explore),
         table.choice("sim", &protocols).map(|name| Target::SeedSearch(name.into())),
     ];
     if targets.iter().flatten().count() > 1 {
-        table.error("", "only one of `plan`, `audit` and `sim` can be set", "write a case for each");
+        table.error("", "only one of `plan`, `audit`, `explore` and `sim` can be set", "write a case for each");
     }
     targets.into_iter().flatten().next()
 }

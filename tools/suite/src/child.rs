@@ -202,9 +202,12 @@ impl Attempt {
         Some(AttemptResult { record, is_violation })
     }
 
-    /// The input of `require`: `results.json` with `metrics.json` under `metrics`, or the last
-    /// output line of a seed search.
+    /// The input of `require`: `results.json` with `metrics.json` under `metrics`, or the
+    /// summary of a search.
     fn results(&self, job: &Job) -> Value {
+        if matches!(job.target, Target::Explore(_)) {
+            return explore_results(&fs::read(&self.stdout).unwrap_or_default());
+        }
         let Some(folder) = &self.folder else { return Value::Null };
         if matches!(job.target, Target::SeedSearch(_)) {
             let _ = fs::rename(folder.join("case.html"), folder.join("report.html"));
@@ -239,6 +242,17 @@ impl Drop for Attempt {
         let _ = fs::remove_file(&self.stdout);
         let _ = fs::remove_file(&self.stderr);
     }
+}
+
+/// The summary of `assize explore`, with its first symptom as the reason.
+fn explore_results(output: &[u8]) -> Value {
+    let mut summary: Value = serde_json::from_slice(output).unwrap_or_default();
+    if let Some(folder) = summary["folder"].as_str() {
+        let symptom = summary["failures"][0]["symptom"].as_str().unwrap_or("no failure");
+        let seconds = summary["run_seconds"].as_f64().unwrap_or_default();
+        summary["reasons"] = vec![format!("{symptom}, after {seconds:.0} s of runs: {folder}")].into();
+    }
+    summary
 }
 
 fn report_command(program: &Path, run_folder: &Path) -> Command {

@@ -39,13 +39,16 @@ impl Expectation {
     }
 }
 
-/// The titles of all violations proven by a run, audit or seed search. A missed objective counts
+/// The titles of all violations proven by a run, an audit or a search. A missed objective counts
 /// only if it is `lost writes`.
 pub(crate) fn violations(results: &Value) -> Vec<&str> {
     let list = |name: &str| results[name].as_array().into_iter().flatten();
     let checks = list("checks").filter(|check| check["verdict"] == Verdict::Invalid.name());
     let mut titles: Vec<&Value> = checks.flat_map(|check| [&check["model"], &check["reason"]]).collect();
     titles.extend([&results["found"]["by"], &results["found"]["sentence"]]);
+    for failure in list("failures") {
+        titles.extend(failure["evidence"].as_array().into_iter().flatten().chain([&failure["symptom"]]));
+    }
     let mut titles: Vec<&str> = titles.into_iter().filter_map(Value::as_str).collect();
     let mut objectives = list("objectives").flat_map(|it| serde_json::from_value::<Objective>(it.clone()));
     if !titles.is_empty() || objectives.any(|it| it.name == LOST_WRITES && it.standing == ObjectiveStatus::Missed) {

@@ -17,8 +17,9 @@ use crate::record::GivenOptions;
 /// A seed search tries consecutive seeds, so repetitions of it start far apart.
 const SEARCH_SEED_DISTANCE: u64 = 1_000_000;
 
-/// The duration of `assize sim` without `--for`.
+/// The durations of `assize sim` and `assize explore` without `--for`.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
+const EXPLORE_TIME: Duration = Duration::from_secs(600);
 
 /// A case without `timeout` may take ten times its estimate, and at least this.
 const MIN_TIMEOUT: Duration = Duration::from_secs(600);
@@ -59,12 +60,15 @@ impl Job {
     pub(crate) fn prepare(case: &Case, suite: &Path) -> Result<Job, SuiteError> {
         let in_case = |text: &str| SuiteError::BadData(format!("error: in the case `{}`: {text}", case.id));
         let settings = &case.settings;
-        let target = settings.target.clone().ok_or_else(|| in_case("it runs nothing; add `plan`, `audit` or `sim`"))?;
+        let target = settings
+            .target
+            .clone()
+            .ok_or_else(|| in_case("it runs nothing; add `plan`, `audit`, `explore` or `sim`"))?;
         let mut job = Job {
             id: case.id.clone(),
             testbed: "sim",
             exclusive: false,
-            estimate: search_time(&settings.args),
+            estimate: search_time(&settings.args, SEARCH_TIME),
             case_id: case.id.clone(),
             settings: settings.clone(),
             options: GivenOptions::default(),
@@ -82,7 +86,7 @@ impl Job {
             Target::Plan(_) if settings.has_option("--times") || settings.has_option("--until-invalid") => {
                 return Err(in_case("`args` may not repeat a plan; set `times` in the case"));
             }
-            Target::Plan(name) | Target::Audit(name) => {
+            Target::Plan(name) | Target::Audit(name) | Target::Explore(name) => {
                 let sibling_path = suite.with_file_name(&name);
                 if sibling_path.is_file() {
                     *name = sibling_path.display().to_string();
@@ -93,6 +97,9 @@ impl Job {
                 job.system.clone_from(&plan.system.info().name);
                 (job.effective, job.plan) = (plan.effective, Arc::new(plan.settings));
             }
+        }
+        if matches!(job.target, Target::Explore(_)) {
+            (job.exclusive, job.estimate) = (true, search_time(&settings.args, EXPLORE_TIME));
         }
         (job.seed, job.has_own_seed) = (explicit_seed.unwrap_or(1), explicit_seed.is_some());
         job.exclusive = settings.exclusive.unwrap_or(job.exclusive);
@@ -116,14 +123,14 @@ impl Job {
     pub(crate) fn seed_distance(&self) -> u64 {
         match self.target {
             _ if self.is_deterministic() => 0,
-            Target::SeedSearch(_) => SEARCH_SEED_DISTANCE,
+            Target::SeedSearch(_) | Target::Explore(_) => SEARCH_SEED_DISTANCE,
             _ => 1,
         }
     }
 
     /// Its plan: a path from the current folder, or the name of a built-in one. A seed search has none.
     pub fn plan(&self) -> Option<&str> {
-        let (Target::Plan(name) | Target::Audit(name)) = &self.target else { return None };
+        let (Target::Plan(name) | Target::Audit(name) | Target::Explore(name)) = &self.target else { return None };
         Some(name)
     }
 
@@ -144,12 +151,13 @@ impl Job {
         let (command, subject) = match &self.target {
             Target::Plan(plan) => ("run", plan),
             Target::Audit(plan) => ("audit", plan),
+            Target::Explore(plan) => ("explore", plan),
             Target::SeedSearch(protocol) => ("sim", protocol),
         };
         let mut words = vec![command.into(), subject.clone(), "--seed".into(), self.seed.to_string()];
         let mut set = self.settings.set.clone();
         if !self.settings.is_seed_search() {
-            words.extend((self.settings.strict != Some(false)).then(|| "--strict".into()));
+            words.extend((self.settings.strict != Some(false) && command != "explore").then(|| "--strict".into()));
             // Runs are listed and compared by name, and cases of one plan differ.
             set.insert(0, ("name".into(), self.case_id.literal()));
         } else if !self.settings.has_option("--threads") {
@@ -176,7 +184,7 @@ impl Job {
 
     /// The dependencies missing on this machine, each with an install hint.
     pub fn missing(&self) -> Vec<String> {
-        let (Target::Plan(name) | Target::Audit(name)) = &self.target else { return Vec::new() };
+        let Some(name) = self.plan() else { return Vec::new() };
         let find = || read_plan(name, &self.settings.set).map(|(plan, _)| plan.missing_here()).unwrap_or_default();
         self.missing.get_or_init(find).clone()
     }
@@ -227,7 +235,7 @@ fn estimate(plan: &RunPlan) -> Duration {
     }
 }
 
-fn search_time(args: &[String]) -> Duration {
+fn search_time(args: &[String], default: Duration) -> Duration {
     let mut words = args.iter().flat_map(|word| word.splitn(2, '=')).skip_while(|word| *word != "--for");
-    words.nth(1).and_then(|text| base::units::parse_duration(text).ok()).unwrap_or(SEARCH_TIME)
+    words.nth(1).and_then(|text| base::units::parse_duration(text).ok()).unwrap_or(default)
 }

@@ -12,6 +12,7 @@ impl FaultMechanism<VirtualCluster<'_>> for PowerCuts {
     fn inject(&mut self, cluster: &mut VirtualCluster<'_>, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
         let nodes = fault.spec.effect.cuts_power().then(|| fault.killed())?;
         let world = &mut cluster.shared.borrow_mut().world;
+        fault.spec.seed.zip(world.world_mut()).into_iter().for_each(|(seed, world)| world.reseed(seed));
         let mut power_off = |node: NodeId| world.world_mut().map(|it| it.power_off(node.index())).unwrap_or_default();
         let lines = nodes.into_iter().flat_map(|node| describe_power_cut(node, power_off(node)));
         Some(lines.map(|text| FaultEvidence::new(true, text)).collect())

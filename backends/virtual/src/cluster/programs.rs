@@ -15,6 +15,8 @@ pub(super) struct NodePrograms {
     /// The programs of its latest start, with their names if there are several.
     programs: Vec<(Option<String>, ProgramId)>,
     setup: SetupState,
+    /// Whether a fault has interrupted its setup.
+    has_partial_setup: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -34,6 +36,7 @@ impl VirtualCluster<'_> {
         if self.process_count(node) > 0 {
             self.stop_programs(node, ProgramHost::kill);
         }
+        self.running[node.index()].has_partial_setup = self.is_in_setup(node);
         self.running[node.index()].programs.clear();
         if self.running[node.index()].setup != SetupState::Done {
             let setup = self.system.node_setup(node, self.site);
@@ -47,7 +50,7 @@ impl VirtualCluster<'_> {
     }
 
     fn start_programs(&mut self, node: NodeId) -> Result<(), RunError> {
-        self.running[node.index()] = NodePrograms { programs: Vec::new(), setup: SetupState::Done };
+        self.running[node.index()] = NodePrograms { setup: SetupState::Done, ..NodePrograms::default() };
         let programs = self.system.node_programs(node, self.site, &self.starts.next_start(node));
         for mut program in programs {
             let file = create_assertion_file(&self.folder, node)?;
@@ -60,11 +63,28 @@ impl VirtualCluster<'_> {
         Ok(())
     }
 
-    /// Starts the nodes whose setup command has succeeded.
+    /// Empties the data folder of a node that is not running.
+    pub(super) fn wipe(&mut self, node: NodeId) -> std::io::Result<()> {
+        self.shared.borrow_mut().world.world_mut().into_iter().for_each(|world| world.new_disk(node.index()));
+        self.running[node.index()] = NodePrograms::default();
+        let data = self.node_folder(node).join("data");
+        std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir_all(&data))
+    }
+
+    /// Starts the nodes whose setup command has succeeded; what it wrote is durable. A setup that
+    /// refuses the remains of an interrupted one gets an empty folder, as from an operator.
     pub(crate) fn finish_setups(&mut self) -> Result<(), RunError> {
         for node in NodeId::all(self.running.len()) {
-            if self.is_in_setup(node) && self.exit(node).is_some_and(|(_, exit)| exit == Exit::Code(0)) {
-                self.start_programs(node)?;
+            match self.is_in_setup(node).then(|| self.unexpected_exit(node)).flatten() {
+                Some((_, Exit::Code(0))) => {
+                    self.shared.borrow_mut().world.world_mut().into_iter().for_each(|it| it.make_durable(node.index()));
+                    self.start_programs(node)?;
+                }
+                Some(_) if self.running[node.index()].has_partial_setup => {
+                    self.wipe(node)?;
+                    self.start(node)?;
+                }
+                _ => {}
             }
         }
         Ok(())

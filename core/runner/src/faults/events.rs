@@ -47,8 +47,8 @@ impl EventFaults {
         Some(injection)
     }
 
-    pub(super) fn waiting(&self) -> Vec<u32> {
-        self.waiting.keys().copied().collect()
+    pub(super) fn waiting(&self) -> Vec<Injection> {
+        self.waiting.values().cloned().collect()
     }
 
     pub(super) fn leader_changed(&mut self, leader: &LeaderRecord) {

@@ -39,6 +39,15 @@ impl RestartProgress {
         self.nodes.front().copied()
     }
 
+    /// Whether the current node has not been stopped yet.
+    pub(super) fn is_waiting(&self) -> bool {
+        matches!(self.step, RestartStep::Waiting { .. })
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        !self.evidence.is_empty()
+    }
+
     /// Takes the next step, if it is due.
     pub(super) fn advance(&mut self, cluster: &mut dyn Cluster) {
         let (Some(node), now) = (self.current(), cluster.now()) else { return };
@@ -80,8 +89,9 @@ impl RestartProgress {
         self.step = RestartStep::Starting { since: now, next_probe: now, reason: "it has not answered yet".into() };
     }
 
-    /// Ends the restart, complete or not, and returns the evidence. No node stays stopped.
-    pub(super) fn finish(mut self, cluster: &mut dyn Cluster) -> Vec<FaultEvidence> {
+    /// Ends the restart, complete or not, and returns the evidence. No node stays stopped. For an
+    /// optional fault, a part of it is enough.
+    pub(super) fn finish(mut self, cluster: &mut dyn Cluster, is_optional: bool) -> Vec<FaultEvidence> {
         let Some(node) = self.current() else { return self.evidence };
         if let RestartStep::Stopping { .. } = self.step {
             self.restart(node, cluster);
@@ -90,7 +100,8 @@ impl RestartProgress {
             RestartStep::Starting { reason, .. } => format!("{node} is not ready: {}", plan::secret::redact(reason)),
             _ => format!("{node} was not restarted"),
         };
-        self.evidence.push(FaultEvidence::new(false, format!("not done within `lasts`; {state}")));
+        self.evidence
+            .push(FaultEvidence::new(is_optional && self.has_begun(), format!("not done within `lasts`; {state}")));
         self.evidence
     }
 }

@@ -13,15 +13,21 @@ use crate::extension::TextKind;
 use crate::registry::Registry;
 
 const PLAN_DIR: &str = "{plan_dir}";
+const CURRENT_DIR: &str = "{current_dir}";
 
 /// The settings that are shell commands, or tables of them.
-const COMMANDS: [&str; 9] = ["start", "first_start", "setup", "init", "stop", "ready", "leader", "version", "command"];
+const COMMANDS: [&str; 10] =
+    ["start", "first_start", "setup", "init", "stop", "ready", "leader", "replica", "version", "command"];
 
 /// Rewrites the paths of a plan, and attaches the files that they name.
 pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) {
     let (mut attached, load) = (Vec::new(), registry.load_plan);
     document.edit_strings(&mut |setting, source, text| {
-        let Some(kind) = kind_of(setting, registry) else { return };
+        let kind = kind_of(setting, registry);
+        if text.contains(CURRENT_DIR) {
+            *text = fill_current_dir(text, &std::env::current_dir().unwrap_or_default(), kind);
+        }
+        let Some(kind) = kind else { return };
         let source = if source == "--set" { plan } else { source };
         match (kind, folder_of(source)) {
             (TextKind::Attached, _) => {
@@ -57,6 +63,78 @@ pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) 
     }
 }
 
+/// Replaces `{current_dir}`, and each `/..` behind it.
+fn fill_current_dir(text: &str, current: &Path, kind: Option<TextKind>) -> String {
+    let mut parts = text.split(CURRENT_DIR);
+    let mut out = parts.next().unwrap_or_default().to_string();
+    for mut part in parts {
+        if out.ends_with('$') {
+            out.extend([CURRENT_DIR, part]);
+            continue;
+        }
+        let mut folder = current;
+        while let Some(rest) = part.strip_prefix("/..").filter(|rest| !rest.starts_with(is_name_character)) {
+            (folder, part) = (folder.parent().unwrap_or(folder), rest);
+        }
+        out += &(write_path(folder, &out, kind) + part);
+    }
+    out
+}
+
+/// The reverse of [`fill_current_dir`], for the paths below `folder`.
+fn relative_to(text: &str, folder: &Path, current: &Path, kind: Option<TextKind>) -> String {
+    let steps_up = current.strip_prefix(folder).map_or(0, |below| below.components().count());
+    let (mut out, mut index) = (String::new(), 0);
+    while let Some(next) = text[index..].chars().next() {
+        let (before, rest) = text.split_at(index);
+        let is_start = next == '/' && !before.ends_with(|c| is_name_character(c) || "/}".contains(c));
+        let after = is_start.then(|| rest.strip_prefix(&write_path(folder, before, kind))).flatten();
+        match after.filter(|after| !after.starts_with(is_name_character)) {
+            Some(after) => (out, index) = (out + CURRENT_DIR + &"/..".repeat(steps_up), text.len() - after.len()),
+            None => (out, index) = (out + &rest[..next.len_utf8()], index + next.len_utf8()),
+        }
+    }
+    out
+}
+
+/// Whether a setting may have the path of a file, rather than that of an HTTP request.
+fn may_name_files(setting: &str, text: &str, kind: Option<TextKind>) -> bool {
+    let has_key = |keys: &[&str]| setting.split(['.', '[']).any(|key| keys.contains(&key));
+    match kind {
+        Some(TextKind::Text) | None => {
+            has_key(&["env", "vars", "files", "file", "arguments", "options", "proto", "proto_path"])
+        }
+        Some(_) => !["GET /", "HEAD /", "POST /"].iter().any(|request| text.starts_with(request)),
+    }
+}
+
+fn is_name_character(c: char) -> bool {
+    c.is_alphanumeric() || "._-".contains(c)
+}
+
+fn write_path(path: &Path, before: &str, kind: Option<TextKind>) -> String {
+    let path = path.to_string_lossy();
+    if kind == Some(TextKind::Command) { quote_after(before, &path) } else { path.into_owned() }
+}
+
+impl Registry {
+    /// Writes the paths of a document that lie in the current folder, or near the file `plan`,
+    /// with `{current_dir}`. The document then works in a copy of the project.
+    pub fn make_paths_relative(&self, document: &mut Document, plan: &str) {
+        let current = std::env::current_dir().unwrap_or_default();
+        let shared = folder_of(plan).and_then(|folder| current.ancestors().find(|it| folder.starts_with(it)));
+        let folders = [Some(&*current), shared].into_iter().flatten().filter(|folder| folder.parent().is_some());
+        for folder in folders {
+            document.edit_strings(&mut |setting, _, text| {
+                let kind = kind_of(setting, self);
+                if may_name_files(setting, text, kind) {
+                    *text = relative_to(text, folder, &current, kind);
+                }
+            });
+        }
+    }
+}
+
 /// The full path of a plan's folder; `None` for a plan that is no file.
 fn folder_of(plan: &str) -> Option<PathBuf> {
     let file = std::path::absolute(plan).ok().filter(|file| file.is_file())?;
@@ -73,7 +151,8 @@ pub(super) fn kind_of(setting: &str, registry: &Registry) -> Option<TextKind> {
         ["system", "bin" | "path"] | ["system", "requires", "file"] | ["faults", _, "bin"] => TextKind::Path,
         ["system", "file" | "input" | "folders"] => TextKind::File,
         ["client", "ca" | "cert" | "key" | "python"] | ["client", "tls", "ca"] => TextKind::Path,
-        ["system", "start", _] | ["system", "ready" | "leader", "command"] => TextKind::Command,
+        ["system", "start" | "actions", _] | ["system", "actions", _, "command"] => TextKind::Command,
+        ["system", "ready" | "leader" | "replica", "command"] => TextKind::Command,
         ["system", "mapper" | "combiner" | "reducer"] | ["client", "records"] => TextKind::Command,
         ["system" | "client", key] if COMMANDS.contains(&key) => TextKind::Command,
         ["fixture", "setup" | "teardown"] | ["check", "command"] => TextKind::Command,
@@ -126,6 +205,15 @@ fn resolve_command(command: &str, folder: &Path, current: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn paths_become_relative_and_the_same_paths_again() {
+        let (current, kind) = (Path::new("/my app/tests"), Some(TextKind::Command));
+        let command = r"/my\ app/tests/a '/my app/b' /my\ apps /x/my\ app ${current_dir}";
+        let relative = relative_to(&relative_to(command, current, current, kind), Path::new("/my app"), current, kind);
+        assert_eq!(relative, r"{current_dir}/a '{current_dir}/../b' /my\ apps /x/my\ app ${current_dir}");
+        assert_eq!(fill_current_dir(&relative, current, kind), command);
+    }
 
     #[test]
     fn commands_find_files_beside_the_plan_unless_the_current_folder_has_them() {

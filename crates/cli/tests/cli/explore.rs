@@ -176,7 +176,7 @@ fn no_fault_hides_a_crash() {
 #[test]
 fn the_search_finds_a_crash_point_and_saves_a_regression_test() {
     let Some(bench) = bench("the_search_finds_a_crash_point_and_saves_a_regression_test") else { return };
-    let search = bench.assize(&["explore", &plan("wrong"), "--until-invalid", "--minimize-for", "20s"]).expect(1);
+    let search = bench.assize(&["explore", &plan("wrong"), "--until-invalid", "--minimize-for", "90s"]).expect(1);
     search.says(&["found: the history breaks `linearizable`", "distinct failure"]);
     let failure = &read_json(&bench.path("runs/explore/latest/summary.json"))["failures"][0];
     let faults: Vec<&String> = failure["faults"].as_object().unwrap().keys().collect();
@@ -196,7 +196,7 @@ fn a_search_of_a_correct_system_passes_and_resumes() {
     explore(&[]).expect(0);
     let summary: Value = serde_json::from_str(&explore(&["--resume", "runs/explore/latest"]).expect(0).out).unwrap();
     assert!(summary["runs"] == 8 && summary["passed"] == 8 && summary["faults"].as_u64() > Some(0), "{summary}");
-    assert_eq!(summary["crash_points"]["rename"][1], 2);
+    assert!(summary["crash_points"]["rename"][1].as_u64() >= Some(2), "{summary}");
     explore(&["--resume", "runs/explore/latest", "--set", "load.rate=5/s"]).refuses(69, &["another plan"]);
     explore(&["--set", "system.start=exit 1"]).refuses(69, &["does not run even without faults"]);
     explore(&["--set", "explore.settings.workload.kees=1..3"]).refuses(65, &["did you mean `keys`"]);

@@ -5,6 +5,7 @@
 //! turns ([`bench::exclusive`]), whatever the number of test threads.
 
 mod agents;
+mod aiming;
 mod audit;
 mod audit_proofs;
 mod bench;

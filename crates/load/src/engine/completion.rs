@@ -30,6 +30,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         let answered = is_answered(&completion);
         let is_info = completion.outcome == Outcome::Info;
         let Some((process, operation)) = self.engine.processes.end(token, done, is_info, !answered) else { return };
+        self.engine.network.transport.completed(operation.function, answered);
         // The kernel's timestamp may be slightly before `sent`, which is on another clock.
         let done = done.max(operation.sent);
         let is_recorded = operation.slot.is_some() || self.engine.log.is_some();

@@ -1,13 +1,15 @@
-//! Shows the nodes' syncs, renames, unlinks, sends and log lines to an observer, and stops the world
-//! where it asks for that. Observing alone does not change a run.
+//! Shows the nodes' changes to files, their sends and their log lines to an observer, and stops the
+//! world where it asks for that. Observing alone does not change a run.
 
 use std::path::Path;
 
 use fault::EventKind;
 
 use super::disk::{CWD, ThreadPath};
+use super::kernel;
+use super::thread::Thread;
 use super::world::World;
-use crate::{Breakpoint, EventObserver, HOME, name};
+use crate::{Breakpoint, EventObserver, HOME, NodeEvent, NodeObserver, ProgramId, name};
 
 /// A breakpoint in the current call of a thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,8 +25,13 @@ pub enum CallBreakpoint {
 impl World {
     /// Passes every event of the nodes to `observer` from now on. At a breakpoint
     /// [`run_until`](World::run_until) returns, and does nothing until the breakpoint is taken.
-    pub fn observe_events(&mut self, observer: EventObserver) {
+    pub fn observe_nodes(&mut self, observer: NodeObserver) {
         self.observer = Some(observer);
+    }
+
+    /// As [`observe_nodes`](World::observe_nodes), with only the node, the kind and the subject of each event.
+    pub fn observe_events(&mut self, mut observer: EventObserver) {
+        self.observe_nodes(Box::new(move |event| observer(event.node, event.kind, event.subject)));
     }
 
     /// The number of the breakpoint at which the world has stopped.
@@ -32,7 +39,8 @@ impl World {
         self.breakpoint.take()
     }
 
-    /// Reports a call on a file. Returns true if the world stops before it.
+    /// Reports a call whose number says how it changes a file. Returns true if the world stops
+    /// before it.
     pub(super) fn stops_before_file_call(&mut self, index: usize) -> bool {
         let thread = &self.threads[index];
         let (tid, [first, second, third, fourth, ..]) = (thread.tid, thread.arguments());
@@ -43,14 +51,42 @@ impl World {
             libc::SYS_renameat | libc::SYS_renameat2 => (EventKind::Rename, third, fourth),
             libc::SYS_unlink | libc::SYS_rmdir => (EventKind::Unlink, CWD, first),
             libc::SYS_unlinkat => (EventKind::Unlink, first, second),
+            libc::SYS_mkdir => (EventKind::Create, CWD, first),
+            libc::SYS_mkdirat => (EventKind::Create, first, second),
+            libc::SYS_link | libc::SYS_symlink => (EventKind::Link, CWD, second),
+            libc::SYS_symlinkat => (EventKind::Link, second, third),
+            libc::SYS_linkat => (EventKind::Link, third, fourth),
+            libc::SYS_truncate => (EventKind::Truncate, CWD, first),
+            libc::SYS_ftruncate => (EventKind::Truncate, first, 0),
+            libc::SYS_fallocate => (EventKind::Allocate, first, 0),
+            libc::SYS_io_submit => return self.stops_before(index, EventKind::Write, |world| world.aio_target(index)),
             _ => return false,
         };
-        self.stops_before(index, event, |world| {
-            let path = ThreadPath::read(tid, directory, path)?.without_descriptor()?;
-            let node = name(world.threads[index].node, world.options.nodes);
-            let relative = path.strip_prefix(Path::new(HOME).join("nodes").join(node).join("data")).unwrap_or(&path);
-            Some(if relative.as_os_str().is_empty() { ".".into() } else { relative.display().to_string() })
-        })
+        self.stops_before(index, event, |world| world.subject(index, ThreadPath::read(tid, directory, path)?))
+    }
+
+    /// Reports a write to a regular file. Returns true if the world stops before it.
+    pub(super) fn stops_before_write(&mut self, index: usize, fd: i32, appends: bool) -> bool {
+        let tid = self.threads[index].tid;
+        let subject = |world: &World| world.subject(index, ThreadPath::of_descriptor(tid, fd.into())?);
+        self.stops_before_call(index, EventKind::Write, appends, subject)
+    }
+
+    /// The file of the first request of an `io_submit`, if that is a write.
+    fn aio_target(&self, index: usize) -> Option<String> {
+        const WRITES: [u16; 2] = [1, 8]; // IOCB_CMD_PWRITE, IOCB_CMD_PWRITEV
+        let thread = &self.threads[index];
+        let [request] = kernel::read_words(thread.tid, thread.registers.rdx)?;
+        let [_, _, opcode_and_fd] = kernel::read_words(thread.tid, request)?;
+        let file = ThreadPath::of_descriptor(thread.tid, (opcode_and_fd >> 32) as i64)?;
+        self.subject(index, file).filter(|_| WRITES.contains(&(opcode_and_fd as u16)))
+    }
+
+    /// A path as events name it: relative if it is in the node's data folder.
+    pub(super) fn subject(&self, index: usize, path: ThreadPath) -> Option<String> {
+        let (path, node) = (path.without_descriptor()?, name(self.threads[index].node, self.options.nodes));
+        let relative = path.strip_prefix(Path::new(HOME).join("nodes").join(node).join("data")).unwrap_or(&path);
+        Some(if relative.as_os_str().is_empty() { ".".into() } else { relative.display().to_string() })
     }
 
     /// Reports a call, unless it has no subject. Returns true if the world stops before it; the
@@ -61,11 +97,21 @@ impl World {
         event: EventKind,
         subject: impl FnOnce(&World) -> Option<String>,
     ) -> bool {
+        self.stops_before_call(index, event, false, subject)
+    }
+
+    fn stops_before_call(
+        &mut self,
+        index: usize,
+        event: EventKind,
+        appends: bool,
+        subject: impl FnOnce(&World) -> Option<String>,
+    ) -> bool {
         let thread = &self.threads[index];
         if thread.pending.is_some() || thread.breakpoint != CallBreakpoint::None || !self.is_observed(index) {
             return false;
         }
-        let hit = subject(self).and_then(|subject| self.report_event(index, event, &subject));
+        let hit = subject(self).and_then(|subject| self.report_event(index, event, &subject, appends));
         let Some((number, breakpoint)) = hit else { return false };
         let thread = &mut self.threads[index];
         if breakpoint == Breakpoint::After {
@@ -80,7 +126,8 @@ impl World {
     /// Reports the lines that a thread is writing to its log, up to the first with a breakpoint.
     pub(super) fn report_log_lines(&mut self, index: usize, lines: &str) {
         if self.is_observed(index)
-            && let Some((number, _)) = lines.lines().find_map(|line| self.report_event(index, EventKind::Log, line))
+            && let Some((number, _)) =
+                lines.lines().find_map(|line| self.report_event(index, EventKind::Log, line, false))
         {
             self.threads[index].breakpoint = CallBreakpoint::After(number);
         }
@@ -98,11 +145,24 @@ impl World {
     }
 
     fn is_observed(&self, index: usize) -> bool {
-        let thread = &self.threads[index];
-        self.observer.is_some() && thread.node != self.client_node() && self.roots[thread.root].begun
+        self.observer.is_some() && self.is_node_program(index)
     }
 
-    fn report_event(&mut self, index: usize, event: EventKind, subject: &str) -> Option<(u32, Breakpoint)> {
-        self.observer.as_mut()?(self.threads[index].node, event, subject)
+    /// Whether a thread runs on a node, and is no longer a copy of the tracer.
+    pub(super) fn is_node_program(&self, index: usize) -> bool {
+        let thread = &self.threads[index];
+        thread.node != self.client_node() && self.roots[thread.root].begun
+    }
+
+    fn report_event(
+        &mut self,
+        index: usize,
+        kind: EventKind,
+        subject: &str,
+        appends: bool,
+    ) -> Option<(u32, Breakpoint)> {
+        let (Thread { node, root, own_tid, .. }, at) = (&self.threads[index], self.now());
+        let thread = (ProgramId(*root as u32), *own_tid);
+        self.observer.as_mut()?(&NodeEvent { at, node: *node, thread, kind, subject, appends })
     }
 }

@@ -5,9 +5,11 @@ use std::collections::VecDeque;
 use super::call::Outcome;
 use super::disk::ThreadPath;
 use super::kernel;
+use super::schedule::SYSCALL_COST_NS;
 use super::thread::Thread;
 use super::transfer::{buffers, total_length};
 use super::world::World;
+use crate::BusyThread;
 
 /// The calls that are kept for each node.
 const MAX_CALLS: usize = 2000;
@@ -25,6 +27,21 @@ impl World {
         self.call_logs.get(node).into_iter().flatten().cloned().collect()
     }
 
+    /// The live threads of the nodes, those with the most system calls first.
+    pub fn busiest_threads(&self) -> Vec<BusyThread> {
+        let describe = |thread: &Thread| BusyThread {
+            node: thread.node,
+            name: kernel::status_field(&kernel::status(thread.tid), "Name").unwrap_or_default().into(),
+            id: thread.own_tid,
+            calls: (thread.cpu_ns / SYSCALL_COST_NS) as u64,
+            last_call: call_name(thread),
+        };
+        let live = self.threads.iter().filter(|thread| thread.is_live() && thread.node != self.client_node());
+        let mut threads: Vec<BusyThread> = live.map(describe).collect();
+        threads.sort_by_key(|thread| std::cmp::Reverse(thread.calls));
+        threads
+    }
+
     /// Describes the call at which a thread is stopped, if it is to be recorded.
     pub(super) fn describe_call(&self, index: usize) -> Option<String> {
         let thread = &self.threads[index];
@@ -35,8 +52,7 @@ impl World {
         if self.call_logs.is_empty() || is_noise {
             return None;
         }
-        let name = ::syscalls::Sysno::new(thread.call() as usize).map_or("unknown", |call| call.name());
-        Some(format!("{:.6} [{}] {name}({})", self.now().seconds(), thread.own_tid, arguments(thread)))
+        Some(format!("{:.6} [{}] {}({})", self.now().seconds(), thread.own_tid, call_name(thread), arguments(thread)))
     }
 
     /// Records a described call. The result is known only if the tracer has decided or seen it.
@@ -54,6 +70,10 @@ impl World {
             Outcome::Run => call,
         });
     }
+}
+
+fn call_name(thread: &Thread) -> &'static str {
+    ::syscalls::Sysno::new(thread.call() as usize).map_or("unknown", |call| call.name())
 }
 
 /// The descriptors, paths and data among the arguments.

@@ -41,7 +41,9 @@ impl World {
         if thread.process == tid {
             let has_signalfd = self.processes.get(&creator).is_some_and(|parent| parent.has_signalfd);
             let (own_pid, started) = (thread.own_tid, self.clock.now());
-            let process = Process { own_pid, parent: creator, has_signalfd, started, ..Process::default() };
+            // The child has copies of its parent's breakpoints.
+            let code = self.processes.get(&creator).map(|parent| parent.code.clone()).unwrap_or_default();
+            let process = Process { own_pid, parent: creator, has_signalfd, started, code, ..Process::default() };
             self.processes.insert(tid, process);
             thread.pidfd = kernel::open_pidfd(tid, 0).map(Rc::new);
         } else {
@@ -79,6 +81,7 @@ impl World {
         let own_pid = self.processes.get(&process).map_or(0, |process| process.own_pid);
         let thread = &mut self.threads[index];
         (thread.tid, thread.own_tid, thread.pidfd) = (process, own_pid, kernel::open_pidfd(process, 0).map(Rc::new));
+        self.processes.entry(process).and_modify(|it| (it.code, it.has_breakpoints) = (Vec::new(), false));
         self.delete_timers(process, false);
         self.release_vfork_parent(index);
         self.wake_after_exit(node);

@@ -98,7 +98,8 @@ impl World {
         let parts: Vec<&str> = path.iter().skip(1).filter_map(|part| part.to_str()).collect();
         let text = match parts[..] {
             // A kernel without control groups, whose limits and usage would be those of assize.
-            ["sys", "fs", "cgroup", _, ..] | ["proc", "cgroups"] | ["proc", .., "cgroup"] => return Err(Errno::NOENT),
+            ["proc", "cgroups"] => return Err(Errno::NOENT),
+            ["proc", .., "cgroup"] => Some(String::new()),
             ["sys", "devices", "system", "cpu", "online" | "possible" | "present"] => {
                 Some(if self.processors() == 1 { "0\n".into() } else { "0-1\n".into() })
             }

@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 use super::world::about;
 use crate::{HOME, Program};
 
+/// Programs see this folder empty, because the limits and the usage in it are those of assize.
+const CONTROL_GROUPS: &str = "/sys/fs/cgroup";
+
 /// One step towards a program's view of the files.
 pub enum Mount {
     /// Shows a file or folder, with the mounts below it, at a second path.
@@ -41,6 +44,10 @@ pub fn mounts(
     }
     mounts.push(Mount::Proc);
     mounts.extend(["hosts", "passwd", "group"].map(|name| Mount::Bind(about.join(name), Path::new("/etc").join(name))));
+    if Path::new(CONTROL_GROUPS).is_dir() {
+        std::fs::create_dir_all(about.join("empty"))?;
+        mounts.push(Mount::Bind(about.join("empty"), CONTROL_GROUPS.into()));
+    }
     mounts.extend(home_mounts(folder)?);
     let words = words(program, inherited);
     for (shared, private) in [("/tmp", ".tmp"), ("/dev/shm", ".shm")] {

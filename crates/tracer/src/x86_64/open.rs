@@ -22,6 +22,9 @@ impl World {
         let Some(path) = kernel::read_text(thread.tid, thread.arguments()[position]) else { return Ok(Outcome::Run) };
         let path = PathBuf::from(OsString::from_vec(path));
         let flags = OFlags::from_bits_retain(thread.arguments()[position + 1] as u32);
+        if path.as_os_str().as_encoded_bytes().windows(3).any(|part| part == b".so") {
+            self.processes.entry(thread.process).and_modify(|process| process.has_breakpoints = false);
+        }
         // The same file, as the tracer can reach it.
         let folder = match thread.registers.rdi as i32 {
             _ if path.is_absolute() => format!("/proc/{}/root", thread.tid),

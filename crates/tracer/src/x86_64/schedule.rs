@@ -21,7 +21,7 @@ const TIME_SLICE: u32 = 500;
 const MAX_PREEMPTION_NS: u64 = 1_000_000;
 
 /// The virtual time that an intercepted system call takes.
-const SYSCALL_COST_NS: i64 = 1_000;
+pub const SYSCALL_COST_NS: i64 = 1_000;
 
 /// While threads are runnable, the network, timers and descriptors are checked this often.
 const CHECK_INTERVAL_NS: i64 = 50_000;
@@ -143,7 +143,7 @@ impl World {
         thread.signalled = false;
         self.clock.allow_reads();
         kernel::resume(thread.tid, std::mem::take(&mut thread.signal));
-        match self.next_stop_or_preempt(index) {
+        match self.next_stop_past_breakpoints(index) {
             Some(Stop::Stopped(status)) => self.stopped(index, status),
             Some(Stop::Exited(status)) => self.thread_exited(index, status),
             None => {}
@@ -179,6 +179,7 @@ impl World {
         self.clock.set(self.clock.now() + SYSCALL_COST_NS);
         let thread = &mut self.threads[index];
         thread.cpu_ns += SYSCALL_COST_NS;
+        self.nodes[thread.node].calls += 1;
         thread.slice = thread.slice.saturating_sub(1);
     }
 

@@ -28,6 +28,7 @@ pub const CALLS: &[(&[i64], Condition, Handler)] = &[
     (&[SYS_fcntl], OneOf(1, &[F_SETLKW, F_OFD_SETLKW, F_GETFL]), World::fcntl),
 
     // Network
+    (&[SYS_socket], OneOf(2, &[IPPROTO_MPTCP]), World::multipath_socket),
     (&[SYS_connect], Always, World::connect_call),
     (&[SYS_bind], Always, World::bind_call),
     (&[SYS_listen], Always, World::listen_call),
@@ -123,6 +124,7 @@ impl World {
     /// Handles the call at which a thread is stopped. Returns whether to resume the thread now.
     pub(super) fn dispatch(&mut self, index: usize) -> bool {
         self.call_was_idle = false;
+        self.update_breakpoints(index);
         if self.stops_before_file_call(index) {
             return false;
         }
@@ -168,6 +170,12 @@ impl World {
     fn fcntl(&mut self, index: usize) -> CallResult {
         let gets_flags = self.threads[index].registers.rsi as i32 == F_GETFL;
         if gets_flags { self.get_file_flags(index) } else { self.opaque_call(index) }
+    }
+
+    /// Multipath TCP falls back to plain TCP if the peer does not speak it, and here none does.
+    fn multipath_socket(&mut self, index: usize) -> CallResult {
+        let plain = super::call::with_argument(self.threads[index].registers, 2, IPPROTO_TCP as u64);
+        Ok(self.execute_as(index, &plain).into())
     }
 
     fn sched_yield(&mut self, index: usize) -> CallResult {

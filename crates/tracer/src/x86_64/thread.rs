@@ -7,6 +7,7 @@ use std::rc::Rc;
 use super::blocking::{PendingCall, WakeOn};
 use super::breakpoints::CallBreakpoint;
 use super::disk::AioContext;
+use super::functions::CodeMapping;
 use super::kernel::{self, Registers};
 
 /// The time of an event that never happens.
@@ -53,6 +54,8 @@ pub struct Thread {
     /// The progress of a call that has blocked and not yet returned.
     pub pending: Option<PendingCall>,
     pub breakpoint: CallBreakpoint,
+    /// The function at which it was held. It passes that breakpoint next time.
+    pub held_at: Option<u64>,
     /// A signal may have become pending since it last ran.
     pub signalled: bool,
     /// The signal that is delivered when it is resumed, or 0.
@@ -87,6 +90,7 @@ impl Thread {
             at_call: false,
             pending: None,
             breakpoint: CallBreakpoint::None,
+            held_at: None,
             signalled: false,
             signal: 0,
             vfork_parent: 0,
@@ -145,4 +149,8 @@ pub struct Process {
     pub exited_cpu_ns: i64,
     /// Its contexts of native AIO, by id.
     pub aio_contexts: BTreeMap<u64, AioContext>,
+    /// The code that it had mapped when that was last looked at.
+    pub code: Vec<CodeMapping>,
+    /// Whether `code` and the breakpoints in it are up to date.
+    pub has_breakpoints: bool,
 }

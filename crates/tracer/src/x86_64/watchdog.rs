@@ -179,12 +179,16 @@ fn step_to_fixed_point(tid: i32, steps: u64, choice: u32) -> Result<Busy, Stop> 
     spins
 }
 
-/// Executes one instruction and returns the state after it; `None` if it is a system call.
+/// Executes one instruction and returns the state after it; `None` if it is a system call or a
+/// breakpoint.
 fn single_step(tid: i32) -> Result<Option<LoopState>, Stop> {
     let registers = || kernel::registers(tid).ok_or(Stop::Exited(None));
     let before = registers()?;
     let restarts = before.orig_rax as i64 >= 0 && was_interrupted(before.rax as i64);
-    if restarts || kernel::read_bytes(tid, before.rip, 2).is_none_or(|code| code == [0x0f, 0x05]) {
+    if restarts
+        || kernel::read_bytes(tid, before.rip, 2)
+            .is_none_or(|code| code == [0x0f, 0x05] || code[0] == super::functions::INT3)
+    {
         return Ok(None);
     }
     kernel::single_step(tid);

@@ -16,6 +16,7 @@ use super::checkpoints::Checkpoints;
 use super::clock::{Clock, MONOTONIC_START};
 use super::cpuid::Cpuid;
 use super::disk::Storage;
+use super::functions::FunctionBreakpoints;
 use super::kernel::WatchdogTimer;
 use super::mounts::mounts;
 use super::network::Network;
@@ -23,7 +24,7 @@ use super::spawn::{Sandbox, SpawnPlan, become_ordinary, describe_machine, raise_
 use super::thread::{Process, Thread};
 use super::timers::{Timer, TimerId};
 use crate::{
-    Checkpoint, ConnectionId, Crash, Event, EventObserver, Exit, HOME, LogLine, MachineFaultStats, Nondeterminism,
+    Checkpoint, ConnectionId, Crash, Event, Exit, HOME, LogLine, MachineFaultStats, NodeObserver, Nondeterminism,
     Options, Program, ProgramId, TracerStats, address, name,
 };
 
@@ -61,6 +62,8 @@ pub(crate) struct Node {
     /// How often its clocks had been read when the rule came into force.
     pub(super) reads: u64,
     pub(super) starts: u64,
+    /// The intercepted system calls of its programs.
+    pub(super) calls: u64,
     /// The effects of its current machine rule.
     pub fault_stats: MachineFaultStats,
 }
@@ -103,7 +106,8 @@ pub struct World {
     pub(super) cpuid: Cpuid,
     pub(crate) events: VecDeque<Event>,
     pub(crate) log_lines: Vec<LogLine>,
-    pub(super) observer: Option<EventObserver>,
+    pub(super) observer: Option<NodeObserver>,
+    pub(super) functions: FunctionBreakpoints,
     /// The breakpoint at which the world has stopped.
     pub(super) breakpoint: Option<u32>,
     /// The latest calls of each node; empty unless they are recorded.
@@ -144,6 +148,8 @@ impl World {
             let text = format!("{} nodes are more than the {MAX_NODES} that have addresses", options.nodes);
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         }
+        // This fills the cache of CPU features, so that no crate executes `cpuid` while it faults.
+        let _ = std::is_x86_feature_detected!("avx2");
         become_ordinary()?;
         raise_descriptor_limit();
         let cores = pin_to_one_core()?;
@@ -179,6 +185,7 @@ impl World {
             events: VecDeque::new(),
             log_lines: Vec::new(),
             observer: None,
+            functions: FunctionBreakpoints::default(),
             breakpoint: None,
             call_logs: Vec::new(),
             crashes: Vec::new(),
@@ -220,6 +227,16 @@ impl World {
     /// The counters of the tracer's work so far.
     pub fn stats(&self) -> TracerStats {
         TracerStats { bytes: self.network.bytes, ..self.stats }
+    }
+
+    /// The intercepted system calls of a node so far: a measure of work that repeats exactly.
+    pub fn node_calls(&self, node: usize) -> u64 {
+        self.nodes[node].calls
+    }
+
+    /// Makes the random choices from now on by another seed.
+    pub fn reseed(&mut self, seed: base::Seed) {
+        self.rng = seed.derive("world").rng();
     }
 
     /// The checkpoint interval in nanoseconds, and a checkpoint for each interval in which anything
@@ -461,6 +478,7 @@ impl Node {
             rule: MachineRule::CLEAR,
             reads: 0,
             starts: 0,
+            calls: 0,
             fault_stats: MachineFaultStats::default(),
         }
     }

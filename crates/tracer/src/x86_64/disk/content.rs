@@ -101,6 +101,9 @@ impl World {
         let length = total_length(&buffers(thread));
         let file = OpenFile { fd: fd as i32, flags: rustix::fs::fcntl_getfl(&file)?, file, stat };
         let Some(range) = file.written_range(offset, length, flags) else { return Ok(Outcome::Run) };
+        if self.stops_before_write(index, file.fd, range.end > file.size()) {
+            return Ok(Outcome::Suspended);
+        }
         self.before_write(index, &file, &range)?;
         if !file.syncs_write(flags) {
             return Ok(Outcome::Run);

@@ -72,6 +72,11 @@ impl World {
         self.storage.inodes.retain(|_, inode| inode.location != Location::Disk(node));
     }
 
+    /// Makes all that a node has written durable at once. None of its programs may be running.
+    pub fn make_durable(&mut self, node: usize) {
+        self.settle_disk(node);
+    }
+
     /// Treats the current state of a node's files as durable, and rescans them.
     pub(super) fn settle_disk(&mut self, node: usize) -> Vec<(PathBuf, u64)> {
         self.forget_unsynced(node);

@@ -1,5 +1,6 @@
 //! Handles the calls that create, remove and rename files.
 
+use fault::EventKind;
 use rustix::fs::{OFlags, Stat};
 
 use super::inodes::{Location, file_id, file_type};
@@ -55,6 +56,11 @@ impl World {
         let is_file = before.is_none_or(|stat| file_type(&stat).is_file()) || flags & O_TMPFILE != 0;
         if !changes || !is_file || before.is_some() && flags & (libc::O_TRUNC | O_TMPFILE | libc::O_SYNC) == 0 {
             return Ok(Outcome::Run);
+        }
+        let event =
+            if before.is_none() { (libc::O_CREAT, EventKind::Create) } else { (libc::O_TRUNC, EventKind::Truncate) };
+        if flags & event.0 != 0 && self.stops_before(index, event.1, |world| world.subject(index, path.clone())) {
+            return Ok(Outcome::Suspended);
         }
         let resize = existing.filter(|_| flags & libc::O_TRUNC != 0).and_then(|file| self.plan_resize(index, file, 0));
         // The new descriptor may take the number of one that was closed.

@@ -14,6 +14,7 @@ use crate::x86_64::kernel;
 pub const CWD: u64 = libc::AT_FDCWD as u64;
 
 /// An absolute path in the mount namespace of a thread.
+#[derive(Clone)]
 pub struct ThreadPath {
     pub tid: i32,
     pub path: PathBuf,

@@ -70,6 +70,10 @@ impl World {
         let (call, remaining) = (thread.registers, thread.arguments()[position] - transferred);
         let range = target.open.written_range(target.offset, remaining.min(source.available()), 0);
         let range = range.filter(|_| target.open.is_regular());
+        if range.as_ref().is_some_and(|it| self.stops_before_write(index, target.open.fd, it.end > target.open.size()))
+        {
+            return Ok(Outcome::Suspended);
+        }
         self.before_read(index, &source.open.stat)?;
         range.iter().try_for_each(|range| self.before_write(index, &target.open, range))?;
         let streams = || ends.iter().filter(|end| end.is_stream()).map(|end| &end.open);

@@ -11,6 +11,7 @@ use super::cache::{PendingSync, SyncScope};
 use super::content::OpenFile;
 use super::inodes::{file_id, file_type};
 use super::pages::WHOLE_FILE;
+use super::paths::ThreadPath;
 use crate::x86_64::call::{CallResult, Outcome};
 use crate::x86_64::thread::ThreadState;
 use crate::x86_64::world::World;
@@ -20,6 +21,9 @@ pub enum DiskRequest {
     Sync(usize, PendingSync),
     Aio(AioCompletion),
 }
+
+/// A program may sync files with ever new names, so the notes name only this many.
+const MAX_NAMED_FILES: usize = 20;
 
 /// The tracer's own flags of an open file description. It stores them as the signal of `F_SETSIG`,
 /// which regular files do not use, so that they follow `dup` and `fork`.
@@ -153,7 +157,13 @@ impl World {
         match &target {
             Some((node, scope)) => self.check_sync(*node, scope, file)?,
             None if self.options.power_cuts && is_data => {
-                self.note_unmodelled(index, "a sync outside its folder, where a power cut loses nothing");
+                let path = file.and_then(|file| ThreadPath::of_descriptor(self.threads[index].tid, file.fd.into()));
+                let path = path.filter(|_| self.unmodelled.len() < MAX_NAMED_FILES);
+                let name = path.map_or("a file".into(), |it| format!("`{}`", it.path.display()));
+                self.note_unmodelled(
+                    index,
+                    format!("a sync of {name} outside its folder, where a power cut loses nothing"),
+                );
             }
             None => {}
         }

@@ -1,0 +1,58 @@
+//! The mechanism of `action`: sends an operator's command or request to a node.
+
+use base::NodeId;
+use runner::{FaultEvidence, FaultMechanism, HealResult, ResolvedFault};
+
+use super::VirtualCluster;
+use crate::probes::PendingCall;
+
+pub(super) struct Actions;
+
+/// An action on one node, from the start of its fault to the end.
+pub(super) struct RunningAction {
+    fault: u32,
+    node: NodeId,
+    name: String,
+    /// The call, until there is evidence.
+    state: Result<PendingCall, FaultEvidence>,
+}
+
+impl FaultMechanism<VirtualCluster<'_>> for Actions {
+    fn inject(&mut self, cluster: &mut VirtualCluster<'_>, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
+        let name = fault.operator_action(cluster.system)?;
+        for node in fault.named() {
+            let state = match cluster.system.action(&name, node, cluster.site) {
+                _ if cluster.leaders.is_down(node) => Err("it is down".into()),
+                call => call.map(|call| PendingCall::new(cluster, call)),
+            };
+            let state = state.map_err(|why| FaultEvidence::action(node, &name, Err(why)));
+            cluster.actions.push(RunningAction { fault: fault.id, node, name: name.clone(), state });
+        }
+        Some(Vec::new())
+    }
+
+    /// An action of several steps must not be cut short.
+    fn heal(&mut self, cluster: &mut VirtualCluster<'_>, fault: &ResolvedFault) -> HealResult {
+        if cluster.actions.iter().any(|action| action.fault == fault.id && action.state.is_ok()) {
+            return Ok(None);
+        }
+        let ended = cluster.actions.extract_if(.., |action| action.fault == fault.id);
+        Ok(Some(ended.filter_map(|action| action.state.err()).collect()))
+    }
+}
+
+impl VirtualCluster<'_> {
+    /// Advances the calls of the actions.
+    pub(crate) fn poll_actions(&mut self) {
+        let mut actions = std::mem::take(&mut self.actions);
+        for RunningAction { node, name, state, .. } in &mut actions {
+            let Ok(call) = state else { continue };
+            if let Some(result) = call.poll(self).filter(|result| result.is_ok() || !self.leaders.is_down(*node)) {
+                *state = Err(FaultEvidence::action(*node, name, result));
+            } else if self.leaders.is_down(*node) {
+                *state = Err(FaultEvidence::new(true, format!("{node} went down during `{name}`")));
+            }
+        }
+        self.actions = actions;
+    }
+}

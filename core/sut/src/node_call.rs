@@ -1,0 +1,72 @@
+//! Calls to a running node outside the load: operators' actions, and reads of its own copy of the
+//! data.
+
+use std::fs::File;
+use std::io::{Read, Seek};
+use std::time::Duration;
+
+use rustix::fs::{MemfdFlags, memfd_create};
+
+use crate::probe::{Probe, ProbeError};
+use crate::shell_runner::run_shell;
+
+/// A call that ends with a text. It does no I/O, so any backend can send it.
+#[non_exhaustive]
+pub enum NodeCall {
+    /// A shell command, which runs beside the clients. The text is its standard output.
+    Command(String),
+    /// A request, whose response decides how the call goes on.
+    Request(Probe<NodeCall>),
+    /// The call is over, with this text.
+    Done(String),
+}
+
+impl NodeCall {
+    /// How long a command or a request may take.
+    pub const TIMEOUT: Duration = Duration::from_secs(20);
+
+    /// The limit of a command's output.
+    pub const MAX_OUTPUT_BYTES: usize = 64 << 20;
+
+    /// The text of a command's output.
+    ///
+    /// # Errors
+    /// If there is too much of it.
+    pub fn text(output: &[u8]) -> Result<String, String> {
+        match output.len() > NodeCall::MAX_OUTPUT_BYTES {
+            true => Err(format!("it prints more than {} MiB", NodeCall::MAX_OUTPUT_BYTES >> 20)),
+            false => Ok(String::from_utf8_lossy(output).into_owned()),
+        }
+    }
+
+    /// Makes the call from this thread. A command is killed as soon as `must_stop` returns true.
+    ///
+    /// # Errors
+    /// Why it failed.
+    pub fn run(self, must_stop: &mut dyn FnMut() -> bool) -> Result<String, String> {
+        match self {
+            NodeCall::Command(line) => run_command(line, must_stop).unwrap_or_else(|error| Err(error.to_string())),
+            NodeCall::Request(probe) => probe.send().map_err(|error| error.to_string())?.run(must_stop),
+            NodeCall::Done(text) => Ok(text),
+        }
+    }
+}
+
+fn run_command(line: String, must_stop: &mut dyn FnMut() -> bool) -> std::io::Result<Result<String, String>> {
+    let output = File::from(memfd_create("output", MemfdFlags::CLOEXEC)?);
+    let copy = std::cell::Cell::new(Some(output.try_clone()?));
+    let is_too_long = || output.metadata().is_ok_and(|file| file.len() > NodeCall::MAX_OUTPUT_BYTES as u64);
+    let exit = run_shell(
+        &line,
+        NodeCall::TIMEOUT,
+        &|shell| copy.take().into_iter().fold(shell, std::process::Command::stdout),
+        &mut || must_stop() || is_too_long(),
+    )?;
+    if !exit.status.success() && !is_too_long() {
+        return Ok(Err(ProbeError::Exit { line, status: exit.status, output: exit.output }.to_string()));
+    }
+    let mut bytes = Vec::new();
+    (&output).rewind()?;
+    (&output).take(NodeCall::MAX_OUTPUT_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(NodeCall::text(&bytes))
+}

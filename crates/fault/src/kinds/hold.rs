@@ -1,0 +1,71 @@
+//! The `hold` fault: a thread waits at the entry of a function, as if it were preempted there. That
+//! widens the window of a race.
+
+use crate::action::FaultAction;
+use crate::fault::{FaultContext, FaultEffect};
+use crate::registry::FaultKind;
+use plan::reference::field;
+use plan::{DurationRange, Share, Table};
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+
+/// Holds threads at functions of their program, by breakpoints.
+pub static HOLD: FaultKind = FaultKind {
+    name: "hold",
+    about: "threads that enter a function wait there for a while, and the others run on; only in virtual time",
+    effect: "nothing that a busy scheduler could not do; the program needs no rebuild",
+    reveals: "races between threads or processes whose window has no system call: a lock that is released too early, state that \
+              is published in two steps",
+    evidence: "how many threads entered the functions, and how many were held",
+    needs: &[],
+    options: &[
+        field(
+            "functions",
+            "list of texts",
+            "`[\"pthread_mutex_lock\"]`",
+            "[where threads are held](../guides/exploring.md#races): symbols, C++ or Rust paths, or `PROGRAM+0xADDRESS`",
+        ),
+        field("span", "range of durations", "`\"1ms..3ms\"`", "how long a thread is held"),
+        field("share", "share", "`50%`", "the probability that a call is held"),
+    ],
+    read,
+    draw: |table, _| read(table),
+};
+
+/// The options of a hold.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Hold {
+    /// The names of the functions.
+    pub functions: Vec<String>,
+    /// How long a thread is held.
+    pub span: DurationRange,
+    /// The probability that a call is held, from 0 to 1.
+    pub share: f64,
+}
+
+fn read(table: &Table<'_>) -> Option<Arc<dyn FaultEffect>> {
+    let functions: Vec<String> = table.or_declared(HOLD.options, "functions");
+    if functions.is_empty() || functions.iter().any(String::is_empty) {
+        table.error("functions", "`functions` must name a function", "write it like `[\"commit\"]`");
+    }
+    let Share(share) = table.or_declared(HOLD.options, "share");
+    Some(Arc::new(Hold { functions, span: table.or_declared(HOLD.options, "span"), share }))
+}
+
+impl FaultEffect for Hold {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
+        context.mechanism_actions()
+    }
+
+    fn mechanism(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+}
+
+impl fmt::Display for Hold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "hold at {} on", self.functions.join(", "))
+    }
+}
