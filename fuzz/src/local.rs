@@ -14,6 +14,8 @@ use crate::input::{Target, parts, scratch, scratch_file, texts, with_text};
 mod forwarder;
 #[path = "../../crates/testbed/src/namespaces/host.rs"]
 mod host;
+#[path = "../../crates/testbed/src/flows/packet.rs"]
+pub mod packet;
 #[path = "../../drivers/job/src/records.rs"]
 mod records;
 #[path = "../../drivers/files/src/shared.rs"]
@@ -22,7 +24,9 @@ mod shared;
 use host::Host;
 
 pub const FRAME: Target = (frames, || {
-    let frame = |to: [u8; 6], kind: [u8; 2]| [&to[..], &Host(1).mac(), &kind, &[0; 28]].concat();
+    let frame = |to: [u8; 6], kind: [u8; 2]| {
+        [&to[..], &Host(1).mac(), &kind, &[0x45, 0, 0, 40, 0, 0, 0, 0, 64, 6], &[0; 30]].concat()
+    };
     vec![frame(Host(2).switched_mac(), [8, 0]), frame([0xff; 6], [8, 6])]
 });
 
@@ -34,6 +38,8 @@ fn frames(input: &[u8]) {
     let mut switch = forwarder::Forwarder::new(&[Host(1), Host(2), Host(3)], Seed(1).rng());
     parts(input).for_each(|frame| switch.accept(Time::ZERO, frame.into()));
     while switch.take_due(Time::MAX).is_some() {}
+    packet::to_reset(input);
+    packet::set_checksums(&mut input.to_vec());
 }
 
 fn outputs(input: &[u8]) {

@@ -27,6 +27,8 @@ mod tools;
 // The included audit modules import these as `crate::bytes` and `crate::outcome`.
 use self::audit::{bytes, outcome};
 use input::Target;
+// The switch finds `packet` there.
+use local as flows;
 
 const TARGETS: &[(&str, Target)] = &[
     ("import", histories::IMPORT),

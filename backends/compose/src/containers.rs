@@ -10,16 +10,17 @@ use std::time::{Duration, Instant};
 use base::NodeId;
 use base::thread::{in_parallel, lock};
 use compose_system::{ComposeProject, ComposeSystem};
-use fault::{FaultAction, Requirement};
+use fault::{FaultAction, Flow, Requirement};
 use local_backend::LocalNodes;
 use runner::folder::short_path;
 use runner::startup::{NotReady, start_cluster};
 use runner::{FaultEvidence, Folder, RunPlan, Stop, Traffic};
-use sut::{RunError, Site, System};
+use sut::{CLIENT_PORT, RunError, Site, System};
 use testbed::{Footprint, Guard, ProcessTreeMeter, RunTag};
 
 use crate::engine::{self, ContainerState};
-use crate::filter::InboundFilter;
+use crate::filter::NodeFilter;
+use crate::flows::needs_helper;
 use crate::launcher::ComposeLauncher;
 use crate::networks::ProjectNetworks;
 use crate::tools::HostTools;
@@ -36,6 +37,9 @@ pub(crate) struct ComposeNodes<'a> {
     /// The services of each node: the owner of its network namespace, then those that join it.
     services: Vec<Vec<String>>,
     has_link_faults: bool,
+    needs_helper: bool,
+    /// The addresses of the clients.
+    gateways: Vec<IpAddr>,
     tracked: Mutex<Vec<TrackedNode>>,
 }
 
@@ -46,9 +50,11 @@ struct TrackedNode {
     states: Vec<ContainerState>,
     /// Its addresses when it last ran.
     addresses: Vec<IpAddr>,
-    filter: InboundFilter,
+    filter: NodeFilter,
     meter: ProcessTreeMeter,
     starts: u32,
+    /// How often the engine has started it again by itself, after it was ready.
+    restarts: u64,
 }
 
 impl<'a> ComposeNodes<'a> {
@@ -76,8 +82,22 @@ impl<'a> ComposeNodes<'a> {
         let tracked = Mutex::new(services.iter().map(|_| TrackedNode::default()).collect());
         let site = Site { layout, folder: folder.path().to_path_buf(), prefix, seed: plan.seed };
         let has_link_faults = plan.faults.iter().any(|it| it.spec().kind.needs.contains(&Requirement::LinkRules));
-        let nodes =
-            ComposeNodes { system, project, tools, site, tag, compose_file, services, has_link_faults, tracked };
+        let needs_helper = plan.faults.iter().any(|it| it.spec().flows().is_some_and(|it| needs_helper(it.effect)));
+        let gateways = networks.gateways.iter().map(|address| IpAddr::V4(*address)).collect();
+        notes.extend(crate::restarts::note(system, project));
+        let nodes = ComposeNodes {
+            system,
+            project,
+            tools,
+            site,
+            tag,
+            compose_file,
+            services,
+            has_link_faults,
+            needs_helper,
+            gateways,
+            tracked,
+        };
         Ok((nodes, notes))
     }
 
@@ -89,7 +109,7 @@ impl<'a> ComposeNodes<'a> {
         file
     }
 
-    /// Notes on failed services that are not nodes.
+    /// Notes on failed services that are not nodes, and on those that their policies have restarted.
     ///
     /// # Errors
     /// If a node's container is gone, because it is then unknown whether the node stayed up.
@@ -99,11 +119,20 @@ impl<'a> ComposeNodes<'a> {
             let text = format!("the container of `{gone}` was removed during the run, or the engine has stopped");
             return Err(RunError::Unavailable(text));
         }
+        let restarted = self
+            .system
+            .selection
+            .nodes
+            .iter()
+            .zip(lock(&self.tracked).iter())
+            .filter(|(_, it)| it.restarts > 0)
+            .map(|(name, node)| format!("restarts of `{name}` by its restart policy: {}", node.restarts))
+            .collect::<Vec<_>>();
         states.retain(|name, state| state.exit_code != 0 && !self.services.iter().flatten().any(|node| node == name));
         let describe = |(name, state): (&String, &ContainerState)| {
             Some(format!("the service `{name}` ended with {}", state.exit()?))
         };
-        Ok(states.iter().filter_map(describe).collect())
+        Ok(states.iter().filter_map(describe).chain(restarted).collect())
     }
 
     fn save_logs(&self) {
@@ -116,8 +145,11 @@ impl<'a> ComposeNodes<'a> {
         let mut tracked = lock(&self.tracked);
         let mut states = engine::inspect(self.tools.docker, self.services.iter().flatten());
         for (node, services) in tracked.iter_mut().zip(&self.services) {
+            // The engine counts from 0 after each `docker start`.
+            let restarts_before = node.states.first().map_or(u64::MAX, |state| state.restarts);
             node.states =
                 services.iter().map(|service| states.remove(service).unwrap_or_else(ContainerState::missing)).collect();
+            node.restarts += node.states[0].restarts.saturating_sub(restarts_before);
             if !node.states[0].addresses.is_empty() {
                 node.addresses.clone_from(&node.states[0].addresses);
             }
@@ -171,16 +203,36 @@ impl<'a> ComposeNodes<'a> {
             let node = &mut tracked[node.index()];
             node.starts += 1;
             if self.has_link_faults && node.states[0].is_up() {
-                failures.extend(node.filter.enter(self.tools, &node.states[0]).err());
+                failures.extend(node.filter.enter(self.tools, &node.states[0], self.needs_helper).err());
             }
         }
         // An IPv6 address is not fixed, so the rules of the peers may need the new one.
         let is_affected = |node: &NodeId| {
-            tracked[node.index()].filter.senders().any(|from| nodes.contains(node) || nodes.contains(&from))
+            let filter = &tracked[node.index()].filter;
+            filter.drops_from(nodes) || (nodes.contains(node) && filter.has_rules())
         };
         let receivers = NodeId::all(tracked.len()).filter(is_affected).collect();
         failures.extend(install_filters(&mut tracked, &receivers));
         failures
+    }
+
+    /// Reinstalls the rules of the nodes that their policies have restarted. Returns the errors.
+    fn follow_restarts(&self) -> Vec<String> {
+        if !self.system.keeps_restart_policy {
+            return Vec::new();
+        }
+        let is_outdated = |(_, node): &(NodeId, &TrackedNode)| node.filter.is_outdated(&node.states[0]);
+        let restarted = Vec::from_iter((0..).map(NodeId).zip(&*self.refresh()).filter(is_outdated).map(|(id, _)| id));
+        self.after_start(&restarted)
+    }
+
+    /// Changes the filter of a node, and installs it.
+    fn change_filter<T>(&self, node: NodeId, change: impl FnOnce(&mut NodeFilter) -> T) -> Result<T, String> {
+        let mut failures = self.follow_restarts();
+        let mut tracked = lock(&self.tracked);
+        let result = change(&mut tracked[node.index()].filter);
+        failures.extend(install_filters(&mut tracked, &[node].into()));
+        failures.pop().map_or(Ok(result), Err)
     }
 
     fn set_links(&self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
@@ -206,9 +258,8 @@ impl LocalNodes for ComposeNodes<'_> {
 
     fn start_all(&self, system: &System, stop: &Stop, _epoch: Instant) -> Result<(), RunError> {
         start_cluster(system, &self.site, &mut ComposeLauncher::new(self, stop))?;
-        // From now on, an exit is a finding.
         let nodes = Vec::from_iter(NodeId::all(self.services.len()));
-        self.docker(&["update", "--restart=no"], &nodes)?;
+        crate::restarts::apply(self.system, self.project, self.tools.docker, self.services.iter().flatten())?;
         drop(self.refresh());
         let mut failures = self.after_start(&nodes);
         self.save_logs();
@@ -220,7 +271,8 @@ impl LocalNodes for ComposeNodes<'_> {
     }
 
     fn apply(&self, _system: &System, actions: &[FaultAction]) -> Vec<FaultEvidence> {
-        let mut evidence = self.set_links(actions);
+        let mut evidence = Vec::from_iter(self.follow_restarts().into_iter().map(failed));
+        evidence.extend(self.set_links(actions));
         let mut commands: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
         for action in actions {
             match *action {
@@ -278,6 +330,24 @@ impl LocalNodes for ComposeNodes<'_> {
         dropped.into_iter().flatten().collect()
     }
 
+    fn port(&self, node: NodeId, name: &str) -> Option<u16> {
+        let endpoint = self.system.selection.endpoints.get(node.index()).filter(|_| name == CLIENT_PORT);
+        endpoint.map(|endpoint| endpoint.port).or(self.system.ports.get(name).copied())
+    }
+
+    fn begin_flow(&self, fault: u32, flow: &Flow) -> Result<(), String> {
+        let addresses = |host: &Option<NodeId>| match host {
+            Some(node) => lock(&self.tracked)[node.index()].addresses.clone(),
+            None => self.gateways.clone(),
+        };
+        let peers = flow.from.iter().flat_map(addresses).collect();
+        self.change_filter(flow.to, |filter| filter.begin_flow(fault, flow, peers))?
+    }
+
+    fn end_flow(&self, fault: u32, flow: &Flow) -> Result<u64, String> {
+        self.change_filter(flow.to, |filter| filter.end_flow(fault))
+    }
+
     fn cpu(&self, node: NodeId) -> Option<Duration> {
         let tracked = &mut lock(&self.tracked)[node.index()];
         tracked.footprint(node);
@@ -285,6 +355,8 @@ impl LocalNodes for ComposeNodes<'_> {
     }
 
     fn footprints(&self) -> Vec<Footprint> {
+        // A filter that cannot be entered fails the next fault.
+        drop(self.follow_restarts());
         let mut tracked = lock(&self.tracked);
         NodeId::all(tracked.len()).filter_map(|node| tracked[node.index()].footprint(node)).collect()
     }

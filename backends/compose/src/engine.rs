@@ -19,6 +19,8 @@ pub(crate) struct ContainerState {
     /// The pid of its init process in the engine's pid namespace; 0 if it has none.
     pub pid: u32,
     pub exit_code: i64,
+    /// How often its restart policy has started it again.
+    pub restarts: u64,
     out_of_memory: bool,
     /// Why it is not healthy, if it has a healthcheck.
     unhealthy: Option<String>,
@@ -44,6 +46,7 @@ impl ContainerState {
             status: text(&state["Status"]),
             pid: state["Pid"].as_u64().unwrap_or(0) as u32,
             exit_code: state["ExitCode"].as_i64().unwrap_or(0),
+            restarts: container["RestartCount"].as_u64().unwrap_or(0),
             out_of_memory: state["OOMKilled"] == true,
             unhealthy: unhealthy.map(|reason| reason.trim_end_matches([':', ' ']).to_string()),
             addresses: addresses.filter_map(|address| address.as_str()?.parse().ok()).collect(),

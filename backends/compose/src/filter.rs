@@ -1,69 +1,122 @@
 //! Drops the packets that a node receives from others, with nftables rules in its container's
-//! network namespace. The rules disappear with the container, and the host's firewall is untouched.
+//! network namespace, and applies the faults of its flows. The rules disappear with the container, and
+//! the host's firewall is untouched.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use base::NodeId;
-use fault::LinkRule;
+use fault::{Flow, FlowEffect, LinkRule};
 use runner::Unsupported;
 use sut::LinkCounters;
 use testbed::nftables::{self, Ruleset};
 
 use crate::engine::ContainerState;
+use crate::flows::{self, CHAINS};
 use crate::shell::NetworkShell;
 use crate::tools::HostTools;
 
 const TABLE: &str = "assize";
+const NOT_ENTERED: &str = "its network was not entered";
 
-/// The inbound rules of one node and their drop counters, by sender.
+/// The rules of one node, and their counters by name.
 #[derive(Default)]
-pub(crate) struct InboundFilter {
+pub(crate) struct NodeFilter {
     shell: Option<NetworkShell>,
+    helper: Option<NetworkShell>,
+    /// The container's init process when its namespace was entered.
+    pid: u32,
+    /// By sender.
     rules: BTreeMap<NodeId, LinkRule>,
-    /// Counted in the namespaces of earlier starts.
-    earlier: BTreeMap<NodeId, LinkCounters>,
+    /// By fault, each with the addresses of its other ends.
+    flows: BTreeMap<u32, (Flow, Vec<IpAddr>)>,
+    /// Counted in the namespaces of earlier starts, and by the helper.
+    earlier: BTreeMap<String, LinkCounters>,
     /// Counted in the current namespace, at the last reading.
-    current: BTreeMap<NodeId, LinkCounters>,
+    current: BTreeMap<String, LinkCounters>,
     /// Whether the counters may have changed since the last reading.
     is_stale: bool,
 }
 
-impl InboundFilter {
+impl NodeFilter {
     /// Changes a rule. It takes effect with [`install`](Self::install).
     pub fn set(&mut self, from: NodeId, rule: LinkRule) {
         self.rules.insert(from, rule);
         self.rules.retain(|_, rule| !rule.is_clear());
     }
 
-    /// The nodes whose packets it drops.
-    pub fn senders(&self) -> impl Iterator<Item = NodeId> {
-        self.rules.keys().copied()
+    /// Adds a flow. A reset takes effect at once, and the others with [`install`](Self::install).
+    pub fn begin_flow(&mut self, fault: u32, flow: &Flow, peers: Vec<IpAddr>) -> Result<(), String> {
+        if flow.effect == FlowEffect::Reset {
+            let request = peers.iter().fold(flow.port.unwrap_or(0).to_string(), |line, peer| format!("{line} {peer}"));
+            let answer = self.helper.as_mut().ok_or(NOT_ENTERED)?.ask(&request);
+            self.earlier.entry(flows::counter(fault)).or_default().dropped = answer.parse().map_err(|_| answer)?;
+        }
+        self.flows.insert(fault, (flow.clone(), peers));
+        Ok(())
+    }
+
+    /// Removes a flow for the next [`install`](Self::install), and returns its count.
+    pub fn end_flow(&mut self, fault: u32) -> u64 {
+        let counted = self.counters().get(&flows::counter(fault)).map_or(0, |counters| counters.dropped);
+        self.flows.remove(&fault);
+        counted
+    }
+
+    /// Whether its rules have the addresses of one of these nodes.
+    pub fn drops_from(&self, nodes: &[NodeId]) -> bool {
+        self.rules.keys().any(|from| nodes.contains(from))
+    }
+
+    pub fn has_rules(&self) -> bool {
+        !self.rules.is_empty() || !self.flows.is_empty()
+    }
+
+    /// Whether the container has started again since its namespace was entered.
+    pub fn is_outdated(&self, container: &ContainerState) -> bool {
+        self.shell.is_some() && container.is_up() && container.pid != self.pid
     }
 
     /// Enters the network namespace of a container that has just started. It has no rules yet.
-    pub fn enter(&mut self, tools: &HostTools<'_>, container: &ContainerState) -> Result<(), String> {
-        self.earlier = self.dropped();
-        (self.current, self.is_stale, self.shell) = (BTreeMap::new(), false, None);
+    pub fn enter(
+        &mut self,
+        tools: &HostTools<'_>,
+        container: &ContainerState,
+        with_helper: bool,
+    ) -> Result<(), String> {
+        self.earlier = self.counters();
+        (self.current, self.is_stale, self.shell, self.helper) = (BTreeMap::new(), false, None, None);
+        self.pid = container.pid;
         self.shell = Some(tools.network_shell(Some(container)).map_err(|error| error.to_string())?);
+        self.helper =
+            with_helper.then(|| tools.flow_helper(container)).transpose().map_err(|error| error.to_string())?;
         Ok(())
     }
 
     /// Replaces all rules in the namespace in one transaction. `addresses` are by node.
     pub fn install(&mut self, addresses: &[Vec<IpAddr>]) -> Result<(), String> {
-        self.shell.as_mut().ok_or("its network was not entered")?.nft(&script(&self.rules, addresses))?;
+        let mut ruleset = ruleset(&self.rules, addresses);
+        for (fault, (flow, peers)) in &self.flows {
+            peers.iter().for_each(|peer| flows::add_rules(&mut ruleset, *fault, flow, *peer));
+        }
+        self.shell.as_mut().ok_or(NOT_ENTERED)?.nft(&ruleset.to_string())?;
         self.is_stale = true;
         Ok(())
     }
 
     /// The drop counters by sender, across all restarts.
     pub fn dropped(&mut self) -> BTreeMap<NodeId, LinkCounters> {
+        let sender = |name: &str| Some(NodeId(name.strip_prefix("from_")?.parse().ok()?));
+        self.counters().into_iter().filter_map(|(name, count)| Some((sender(&name)?, count))).collect()
+    }
+
+    fn counters(&mut self) -> BTreeMap<String, LinkCounters> {
         let shell = self.shell.as_mut().filter(|_| self.is_stale);
         if let Some(Ok(listing)) = shell.map(|shell| shell.nft(&format!("list counters table inet {TABLE}"))) {
-            (self.current, self.is_stale) = (parse_counters(&listing), !self.rules.is_empty());
+            (self.current, self.is_stale) = (nftables::parse_counters(&listing), self.has_rules());
         }
         let mut total = self.earlier.clone();
-        self.current.iter().for_each(|(from, count)| *total.entry(*from).or_default() += *count);
+        self.current.iter().for_each(|(name, count)| *total.entry(name.clone()).or_default() += *count);
         total
     }
 }
@@ -73,28 +126,24 @@ pub(crate) fn unavailable(tools: &HostTools<'_>) -> Option<Unsupported> {
     if sut::find_program("nft").is_none() {
         return Some(Unsupported::new("this machine has no `nft` to drop packets with", &testbed::install("nftables")));
     }
-    let rules = BTreeMap::from([(NodeId(0), LinkRule::CUT)]);
+    let rules = ruleset(&BTreeMap::from([(NodeId(0), LinkRule::CUT)]), &[vec![IpAddr::from([127, 0, 0, 1])]]);
     let shell = tools.network_shell(None).map_err(|error| error.to_string());
-    let error = shell.and_then(|mut shell| shell.nft(&script(&rules, &[vec![IpAddr::from([127, 0, 0, 1])]]))).err()?;
+    let error = shell.and_then(|mut shell| shell.nft(&rules.to_string())).err()?;
     let hint = "use a kernel with nf_tables, and an engine that grants CAP_NET_ADMIN";
     Some(Unsupported::new(&format!("packets cannot be filtered here: {error}"), hint))
 }
 
 /// Packets are dropped on arrival, because a drop on output would return an error to the sender.
-fn script(rules: &BTreeMap<NodeId, LinkRule>, addresses: &[Vec<IpAddr>]) -> String {
+fn ruleset(rules: &BTreeMap<NodeId, LinkRule>, addresses: &[Vec<IpAddr>]) -> Ruleset {
     let mut ruleset = Ruleset::new(TABLE);
-    ruleset.chain("in", "prerouting", -300);
+    ruleset.chain(CHAINS[0], "prerouting", -300);
+    ruleset.chain(CHAINS[1], "output", 0);
     for (from, rule) in rules {
         let (share, counter) = (if rule.cut { 1.0 } else { rule.loss }, format!("from_{}", from.index()));
         for address in &addresses[from.index()] {
             let family = if address.is_ipv4() { "ip" } else { "ip6" };
-            ruleset.drop("in", &format!("{family} saddr {address}"), share, &counter);
+            ruleset.drop(CHAINS[0], &format!("{family} saddr {address}"), share, &counter);
         }
     }
-    ruleset.to_string()
-}
-
-fn parse_counters(listing: &str) -> BTreeMap<NodeId, LinkCounters> {
-    let sender = |name: &str| Some(NodeId(name.strip_prefix("from_")?.parse().ok()?));
-    nftables::parse_counters(listing).into_iter().filter_map(|(name, count)| Some((sender(&name)?, count))).collect()
+    ruleset
 }

@@ -18,9 +18,11 @@ mod addresses;
 mod containers;
 mod engine;
 mod filter;
+mod flows;
 mod launcher;
 mod mounts;
 mod networks;
+mod restarts;
 mod rewrite;
 mod shell;
 mod tools;
@@ -30,11 +32,17 @@ use tools::HostTools;
 
 /// The registry entry of `testbed = "compose"`.
 pub const BACKEND: BackendKind = {
-    let about = "Docker containers, for systems of the kind `compose`; kill, pause, partition and loss";
+    let about =
+        "Docker containers, for systems of the kind `compose`; kill, pause, partition, loss, and faults on one link";
     let mut kind = BackendKind::new("compose", about, |_, _| Box::new(ComposeBackend));
-    (kind.transports, kind.faults) = (&[Transport::Containers], local_backend::MECHANISM_FAULTS);
+    (kind.transports, kind.faults) = (&[Transport::Containers], local_backend::FLOW_AND_MECHANISM_FAULTS);
     kind
 };
+
+/// The built-in program that applies faults of flows in a container's network, with its name.
+pub const FLOW_HELPER: (&str, Helper) = ("flows", testbed::flows::serve);
+
+type Helper = fn(&[String], &mut dyn std::io::BufRead, &mut dyn std::io::Write) -> std::io::Result<()>;
 
 struct ComposeBackend;
 
@@ -76,10 +84,14 @@ fn unsupported(
     if let Some(need) = needs.find(|need| !matches!(need, Requirement::ProcessControl | Requirement::LinkRules)) {
         return Some(Unsupported::new(&format!("it needs {need}, which Docker does not give"), hint));
     }
+    if injection.spec().flows().is_some() {
+        return no_filter();
+    }
+    let hint = "for `delay`, `flaky` and `bandwidth`, name the link with `from` or `port`";
     let actions = injection.actions(&ClusterView::new(plan.system.nodes(), Some(NodeId(0))));
     actions.iter().find_map(|action| match action {
         FaultAction::Kill(_) | FaultAction::Start(_) | FaultAction::Pause(_) | FaultAction::Resume(_) => None,
         FaultAction::Link { rule, .. } if rule.delay.is_zero() && rule.jitter.is_zero() => no_filter(),
-        _ => Some(Unsupported::new("packets between containers can only be dropped", hint)),
+        _ => Some(Unsupported::new("packets between all containers can only be dropped", hint)),
     })
 }

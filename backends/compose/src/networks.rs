@@ -15,6 +15,8 @@ use testbed::DockerProject;
 pub(crate) struct ProjectNetworks {
     /// The fixed IP addresses, by service and then by network.
     pub addresses: BTreeMap<String, BTreeMap<String, Ipv4Addr>>,
+    /// The addresses from which containers see this machine's connections come.
+    pub gateways: Vec<Ipv4Addr>,
     /// Whether this machine can reach those addresses. It cannot with rootless Docker or with an
     /// engine in a virtual machine.
     pub is_reachable: bool,
@@ -38,7 +40,9 @@ impl ProjectNetworks {
             .map(|(name, service)| (name, parse_ipv4(&service.spec["networks"][network]["ipv4_address"])))
             .collect();
         let pools = || pools.as_array().into_iter().flatten();
-        let gateways = pools().filter_map(|pool| parse_ipv4(&pool["Gateway"]));
+        let first_host = |pool: &Value| Some(host_addresses(pool["Subnet"].as_str()?)?.next()?.to_bits() - 1);
+        let gateways = pools().filter_map(|pool| parse_ipv4(&pool["Gateway"]).or(first_host(pool).map(Ipv4Addr::from)));
+        self.gateways.extend(gateways.clone());
         let taken: BTreeSet<Ipv4Addr> =
             members.iter().filter_map(|(_, configured_ip)| *configured_ip).chain(gateways).collect();
         let hosts = pools().filter_map(|pool| host_addresses(pool["IPRange"].as_str().or(pool["Subnet"].as_str())?));

@@ -29,7 +29,7 @@ pub(crate) fn compose_file(
         remove(&mut spec, &DROPPED);
         spec["container_name"] = format!("{prefix}{name}").into();
         spec["logging"] = json!({ "driver": "json-file" });
-        restart_on_failure(&mut spec);
+        restart_on_failure(&mut spec, service);
         // Image names are stricter than service names.
         rename_built_image(&mut spec, project, &format!("{prefix}image{index}"));
         for (network, address) in networks.addresses.get(name).into_iter().flatten() {
@@ -56,14 +56,10 @@ pub(crate) fn compose_file(
 }
 
 /// Many services rely on their restart policy to wait for others. `on-failure` allows that, and
-/// restarts nothing after a reboot. The policy is removed from nodes once they are ready.
-fn restart_on_failure(spec: &mut Value) {
-    let policy = &spec["deploy"]["restart_policy"];
-    let restarts =
-        spec["restart"].as_str().is_some_and(|it| it != "no") || (policy.is_object() && policy["condition"] != "none");
-    if !spec["restart"].as_str().is_some_and(|it| it.starts_with("on-failure")) {
-        spec["restart"] = if restarts { "on-failure" } else { "no" }.into();
-    }
+/// restarts nothing after a reboot. Nodes get their final policy once they are ready.
+fn restart_on_failure(spec: &mut Value, service: &ComposeService) {
+    let on_failure = |policy: String| if policy.starts_with("on-failure") { policy } else { "on-failure".into() };
+    spec["restart"] = service.restart_policy().map_or("no".into(), on_failure).into();
     if let Some(deploy) = spec.get_mut("deploy") {
         remove(deploy, &["restart_policy", "labels"]);
     }

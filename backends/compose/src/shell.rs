@@ -26,6 +26,25 @@ impl NetworkShell {
         Ok(NetworkShell { input, output: BufReader::new(reader) })
     }
 
+    /// For the helper of flows, in place of `sh`: sends a line, and returns the next one.
+    pub fn ask(&mut self, request: &str) -> String {
+        // If it is gone, its output says why.
+        let _ = writeln!(self.input, "{request}");
+        (&mut self.output).lines().find_map(Result::ok).unwrap_or_else(|| "its helper has ended".into())
+    }
+
+    /// Waits for a line. The error is what was printed instead.
+    pub fn expect(&mut self, wanted: &str) -> Result<(), String> {
+        let mut printed = Vec::new();
+        for line in (&mut self.output).lines().map_while(Result::ok) {
+            if line == wanted {
+                return Ok(());
+            }
+            printed.push(line);
+        }
+        Err(printed.join("; "))
+    }
+
     /// Runs `nft` commands as one transaction, and returns the JSON that they print.
     pub fn nft(&mut self, script: &str) -> Result<String, String> {
         let nft = sut::find_program("nft").unwrap_or_default();

@@ -32,23 +32,34 @@ impl<'a> HostTools<'a> {
 
     /// Starts a shell in the network namespace of a container, or in an empty one.
     pub fn network_shell(&self, container: Option<&ContainerState>) -> Result<NetworkShell, Error> {
+        spawn(self.in_network(container, &[])?.arg("sh"))
+    }
+
+    /// Starts the helper of flows in the network namespace of a container, and waits until it listens.
+    pub fn flow_helper(&self, container: &ContainerState) -> Result<NetworkShell, Error> {
+        let assize = std::env::current_exe().unwrap_or_default();
+        let mount = format!("--volume={0}:{0}:ro", assize.display());
+        let mut command = self.in_network(Some(container), &["--cap-add=NET_RAW", &mount])?;
+        let mut helper = spawn(command.arg(&assize).args(["client", crate::FLOW_HELPER.0]))?;
+        // The command holds the write end of the pipe open.
+        drop(command);
+        helper.expect("ready").map_err(Error::State)?;
+        Ok(helper)
+    }
+
+    /// A command that enters a network namespace. The caller appends the program. `options` are for `docker run`.
+    fn in_network(&self, container: Option<&ContainerState>, options: &[&str]) -> Result<Command, Error> {
         let enter = match container {
             Some(container) => container.local_pid().map(|pid| ("nsenter", format!("--net=/proc/{pid}/ns/net"))),
             None => Some(("unshare", "--net".to_string())),
         };
-        let mut command = match enter.filter(|_| is_root()) {
-            Some((program, network)) => {
-                let mut command = self.docker.adopt(Command::new(program));
-                command.arg(network);
-                command
-            }
-            None => {
-                let network = container.map_or("none".to_string(), |container| format!("container:{}", container.id));
-                self.in_container(&["-i", &format!("--network={network}"), "--cap-drop=ALL", "--cap-add=NET_ADMIN"])?
-            }
-        };
-        NetworkShell::spawn(command.arg("sh"))
-            .map_err(|source| Error::Io { what: "start a shell for `nft`".into(), source })
+        if let Some((program, network)) = enter.filter(|_| is_root()) {
+            let mut command = self.docker.adopt(Command::new(program));
+            command.arg(network);
+            return Ok(command);
+        }
+        let network = container.map_or("--network=none".to_string(), |it| format!("--network=container:{}", it.id));
+        self.in_container(&[&["-i", &network, "--cap-drop=ALL", "--cap-add=NET_ADMIN"], options].concat())
     }
 
     /// Copies a file or folder into the project's folder, with its owners and modes.
@@ -79,7 +90,7 @@ impl<'a> HostTools<'a> {
     fn import(&self) -> Result<(), Error> {
         let programs: Vec<PathBuf> = PROGRAMS.into_iter().filter_map(find_program).collect();
         // `ldd` fails for a static program, which needs no library.
-        let listed = Command::new("ldd").args(&programs).stdin(Stdio::null()).output();
+        let listed = Command::new("ldd").args(&programs).args(std::env::current_exe()).stdin(Stdio::null()).output();
         let listed = listed.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
         let libraries = listed.split_whitespace().filter(|word| word.starts_with('/') && !word.ends_with(':'));
         let files: BTreeSet<PathBuf> = libraries.map(PathBuf::from).chain(programs.iter().cloned()).collect();
@@ -91,4 +102,8 @@ impl<'a> HostTools<'a> {
             self.docker.command(["import", &format!("--change=ENV PATH={folders} LD_LIBRARY_PATH={folders}")]);
         command_output(import.arg(&archive).arg(self.docker.tools_image())).map(drop)
     }
+}
+
+fn spawn(command: &mut Command) -> Result<NetworkShell, Error> {
+    NetworkShell::spawn(command).map_err(|source| Error::Io { what: "enter a container's network".into(), source })
 }

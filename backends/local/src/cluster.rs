@@ -7,14 +7,14 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use base::{ByzantineModes, NodeId, Time};
-use fault::FaultAction;
+use fault::{FaultAction, Flow};
 use history::{AdminAction, AdminOperation};
 use runner::leader::LeaderTracker;
 use runner::record::LeaderRecord;
 use runner::startup::NotReady;
 use runner::{
-    ByzantineFaults, ByzantineNodes, Cluster, FaultEvidence, FaultMechanisms, HealResult, PacketTraffic, ResolvedFault,
-    Restartable, Traffic, describe_byzantine,
+    ByzantineFaults, ByzantineNodes, Cluster, FaultEvidence, FaultMechanisms, FlowFaults, FlowNetwork, HealResult,
+    PacketTraffic, ResolvedFault, Restartable, Traffic, describe_byzantine,
 };
 use sut::System;
 
@@ -43,6 +43,7 @@ pub(crate) struct LocalCluster<'a> {
 pub(crate) fn mechanisms<'a>() -> FaultMechanisms<LocalCluster<'a>> {
     FaultMechanisms::new(vec![
         Box::new(Actions::default()),
+        Box::new(FlowFaults::default()),
         Box::new(CommandFaults::default()),
         Box::new(ByzantineFaults::default()),
     ])
@@ -142,6 +143,20 @@ impl Restartable for LocalCluster<'_> {
         });
         let probed = if probe.is_finished() { self.readiness.remove(&node)?.join().ok() } else { None };
         Some(probed?.and_then(|()| self.deployed.health(node)))
+    }
+}
+
+impl FlowNetwork for LocalCluster<'_> {
+    fn port(&self, node: NodeId, name: &str) -> Option<u16> {
+        self.deployed.port(node, name)
+    }
+
+    fn begin_flow(&mut self, fault: u32, flow: &Flow) -> Result<(), String> {
+        self.deployed.begin_flow(fault, flow)
+    }
+
+    fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64, String> {
+        self.deployed.end_flow(fault, flow)
     }
 }
 

@@ -48,12 +48,15 @@ pub const RELAYS: Field =
 pub const LOOPBACK: BackendKind = {
     let about = "real processes on 127.0.0.1; links of our own systems can be broken";
     let mut kind = BackendKind::new("loopback", about, |plan, _| read(Network::Loopback, plan));
-    kind.faults = MECHANISM_FAULTS;
+    kind.faults = FLOW_AND_MECHANISM_FAULTS;
     kind
 };
 
 /// [`BackendKind::faults`] of all backends that share [`run_nodes`].
 pub const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::ACTION];
+
+/// The same for those that implement [`LocalNodes::begin_flow`].
+pub const FLOW_AND_MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::ACTION, &fault::RESET, &fault::LOST_REPLY];
 
 /// The registry entry of `testbed = "namespaces"`.
 pub const NAMESPACES: BackendKind = with_regions(BackendKind::new(
@@ -69,7 +72,7 @@ pub const AUTO: BackendKind =
     }));
 
 const fn with_regions(mut kind: BackendKind) -> BackendKind {
-    (kind.supports_regions, kind.faults) = (true, MECHANISM_FAULTS);
+    (kind.supports_regions, kind.faults) = (true, FLOW_AND_MECHANISM_FAULTS);
     kind
 }
 

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use base::NodeId;
-use fault::FaultAction;
+use fault::{FaultAction, Flow};
 use runner::startup::NotReady;
 use runner::{FaultEvidence, PacketTraffic, Stop, Traffic};
 use sut::{RunError, Site, System};
@@ -68,6 +68,27 @@ pub trait LocalNodes: Sync {
     /// As [`Cluster::packet_traffic`](runner::Cluster::packet_traffic).
     fn packet_traffic(&self) -> PacketTraffic {
         PacketTraffic::new()
+    }
+
+    /// As [`FlowNetwork::port`](runner::FlowNetwork::port).
+    fn port(&self, node: NodeId, name: &str) -> Option<u16> {
+        Some(self.site().layout.address(node, name)?.port())
+    }
+
+    /// As [`FlowNetwork::begin_flow`](runner::FlowNetwork::begin_flow).
+    ///
+    /// # Errors
+    /// Why the fault could not be applied.
+    fn begin_flow(&self, _fault: u32, _flow: &Flow) -> Result<(), String> {
+        Err("a fault on one link is not possible here".into())
+    }
+
+    /// As [`FlowNetwork::end_flow`](runner::FlowNetwork::end_flow).
+    ///
+    /// # Errors
+    /// Why the fault could not be ended.
+    fn end_flow(&self, _fault: u32, _flow: &Flow) -> Result<u64, String> {
+        Ok(0)
     }
 
     /// How many messages the nodes have sent each other; 0 if they cannot all be seen.

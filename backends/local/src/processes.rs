@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use base::NodeId;
-use fault::FaultAction;
+use fault::{FaultAction, Flow};
 use runner::startup::start_cluster;
 use runner::{FaultEvidence, PacketTraffic, Stop, Traffic};
 use sut::{RunError, Site, System};
@@ -12,6 +12,8 @@ use testbed::{ClientNamespace, Evidence, Footprint, LinkChange, RunTag, Testbed}
 use crate::deploy::DeployedSystem;
 use crate::launcher::LocalLauncher;
 use crate::nodes::LocalNodes;
+
+const ATTACHED: &str = "an attached system cannot be harmed";
 
 impl LocalNodes for DeployedSystem {
     fn site(&self) -> &Site {
@@ -80,6 +82,14 @@ impl LocalNodes for DeployedSystem {
         counted.unwrap_or_default().into_iter().map(|(from, to, counters)| ((from, to), counters)).collect()
     }
 
+    fn begin_flow(&self, fault: u32, flow: &Flow) -> Result<(), String> {
+        self.testbed().ok_or(ATTACHED)?.begin_flow(fault, flow).map_err(|error| error.to_string())
+    }
+
+    fn end_flow(&self, fault: u32, flow: &Flow) -> Result<u64, String> {
+        self.testbed().ok_or(ATTACHED)?.end_flow(fault, flow).map_err(|error| error.to_string())
+    }
+
     fn messages(&self) -> u64 {
         let has_relays = self.name == crate::LOOPBACK.name;
         if has_relays { self.traffic().values().map(|counters| counters.forwarded).sum() } else { 0 }
@@ -145,7 +155,7 @@ impl DeployedSystem {
                 Ok(evidence) => observed(&evidence),
                 Err(error) => failed(error.to_string()),
             },
-            None => failed("an attached system cannot be harmed".into()),
+            None => failed(ATTACHED.into()),
         }
     }
 }

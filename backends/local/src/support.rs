@@ -3,7 +3,7 @@
 use base::NodeId;
 use fault::{ClusterView, FaultAction, Injection, Requirement};
 use runner::{RunPlan, Unsupported};
-use testbed::Capability;
+use testbed::{Capability, Namespaces};
 
 /// Why a testbed with these capabilities cannot inject a fault. `bypassed`: the nodes could use
 /// relays, and the plan has turned them off.
@@ -23,6 +23,9 @@ pub(crate) fn unsupported(
             _ => "run it in virtual time: `--set testbed=virtual`",
         };
         return Some(Unsupported::new(&reason, hint));
+    }
+    if injection.spec().flows().is_some() && !capabilities.contains(&Capability::has(fault::RESET.name)) {
+        return Some(Unsupported::new("on loopback all traffic has the same addresses", &Namespaces::way_in()));
     }
     let actions = injection.actions(&ClusterView::new(plan.system.nodes(), Some(NodeId(0))));
     let is_needed = |capability: &&Capability| {

@@ -32,6 +32,7 @@ use crate::transport::{AdminTransport, Dialer};
 mod action;
 mod damaged_file;
 mod failing_disk;
+mod flows;
 mod hold;
 mod power_cut;
 mod programs;
@@ -104,6 +105,7 @@ impl<'a> VirtualCluster<'a> {
             mechanisms: FaultMechanisms::new(vec![
                 Box::new(action::Actions),
                 Box::new(hold::Holds),
+                Box::new(runner::FlowFaults::default()),
                 Box::new(failing_disk::FailingDisks::default()),
                 Box::new(power_cut::PowerCuts),
                 Box::new(damaged_file::DamagedFiles),

@@ -62,7 +62,7 @@ pub const NAME: &str = "virtual";
 const WALL_CLOCK_TESTBED: &str = "loopback";
 
 /// The kinds of faults that only a mechanism can inject.
-const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::HOLD, &fault::ACTION];
+const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::HOLD, &fault::ACTION, &fault::RESET, &fault::LOST_REPLY];
 
 /// The registry entry of `testbed = "virtual"`.
 pub const BACKEND: BackendKind = {

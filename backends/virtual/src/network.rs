@@ -9,11 +9,11 @@ use tracer::World;
 /// Why a fault is unsupported in virtual time; `None` if it is supported.
 pub(crate) fn unsupported(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
     let rule = injection.link_faults(plan.system.nodes()).packets;
-    if plan.system.transport() == Transport::Stdio && !rule.is_clear() {
-        let hint = "use `delay`, `loss` or `partition`";
+    if plan.system.transport() == Transport::Stdio && (!rule.is_clear() || injection.spec().flows().is_some()) {
+        let hint = "use `delay`, `loss` or `partition`, without `from` and `port`";
         return Some(Unsupported::new("nodes without sockets exchange messages, not packets", hint));
     }
-    let hint = "run it by the wall clock: `--set testbed=namespaces`";
+    let hint = "limit one link with `from`, or run it by the wall clock: `--set testbed=namespaces`";
     rule.bandwidth.map(|_| Unsupported::new("TCP in virtual time has no congestion control", hint))
 }
 

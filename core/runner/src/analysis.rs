@@ -328,7 +328,9 @@ impl StoredRun {
     /// Whether clients have recorded error texts for operations that did not end as the plan
     /// expects.
     fn has_reasons(&self, results: &RunResults) -> bool {
-        let unexpected = |error: &ErrorKind| matches!(error, ErrorKind::Other | ErrorKind::Malformed);
+        let unexpected = |error: &ErrorKind| {
+            matches!(error, ErrorKind::Other | ErrorKind::Malformed | ErrorKind::Unavailable | ErrorKind::Overloaded)
+        };
         match self.steps.is_empty() {
             true if !self.plan.system.driver_properties().keeps_error_texts => {
                 self.checker.described && self.history.operations.error.iter().any(unexpected)
@@ -337,7 +339,7 @@ impl StoredRun {
         }
     }
 
-    /// The context of each counterexample: the faults in force and, unless the explanation names
+    /// The context of each counterexample: the servers' responses, the faults in force and, unless the explanation names
     /// them already, the nodes that got its operations.
     fn anomaly_contexts(&self, check: &check::Report) -> Result<Vec<Vec<String>>, RunError> {
         if check.anomalies.is_empty() {
@@ -347,7 +349,13 @@ impl StoredRun {
             let interval =
                 |it: &history::Operation| [it.sent.0, if it.done == Time::MAX { it.sent.0 } else { it.done.0 }];
             let times = |anomaly: &check::Anomaly| anomaly.operations.iter().flat_map(interval).collect::<Vec<u64>>();
-            let describe = |anomaly| context::faults(&self.faults, times(anomaly)).into_iter().collect();
+            let describe = |anomaly: &check::Anomaly| {
+                let sent = anomaly.operations.iter().map(|it| (it.sent, it.process.0.to_string()));
+                context::responses(&self.folder, sent)
+                    .into_iter()
+                    .chain(context::faults(&self.faults, times(anomaly)))
+                    .collect()
+            };
             return Ok(check.anomalies.iter().map(describe).collect());
         }
         let events = self.events()?;
@@ -357,7 +365,13 @@ impl StoredRun {
                 || anomaly.indices.iter().map(|index| *index as usize).filter(|index| *index < operations.len());
             let invocations = || indices().map(|index| operations.get(index).invoke);
             let times: Vec<u64> = invocations().filter_map(|invoke| invoke.time()).collect();
-            context::nodes(invocations()).into_iter().chain(context::faults(&self.faults, times)).collect()
+            let sent = invocations().filter_map(|invoke| Some((Time(invoke.time()?), invoke.process()?.to_string())));
+            let responses = context::responses(&self.folder, sent);
+            context::nodes(invocations())
+                .into_iter()
+                .chain(responses)
+                .chain(context::faults(&self.faults, times))
+                .collect()
         };
         Ok(check.anomalies.iter().map(describe).collect())
     }
@@ -670,7 +684,7 @@ fn model_check(check: &check::Report, seconds: f64) -> report::Check {
             Some(first) if check.broken > 1 => {
                 // `broken` counts keys for registers, and kinds of anomaly for other objects.
                 let counts_keys = check.isolation.is_none() && !matches!(first.kind, check::AnomalyKind::Object(_));
-                let what = if counts_keys { " keys" } else { "" };
+                let what = if counts_keys { [" key", " keys"][usize::from(check.broken > 2)] } else { "" };
                 format!("{}, and {}{what} more", first.title, check.broken - 1)
             }
             Some(first) => first.title.clone(),

@@ -62,7 +62,9 @@ pub fn leave_out(
 
 fn unsupported_by_plan(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
     let FaultSpec { kind, effect, .. } = injection.spec();
-    if effect.mechanism().is_some() && plan.mechanisms.iter().all(|supported| supported.name != kind.name) {
+    // A backend that can reset connections has the mechanism of all flows.
+    let mechanism = if injection.spec().flows().is_some() { fault::RESET.name } else { kind.name };
+    if effect.mechanism().is_some() && plan.mechanisms.iter().all(|supported| supported.name != mechanism) {
         return Some(Unsupported::new("this testbed has no mechanism for it", "choose another `testbed`"));
     }
     if kind.name == fault::ACTION.name && plan.system.actions().is_empty() {

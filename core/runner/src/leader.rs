@@ -12,13 +12,8 @@ use crate::record::LeaderRecord;
 
 /// How often every node is probed. Commands cost more than requests.
 pub fn period(system: &System, site: &Site) -> Duration {
-    Duration::from_millis(
-        if matches!(system.deployment.leader_probe(NodeId(0), site), Some(sut::LeaderProbe::Command(_))) {
-            500
-        } else {
-            100
-        },
-    )
+    let probe = NodeId::all(system.nodes()).find_map(|node| system.deployment.leader_probe(node, site));
+    Duration::from_millis(if matches!(probe, Some(sut::LeaderProbe::Command(_))) { 500 } else { 100 })
 }
 
 /// The last known leader, shared between the probing thread and the fault scheduler.

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 
 use base::Seed;
-use fault::{Injection, Regions};
+use fault::{Injection, Regions, Topology};
 use history::Function;
 use load::TargetPolicy;
 use measure::{GrowthMetric, Objective};
@@ -267,11 +267,11 @@ impl Registry {
         let fixture = fixture::read(&root, system.as_mut(), backend);
         let mut load = LoadSections::read(&root, seed, system.as_mut(), backend);
         // An unknown system may have any number of nodes, so its faults get no errors for that.
-        let nodes = system.as_ref().map_or(MANY_NODES, System::nodes);
-        let schedule = self.read_schedule(&root, seed, nodes, &mut load, backend);
+        let topology = system.as_ref().map_or(Topology::new(MANY_NODES), |system| system.info().topology());
+        let schedule = self.read_schedule(&root, seed, &topology, &mut load, backend);
         let checks = CheckSections::read(&root, system.as_ref(), load.workload.as_ref(), backend);
         let fault_policy = FaultPolicy::from_plan(&root.section("faults"));
-        let extensions = self.read_extensions(&root, nodes, read_extension);
+        let extensions = self.read_extensions(&root, topology.nodes, read_extension);
 
         let (mut system, (workload, generator)) = (system?, load.workload?);
         check_functions(&root, &mut system, workload, &*generator);
@@ -323,13 +323,13 @@ impl Registry {
         &self,
         root: &Table<'_>,
         seed: Seed,
-        nodes: usize,
+        topology: &Topology,
         load: &mut LoadSections,
         backend: &BackendKind,
     ) -> ScheduleSections {
-        let (section, length) = (root.section("faults"), load.phases.load);
+        let (section, length, nodes) = (root.section("faults"), load.phases.load, topology.nodes);
         let mut faults =
-            fault::Schedule::from_plan_with(&self.fault_kinds(), &section, seed.derive("faults"), length, nodes)
+            fault::Schedule::for_topology(&self.fault_kinds(), &section, seed.derive("faults"), length, topology)
                 .injections;
         let failovers = fault::Schedule::failovers(&section, &faults);
         let regions = root.table("regions").and_then(|table| self.read_regions(&table, backend, nodes));
@@ -488,7 +488,7 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
     }
 }
 
-/// Reports unknown placeholders in the commands of faults, unknown actions, and the upgrade of a
+/// Reports unknown placeholders in the commands of faults, unknown ports and actions, and the upgrade of a
 /// system without a binary.
 fn check_faults(section: &Table<'_>, system: &System, faults: &[Injection]) {
     for fault in fault::CommandFault::all_from_plan(section) {
@@ -496,6 +496,13 @@ fn check_faults(section: &Table<'_>, system: &System, faults: &[Injection]) {
             if let Err(error) = sut::NodeTemplates::check(template, system.info(), base::NodeId(0)) {
                 section.section("commands").section(&fault.name).error(key, error.message, error.help);
             }
+        }
+    }
+    if let sut::Launch::Processes { ports, .. } = &system.info().launch {
+        let names = Vec::from_iter(ports.iter().map(|port| port.name.as_str()));
+        let named = faults.iter().filter_map(|injection| injection.spec().flows()?.port.clone());
+        for port in named.filter(|port| port.parse::<u16>().is_err() && !names.contains(&port.as_str())) {
+            section.error("", format!("there is no port `{port}`"), format!("write a number, or {}", names.join(", ")));
         }
     }
     let actions = system.actions();

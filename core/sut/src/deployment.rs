@@ -207,6 +207,9 @@ pub struct DeploymentInfo {
     pub node_names: Vec<String>,
     /// How many of the last nodes serve no clients.
     pub auxiliary_nodes: usize,
+    /// The nodes that a fault hits only if it names them, such as an application in front of its
+    /// databases.
+    pub spared_nodes: Vec<NodeId>,
     /// The roles of its nodes, in order; may be empty.
     pub roles: Vec<Role>,
     /// Whether each node must be ready before the next one starts.
@@ -231,6 +234,7 @@ impl DeploymentInfo {
             supports_byzantine: false,
             node_names: Vec::new(),
             auxiliary_nodes: 0,
+            spared_nodes: Vec::new(),
             roles: Vec::new(),
             starts_sequentially: false,
             supports_upgrade: false,
@@ -241,6 +245,20 @@ impl DeploymentInfo {
     /// How many nodes clients send to. They are the first ones.
     pub fn serving_nodes(&self) -> usize {
         self.nodes - self.auxiliary_nodes
+    }
+
+    /// What faults can name. The replicas `db-1` and `db-2` form the role `db`.
+    pub fn topology(&self) -> fault::Topology {
+        let mut topology = fault::Topology::new(self.nodes);
+        topology.spared.clone_from(&self.spared_nodes);
+        for node in NodeId::all(self.nodes) {
+            let replica = self.node_names.get(node.index()).and_then(|name| name.rsplit_once('-'));
+            let service = replica.filter(|(_, number)| number.parse::<u8>().is_ok()).map(|(service, _)| service);
+            if let Some(role) = self.role_of(node).map(|role| &*role.name).filter(|it| !it.is_empty()).or(service) {
+                topology.roles.entry(role.into()).or_default().push(node);
+            }
+        }
+        topology
     }
 
     /// The role of a node, if the system has roles.

@@ -108,7 +108,8 @@ fn node_values(servers: &Servers<'_>, node: NodeId) -> Vec<(String, String)> {
         ("dir".to_string(), servers.site.node_folder(node).join("data").display().to_string()),
     ];
     let client = servers.address(node, CLIENT_PORT);
-    values.extend(client.map(|address| ("ip".to_string(), address.ip().to_string())));
+    let ip = client.map(|address| address.ip()).or(servers.site.layout.nodes.get(node.index()).map(|it| it.ip));
+    values.extend(ip.map(|ip| ("ip".to_string(), ip.to_string())));
     let named = port_names(servers.info).map(|name| (format!(".{name}"), servers.address(node, name)));
     for (suffix, address) in [(String::new(), client)].into_iter().chain(named) {
         values.extend(address.map(|address| (format!("port{suffix}"), address.port().to_string())));

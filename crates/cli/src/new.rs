@@ -25,7 +25,13 @@ pub fn command(template: PlanTemplate, name: &str, from: Option<&str>) -> CliRes
     let short = stem.rsplit('/').next().unwrap_or(stem);
     if let Some(source) = from.filter(|source| crate::new_compose::is_compose_file(source)) {
         let file = format!("{stem}.toml");
-        create(Path::new(&file), &crate::new_compose::draft(source, short, Path::new(&file))?)?;
+        let draft = crate::new_compose::draft(source, short, Path::new(&file))?;
+        create(Path::new(&file), &draft)?;
+        for (script, text) in crate::new_compose::missing_scripts(&draft, Path::new(&file)) {
+            create(&script, text)?;
+            println!("wrote {}", script.display());
+        }
+        crate::new_compose::print_todos(&draft, &file);
         println!("wrote {file}; edit it, then: assize try {}", shell_word(&file));
         return Ok(Exit::Success);
     }

@@ -1,8 +1,9 @@
 //! `assize new system NAME --from compose.yaml`: drafts a plan for a Compose file.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use compose_system::ComposeProgram;
+use registry::products::PRODUCTS;
 
 use crate::exit::{CliError, Exit};
 
@@ -21,4 +22,21 @@ pub fn draft(source: &str, name: &str, plan: &Path) -> Result<String, CliError> 
     let folder = Path::new(".").join(plan.parent().unwrap_or(Path::new("")));
     compose_system::draft_plan(program, name, Path::new(source), &folder)
         .map_err(|reason| Exit::BadData.error(plan::secret::redact(&format!("`{source}` cannot be read: {reason}"))))
+}
+
+/// The client scripts of products that a draft names and that are not beside it yet, with their texts.
+pub fn missing_scripts(draft: &str, plan: &Path) -> Vec<(PathBuf, &'static str)> {
+    let scripts = PRODUCTS.iter().filter_map(|product| {
+        let (name, file) =
+            (format!("{}-client.py", product.name), product.files.iter().find(|it| it.name == "client.py")?);
+        draft.contains(&format!("\nscript = \"{name}\"")).then(|| (plan.with_file_name(name), file.text))
+    });
+    scripts.filter(|(path, _)| !path.exists()).collect()
+}
+
+/// Prints what the draft could not know.
+pub fn print_todos(draft: &str, file: &str) {
+    for (number, line) in (1..).zip(draft.lines()) {
+        line.strip_prefix("# TODO: ").iter().for_each(|todo| println!("{file}:{number}: {todo}"));
+    }
 }

@@ -305,7 +305,7 @@ impl Selector {
         match *target {
             FaultTarget::Leader => Self::Leader,
             FaultTarget::Follower => Self::Follower,
-            FaultTarget::Random => Self::Random,
+            FaultTarget::Random | FaultTarget::Role { .. } => Self::Random,
             FaultTarget::Node(node) => Self::Node(node),
             FaultTarget::Minority => Self::Minority,
             FaultTarget::Majority => Self::Majority,

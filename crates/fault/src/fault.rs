@@ -2,6 +2,7 @@
 
 use crate::action::FaultAction;
 use crate::compat;
+use crate::flow::FlowFault;
 use crate::kinds::damage::FileDamage;
 use crate::link::LinkRule;
 use crate::machine::MachineRule;
@@ -30,6 +31,8 @@ pub struct FaultSpec {
     pub seed: Option<Seed>,
     /// Whether it is dropped if it has no effect, as all faults are with `faults.optional`.
     pub optional: bool,
+    /// The nodes that it hits only if its target names them.
+    pub(crate) spared: Vec<NodeId>,
 }
 
 /// A kind of fault together with its options. It is pure data that resolves to [`FaultAction`]s.
@@ -97,7 +100,7 @@ pub struct FaultContext<'a> {
 impl FaultSpec {
     /// A fault that begins at a fixed time.
     pub fn new(kind: &'static FaultKind, effect: Arc<dyn FaultEffect>, target: FaultTarget) -> FaultSpec {
-        FaultSpec { kind, effect, target, trigger: None, seed: None, optional: false }
+        FaultSpec { kind, effect, target, trigger: None, seed: None, optional: false, spared: Vec::new() }
     }
 
     /// The name of its kind in the plan.
@@ -105,10 +108,18 @@ impl FaultSpec {
         self.effect.commands().map_or(self.kind.name, |commands| &commands.name)
     }
 
+    /// Set if it affects only the traffic between certain hosts.
+    pub fn flows(&self) -> Option<&FlowFault> {
+        self.effect.mechanism()?.downcast_ref()
+    }
+
     /// The actions that inject this fault into the current cluster. The list is empty if no node
     /// matches the target.
     pub fn actions(&self, cluster: &ClusterView, rng: &mut Rng) -> Vec<FaultAction> {
-        let targets = self.target.pick(cluster, rng);
+        let targets = match self.target {
+            FaultTarget::Node(_) => self.target.pick(cluster, rng),
+            _ => self.target.pick(&ClusterView { nodes: cluster.others(&self.spared), leader: cluster.leader }, rng),
+        };
         self.effect.actions(&mut FaultContext { cluster, targets: &targets, rng })
     }
 

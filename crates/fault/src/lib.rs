@@ -12,6 +12,7 @@
 //!   of the real testbed share it.
 //! - [`PacketRule`]: duplication, reordering and bandwidth on a link, applied by a
 //!   [`PacketShaper`].
+//! - [`FlowFault`]: a fault of only some traffic, by hosts and port, applied by a [`FlowFilter`].
 //! - [`Regions`]: the latency between nodes without any fault.
 //! - [`SearchSpace`]: the faults and settings that a search may draw.
 //! - [`MachineRule`]: the faults of a node's clock and disk.
@@ -22,6 +23,7 @@ mod action;
 mod active;
 mod compat;
 mod fault;
+mod flow;
 mod kinds;
 mod link;
 mod machine;
@@ -40,6 +42,7 @@ pub use active::ActiveFaults;
 #[doc(hidden)]
 pub use compat::*;
 pub use fault::{FaultContext, FaultEffect, FaultSpec};
+pub use flow::{Flow, FlowEffect, FlowFault, FlowFilter, FlowPacket, FlowVerdict};
 pub use kinds::bandwidth::{BANDWIDTH, Bandwidth};
 pub use kinds::clock::{CLOCK, Clock};
 pub use kinds::command::CommandFault;
@@ -52,11 +55,13 @@ pub use kinds::hold::{HOLD, Hold};
 pub use kinds::kill::{KILL, Kill};
 pub use kinds::lie::{Byzantine, LIE};
 pub use kinds::loss::{LOSS, Loss};
+pub use kinds::lost_reply::LOST_REPLY;
 pub use kinds::operator_action::{ACTION, OperatorAction};
 pub use kinds::partition::{PARTITION, Partition, PartitionShape};
 pub use kinds::pause::{PAUSE, Pause};
 pub use kinds::power_cut::{POWER_CUT, PowerCut};
 pub use kinds::reorder::REORDER;
+pub use kinds::reset::RESET;
 pub use kinds::rolling_restart::RollingRestart;
 pub use kinds::slow_disk::{SLOW_DISK, SlowDisk};
 pub use kinds::wipe::{WIPE, Wipe};
@@ -67,5 +72,5 @@ pub use regions::Regions;
 pub use registry::{FAULTS, FaultKind, Requirement, page};
 pub use schedule::{Injection, Schedule, reference};
 pub use search_space::{SearchSpace, SettingRange};
-pub use target::{ClusterView, FaultTarget};
+pub use target::{ClusterView, FaultTarget, Topology};
 pub use trigger::{ArmedTriggers, EventKind, Trigger, TriggerHit, pattern_of};

@@ -24,6 +24,8 @@ pub static FAULTS: &[&FaultKind] = &[
     &crate::DUPLICATE,
     &crate::REORDER,
     &crate::BANDWIDTH,
+    &crate::RESET,
+    &crate::LOST_REPLY,
     &clock::CLOCK,
     &slow_disk::SLOW_DISK,
     &full_disk::FULL_DISK,

@@ -3,10 +3,11 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultEffect, FaultSpec};
+use crate::flow::FlowFault;
 use crate::kinds::command::{self, COMMAND, CommandFault};
 use crate::link::LinkFaults;
 use crate::registry::{FAULTS, FaultKind, Requirement};
-use crate::target::{ClusterView, FaultTarget};
+use crate::target::{ClusterView, FaultTarget, Topology};
 use crate::trigger::Trigger;
 use base::units::show_duration;
 use base::{NodeId, Rng, Seed};
@@ -92,6 +93,17 @@ impl Schedule {
         load: Duration,
         nodes: usize,
     ) -> Schedule {
+        Schedule::for_topology(kinds, faults, seed, load, &Topology::new(nodes))
+    }
+
+    /// As [`Schedule::from_plan_with`], for a system that may have roles and spared nodes.
+    pub fn for_topology(
+        kinds: &[&'static FaultKind],
+        faults: &Table<'_>,
+        seed: Seed,
+        load: Duration,
+        topology: &Topology,
+    ) -> Schedule {
         if !faults.is_present() {
             return Schedule::default();
         }
@@ -102,7 +114,8 @@ impl Schedule {
         let constraints = Constraints {
             kinds: kinds.map(|kind| (kind.name(), kind)).collect(),
             load,
-            nodes,
+            nodes: topology.nodes,
+            topology,
             recover: faults.or_declared(FAULTS_SECTION.fields, "recover"),
             beyond_quorum: faults.or_declared(FAULTS_SECTION.fields, "beyond_quorum"),
         };
@@ -130,14 +143,13 @@ impl Schedule {
     /// The ids of those `injections` whose entry in the `[faults]` section has `failover = true`.
     pub fn failovers(faults: &Table<'_>, injections: &[Injection]) -> Vec<u32> {
         let marked = faults.tables("at").into_iter().filter(|entry| entry.get("failover") == Some(true));
-        let keys: Vec<(Duration, Option<Duration>, FaultTarget)> = marked
-            .map(|it| {
-                (it.get("at").unwrap_or_default(), it.get("lasts"), it.get("target").unwrap_or(FaultTarget::Random))
-            })
-            .collect();
+        let normalize = |text: String| text.parse::<FaultTarget>().map_or(text, |target| target.to_string());
+        let target = |entry: &Table<'_>| entry.get("target").map_or(FaultTarget::Random.to_string(), normalize);
+        let keys: Vec<(Duration, Option<Duration>, String)> =
+            marked.map(|it| (it.get("at").unwrap_or_default(), it.get("lasts"), target(&it))).collect();
         injections
             .iter()
-            .filter(|it| keys.contains(&(it.at, Some(it.lasts), it.spec().target)))
+            .filter(|it| keys.contains(&(it.at, Some(it.lasts), it.spec().target.to_string())))
             .map(|it| it.id)
             .collect()
     }
@@ -197,6 +209,7 @@ struct Constraints<'k> {
     kinds: Vec<(&'k str, KindChoice<'k>)>,
     load: Duration,
     nodes: usize,
+    topology: &'k Topology,
     recover: Duration,
     beyond_quorum: bool,
 }
@@ -214,9 +227,14 @@ impl<'k> Constraints<'k> {
         let at_event = Trigger::is_named(entry);
         let at = if at_event { Some(entry.or("at", Duration::ZERO)) } else { entry.need("at") };
         let lasts = entry.need::<Duration>("lasts");
-        let target = if at_event { entry.get("target").or(Some(FaultTarget::Random)) } else { entry.need("target") };
+        let target = match self.topology.read_target(entry, "target") {
+            None if at_event => Some(FaultTarget::Random),
+            None if !entry.keys().contains(&"target") => entry.need("target"),
+            target => target,
+        };
         let kind = entry.choice_needed("kind", &self.kinds);
         let effect = kind.and_then(|kind| kind.effect(|kind| (kind.read)(entry)));
+        let effect = FlowFault::narrow(entry, self.topology, kind.map(KindChoice::kind).zip(effect));
         if let (Some(at), Some(lasts)) = (at, lasts) {
             self.check_time(entry, at, lasts);
         }
@@ -226,11 +244,15 @@ impl<'k> Constraints<'k> {
             self.check_target(entry, "node", &FaultTarget::Node(node));
         }
         let (seed, optional) = (entry.get("seed").map(Seed), entry.get("optional") == Some(true));
-        let fault = FaultSpec { kind: kind?.kind(), effect: effect?, target: target?, trigger, seed, optional };
+        let fault = FaultSpec { trigger, seed, optional, ..self.fault(kind?, effect?, target?) };
         if self.check_target(entry, "target", &fault.target) {
             self.check_effect(entry, &fault);
         }
         Some(PlannedFault { at: at?, lasts: lasts?, fault })
+    }
+
+    fn fault(&self, kind: KindChoice<'k>, effect: SharedEffect, target: FaultTarget) -> FaultSpec {
+        FaultSpec { spared: self.topology.spared.clone(), ..FaultSpec::new(kind.kind(), effect, target) }
     }
 
     fn check_time(&self, entry: &Table<'_>, at: Duration, lasts: Duration) {
@@ -318,7 +340,7 @@ impl<'k> Constraints<'k> {
     ) -> Option<FaultSpec> {
         for _ in 0..MAX_DRAWS {
             let (kind, target) = (*rng.pick(kinds), rng.pick(targets).clone());
-            let fault = FaultSpec::new(kind.kind(), kind.effect(|kind| (kind.draw)(random, rng))?, target);
+            let fault = self.fault(kind, kind.effect(|kind| (kind.draw)(random, rng))?, target);
             if !fault.is_idle(self.nodes) {
                 return Some(fault);
             }
@@ -334,7 +356,7 @@ impl<'k> Constraints<'k> {
         let commands: Vec<String> = commands.map(|(name, _)| name.to_string()).collect();
         let built_in = ["kill", "pause", "partition"].map(str::to_owned).to_vec();
         let names = random.or("kinds", if commands.is_empty() { built_in } else { commands });
-        let targets = random.or("targets", vec![FaultTarget::Leader, FaultTarget::Random]);
+        let targets = self.random_targets(random)?;
         let kinds = match random.choices("kinds", &self.kinds) {
             Some(kinds) => kinds,
             None if random.keys().contains(&"kinds") => return None,
@@ -350,6 +372,15 @@ impl<'k> Constraints<'k> {
             return None;
         }
         Some((kinds, targets))
+    }
+
+    fn random_targets(&self, random: &Table<'_>) -> Option<Vec<FaultTarget>> {
+        let default = [FaultTarget::Leader, FaultTarget::Random];
+        if self.topology.roles.is_empty() {
+            return Some(random.or("targets", default.into()));
+        }
+        let names: Vec<String> = random.or("targets", default.map(|target| target.to_string()).into());
+        names.iter().map(|name| self.topology.parse_target(random, "targets", name)).collect()
     }
 
     fn random_is_possible(
@@ -466,9 +497,21 @@ const AT_SECTION: Section = Section {
         field("kind", "a kind of fault", "required", "what goes wrong"),
         field(
             "target",
-            "`leader`, `follower`, `random`, `minority`, `majority`, `all` or a node like `n1`",
+            "`leader`, `follower`, `random`, `minority`, `majority`, `all`, a node like `n1`, a role or service like `db`, or `all db`",
             "required; the node of the event",
-            "which nodes it affects",
+            "which nodes it affects; of a role, one that the seed chooses",
+        ),
+        field(
+            "from",
+            "a node, a role or service, or `clients`",
+            "all other nodes; with `port`, `reset` and `lost-reply` the clients too",
+            "limits a network fault to [the link](../guides/applications.md#faults-on-one-link) between these and the target",
+        ),
+        field(
+            "port",
+            "whole number, or the name of a port",
+            "all",
+            "limits a network fault to this port of the target",
         ),
         field(
             "failover",

@@ -106,7 +106,7 @@ const SECTION: Section = Section {
         field(
             "faults",
             "list of kinds of faults",
-            "kill, pause, rolling-restart, partition, delay, loss, flaky, slow-disk, hold, action, and those of the plan's schedule that destroy no synced data",
+            "kill, pause, rolling-restart, partition, delay, loss, flaky, slow-disk, hold, action; behind an application also reset and lost-reply; and those of the plan's schedule that destroy no synced data",
             "the failure model: the faults that the system should survive",
         ),
         field("nodes", "list of nodes", "all", "the nodes that faults may hit"),

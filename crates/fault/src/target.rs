@@ -1,7 +1,8 @@
 //! Selects the nodes that a fault affects: the leader, a follower, a minority and so on.
 
 use base::{NodeId, Rng};
-use plan::{FromValue, Item, ValueError, nearest};
+use plan::{FromValue, Item, Table, ValueError, nearest};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -31,6 +32,53 @@ impl ClusterView {
     }
 }
 
+/// What a plan can name in a system, beside single nodes.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Topology {
+    /// How many nodes it has.
+    pub nodes: usize,
+    /// The nodes of each role, or of each service with replicas.
+    pub roles: BTreeMap<String, Vec<NodeId>>,
+    /// The nodes that a fault hits only if it names them.
+    pub spared: Vec<NodeId>,
+}
+
+impl Topology {
+    /// A system of equal nodes.
+    pub fn new(nodes: usize) -> Topology {
+        Topology { nodes, ..Topology::default() }
+    }
+
+    /// Reads a target. Errors are reported to the table.
+    pub(crate) fn read_target(&self, table: &Table<'_>, key: &str) -> Option<FaultTarget> {
+        if self.roles.is_empty() { table.get(key) } else { self.parse_target(table, key, &table.get::<String>(key)?) }
+    }
+
+    /// Parses a target, which may be `ROLE` or `all ROLE`. Errors are reported to the table.
+    pub(crate) fn parse_target(&self, table: &Table<'_>, key: &str, text: &str) -> Option<FaultTarget> {
+        let (name, all) = text.strip_prefix("all ").map_or((text, false), |name| (name.trim(), true));
+        let role = self.roles.get(name).map(|nodes| FaultTarget::Role { name: name.into(), nodes: nodes.clone(), all });
+        // A service without replicas is one node.
+        let target = text.parse().ok().or(role).or_else(|| name.parse().map(FaultTarget::Node).ok());
+        if target.is_none() {
+            let names = NAMED.iter().map(|(name, _)| name.to_string()).chain(self.names());
+            table.error(key, format!("there is no target `{text}`"), hint(name, &Vec::from_iter(names)));
+        }
+        target
+    }
+
+    /// The names of the roles and nodes.
+    pub(crate) fn names(&self) -> impl Iterator<Item = String> {
+        self.roles.keys().cloned().chain(NodeId::all(self.nodes).map(|node| node.to_string()))
+    }
+}
+
+pub(crate) fn hint(wrong: &str, names: &[String]) -> String {
+    plan::did_you_mean(wrong, names.iter().map(String::as_str))
+        .unwrap_or_else(|| format!("known: {}", names.join(", ")))
+}
+
 /// Which nodes a fault affects. It is resolved when the fault starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -49,6 +97,15 @@ pub enum FaultTarget {
     Majority,
     /// Every node.
     All,
+    /// Nodes of a role.
+    Role {
+        /// Its name.
+        name: String,
+        /// Its nodes.
+        nodes: Vec<NodeId>,
+        /// Whether all of them are affected, instead of a random one.
+        all: bool,
+    },
 }
 
 const NAMED: [(&str, FaultTarget); 6] = [
@@ -72,6 +129,7 @@ impl FaultTarget {
             FaultTarget::Minority => random_subset(&cluster.nodes, cluster.minority(), rng),
             FaultTarget::Majority => random_subset(&cluster.nodes, cluster.nodes.len() / 2 + 1, rng),
             FaultTarget::All => cluster.nodes.clone(),
+            FaultTarget::Role { ref nodes, .. } => random_subset(nodes, self.max_nodes(nodes.len()), rng),
         }
     }
 
@@ -82,6 +140,8 @@ impl FaultTarget {
             FaultTarget::Minority => count.saturating_sub(1) / 2,
             FaultTarget::Majority => count / 2 + 1,
             FaultTarget::All => count,
+            FaultTarget::Role { nodes, all: true, .. } => nodes.len(),
+            FaultTarget::Role { .. } => 1,
         }
     }
 }
@@ -101,6 +161,7 @@ impl fmt::Display for FaultTarget {
             Some((name, _)) => f.write_str(name),
             None => match self {
                 FaultTarget::Node(node) => node.fmt(f),
+                FaultTarget::Role { name, all, .. } => write!(f, "{}{name}", if *all { "all " } else { "" }),
                 _ => unreachable!("every other target is named"),
             },
         }

@@ -48,6 +48,7 @@ pub mod recorded;
 mod recorder;
 mod redacted;
 pub mod register;
+pub mod responses;
 pub mod segment;
 mod tail;
 pub mod txn;

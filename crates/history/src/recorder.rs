@@ -29,6 +29,7 @@ use crate::datum::Datum;
 use crate::invocation::Answer;
 use crate::operation::{Claim, Completion, Request};
 use crate::record::{self, Status};
+use crate::responses::ResponseWriter;
 use crate::segment::{ClockDomain, HEADER_SIZE, Header, Segment};
 use crate::tail::{CloseGuard, Tail};
 
@@ -64,6 +65,7 @@ pub struct Recorder {
     /// [`Recorder::failure`] reports that.
     scratch: Box<Scratch>,
     bodies: BodyWriter,
+    responses: ResponseWriter,
 }
 
 #[derive(Debug)]
@@ -108,6 +110,7 @@ impl Recorder {
             writer,
             scratch: Box::new(Scratch([0; record::SIZE])),
             bodies: BodyWriter::new(dir, writer),
+            responses: ResponseWriter::new(dir, writer),
         })
     }
 
@@ -185,6 +188,11 @@ impl Recorder {
         let address = self.segments[slot.segment as usize].record_address(slot.index as usize);
         // SAFETY: as in `complete`.
         unsafe { record::write_completion_of_body(address, done, &Completion { result, ..answer.completion }) }
+    }
+
+    /// Keeps one line of what the server answered to an operation, within a budget.
+    pub fn quote(&mut self, process: u32, sent: Time, text: &str) {
+        self.responses.put(process, sent, text);
     }
 
     /// Why records are being lost (a full disk, say). The run must not be trusted then.

@@ -27,6 +27,8 @@ pub(crate) struct ClientCompletion {
     pub(crate) is_timestamped: bool,
     /// The endpoint that answered or failed. `None` means the first target.
     pub(crate) node: Option<NodeId>,
+    /// The response as text, if the client has quoted it.
+    pub(crate) quote: Option<Box<str>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -160,6 +162,11 @@ impl<W: Transport> Network<W> {
                 Effect::Complete(token, completion) => self.complete(token, completion.into(), now),
                 Effect::Answer(token, answer) => self.complete(token, *answer, now),
                 Effect::AnsweredBy(node) => self.completed.last_mut().into_iter().for_each(|it| it.node = Some(node)),
+                Effect::Quote(text) => {
+                    if let Some(last) = self.completed.last_mut() {
+                        last.quote = Some(text);
+                    }
+                }
                 Effect::SetTimer(timer, after) => self.timers.set(Timer::Client(group, timer), now + after),
                 Effect::CancelTimer(timer) => self.timers.cancel(Timer::Client(group, timer)),
                 _ => return Err(io::Error::other("this engine does not support an effect that the client requested")),
@@ -171,7 +178,7 @@ impl<W: Transport> Network<W> {
     }
 
     fn complete(&mut self, token: Token, answer: Answer, done: Time) {
-        self.completed.push(ClientCompletion { token, answer, done, is_timestamped: false, node: None });
+        self.completed.push(ClientCompletion { token, answer, done, is_timestamped: false, node: None, quote: None });
     }
 
     /// Flushes writes and notifies clients of broken connections, until neither is left.

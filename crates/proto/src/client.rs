@@ -125,6 +125,8 @@ pub enum Effect {
     /// The operation that has just ended was answered by this node. Without it, the engine credits
     /// the node whose connection has ended the operation.
     AnsweredBy(NodeId),
+    /// What the server answered to the operation that has just ended, as one line without secrets.
+    Quote(Box<str>),
 }
 
 /// The output buffer of a client. It is reused, so that an operation allocates nothing.

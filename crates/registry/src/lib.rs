@@ -60,8 +60,11 @@ static DRIVERS: &[DriverKind] = &[
 ];
 
 /// The client programs that `assize client NAME` runs.
-pub static CLIENT_PROGRAMS: &[(&str, stdio_driver::built_in::ClientProgram)] =
-    &[(files_driver::DRIVER.name, files_driver::serve), (job_driver::DRIVER.name, job_driver::serve)];
+pub static CLIENT_PROGRAMS: &[(&str, stdio_driver::built_in::ClientProgram)] = &[
+    (files_driver::DRIVER.name, files_driver::serve),
+    (job_driver::DRIVER.name, job_driver::serve),
+    compose_backend::FLOW_HELPER,
+];
 
 /// The values of `testbed`, the default first.
 static BACKENDS: &[BackendKind] = &[

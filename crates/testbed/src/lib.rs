@@ -13,6 +13,7 @@
 //! - [`Footprint`]: a node's memory, open files, threads and CPU time.
 //! - [`User`]: the unprivileged user that nodes run as.
 //! - [`child`]: supervises a child `assize`.
+//! - [`flows`]: resets connections and delays packets in a container.
 //! - [`nftables`]: rules that drop and count packets, for containers and other hosts.
 
 pub mod child;
@@ -20,6 +21,7 @@ mod compat;
 mod docker;
 mod error;
 mod evidence;
+pub mod flows;
 mod fuse;
 mod loopback;
 mod namespaces;

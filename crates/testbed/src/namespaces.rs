@@ -12,7 +12,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use base::{NodeId, Seed};
-use fault::{LinkRule, PacketCounters, PacketRule, Regions};
+use fault::{Flow, FlowEffect, LinkRule, PacketCounters, PacketRule, Regions};
 use sut::{Layout, LinkCounters, NodeAddress, PortSpec};
 
 use self::bridge::Bridge;
@@ -23,6 +23,7 @@ use self::switch::Switch;
 use self::watchdog::Watchdog;
 use crate::error::{Error, IoContext, Result};
 use crate::evidence::Evidence;
+use crate::flows::connections;
 use crate::nodes::Nodes;
 use crate::registry::Guard;
 use crate::testbed::{Capability, ClientNamespace, LinkChange, Testbed};
@@ -30,7 +31,7 @@ use crate::testbed::{Capability, ClientNamespace, LinkChange, Testbed};
 mod bridge;
 mod forwarder;
 mod host;
-mod netlink;
+pub(crate) mod netlink;
 mod packet_socket;
 mod privilege;
 mod switch;
@@ -135,6 +136,17 @@ impl Namespaces {
             .context(|| format!("change the link {from} → {to}"))
     }
 
+    /// Changes the number of flows on each link of this one, which routes it through the switch.
+    fn count_flow(&self, flow: &Flow, change: fn(usize) -> usize) -> Result<&Switch> {
+        let switch = self.switch.as_ref().ok_or_else(|| Error::State("there is no network".into()))?;
+        let node = Host::of_node(flow.to);
+        let links = peers(flow).flat_map(|peer| [(peer, node), (node, peer)]);
+        for id in links.filter(|id| switch.read(*id, |_| ()).is_some()) {
+            switch.change(id, |link| link.flows = change(link.flows)).context(|| "change a link".into())?;
+        }
+        Ok(switch)
+    }
+
     /// Sets a rule, and returns the evidence for the old and the new one.
     fn set_rule(&mut self, LinkChange { from, to, rule }: LinkChange) -> Result<Vec<Evidence>> {
         let counted = self.change_link(from, to, |link| {
@@ -170,7 +182,9 @@ impl Testbed for Namespaces {
     }
 
     fn capabilities(&self) -> Vec<Capability> {
-        ["kill", "pause", "partition", "loss", "delay", "duplicate", "reorder", "bandwidth"].map(Capability::has).into()
+        ["kill", "pause", "partition", "loss", "delay", "duplicate", "reorder", "bandwidth", "reset", "lost-reply"]
+            .map(Capability::has)
+            .into()
     }
 
     fn nodes(&mut self) -> &mut Nodes {
@@ -216,6 +230,22 @@ impl Testbed for Namespaces {
         self.change_link(from, to, |link| link.shaper.rule = rule)
     }
 
+    fn begin_flow(&mut self, fault: u32, flow: &Flow) -> Result<()> {
+        let switch = self.count_flow(flow, |flows| flows + 1)?;
+        let peers = Vec::from_iter(peers(flow).map(|host| IpAddr::V4(host.ip())));
+        let reset = match self.nodes.network(flow.to).filter(|_| flow.effect == FlowEffect::Reset) {
+            Some(network) => network.run_inside(|| connections::reset(&peers, flow.port)),
+            None => Ok(0),
+        };
+        let reset = reset.context(|| "reset connections".into())?;
+        switch.flows(|flows| flows.begin(fault, flow.clone(), reset));
+        Ok(())
+    }
+
+    fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64> {
+        Ok(self.count_flow(flow, |flows| flows.saturating_sub(1))?.flows(|flows| flows.end(fault, flow.to)))
+    }
+
     fn heal_links(&mut self, _reset: bool) -> Result<Vec<Evidence>> {
         NodeId::pairs(self.node_count).try_for_each(|(from, to)| self.set_packet_rule(from, to, PacketRule::CLEAR))?;
         let open = |(from, to): &(NodeId, NodeId)| LinkChange { from: *from, to: *to, rule: LinkRule::CLEAR };
@@ -242,6 +272,11 @@ impl Testbed for Namespaces {
     fn load_namespace(&self) -> ClientNamespace {
         self.load.clone()
     }
+}
+
+fn peers(flow: &Flow) -> impl Iterator<Item = Host> {
+    let clients = [Host::CLIENTS, Host::DISTANT_CLIENTS];
+    flow.from.iter().flat_map(move |host| host.map_or(clients.into(), |node| vec![Host::of_node(node)]))
 }
 
 fn link_id(from: NodeId, to: NodeId) -> LinkId {

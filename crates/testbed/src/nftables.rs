@@ -33,12 +33,17 @@ impl Ruleset {
 
     /// Drops a share of the matching packets, from 0 to 1. The counter survives a change of the rules.
     pub fn drop(&mut self, chain: &str, packets: &str, share: f64, counter: &str) {
+        self.apply(chain, packets, share, counter, "drop");
+    }
+
+    /// As [`drop`](Self::drop), with any statements.
+    pub fn apply(&mut self, chain: &str, packets: &str, share: f64, counter: &str, statements: &str) {
         let chance = match (share * 1e6).round() as u32 {
             millionths @ ..1_000_000 => format!(" numgen random mod 1000000 < {millionths}"),
             _ => String::new(),
         };
         self.script += &format!("add counter {} {counter}\n", self.table);
-        self.rule(chain, &format!("{packets}{chance} counter name {counter} drop"));
+        self.rule(chain, &format!("{packets}{chance} counter name {counter} {statements}"));
     }
 }
 

@@ -10,7 +10,7 @@ use base::NodeId;
 use crate::error::{IoContext, Result};
 use crate::evidence::{Evidence, Exit};
 use crate::nodes::{Footprint, Nodes};
-use fault::{FaultAction, LinkRule, PacketCounters, PacketRule};
+use fault::{FaultAction, Flow, LinkRule, PacketCounters, PacketRule};
 use sut::{Layout, LinkCounters, NodeSpec, PortSpec};
 
 /// The environment in which the nodes of one run execute. Dropping it stops every node and undoes
@@ -65,6 +65,17 @@ pub trait Testbed: Send {
         Err(crate::Error::Unsupported {
             what: format!("`{from} → {to}: {rule}` is not possible here"), way_out: hint
         })
+    }
+
+    /// Applies the effect of a fault to a flow.
+    fn begin_flow(&mut self, _fault: u32, _flow: &Flow) -> Result<()> {
+        let what = "a fault on one link is not possible here".into();
+        Err(crate::Error::Unsupported { what, way_out: "choose `testbed = \"namespaces\"`" })
+    }
+
+    /// Ends that, and returns the count for [`Flow::evidence`].
+    fn end_flow(&mut self, _fault: u32, _flow: &Flow) -> Result<u64> {
+        Ok(0)
     }
 
     /// Clears the rules of all links. With `reset`, connections over a changed link are reset, so

@@ -85,6 +85,8 @@ methods! {
     close(&mut Self, ConnectionId);
     observe_events(&mut Self, crate::EventObserver);
     observe_nodes(&mut Self, crate::NodeObserver);
+    begin_flow(&mut Self, u32, fault::Flow);
+    end_flow(&mut Self, u32, base::NodeId) -> u64;
     begin_hold(&mut Self, u32, usize, &fault::Hold);
     end_hold(&mut Self, u32, usize) -> crate::HoldStats;
     record_functions(&mut Self, bool);

@@ -51,6 +51,7 @@ impl Driver for HttpDriver {
                 templates: templates.of_process(group),
                 steps,
                 headers: self.headers.for_client(&servers.site.prefix, group),
+                quoted: 0,
             },
         ))
     }

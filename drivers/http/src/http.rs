@@ -40,6 +40,18 @@ impl Response {
         matches!(status, 0 | 100..400)
     }
 
+    /// The start of the body as one line, without secrets.
+    pub(crate) fn excerpt(&self) -> String {
+        const MAX_CHARACTERS: usize = 200;
+        // A secret that begins in the excerpt must be seen whole.
+        let start = String::from_utf8_lossy(&self.body[..self.body.len().min(16 << 10)]);
+        let redacted = plan::secret::redact(&start);
+        let words = redacted.split_whitespace().flat_map(|word| " ".chars().chain(word.chars()));
+        let mut characters = words.skip(1).map(base::escape::printable);
+        let excerpt: String = characters.by_ref().take(MAX_CHARACTERS).collect();
+        excerpt + characters.next().map_or("", |_| "...")
+    }
+
     /// The kind of error for a status of HTTP or gRPC that was not expected.
     pub(crate) fn error_kind(&self) -> ErrorKind {
         match self.status {

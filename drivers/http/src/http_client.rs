@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Outcome, Request};
-use proto::client::{Client, ConnectionEnd, Effects};
+use proto::client::{Client, ConnectionEnd, Effect, Effects};
 use proto::{Target, TimerId, Token};
 
 use crate::http::{self, Download, Response, ResponseContext, ResponseHead};
@@ -50,6 +50,11 @@ pub trait Exchange: Send {
     /// operation needs another request; `before` collects the results so far.
     fn answer(&mut self, invocation: &Invocation, _before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
         Some(self.completion(&invocation.request, response).into())
+    }
+
+    /// The response as one line for the explanation of a counterexample, if it is to be kept.
+    fn quote(&mut self, _invocation: &Invocation, _response: &Response) -> Option<String> {
+        None
     }
 
     /// The node to which the response redirects the same request, if any.
@@ -209,7 +214,12 @@ impl<E: Exchange> HttpClient<E> {
             return self.send(now, next, effects);
         }
         match self.exchange.answer(&pending.invocation, &mut pending.before, response) {
-            Some(answer) => self.finish(&pending, answer, effects),
+            Some(answer) => {
+                self.finish(&pending, answer, effects);
+                effects
+                    .effects
+                    .extend(self.exchange.quote(&pending.invocation, response).map(|it| Effect::Quote(it.into())));
+            }
             None => {
                 let node = self.exchange.next_node(&pending.invocation).unwrap_or(pending.node);
                 self.send(now, PendingRequest { node, ..pending }, effects);
@@ -412,7 +422,6 @@ impl<E: Exchange> Client for HttpClient<E> {
 #[cfg(test)]
 mod tests {
     use history::Outcome;
-    use proto::client::Effect;
 
     use super::*;
 

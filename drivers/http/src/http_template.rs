@@ -217,7 +217,11 @@ impl TemplateExchange {
                     call.hint(response)
                 )
             }
-            ErrorKind::Other if !call.fail.contains(&response.status) => not_ok(call, name, response),
+            ErrorKind::Other | ErrorKind::Unavailable | ErrorKind::Overloaded | ErrorKind::Timeout
+                if !call.fail.contains(&response.status) =>
+            {
+                not_ok(call, name, response)
+            }
             _ => return Datum::Nil,
         };
         Datum::from(&*text)
@@ -238,7 +242,8 @@ fn not_ok(call: &RequestTemplate, name: &str, response: &Response) -> String {
         "which is not in its `ok`"
     };
     let code = grpc_status_name(response.status).map_or(String::new(), |code| format!(" ({code})"));
-    format!("`client.{name}` was answered with status {}{code}, {why}", response.status)
+    let body = if response.body.is_empty() { String::new() } else { format!(": `{}`", response.excerpt()) };
+    format!("`client.{name}` was answered with status {}{code}, {why}{body}", response.status)
 }
 
 impl Exchange for TemplateExchange {

@@ -5,27 +5,22 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
+use self::shape::Shape;
 use crate::isolation::violations;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
-use crate::selection::{ServiceEndpoint, ServiceSelection};
 use crate::source::ComposeSource;
 
-/// The probes and the client for a product, which is known by its usual port.
-const PRODUCTS: [(u16, &str); 3] = [
-    (2379, include_str!("../templates/etcd.toml")),
-    (6379, include_str!("../templates/redis.toml")),
-    (POSTGRES_PORT, include_str!("../templates/postgres.toml")),
-];
-const POSTGRES_PORT: u16 = 5432;
-const HEAD: &str = "# Drafted from a Compose file. Check `[system]` and `[client]`, then try it with `assize try`.\n";
-const OTHER_PRODUCT: &str = include_str!("../templates/http.toml");
-const LOAD_AND_FAULTS: &str = include_str!("../templates/faults.toml");
-const PARTITION: &str = include_str!("../templates/partition.toml");
+mod shape;
 
-pub(crate) fn has_client_for(port: u16) -> bool {
-    PRODUCTS.iter().any(|(usual, _)| *usual == port)
-}
+const HEAD: &str = "# Drafted from a Compose file. Check the lines with `TODO`, then try it with `assize try`.\n";
+const APPLICATION: &str = include_str!("../templates/application.toml");
+const OTHER_PRODUCT: &str = include_str!("../templates/http.toml");
+const REGISTERS: &str = include_str!("../templates/registers.toml");
+/// Each fault lasts 3 s, and then the system has time to recover.
+const SECONDS_PER_FAULT: usize = 7;
+/// More dependencies than this make a first run too long.
+const MAX_BROKEN_DEPENDENCIES: usize = 4;
 
 /// The text of a plan called `name`, to be written into `folder`.
 ///
@@ -55,49 +50,93 @@ pub(crate) fn draft(name: &str, mut project: ComposeProject, folder: &Path) -> S
     let file = if let [file] = &files[..] { json!(file).to_string() } else { list(&files) };
     let head = format!("{HEAD}name = {}\n\n[system]\nkind = \"compose\"\nfile = {file}\n", json!(name));
     let skip = skip_refused(&mut project);
-    let mut selection = ServiceSelection::with_defaults(Some(&project), None, None, None);
-    // Monitoring and admin pages would count towards a majority.
-    let first = selection.endpoints.first().cloned();
-    let is_helper =
-        |name: &mut String| first.as_ref().is_some_and(|first| !project.have_same_image(&first.service, name));
-    let helpers: Vec<String> = selection.nodes.extract_if(.., is_helper).collect();
-    let client = first.and_then(|first| client(&project, &first)).unwrap_or_else(|| OTHER_PRODUCT.to_string());
-    let partition = if selection.nodes.len() > 1 { PARTITION } else { "" };
-    let target = if client.lines().any(|line| line.starts_with("leader")) { "leader" } else { "random" };
-    let faults = [LOAD_AND_FAULTS, partition].concat().replace("TARGET", target);
-    [head, skip, services(&selection, &helpers), client, faults].concat()
+    let shape = Shape::of(&project);
+    let client = client(&project, &shape);
+    let has_leader = client.lines().any(|line| line.starts_with("leader"));
+    [head, skip, services(&project, &shape), client, load_and_faults(&project, &shape, has_leader)].concat()
 }
 
-/// The settings `services`, `endpoints` and `jobs`.
-fn services(selection: &ServiceSelection, helpers: &[String]) -> String {
+/// The settings `services`, `endpoints`, `jobs` and `keep_restart_policy`.
+fn services(project: &ComposeProject, shape: &Shape) -> String {
+    let is_node = |name: &String| shape.services.contains(name) || shape.endpoints.iter().any(|it| it.service == *name);
+    let is_undisturbed = |name: &&String| !is_node(&project.network_owner(name).into()) && !shape.jobs.contains(name);
+    let undisturbed = Vec::from_iter(project.services.keys().filter(is_undisturbed).cloned());
     let mut lines = vec!["# The nodes, which faults hit.".to_string()];
-    if !helpers.is_empty() {
-        lines.push(format!("# These run undisturbed: {}.", helpers.join(", ")));
+    if !undisturbed.is_empty() {
+        lines.push(format!("# These run undisturbed: {}.", undisturbed.join(", ").replace(char::is_control, " ")));
     }
-    lines.push(format!("services = {}", list(&selection.nodes)));
+    lines.push(format!("services = {}", list(&shape.services)));
     lines.push("# Where clients connect, as \"service:port\" with the port inside the container.".into());
-    lines.push(format!("endpoints = {}", list(&Vec::from_iter(selection.endpoints.iter().map(ToString::to_string)))));
-    if !selection.jobs.is_empty() {
+    if shape.lacks_port || shape.endpoints.is_empty() {
+        lines.push("# TODO: the Compose file names no port for clients; write the right one into `endpoints`.".into());
+    }
+    lines.push(format!("endpoints = {}", list(&Vec::from_iter(shape.endpoints.iter().map(ToString::to_string)))));
+    if !shape.jobs.is_empty() {
         lines.push("# These run once, and must succeed before the load begins.".into());
-        lines.push(format!("jobs = {}", list(&selection.jobs)));
+        lines.push(format!("jobs = {}", list(&shape.jobs)));
+    }
+    let has_policy = project.services.iter().any(|(name, it)| is_node(name) && it.restart_policy().is_some());
+    if shape.is_application && has_policy {
+        lines.push("# A node that exits is started again, as in production.\nkeep_restart_policy = true".into());
     }
     lines.join("\n") + "\n"
 }
 
-/// The probes and `[client]` for a known product.
-fn client(project: &ComposeProject, endpoint: &ServiceEndpoint) -> Option<String> {
-    let mut text = PRODUCTS.iter().find(|(port, _)| *port == endpoint.port)?.1.to_string();
-    if endpoint.port == POSTGRES_PORT {
-        // The variables of the official image.
-        let env = &project.services[&endpoint.service].spec["environment"];
-        let user = env["POSTGRES_USER"].as_str().unwrap_or("postgres");
-        let database = env["POSTGRES_DB"].as_str().unwrap_or(user);
-        let has_password = ["POSTGRES_PASSWORD", "POSTGRES_PASSWORD_FILE"].iter().any(|name| env.get(name).is_some());
-        let comment = if has_password { "" } else { "# " };
-        text += &format!("user = {}\ndatabase = {}\n", json!(user), json!(database));
-        text += &format!("{comment}password = \"{{env.POSTGRES_PASSWORD}}\"\n");
+/// The probes, `[client]`, `[workload]` and `[objectives]`.
+fn client(project: &ComposeProject, shape: &Shape) -> String {
+    let template = match shape.product.map(|product| product.template) {
+        _ if shape.is_application => APPLICATION,
+        None | Some("") => OTHER_PRODUCT,
+        Some(template) => template,
+    };
+    // The variables of PostgreSQL's images.
+    let service = shape.endpoints.first().map(|endpoint| &project.services[&endpoint.service]);
+    let variable = |name: &str| {
+        let value = |prefix| service?.spec["environment"].get(format!("{prefix}_{name}"));
+        value("POSTGRES").or(value("POSTGRESQL"))
+    };
+    let text = |names: [&str; 2]| names.into_iter().find_map(|name| variable(name)?.as_str());
+    let (usual_user, usual_database) = match shape.product.map(|product| product.port) {
+        Some(26257) => ("root", Some("defaultdb")),
+        Some(5433) => ("yugabyte", None),
+        _ => ("postgres", None),
+    };
+    let user = text(["USER", "USERNAME"]).unwrap_or(usual_user);
+    let database = text(["DB", "DATABASE"]).or(usual_database).unwrap_or(user);
+    let password = match variable("PASSWORD").or(variable("PASSWORD_FILE")) {
+        Some(_) => "# TODO: put the password into the variable POSTGRES_PASSWORD.\n",
+        None => "# ",
+    };
+    let login = format!("user = {}\ndatabase = {}\n{password}", json!(user), json!(database));
+    let registers = if template.contains("[workload]") { "" } else { REGISTERS };
+    let is_alone = shape.endpoints.len() == 1;
+    let lines = template.lines().filter(|line| !(is_alone && line.starts_with("leader = \"docker")));
+    lines.map(|line| line.replace("LOGIN ", &login) + "\n").collect::<String>() + registers
+}
+
+/// A cluster is killed, paused and partitioned. Each dependency of an application is killed, and the
+/// first also gets slow and loses its connections.
+fn load_and_faults(project: &ComposeProject, shape: &Shape, has_leader: bool) -> String {
+    let fault = |kind: &str, target: &str| format!("kind = \"{kind}\"\ntarget = {}\n", json!(target));
+    let mut faults = Vec::new();
+    if shape.is_application {
+        faults.extend(shape.services.iter().take(MAX_BROKEN_DEPENDENCIES).map(|service| fault("kill", service)));
+        let first = &shape.services[0];
+        let port = shape::port_of(project, first).map(|port| format!("port = {port}\n"));
+        // Without a real workload, the link may have no traffic.
+        faults.extend(port.map(|port| fault("delay", first) + &port + "delay = \"300ms\"\noptional = true\n"));
+        faults.push(fault("reset", first) + "optional = true\n");
+    } else {
+        let target = if has_leader { "leader" } else { "random" };
+        faults.extend([fault("kill", target), fault("pause", "random")]);
+        faults.extend((shape.services.len() > 1).then(|| fault("partition", target)));
     }
-    Some(text)
+    let (rate, seconds) = (if shape.is_application { 20 } else { 100 }, 2 + SECONDS_PER_FAULT * faults.len());
+    let load = format!("\n[load]\nrate = \"{rate}/s\"\n\n[phases]\nwarmup = \"2s\"\nload = \"{seconds}s\"\n");
+    let entry = |(index, fault)| {
+        format!("\n[[faults.at]]\nat = \"{}s\"\nlasts = \"3s\"\n{fault}", 2 + SECONDS_PER_FAULT * index)
+    };
+    load + &String::from_iter(faults.into_iter().enumerate().map(entry))
 }
 
 /// Removes the services that a run would refuse, and returns the setting `skip`. If that would

@@ -9,13 +9,14 @@
 //! - `isolation`: the settings that reach beyond a project, and are refused.
 //! - [`ServiceSelection`]: which services are nodes, and where clients connect.
 //! - [`ComposeSystem`]: the deployment that a plan describes.
-//! - [`draft_plan`]: a first plan for a file.
+//! - [`draft_plan`]: a first plan for a file, by the table in `images`.
 
 #![forbid(unsafe_code)]
 
 use sut::{SystemKind, Transport};
 
 mod draft;
+mod images;
 mod isolation;
 mod program;
 mod project;

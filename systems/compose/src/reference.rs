@@ -23,7 +23,7 @@ pub(crate) const COMPOSE: Section = Section {
             "endpoints",
             "list of `\"service:port\"`",
             "the largest group of services with one image, each at its first port",
-            "where clients connect, by the port inside the container; these services are nodes too",
+            "where clients connect, by the port inside the container; one that `services` leaves out is hit only by a fault that names it",
         ),
         field(
             "jobs",
@@ -50,6 +50,12 @@ pub(crate) const COMPOSE: Section = Section {
             "`true` or `false`",
             "`false`",
             "clients use ports published on 127.0.0.1, even if they can reach the containers' own addresses",
+        ),
+        field(
+            "keep_restart_policy",
+            "`true` or `false`",
+            "`false`",
+            "whether the engine restarts nodes that exit, as their `restart` says; otherwise an exit fails the run",
         ),
         field(
             "ready",

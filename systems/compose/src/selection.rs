@@ -10,12 +10,17 @@ use crate::project::ComposeProject;
 /// Words in the names of services that run once.
 const JOB_WORDS: [&str; 8] = ["init", "setup", "bootstrap", "migrat", "seed", "creat", "provision", "configur"];
 
+/// Those of etcd, Redis and PostgreSQL.
+const PORTS_WITH_A_DRIVER: [u16; 3] = [2379, 6379, 5432];
+
 /// The role of each service in the run. All others are started and left alone.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ServiceSelection {
-    /// The services that faults hit. Those with an endpoint come first, in the same order.
+    /// The services that faults can hit. Those with an endpoint come first, in the same order.
     pub nodes: Vec<String>,
+    /// The endpoints that `services` leaves out. A fault hits them only by name.
+    pub(crate) spared: Vec<String>,
     /// Where clients connect.
     pub endpoints: Vec<ServiceEndpoint>,
     /// The services that must exit with 0 before the load begins.
@@ -57,7 +62,8 @@ impl ServiceSelection {
         });
         let selection = ServiceSelection::with_defaults(project, services, endpoints, jobs);
         let endpoints = selection.endpoints.iter().map(ToString::to_string).collect();
-        for (key, names) in [("services", &selection.nodes), ("endpoints", &endpoints), ("jobs", &selection.jobs)] {
+        let services = selection.nodes.iter().filter(|node| !selection.spared.contains(node)).cloned().collect();
+        for (key, names) in [("services", &services), ("endpoints", &endpoints), ("jobs", &selection.jobs)] {
             system.or(key, names.clone());
             system.pin(key, names);
         }
@@ -79,6 +85,8 @@ impl ServiceSelection {
         let is_node = |name: &&String| {
             !jobs.contains(name) && owner(name) == **name && !named.iter().any(|named| owner(named) == **name)
         };
+        let is_spared = |name: &&String| services.as_ref().is_some_and(|it| !it.is_empty() && !it.contains(name));
+        let spared = endpoints.iter().flatten().map(|endpoint| &endpoint.service).filter(is_spared).cloned().collect();
         let services = services.clone().unwrap_or_else(|| all().filter(is_node).cloned().collect());
         let endpoints = endpoints.or_else(|| Some(default_endpoints(project?, &services))).unwrap_or_default();
         let mut nodes: Vec<String> = endpoints.iter().map(|endpoint| endpoint.service.clone()).collect();
@@ -87,7 +95,7 @@ impl ServiceSelection {
                 nodes.push(service);
             }
         }
-        ServiceSelection { nodes, endpoints, jobs }
+        ServiceSelection { nodes, spared, endpoints, jobs }
     }
 
     /// Reports errors, and returns whether the selection is valid.
@@ -177,7 +185,7 @@ fn default_endpoints(project: &ComposeProject, services: &[String]) -> Vec<Servi
     };
     let rank = |group: &Vec<(&String, u16)>| {
         let (name, port) = group[0];
-        (group.len(), crate::draft::has_client_for(port), project.services[name].spec["ports"].is_array())
+        (group.len(), PORTS_WITH_A_DRIVER.contains(&port), project.services[name].spec["ports"].is_array())
     };
     let largest = with_port.iter().rev().map(group).max_by_key(rank).unwrap_or_default();
     largest.into_iter().map(|(name, port)| ServiceEndpoint { service: name.clone(), port }).collect()

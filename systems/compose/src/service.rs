@@ -44,6 +44,19 @@ impl ComposeService {
         listed.filter_map(container_port).collect()
     }
 
+    /// Its restart policy as `docker update` takes it; `None` if it is never restarted.
+    pub fn restart_policy(&self) -> Option<String> {
+        let policy = &self.spec["deploy"]["restart_policy"];
+        let deployed =
+            policy.is_object().then(|| match (policy["condition"].as_str(), policy["max_attempts"].as_u64()) {
+                (Some("none"), _) => "no".to_string(),
+                (Some("on-failure"), Some(attempts)) => format!("on-failure:{attempts}"),
+                (Some("on-failure"), None) => "on-failure".to_string(),
+                _ => "always".to_string(),
+            });
+        deployed.or(self.spec["restart"].as_str().map(String::from)).filter(|policy| policy != "no")
+    }
+
     /// The service whose network namespace it joins.
     pub fn network_owner(&self) -> Option<&str> {
         self.spec["network_mode"].as_str()?.strip_prefix("service:")

@@ -30,6 +30,8 @@ pub struct ComposeSystem {
     pub ports: BTreeMap<String, u16>,
     /// Whether clients use published ports even if they can reach the containers directly.
     pub publish: bool,
+    /// Whether the nodes keep their restart policies once they are ready.
+    pub keeps_restart_policy: bool,
     /// The plan's `ready` and `leader`.
     pub probes: NodeProbes,
     info: DeploymentInfo,
@@ -88,10 +90,14 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     (info.start_timeout, info.settle) =
         (system.or_declared(COMPOSE.fields, "start_limit"), system.or_declared(COMPOSE.fields, "settle"));
     let (publish, init) = (system.or_declared::<bool>(COMPOSE.fields, "publish"), system.unexpanded().get("init"));
+    let keeps_restart_policy = system.get_or_declared(COMPOSE.fields, "keep_restart_policy");
     let selection = selection?;
+    let is_spared = |node: &NodeId| selection.spared.contains(&selection.nodes[node.index()]);
+    info.spared_nodes = NodeId::all(selection.nodes.len()).filter(is_spared).collect();
     (info.nodes, info.node_names) = (selection.nodes.len(), selection.nodes.clone());
     info.auxiliary_nodes = info.nodes - selection.endpoints.len();
-    Some(System::new(Arc::new(ComposeSystem { project, selection, ports, publish, probes, info, init }), driver?))
+    let system = ComposeSystem { project, selection, ports, publish, keeps_restart_policy, probes, info, init };
+    Some(System::new(Arc::new(system), driver?))
 }
 
 /// The project, if one is attached. Reports why it cannot be read or run.
@@ -137,6 +143,13 @@ impl ComposeSystem {
     fn serves_clients(&self, node: NodeId) -> bool {
         node.index() < self.info.serving_nodes()
     }
+
+    /// Whether it belongs to the cluster that has a leader and replicas. That is the endpoints, or
+    /// what is behind them if they are spared.
+    fn is_member(&self, node: NodeId) -> bool {
+        let is_behind = self.info.spared_nodes.len() == self.info.serving_nodes();
+        !self.info.spared_nodes.contains(&node) && (is_behind || self.serves_clients(node))
+    }
 }
 
 impl Deployment for ComposeSystem {
@@ -174,7 +187,10 @@ impl Deployment for ComposeSystem {
 
     fn leader_probe(&self, node: NodeId, site: &Site) -> Option<LeaderProbe> {
         let fill = |command: &str| self.fill(command, node, site);
-        self.probes.leader(&Servers::new(self, site), node, &fill).filter(|_| self.serves_clients(node))
+        let probe = self.probes.leader(&Servers::new(self, site), node, &fill)?;
+        // Only members answer on a named port, but a command may succeed on any node.
+        let has_port = !self.serves_clients(node) && matches!(probe, LeaderProbe::Request(_));
+        (self.is_member(node) || has_port).then_some(probe)
     }
 
     fn as_lifecycle(&self) -> Option<&dyn Lifecycle> {
@@ -196,7 +212,7 @@ impl Administration for ComposeSystem {
     }
 
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
-        self.call(None, node, site).filter(|_| self.serves_clients(node))
+        self.call(None, node, site).filter(|_| self.is_member(node))
     }
 }
 

@@ -106,3 +106,41 @@ fn too_many_replicas_are_refused() {
     let refusal = crate::draft_from_config("services: {db: {scale: 4000000000}}").unwrap_err();
     assert_eq!(refusal, "`db` has 4000000000 replicas; a run starts at most 255");
 }
+
+#[test]
+fn a_draft_loads_the_application_and_breaks_what_is_behind_it() {
+    let config = "
+services:
+  gate: {image: 'nginx:1', ports: ['80:80']}
+  web: {build: {context: .}, image: shop-postgres, expose: [8000], deploy: {replicas: 2}}
+  cache: {image: 'quay.example/valkey/valkey:8'}
+  db: {image: 'postgres:15', ports: ['5432:5432']}
+  metrics: {image: prometheuscommunity/postgres-exporter, ports: ['9187:9187']}
+";
+    check_draft(
+        config,
+        expect![[r#"
+        file = "../compose.yaml"
+        services = ["db", "cache", "web-1", "web-2"]
+        endpoints = ["gate:80"]
+    "#]],
+    );
+}
+
+#[test]
+fn a_cluster_is_known_by_its_image_and_not_by_its_published_ports() {
+    let config = "
+services:
+  a: {image: 'rabbitmq:4-management', ports: ['15672:15672']}
+  b: {image: 'rabbitmq:4'}
+  names: {image: consul, scale: 3}
+";
+    check_draft(
+        config,
+        expect![[r#"
+        file = "../compose.yaml"
+        services = ["a", "b", "names-1", "names-2", "names-3"]
+        endpoints = ["a:5672", "b:5672"]
+    "#]],
+    );
+}

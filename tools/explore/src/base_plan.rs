@@ -16,6 +16,8 @@ use crate::case::{Case, DrawnFault};
 /// The faults that every replicated system should survive: on any testbed, and in virtual time.
 const DEFAULT_FAULTS: [&str; 5] = ["kill", "pause", "rolling-restart", "partition", "action"];
 const DEFAULT_VIRTUAL_FAULTS: [&str; 5] = ["delay", "loss", "flaky", "slow-disk", "hold"];
+/// What an application should also survive, between it and the nodes behind it.
+const DEFAULT_LINK_FAULTS: [&str; 3] = ["delay", "reset", "lost-reply"];
 /// The failure model of a stored search may lack these.
 const LATER_FAULTS: [&str; 3] = ["rolling-restart", "hold", "action"];
 /// These overlap with no other fault. A node may legitimately exit during a disk fault, and another
@@ -43,7 +45,10 @@ pub(crate) struct BasePlan {
     common: Vec<(String, String)>,
     pub name: String,
     pub is_traced: bool,
+    /// Without the spared nodes.
     pub node_count: usize,
+    /// The spared nodes: applications or proxies in front of the others.
+    pub applications: Vec<String>,
     /// The nodes that faults may hit.
     pub targets: Vec<String>,
     /// If set, faults do not overlap.
@@ -106,7 +111,9 @@ impl BasePlan {
         let has_client_programs =
             client.get::<String>("kind").is_some_and(|kind| ["python", "stdio"].contains(&&*kind));
         let _names = plan.system.use_node_names();
-        let targets = space.nodes.clone().unwrap_or_else(|| NodeId::all(plan.system.nodes()).collect());
+        let spared = &plan.system.info().spared_nodes;
+        let hit = || NodeId::all(plan.system.nodes()).filter(|node| !spared.contains(node)).collect();
+        let targets = space.nodes.clone().unwrap_or_else(hit);
         let (rate_setting, lower_rates) = lower_rates(&plan, root.section("load").get("rate"));
         // A run that waits for recovery lasts longer than the first, and its nodes idle meanwhile.
         let longest_wait = plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT) + Duration::from_secs(20);
@@ -117,7 +124,8 @@ impl BasePlan {
             common: common_settings(&plan),
             name: plan.name.clone(),
             is_traced,
-            node_count: plan.system.nodes(),
+            node_count: plan.system.nodes() - spared.len(),
+            applications: spared.iter().map(NodeId::to_string).collect(),
             targets: targets.iter().map(NodeId::to_string).collect(),
             min_gap_ms: space.min_gap.map(millis),
             has_leader: plan.system.info().reports_leader,
@@ -252,7 +260,7 @@ fn as_setting(key: &str, value: &str) -> String {
 fn common_settings(plan: &RunPlan) -> Vec<(String, String)> {
     let mut settings = vec![("faults.optional".to_string(), "true".to_string())];
     if !plan.fault_policy.beyond_quorum && plan.fault_policy.max_down.is_none() {
-        let minority = (plan.system.nodes().saturating_sub(1) / 2).max(1);
+        let minority = (plan.system.nodes().saturating_sub(plan.system.info().spared_nodes.len() + 1) / 2).max(1);
         settings.push(("faults.max_down".into(), minority.to_string()));
     }
     if !plan.settings.has("recovery.timeout") {
@@ -268,12 +276,14 @@ fn failure_model(plan: &RunPlan, space: &SearchSpace, scheduled: &[String], is_t
         let is_built_in = !plan.settings.has(&format!("faults.commands.{}", kind.name));
         DEFAULT_FAULTS.contains(&kind.name)
             || (is_traced && DEFAULT_VIRTUAL_FAULTS.contains(&kind.name))
+            || (!plan.system.info().spared_nodes.is_empty() && DEFAULT_LINK_FAULTS.contains(&kind.name))
             || (is_harmless && is_built_in && scheduled.iter().any(|name| name == kind.name))
     };
     let kinds = space.faults.clone().unwrap_or_else(|| FAULTS.iter().copied().filter(is_default).collect());
     let has_effect = |kind: &&FaultKind| match kind.name {
         "action" => !plan.system.actions().is_empty(),
         "hold" => is_traced,
+        "reset" | "lost-reply" => true,
         _ => plan.system.nodes() > 1 || !kind.needs.contains(&Requirement::LinkRules),
     };
     kinds.into_iter().filter(has_effect).map(|kind| kind.name).collect()

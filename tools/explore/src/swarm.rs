@@ -30,6 +30,8 @@ const EXCLUSIVE_GAP_MS: u64 = 500;
 const HOLD_SPANS_US: [u64; 8] = [5, 30, 100, 300, 1_000, 1_000, 3_000, 20_000];
 /// Holding at more functions at once finds a window sooner, but slows the threads that must pass it.
 const FUNCTIONS_PER_HOLD: [usize; 4] = [1, 4, 8, 16];
+/// The kinds that can be limited to one link.
+const LINK_FAULTS: [&str; 7] = ["partition", "loss", "delay", "flaky", "bandwidth", "reset", "lost-reply"];
 const CRASHES: [&str; 2] = ["kill", "power-cut"];
 
 pub(crate) struct Swarm<'a> {
@@ -177,7 +179,7 @@ impl<'a> Swarm<'a> {
         let weight = |kind: &str| match kind {
             "partition" => 6,
             _ if CRASHES.contains(&kind) => 4,
-            "pause" | "hold" | "action" => 2,
+            "pause" | "hold" | "action" | "reset" | "lost-reply" => 2,
             _ => 1,
         };
         let weighted: Vec<&str> = model.iter().flat_map(|kind| vec![*kind; weight(kind)]).collect();
@@ -188,7 +190,7 @@ impl<'a> Swarm<'a> {
         // TCP hides a short outage. A short crash is as good as a long one, and leaves room for more.
         let length = *self.rng.pick::<usize>(match kinds[..] {
             _ if kinds.iter().all(|kind| CRASHES.contains(kind)) => &[0, 0, 1, 1, 2, 3],
-            ["action"] => &[1],
+            ["action" | "reset"] => &[1],
             ["hold"] => &[2],
             _ => &[1, 2, 2, 3, 3, 3],
         });
@@ -223,6 +225,9 @@ impl<'a> Swarm<'a> {
             } else {
                 fault.options.insert("target".into(), self.target(series, kind).literal());
             }
+            if !self.plan.applications.is_empty() && LINK_FAULTS.contains(&kind) {
+                self.limit_to_link(&mut fault);
+            }
             if kind == "hold" {
                 let count = *self.rng.pick(&FUNCTIONS_PER_HOLD);
                 fault.functions.extend((0..count).filter_map(|_| self.coverage.draw_function(&mut self.rng).cloned()));
@@ -231,6 +236,15 @@ impl<'a> Swarm<'a> {
             at_ms += lasts_ms + self.rng.within(series.gap.clone());
         }
         faults
+    }
+
+    /// Puts a network fault between an application and its target. A partition may also stay one
+    /// between the nodes, if they form a cluster.
+    fn limit_to_link(&mut self, fault: &mut DrawnFault) {
+        if fault.kind != "partition" || !self.plan.has_leader || self.rng.chance(0.5) {
+            fault.options.retain(|key, value| key != "reset_on_heal" && (key != "shape" || value.contains("one-way")));
+            fault.options.insert("from".into(), self.rng.pick(&self.plan.applications).literal());
+        }
     }
 
     fn target(&mut self, series: &Series, kind: &str) -> String {
@@ -270,6 +284,7 @@ impl<'a> Swarm<'a> {
                 let span = format!("\"{shortest}us..{}us\"", 3 * shortest);
                 vec![("span", span), ("share", rng.pick(&["\"10%\"", "\"50%\"", "\"50%\""]).to_string())]
             }
+            "lost-reply" => vec![("share", number(2..=30, "%"))],
             "slow-disk" => vec![("times", rng.pick(&["10", "100"]).to_string())],
             "partition" => {
                 let shapes = [

@@ -1,9 +1,10 @@
-//! Describes the context of a counterexample: which nodes got its operations, and which faults were
-//! in force. That often explains the anomaly.
+//! Describes the context of a counterexample: which nodes got its operations, what they answered,
+//! and which faults were in force. That often explains the anomaly.
 
 use base::Time;
 use history::event::Event;
 
+use crate::folder::Folder;
 use crate::record::FaultRecord;
 
 /// A longer list of faults explains nothing.
@@ -40,6 +41,18 @@ pub(crate) fn nodes<'a>(invocations: impl Iterator<Item = Event<'a>>) -> Option<
     let mut described: Vec<String> = invocations.filter_map(describe).collect();
     described.dedup();
     (1..=MAX_NODES).contains(&described.len()).then(|| format!("{}.", described.join(", ")))
+}
+
+/// A longer list of responses explains nothing.
+const MAX_RESPONSES: usize = 8;
+
+/// Quotes what the servers answered to these operations, given by their time of sending and process.
+pub(crate) fn responses(folder: &Folder, operations: impl Iterator<Item = (Time, String)>) -> Option<String> {
+    let operations = Vec::from_iter(operations.take(MAX_RESPONSES));
+    let kept = history::responses::read(&folder.file("history"), &Vec::from_iter(operations.iter().map(|it| it.0)));
+    let describe = |key @ (sent, process): &(Time, String)| Some(format!("p{process} at {sent}: {}", kept.get(key)?));
+    let described: Vec<String> = operations.iter().filter_map(describe).collect();
+    (!described.is_empty()).then(|| format!("The responses: {}.", described.join("; ")))
 }
 
 #[cfg(test)]

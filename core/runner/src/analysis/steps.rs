@@ -91,20 +91,29 @@ impl<'a> StepStats<'a> {
     }
 }
 
-/// The reasons why steps failed, the most frequent first: `115 times: ...`.
+/// The reasons why operations failed, the most frequent first: `115 times: ...`.
 pub(crate) fn reasons(events: &Events) -> Vec<String> {
-    const MAX_REASONS: usize = 5;
+    const MAX_REASONS: usize = 10;
+    /// Further bodies with the same status count as the first.
+    const MAX_BODIES: usize = 4;
     const STATUS: &str = " with status 404";
-    let mut counts: BTreeMap<&str, (u64, &str)> = BTreeMap::new();
+    let mut groups: BTreeMap<&str, Vec<(String, u64, &str)>> = BTreeMap::new();
     let words = events.iter().filter_map(|event| event.error().word()?.split_once(": "));
     for (_, reason) in words {
-        // Groups by status or expectation, because response bodies and values vary.
+        // Groups by status or expectation, and then by the words that are no keys, ids or times.
         let status = reason.find(" with status ").map(|at| (at + STATUS.len()).min(reason.len()));
         let end = status.or_else(|| reason.find(", not ")).unwrap_or(reason.len());
-        let group = reason.get(..end).unwrap_or(reason);
-        counts.entry(group).or_insert((0, reason)).0 += 1;
+        let (group, rest) = reason.split_at_checked(end).unwrap_or((reason, ""));
+        let words = rest.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|_| status.is_some());
+        let words = Vec::from_iter(words.filter(|word| !word.contains(|c: char| c.is_ascii_digit()))).join(" ");
+        let bodies = groups.entry(group).or_default();
+        match bodies.iter().position(|(known, ..)| *known == words) {
+            None if bodies.len() < MAX_BODIES => bodies.push((words, 1, reason)),
+            known => bodies[known.unwrap_or(0)].1 += 1,
+        }
     }
-    let mut counts: Vec<(u64, &str)> = counts.into_values().collect();
+    let mut counts: Vec<(u64, &str)> =
+        groups.into_values().flatten().map(|(_, count, reason)| (count, reason)).collect();
     counts.sort_by_key(|(count, _)| std::cmp::Reverse(*count));
     let describe = |(count, reason): &(u64, &str)| {
         if *count == 1 { reason.to_string() } else { format!("{count} times: {reason}") }

@@ -6,6 +6,7 @@
 
 mod agents;
 mod aiming;
+mod applications;
 mod audit;
 mod audit_proofs;
 mod bench;

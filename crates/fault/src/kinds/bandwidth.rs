@@ -65,6 +65,11 @@ pub struct Bandwidth(NonZeroU64);
 const UNITS: [(&str, f64); 4] = [("Gbit", 1e9), ("Mbit", 1e6), ("kbit", 1e3), ("bit", 1.0)];
 
 impl Bandwidth {
+    /// The rate in whole bytes, and at least 1.
+    pub fn bytes_per_second(self) -> u64 {
+        self.0.get().div_ceil(8)
+    }
+
     pub(crate) fn transmission_time(self, bytes: usize) -> Duration {
         Duration::from_nanos(bytes as u64 * 8_000_000_000 / self.0)
     }

@@ -25,7 +25,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
     }
 
     fn end(&mut self, completed: ClientCompletion) {
-        let ClientCompletion { token, mut answer, done, is_timestamped, node } = completed;
+        let ClientCompletion { token, mut answer, done, is_timestamped, node, quote } = completed;
         let completion = answer.completion;
         let answered = is_answered(&completion);
         let is_info = completion.outcome == Outcome::Info;
@@ -50,6 +50,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         }
         if let (Some(recorder), Some(slot)) = (&mut self.engine.recorder, operation.slot) {
             recorder.complete_with(slot, done, &answer);
+            quote.iter().for_each(|text| recorder.quote(number, operation.sent, text));
         }
         let held_until = self.engine.log.as_mut().and_then(|log| log.completed(number, operation.sent, done, &answer));
         if let (Some(balancer), Some(node)) = (&mut self.engine.balancer, operation.balanced) {
@@ -131,7 +132,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         let group = self.engine.processes.get(process_of(token)).group;
         let node = self.engine.network.awaited_endpoint(group);
         let answer = Completion::info(error).into();
-        self.end(ClientCompletion { token, answer, done: now, is_timestamped: false, node });
+        self.end(ClientCompletion { token, answer, done: now, is_timestamped: false, node, quote: None });
         self.engine.network.abandon(group, now, token)
     }
 

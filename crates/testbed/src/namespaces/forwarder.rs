@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{Rng, Time};
-use fault::{Delivery, LinkRule, PacketShaper};
+use fault::{Delivery, FlowFilter, FlowPacket, FlowVerdict, LinkRule, PacketShaper};
 use sut::LinkCounters;
 
 use super::host::{Host, LinkId};
+use crate::flows::packet;
 
 /// The memory for waiting frames: a second of delay at 1 Gbit/s.
 const MAX_QUEUED_BYTES: usize = 128 << 20;
@@ -28,6 +29,8 @@ pub struct Link {
     pub rule: LinkRule,
     pub counters: LinkCounters,
     pub shaper: PacketShaper,
+    /// How many flows with a fault use it.
+    pub flows: usize,
     /// When the last packet arrives, unless it was held back. Jitter must not reorder packets.
     last_arrival: Time,
     waiting: usize,
@@ -36,7 +39,7 @@ pub struct Link {
 impl Link {
     /// Whether it has neither latency nor a fault.
     pub fn is_plain(&self) -> bool {
-        self.latency.is_zero() && self.rule.is_clear() && self.shaper.rule.is_clear()
+        self.latency.is_zero() && self.rule.is_clear() && self.shaper.rule.is_clear() && self.flows == 0
     }
 
     /// Whether its packets must go through the switch.
@@ -62,6 +65,7 @@ impl Link {
 /// The links between all hosts, and the frames that are on their way.
 pub struct Forwarder {
     pub links: BTreeMap<LinkId, Link>,
+    pub flows: FlowFilter,
     /// Frames that were dropped because the queue had no memory left.
     pub overruns: u64,
     /// By time of arrival, then in the order of sending.
@@ -75,7 +79,15 @@ impl Forwarder {
     pub fn new(hosts: &[Host], rng: Rng) -> Forwarder {
         let pairs = hosts.iter().flat_map(|from| hosts.iter().map(move |to| (*from, *to)));
         let links = pairs.filter(|(from, to)| from != to).map(|link| (link, Link::default())).collect();
-        Forwarder { links, overruns: 0, queue: BTreeMap::new(), sequence: 0, queued_bytes: 0, rng }
+        Forwarder {
+            links,
+            flows: FlowFilter::default(),
+            overruns: 0,
+            queue: BTreeMap::new(),
+            sequence: 0,
+            queued_bytes: 0,
+            rng,
+        }
     }
 
     /// Takes a frame from the bridge. Broadcast and multicast become one frame for each other host.
@@ -112,8 +124,20 @@ impl Forwarder {
         frame[..6].copy_from_slice(&id.1.mac());
         match [frame[12], frame[13]] {
             IPV4 => {
-                let bytes = frame.len() - ETHERNET_HEADER_BYTES;
-                let Some(arrival) = link.arrival(now, bytes, &mut self.rng) else { return };
+                let (header, bytes) = frame.split_at(ETHERNET_HEADER_BYTES);
+                let mut seen = FlowPacket::default();
+                (seen.hosts, seen.bytes) = ([id.0.node(), id.1.node()], bytes.len());
+                (seen.ports, seen.ends_write) = (packet::ports(bytes), packet::ends_write(bytes));
+                let held = match self.flows.judge(now, &seen, &mut self.rng) {
+                    FlowVerdict::Pass(held) => held,
+                    // The sender learns of it when it sends the packet again.
+                    FlowVerdict::Reset => {
+                        frame = [header, &packet::to_reset(bytes).unwrap_or_default()].concat();
+                        Duration::ZERO
+                    }
+                    _ => return,
+                };
+                let Some(arrival) = link.arrival(now, seen.bytes, &mut self.rng).map(|it| it + held) else { return };
                 if link.shaper.duplicates(&mut self.rng) {
                     self.enqueue(arrival, id, frame.clone());
                 }

@@ -25,6 +25,11 @@ impl Host {
         Host(node.0 as u8 + 1)
     }
 
+    /// `None` for the clients.
+    pub fn node(self) -> Option<NodeId> {
+        (1..Host::CLIENTS.0).contains(&self.0).then(|| NodeId(u16::from(self.0) - 1))
+    }
+
     pub fn ip(self) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, self.0)
     }

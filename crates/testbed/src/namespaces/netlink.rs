@@ -1,4 +1,4 @@
-//! The few requests of rtnetlink(7) that build a run's network. The program `ip` cannot be used: in
+//! A netlink(7) socket, and the few requests that build a run's network. The program `ip` cannot be used: in
 //! a user namespace, a program that an ordinary user executes loses its capabilities.
 
 use std::io;
@@ -19,6 +19,8 @@ const CREATE: i32 = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
 const REPLACE: i32 = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
 /// The size of `struct nlmsghdr`.
 const HEADER_BYTES: usize = 16;
+/// Room for the largest IP packet and its description.
+const MAX_DATAGRAM_BYTES: usize = 72 << 10;
 
 /// Configures the network namespace in which it was opened, from any thread.
 pub struct Netlink(OwnedFd);
@@ -32,6 +34,18 @@ pub struct Interface {
 impl Netlink {
     pub fn open() -> io::Result<Netlink> {
         Ok(Netlink(net::socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, None)?))
+    }
+
+    /// A socket for another subsystem than routing.
+    pub fn open_for(protocol: net::Protocol) -> io::Result<Netlink> {
+        Ok(Netlink(net::socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, Some(protocol))?))
+    }
+
+    /// Makes room for bursts, as far as that is permitted.
+    pub fn enlarge_buffer(&self) {
+        const BYTES: usize = 8 << 20;
+        let _ = net::sockopt::set_socket_recv_buffer_size_force(&self.0, BYTES)
+            .or_else(|_| net::sockopt::set_socket_recv_buffer_size(&self.0, BYTES));
     }
 
     pub fn add_bridge(&self, bridge: &Interface) -> io::Result<()> {
@@ -88,20 +102,62 @@ impl Netlink {
     }
 
     /// Sends a request and reads its acknowledgement.
-    fn request(&self, kind: u16, flags: i32, parts: &[Vec<u8>]) -> io::Result<()> {
-        let (body, flags) = (parts.concat(), (flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16);
+    pub fn request(&self, kind: u16, flags: i32, parts: &[Vec<u8>]) -> io::Result<()> {
+        self.exchange(kind, flags | libc::NLM_F_ACK, parts).map(drop)
+    }
+
+    /// Requests a list, and returns the bodies of its entries.
+    pub fn dump(&self, kind: u16, parts: &[Vec<u8>]) -> io::Result<Vec<Vec<u8>>> {
+        self.exchange(kind, libc::NLM_F_DUMP, parts)
+    }
+
+    fn exchange(&self, kind: u16, flags: i32, parts: &[Vec<u8>]) -> io::Result<Vec<Vec<u8>>> {
+        let (body, flags) = (parts.concat(), (flags | libc::NLM_F_REQUEST) as u16);
         let length = (HEADER_BYTES + body.len()) as u32;
         let message = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], &body].concat();
         net::send(&self.0, &message, SendFlags::empty())?;
-        // The start of `struct nlmsgerr` is enough: a negative error number, or 0.
-        let mut answer = [0; HEADER_BYTES + 4];
-        net::recv(&self.0, &mut answer, RecvFlags::empty())?;
-        let [.., a, b, c, d] = answer;
-        match i32::from_ne_bytes([a, b, c, d]) {
-            0 => Ok(()),
-            error => Err(io::Error::from_raw_os_error(-error)),
+        let (mut entries, mut buffer) = (Vec::new(), Vec::new());
+        loop {
+            for (kind, body) in self.receive(&mut buffer)? {
+                // The last message starts with a negative error number, or 0.
+                match (i32::from(kind), body.first_chunk().map_or(0, |bytes| i32::from_ne_bytes(*bytes))) {
+                    (libc::NLMSG_ERROR | libc::NLMSG_DONE, 0..) => return Ok(entries),
+                    (libc::NLMSG_ERROR | libc::NLMSG_DONE, error) => return Err(io::Error::from_raw_os_error(-error)),
+                    _ => entries.push(body.to_vec()),
+                }
+            }
         }
     }
+
+    /// Waits for a datagram, and returns the type and the body of each message in it.
+    pub fn receive<'b>(&self, buffer: &'b mut Vec<u8>) -> io::Result<Vec<(u16, &'b [u8])>> {
+        buffer.resize(MAX_DATAGRAM_BYTES, 0);
+        let (length, _) = rustix::io::retry_on_intr(|| net::recv(&self.0, &mut buffer[..], RecvFlags::empty()))?;
+        let mut rest = &buffer[..length];
+        let next = || {
+            let &[a, b, c, d, e, f] = rest.first_chunk()?;
+            Some((
+                u16::from_ne_bytes([e, f]),
+                take_value(&mut rest, HEADER_BYTES, u32::from_ne_bytes([a, b, c, d]) as usize)?,
+            ))
+        };
+        Ok(std::iter::from_fn(next).collect())
+    }
+}
+
+/// The type and the value of each `struct rtattr`.
+pub fn attributes(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
+    std::iter::from_fn(move || {
+        let &[a, b, c, d] = rest.first_chunk()?;
+        Some((u16::from_ne_bytes([c, d]), take_value(&mut rest, 4, u16::from_ne_bytes([a, b]).into())?))
+    })
+}
+
+/// Takes a record of this length and its padding, and returns what follows its header.
+fn take_value<'b>(rest: &mut &'b [u8], header: usize, length: usize) -> Option<&'b [u8]> {
+    let value = rest.get(header..length)?;
+    *rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
+    Some(value)
 }
 
 /// `struct ifinfomsg`.
@@ -120,7 +176,7 @@ fn neighbour(family: i32, interface: u32, state: u16, flags: u8) -> Vec<u8> {
 }
 
 /// `struct rtattr` with its value, padded to four bytes.
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+pub fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let mut bytes = [&(4 + value.len() as u16).to_ne_bytes(), &kind.to_ne_bytes(), value].concat();
     bytes.resize(bytes.len().next_multiple_of(4), 0);
     bytes

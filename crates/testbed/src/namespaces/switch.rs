@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use base::thread::lock;
 use base::{Rng, Time};
+use fault::FlowFilter;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec};
 
 use super::bridge::{Bridge, HOST_INTERFACE};
@@ -74,6 +75,10 @@ impl Switch {
             state.switched.insert(id);
         }
         Ok(result)
+    }
+
+    pub fn flows<T>(&self, change: impl FnOnce(&mut FlowFilter) -> T) -> T {
+        change(&mut lock(&self.state).forwarder.flows)
     }
 
     /// How many frames were lost without a rule, because the switch could not keep up.

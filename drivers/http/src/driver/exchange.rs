@@ -15,7 +15,12 @@ pub(super) struct RoutingExchange {
     pub templates: TemplateExchange,
     pub steps: StepExchange,
     pub headers: CommonHeaders,
+    /// How many responses it has quoted.
+    pub quoted: usize,
 }
+
+/// Quoting costs time, so each client stops after this many responses.
+const MAX_QUOTES: usize = 20_000;
 
 impl RoutingExchange {
     fn for_function(&self, function: Function) -> &dyn Exchange {
@@ -80,6 +85,15 @@ impl Exchange for RoutingExchange {
 
     fn body_limit(&self, invocation: &Invocation) -> Option<usize> {
         self.for_function(invocation.request.function).body_limit(invocation)
+    }
+
+    /// The history has the responses of steps, with their own secrets redacted.
+    fn quote(&mut self, invocation: &Invocation, response: &Response) -> Option<String> {
+        if self.quoted == MAX_QUOTES || response.body.is_empty() || steps::is_step(invocation.request.function) {
+            return None;
+        }
+        self.quoted += 1;
+        Some(format!("status {} `{}`", response.status, response.excerpt()))
     }
 
     fn heed(&mut self, invocation: &Invocation, response: &[u8]) {

@@ -5,6 +5,7 @@ use std::net::SocketAddrV4;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use fault::FlowVerdict;
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags, SendFlags, sockopt};
 
@@ -14,7 +15,7 @@ use super::bind::Backlog;
 use super::link::Transit;
 use super::options::TcpOptions;
 use super::sockets::{Inode, Role, unread_bytes};
-use super::tcp::{Segment, SegmentKind, Tcp, TcpState};
+use super::tcp::{MAX_SEGMENT_BYTES, Segment, SegmentKind, Tcp, TcpState};
 use crate::ConnectionId;
 use crate::x86_64::thread::NEVER;
 use crate::x86_64::world::World;
@@ -84,6 +85,8 @@ pub enum Ending {
 
 /// Only the start of a write goes into the checkpoints, which keeps large transfers cheap.
 const MAX_HASHED_BYTES: usize = 4096;
+/// Of IP and TCP, with timestamps.
+const HEADER_BYTES: usize = 52;
 
 impl World {
     /// Resets every connection between two nodes, at both ends at once.
@@ -143,7 +146,9 @@ impl World {
     /// Sends an endpoint's segments, sets its timer, and shows its owner whether it can send.
     fn flush(&mut self, id: EndpointId) {
         let Some(&Endpoint { node, local, remote, owner, .. }) = self.network.endpoints.get(&id) else { return };
-        let (now, round_trip) = (self.clock.now(), self.round_trip_ns(node, node_at(remote)));
+        let largest = self.flow_packet([node, node_at(remote)], Some([local.port(), remote.port()]), MAX_SEGMENT_BYTES);
+        let round_trip = self.round_trip_ns(node, node_at(remote)) + self.flow_round_trip_ns(&largest);
+        let now = self.clock.now();
         let Some(Endpoint { tcp, timer, .. }) = self.network.endpoints.get_mut(&id) else { return };
         let (segments, deadline) = (tcp.flush(now, round_trip), tcp.deadline(now));
         let (finished, full) = (tcp.is_finished(), tcp.room().map(|room| room < tcp.options.min_free_bytes()));
@@ -151,7 +156,13 @@ impl World {
             *timer = deadline;
             self.network.schedule(deadline, NetworkEvent::TcpTimer(id));
         }
-        segments.into_iter().for_each(|segment| self.send_packet(id.peer(), [local, remote], segment));
+        for segment in segments {
+            self.send_packet(id.peer(), [local, remote], segment);
+            // A lost reply ends the connection.
+            if !self.network.endpoints.contains_key(&id) {
+                return;
+            }
+        }
         if finished {
             self.remove_endpoint(id, Ending::Finished);
         } else if let (Owner::Program(inode), Some(full)) = (owner, full) {
@@ -160,7 +171,16 @@ impl World {
     }
 
     fn send_packet(&mut self, receiver: EndpointId, [source, destination]: [SocketAddrV4; 2], segment: Segment) {
-        let transit = self.transit(node_at(source), node_at(destination));
+        let (ends, data_bytes) = ([source, destination], segment.data_bytes());
+        let mut packet = self.flow_packet(ends.map(node_at), Some(ends.map(|it| it.port())), HEADER_BYTES + data_bytes);
+        packet.ends_write = data_bytes > 0;
+        let held = match self.judge(&packet) {
+            FlowVerdict::Pass(held) => held,
+            FlowVerdict::Reset => return self.abort(receiver.peer()),
+            _ => return,
+        };
+        let mut transit = self.transit(node_at(source), node_at(destination));
+        transit.arrival += held.as_nanos() as i64;
         // A segment that overtakes another of its connection waits for it at the receiver.
         let (arrival, is_duplicated) = self.shape(transit, transit.arrival);
         let arrival = self.network.endpoints.get_mut(&receiver).map_or(arrival, |endpoint| {

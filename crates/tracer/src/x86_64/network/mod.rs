@@ -8,6 +8,7 @@
 //! - [`bind`], [`connect`], [`options`], [`stream`], [`udp`], [`unix`]: the system calls.
 //! - [`sockets`]: what the tracer knows about the programs' sockets.
 //! - [`endpoints`]: joins the TCP state machine to links and sockets.
+//! - [`flows`]: faults of only some traffic.
 //! - [`loopback`]: connections within a node.
 //! - [`clients`]: assize's own connections, which have buffers instead of sockets.
 
@@ -16,6 +17,7 @@ mod bind;
 mod clients;
 mod connect;
 mod endpoints;
+mod flows;
 mod link;
 mod loopback;
 mod namespace;
@@ -51,6 +53,7 @@ pub(crate) struct Network {
     hosts: Vec<Host>,
     /// By `from * hosts + to`.
     links: Vec<Link>,
+    flows: fault::FlowFilter,
     /// By their time, and then in the order in which they were scheduled.
     events: BTreeMap<(i64, u64), NetworkEvent>,
     events_scheduled: u64,
@@ -113,6 +116,7 @@ impl Network {
         Ok(Network {
             hosts: (0..nodes).map(host).collect::<io::Result<_>>()?,
             links: vec![Link::default(); nodes * nodes],
+            flows: fault::FlowFilter::default(),
             events: BTreeMap::new(),
             events_scheduled: 0,
             endpoints: BTreeMap::new(),

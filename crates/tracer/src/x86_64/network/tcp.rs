@@ -18,7 +18,7 @@ use crate::x86_64::time::{MILLISECOND, SECOND};
 /// The payload of an Ethernet frame. A corked socket holds back less than this.
 pub const MSS: usize = 1448;
 /// Segments are as large as with segmentation offload, because each one costs system calls.
-const MAX_SEGMENT_BYTES: usize = 64 << 10;
+pub const MAX_SEGMENT_BYTES: usize = 64 << 10;
 /// Stands in for the congestion window.
 const MAX_SEGMENTS_IN_FLIGHT: usize = 128;
 
@@ -58,6 +58,10 @@ pub enum SegmentKind {
 impl Segment {
     pub const RESET: Segment =
         Segment { kind: SegmentKind::Reset, number: 0, echo: 0, ack: 0, selective_acks: Vec::new(), window_end: 0 };
+
+    pub fn data_bytes(&self) -> usize {
+        if let SegmentKind::Data(chunk) = &self.kind { chunk.bytes.len() } else { 0 }
+    }
 }
 
 /// A part of the stream. An empty one is the FIN, which takes one position.

@@ -4,6 +4,7 @@
 use std::net::{SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
+use fault::FlowVerdict;
 use rustix::io::Errno;
 use rustix::net::{self, sockopt};
 
@@ -124,12 +125,14 @@ impl World {
         let header = [0x45, 0, high, low, 0, 0, 0, 0, 64, protocol, 0, 0];
         let addresses = [from, to].map(|node| address(node, 0).ip().octets());
         let packet = [&header, addresses.as_flattened(), body].concat();
+        let ports = port.zip(body.first_chunk()).map(|(port, source)| [u16::from_be_bytes(*source), port]);
+        let FlowVerdict::Pass(held) = self.judge(&self.flow_packet([from, to], ports, packet.len())) else { return };
         let transit = self.transit(from, to);
         let link = self.link(from, to);
         let arrival =
             if link.rule.jitter.is_zero() { transit.arrival.max(link.last_datagram) } else { transit.arrival };
         link.last_datagram = arrival;
-        let (arrival, is_duplicated) = self.shape(transit, arrival);
+        let (arrival, is_duplicated) = self.shape(transit, arrival + held.as_nanos() as i64);
         if is_duplicated {
             self.network.schedule(arrival, NetworkEvent::Datagram(Datagram { transit, port, packet: packet.clone() }));
         }

@@ -1,0 +1,355 @@
+//! Faults of a flow: the traffic between some hosts and one node, perhaps on one of its ports. All
+//! other traffic passes. A backend applies them with a [`FlowFilter`], or with rules of its own.
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{NodeId, Rng, Seed, Time};
+use plan::{Scalar, Table};
+
+use crate::action::FaultAction;
+use crate::fault::{FaultContext, FaultEffect};
+use crate::link::{Delivery, LinkFaults};
+use crate::packet::PacketShaper;
+use crate::registry::FaultKind;
+use crate::target::{ClusterView, Topology, hint};
+
+/// The kinds whose link rules can be limited to a flow.
+const LINK_KINDS: [&str; 5] = ["partition", "loss", "delay", "flaky", "bandwidth"];
+const CLIENTS: &str = "clients";
+
+/// A node, or `None` for the clients.
+type Host = Option<NodeId>;
+
+/// What happens to a flow.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum FlowEffect {
+    /// These rules apply to its packets: the first to those for the node, the second to those from it.
+    Rules([LinkFaults; 2]),
+    /// Its open connections are reset once.
+    Reset,
+    /// With this probability, a reset takes the place of data from the node.
+    LostReply(f64),
+}
+
+/// The options of a fault of flows. Each of its targets has one flow.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FlowFault {
+    /// What happens.
+    pub effect: FlowEffect,
+    /// The number or the name of the targets' port.
+    pub port: Option<String>,
+    /// The other ends, and their name in the plan. `None` means all.
+    from: Option<(String, Vec<Host>)>,
+    description: String,
+}
+
+impl FlowFault {
+    pub(crate) fn on_all_links(effect: FlowEffect, description: String) -> Arc<dyn FaultEffect> {
+        Arc::new(FlowFault { effect, port: None, from: None, description })
+    }
+
+    /// Limits a fault to the flows that its entry names with `from` and `port`, if it has either.
+    pub(crate) fn narrow(
+        entry: &Table<'_>,
+        topology: &Topology,
+        fault: Option<(&FaultKind, Arc<dyn FaultEffect>)>,
+    ) -> Option<Arc<dyn FaultEffect>> {
+        let (from, port) = (entry.get::<String>("from"), entry.get("port").map(|Scalar(port)| port));
+        let (kind, whole) = fault?;
+        if from.is_none() && port.is_none() {
+            return Some(whole);
+        }
+        let effect = match whole.mechanism().and_then(|it| it.downcast_ref::<FlowFault>()) {
+            Some(flows) => flows.effect,
+            None if LINK_KINDS.contains(&kind.name) => FlowEffect::Rules(rules_between_two(entry, &*whole)?),
+            None => {
+                let key = if from.is_some() { "from" } else { "port" };
+                let help = format!("it is for {}, reset and lost-reply", LINK_KINDS.join(", "));
+                entry.error(key, format!("`{}` has no `{key}`", kind.name), help);
+                return None;
+            }
+        };
+        let from = match from {
+            Some(name) => Some((name.clone(), hosts_named(entry, topology, &name)?)),
+            None => None,
+        };
+        let description = whole.mechanism().and_then(|it| it.downcast_ref::<FlowFault>());
+        let description = description.map_or(whole.to_string().replace(" isolate", ""), |it| it.description.clone());
+        Some(Arc::new(FlowFault { effect, port, from, description }))
+    }
+
+    /// The flow of one target among `nodes`. `None` if `port_named` does not know the port.
+    pub fn flow(&self, to: NodeId, nodes: usize, port_named: impl Fn(&str) -> Option<u16>) -> Option<Flow> {
+        let everyone = || NodeId::all(nodes).map(Some).chain([None]).collect();
+        let mut from: Vec<Host> = self.from.as_ref().map_or_else(everyone, |(_, hosts)| hosts.clone());
+        from.retain(|host| *host != Some(to));
+        let port = match &self.port {
+            Some(port) => Some(port.parse().ok().or_else(|| port_named(port))?),
+            None => None,
+        };
+        Some(Flow { from, to, port, effect: self.effect })
+    }
+}
+
+/// The rules that a fault puts on the links to its target and from it.
+fn rules_between_two(entry: &Table<'_>, effect: &dyn FaultEffect) -> Option<[LinkFaults; 2]> {
+    let (cluster, targets) = (&ClusterView::new(2, None), &[NodeId(0)]);
+    let mut rules = [LinkFaults::default(); 2];
+    let actions = effect.actions(&mut FaultContext { cluster, targets, rng: &mut Seed(0).rng() });
+    actions.iter().filter_map(FaultAction::link_faults).for_each(|(link, faults)| rules[link.to.index()] = faults);
+    if rules.iter().all(LinkFaults::is_clear) {
+        entry.error("kind", "with these options the fault does nothing to one link", "choose other options");
+    } else if rules.iter().any(|rule| rule.messages.reset_on_heal) {
+        entry.error("reset_on_heal", "one link has no `reset_on_heal`", "add a fault of the kind `reset`");
+    } else {
+        return Some(rules);
+    }
+    None
+}
+
+fn hosts_named(entry: &Table<'_>, topology: &Topology, name: &str) -> Option<Vec<Host>> {
+    let node = name.parse::<NodeId>().ok().filter(|node| node.index() < topology.nodes);
+    let nodes = node.map(|node| vec![node]).or_else(|| topology.roles.get(name).cloned());
+    let hosts = nodes.map(|nodes| nodes.into_iter().map(Some).collect()).or((name == CLIENTS).then(|| vec![None]));
+    if hosts.is_none() {
+        let names = Vec::from_iter(topology.names().chain([CLIENTS.to_string()]));
+        entry.error("from", format!("there is no node or role `{name}`"), hint(name, &names));
+    }
+    hosts
+}
+
+impl FaultEffect for FlowFault {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
+        context.mechanism_actions()
+    }
+
+    fn mechanism(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+}
+
+impl fmt::Display for FlowFault {
+    /// The target follows: `loss 20 % from app to port 5432 of`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.from {
+            Some((name, _)) => write!(f, "{} from {name} to", self.description)?,
+            None => write!(f, "{} at", self.description)?,
+        }
+        self.port.iter().try_for_each(|port| write!(f, " port {port} of"))
+    }
+}
+
+/// A flow with its fault.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Flow {
+    /// The other ends: nodes, and `None` for the clients.
+    pub from: Vec<Option<NodeId>>,
+    /// The node.
+    pub to: NodeId,
+    /// Its port, for TCP and UDP.
+    pub port: Option<u16>,
+    /// What happens.
+    pub effect: FlowEffect,
+}
+
+impl Flow {
+    /// 0 if the packet belongs to the flow and is for its node, 1 if it is from there.
+    pub fn direction(&self, packet: &FlowPacket) -> Option<usize> {
+        let is_at_node = |end: usize| {
+            packet.hosts[end] == Some(self.to)
+                && self.from.contains(&packet.hosts[1 - end])
+                && self.port.is_none_or(|port| packet.ports.is_some_and(|ports| ports[end] == port))
+        };
+        [1, 0].into_iter().position(is_at_node)
+    }
+
+    /// The evidence, from the number of packets, connections or replies that were affected.
+    pub fn evidence(&self, count: u64) -> String {
+        let what = match self.effect {
+            FlowEffect::Reset => "connections reset",
+            FlowEffect::LostReply(_) => "replies lost",
+            FlowEffect::Rules([rule, _]) if rule.packets.bandwidth.is_some() => "packets under the limit",
+            FlowEffect::Rules([rule, _]) if rule.messages.delay + rule.messages.jitter > Duration::ZERO => {
+                if rule.messages.loss > 0.0 { "packets dropped or delayed" } else { "packets delayed" }
+            }
+            FlowEffect::Rules(_) => "packets dropped",
+        };
+        format!("{}{}: {what}: {count}", self.to, self.port.map_or(String::new(), |port| format!(":{port}")))
+    }
+}
+
+/// What a [`FlowFilter`] needs to know of a packet.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct FlowPacket {
+    /// The sender and the receiver; `None` for the clients.
+    pub hosts: [Option<NodeId>; 2],
+    /// Their ports, if it is TCP or UDP.
+    pub ports: Option<[u16; 2]>,
+    /// Its size with headers.
+    pub bytes: usize,
+    /// Whether it has TCP data, and is the last of a write.
+    pub ends_write: bool,
+}
+
+/// What happens to one packet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FlowVerdict {
+    /// It leaves after this delay.
+    Pass(Duration),
+    /// It is lost.
+    Drop,
+    /// A reset is sent in its place.
+    Reset,
+}
+
+/// The flows whose faults are in force. Without any, it draws no random numbers.
+#[derive(Debug, Default)]
+pub struct FlowFilter(Vec<ActiveFlow>);
+
+#[derive(Debug)]
+struct ActiveFlow {
+    fault: u32,
+    flow: Flow,
+    affected: u64,
+    /// By direction.
+    shapers: [PacketShaper; 2],
+    /// By direction, when the last packet leaves. Jitter must not reorder packets.
+    busy_until: [Time; 2],
+}
+
+impl FlowFilter {
+    /// Starts a fault's flow. `affected` counts the connections that the caller has reset for it.
+    pub fn begin(&mut self, fault: u32, flow: Flow, affected: u64) {
+        let mut shapers = [PacketShaper::default(); 2];
+        if let FlowEffect::Rules(rules) = flow.effect {
+            shapers.iter_mut().zip(rules).for_each(|(shaper, rule)| shaper.rule = rule.packets);
+        }
+        self.0.push(ActiveFlow { fault, flow, affected, shapers, busy_until: [Time::ZERO; 2] });
+    }
+
+    /// Ends a fault's flow to this node, and returns the count for [`Flow::evidence`].
+    pub fn end(&mut self, fault: u32, to: NodeId) -> u64 {
+        self.0.extract_if(.., |it| (it.fault, it.flow.to) == (fault, to)).map(|it| it.affected).sum()
+    }
+
+    /// Decides what happens to a packet that is sent now.
+    pub fn judge(&mut self, now: Time, packet: &FlowPacket, rng: &mut Rng) -> FlowVerdict {
+        let mut leaves = now;
+        for active in &mut self.0 {
+            match (active.flow.effect, active.flow.direction(packet)) {
+                (FlowEffect::LostReply(share), Some(1)) if packet.ends_write && rng.chance(share) => {
+                    active.affected += 1;
+                    return FlowVerdict::Reset;
+                }
+                (FlowEffect::Rules(rules), Some(direction)) => {
+                    let departure = match rules[direction].messages.fate(rng) {
+                        Delivery::Deliver { after } => {
+                            active.shapers[direction].departure(leaves + after, packet.bytes)
+                        }
+                        Delivery::Drop => None,
+                    };
+                    active.affected += u64::from(departure != Some(leaves));
+                    let Some(departure) = departure else { return FlowVerdict::Drop };
+                    leaves = departure.max(active.busy_until[direction]);
+                    active.busy_until[direction] = leaves;
+                }
+                _ => {}
+            }
+        }
+        FlowVerdict::Pass(leaves.since(now))
+    }
+
+    /// By how much the faults can lengthen the round trip of a packet that is sent now.
+    pub fn round_trip(&self, now: Time, packet: &FlowPacket) -> Duration {
+        let added = |active: &ActiveFlow| {
+            let FlowEffect::Rules(rules) = active.flow.effect else { return Duration::ZERO };
+            let one_way = |(rule, busy_until): (LinkFaults, Time)| {
+                let sending = rule.packets.bandwidth.map(|bandwidth| bandwidth.transmission_time(packet.bytes));
+                (rule.messages.delay + rule.messages.jitter).max(busy_until.since(now)) + sending.unwrap_or_default()
+            };
+            rules.into_iter().zip(active.busy_until).map(one_way).sum()
+        };
+        self.0.iter().filter(|active| active.flow.direction(packet).is_some()).map(added).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{FAULTS, Schedule};
+
+    /// The fault of an entry, among `n1` and the role `db` of `n2` and `n3`; or the errors.
+    fn read(entry: &str) -> Result<crate::FaultSpec, String> {
+        let document = plan::Document::parse("plan.toml", &format!("at = [{{ at = '1s', lasts = '1s', {entry} }}]"));
+        let (document, mut topology) = (document.unwrap(), Topology::new(3));
+        topology.roles.insert("db".into(), vec![NodeId(1), NodeId(2)]);
+        topology.spared = vec![NodeId(0)];
+        let schedule = Schedule::for_topology(FAULTS, &document.root(), Seed(1), Duration::from_secs(9), &topology);
+        document.finish().map_err(|errors| errors.to_string())?;
+        Ok(schedule.injections[0].spec())
+    }
+
+    /// The verdicts on a request of n1 to port 80 of n2, its reply, and on three packets of other flows.
+    fn verdicts(options: &str) -> [FlowVerdict; 5] {
+        let spec = read(&format!("target = 'n2', from = 'n1', port = 80, {options}")).unwrap();
+        let mut filter = FlowFilter::default();
+        filter.begin(1, spec.flows().unwrap().flow(NodeId(1), 3, |_| None).unwrap(), 0);
+        let (n1, n2) = (Some(NodeId(0)), Some(NodeId(1)));
+        [([n1, n2], [9, 80]), ([n2, n1], [80, 9]), ([n1, n2], [9, 81]), ([n2, n1], [9, 80]), ([None, n2], [9, 80])].map(
+            |(hosts, ports)| {
+                let packet = FlowPacket { hosts, ports: Some(ports), bytes: 1000, ends_write: true };
+                filter.judge(Time::ZERO, &packet, &mut Seed(1).rng())
+            },
+        )
+    }
+
+    #[test]
+    fn only_the_packets_of_the_flow_are_affected() {
+        let (pass, late) = (FlowVerdict::Pass(Duration::ZERO), FlowVerdict::Pass(Duration::from_millis(8)));
+        for (options, request, reply) in [
+            ("kind = 'partition'", FlowVerdict::Drop, FlowVerdict::Drop),
+            ("kind = 'partition', shape = 'one-way-in'", FlowVerdict::Drop, pass),
+            ("kind = 'delay', delay = '8ms'", late, late),
+            ("kind = 'bandwidth', bandwidth = '1Mbit/s'", late, late),
+            ("kind = 'lost-reply', share = '100%'", pass, FlowVerdict::Reset),
+            ("kind = 'reset'", pass, pass),
+        ] {
+            assert_eq!(verdicts(options), [request, reply, pass, pass, pass], "{options}");
+        }
+    }
+
+    #[test]
+    fn a_target_is_a_role_and_never_a_spared_node() {
+        let hit = |target: &str| {
+            let (spec, cluster) =
+                (read(&format!("kind = 'kill', target = '{target}'")).unwrap(), ClusterView::new(3, None));
+            let all = (0..20).map(|seed| spec.actions(&cluster, &mut Seed(seed).rng()));
+            let names = all.map(|actions| Vec::from_iter(actions.iter().map(ToString::to_string)).join(" and "));
+            Vec::from_iter(std::collections::BTreeSet::from_iter(names))
+        };
+        ["db", "random", "leader"].into_iter().for_each(|target| assert_eq!(hit(target), ["kill n2", "kill n3"]));
+        ["all db", "all"].into_iter().for_each(|target| assert_eq!(hit(target), ["kill n2 and kill n3"]));
+        assert_eq!(hit("n1"), ["kill n1"]);
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        for (entry, error) in [
+            ("kind = 'kill', target = 'cache'", "known: leader, follower, random, minority, majority, all, db, n1"),
+            ("kind = 'kill', target = 'db', from = 'n1'", "`kill` has no `from`"),
+            ("kind = 'loss', target = 'db', from = 'client'", "did you mean `clients`"),
+            ("kind = 'partition', shape = 'ring', target = 'db', port = 1", "does nothing to one link"),
+        ] {
+            let said = read(entry).unwrap_err();
+            assert!(said.contains(error), "{said}");
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! The `reset` fault: open TCP connections break, as when a proxy restarts.
+
+use crate::flow::{FlowEffect, FlowFault};
+use crate::registry::{FaultKind, Requirement};
+
+/// Resets the connections of the targets.
+pub static RESET: FaultKind = FaultKind {
+    name: "reset",
+    about: "the TCP connections of the node that are open when the fault begins are reset",
+    effect: "both ends get an error, also on idle connections; the node keeps running, and new connections work",
+    reveals: "pools that keep dead connections, sessions and subscriptions that are never renewed",
+    evidence: "how many connections were reset",
+    needs: &[Requirement::LinkRules],
+    options: &[],
+    read: |_| Some(FlowFault::on_all_links(FlowEffect::Reset, "reset".into())),
+    draw: |table, _| (RESET.read)(table),
+};

@@ -1,0 +1,50 @@
+//! Resets the TCP connections of this thread's network namespace, through sock_diag(7).
+
+use std::io;
+use std::net::{IpAddr, Ipv6Addr};
+
+use rustix::net::netlink::SOCK_DIAG;
+
+use crate::namespaces::netlink::Netlink;
+
+// From linux/sock_diag.h.
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
+const SOCK_DESTROY: u16 = 21;
+const ESTABLISHED: u32 = 1 << 1;
+/// The size of `struct inet_diag_sockid`.
+const ID_BYTES: usize = 48;
+
+/// Resets the connections with these peers, on one local port or on all. Returns their number.
+pub(crate) fn reset(peers: &[IpAddr], port: Option<u16>) -> io::Result<u64> {
+    let (netlink, mut count) = (Netlink::open_for(SOCK_DIAG)?, 0);
+    for family in [libc::AF_INET, libc::AF_INET6] {
+        // struct inet_diag_req_v2
+        let request =
+            |id: &[u8]| [&[family as u8, libc::IPPROTO_TCP as u8, 0, 0], &ESTABLISHED.to_ne_bytes(), id].concat();
+        let sockets = match netlink.dump(SOCK_DIAG_BY_FAMILY, &[request(&[0; ID_BYTES])]) {
+            // The kernel has no IPv6.
+            Err(_) if family == libc::AF_INET6 => continue,
+            sockets => sockets?,
+        };
+        for id in sockets.iter().filter_map(|socket| socket.get(4..4 + ID_BYTES)) {
+            let remote: [u8; 16] = id[20..36].try_into().unwrap_or_default();
+            let peer = match (family, remote) {
+                (libc::AF_INET, [a, b, c, d, ..]) => IpAddr::from([a, b, c, d]),
+                _ => Ipv6Addr::from(remote).to_canonical(),
+            };
+            if !peers.contains(&peer) || port.is_some_and(|port| port.to_be_bytes() != id[..2]) {
+                continue;
+            }
+            match netlink.request(SOCK_DESTROY, 0, &[request(id)]) {
+                Ok(()) => count += 1,
+                Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+                    return Err(io::Error::other("this kernel lacks CONFIG_INET_DIAG_DESTROY"));
+                }
+                // It was closed meanwhile.
+                Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Ok(count)
+}
