@@ -84,19 +84,29 @@ impl NodeFilter {
         container: &ContainerState,
         with_helper: bool,
     ) -> Result<(), String> {
+        // The sampler may have noticed the start first.
+        if self.shell.is_some() && self.pid == container.pid {
+            return Ok(());
+        }
         self.earlier = self.counters();
         (self.current, self.is_stale, self.shell, self.helper) = (BTreeMap::new(), false, None, None);
-        self.pid = container.pid;
         self.shell = Some(tools.network_shell(Some(container)).map_err(|error| error.to_string())?);
         self.helper =
             with_helper.then(|| tools.flow_helper(container)).transpose().map_err(|error| error.to_string())?;
+        self.pid = container.pid;
         Ok(())
     }
 
     /// Replaces all rules in the namespace in one transaction. `addresses` are by node.
     pub fn install(&mut self, addresses: &[Vec<IpAddr>]) -> Result<(), String> {
         let mut ruleset = ruleset(&self.rules, addresses);
-        for (fault, (flow, peers)) in &self.flows {
+        // A delayed packet passes no further rule, so the faults that need the helper come last.
+        let (with_helper, plain): (Vec<_>, Vec<_>) =
+            self.flows.iter().partition(|(_, (flow, _))| flows::needs_helper(flow.effect));
+        if !with_helper.is_empty() && self.helper.is_none() {
+            return Err("the helper in its network has not started".into());
+        }
+        for (fault, (flow, peers)) in plain.into_iter().chain(with_helper) {
             peers.iter().for_each(|peer| flows::add_rules(&mut ruleset, *fault, flow, *peer));
         }
         self.shell.as_mut().ok_or(NOT_ENTERED)?.nft(&ruleset.to_string())?;

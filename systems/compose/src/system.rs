@@ -145,10 +145,10 @@ impl ComposeSystem {
     }
 
     /// Whether it belongs to the cluster that has a leader and replicas. That is the endpoints, or
-    /// what is behind them if they are spared.
+    /// what is behind them if all are spared.
     fn is_member(&self, node: NodeId) -> bool {
         let is_behind = self.info.spared_nodes.len() == self.info.serving_nodes();
-        !self.info.spared_nodes.contains(&node) && (is_behind || self.serves_clients(node))
+        if is_behind { !self.serves_clients(node) } else { self.serves_clients(node) }
     }
 }
 

@@ -204,7 +204,7 @@ impl BasePlan {
 
     /// Whether faults may hit any node.
     pub(crate) fn may_hit_all(&self) -> bool {
-        self.targets.len() >= self.node_count
+        self.targets.iter().filter(|node| !self.applications.contains(node)).count() >= self.node_count
     }
 
     /// Whether the failure model allows one more fault at this moment of a case's run.
