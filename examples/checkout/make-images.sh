@@ -1,9 +1,9 @@
 #!/bin/sh
 # Makes the images checkout-python, checkout-postgres and checkout-redis without a registry, from
 # Debian's packages gunicorn, python3-flask, python3-psycopg2, python3-redis, postgresql and redis-server.
-# PREFIX replaces `checkout`.
+# IMAGE_PREFIX replaces `checkout`.
 set -eu
-prefix=${PREFIX:-checkout}
+prefix=${IMAGE_PREFIX:-checkout}
 here=$(dirname "$0")
 import=$here/../compose/import-image.sh
 postgres=$(dirname "$(printf '%s\n' /usr/lib/postgresql/*/bin/initdb | sort -V | tail -n 1)")

@@ -22,7 +22,7 @@ use serde_json::Value;
 const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
-  test [--install]     format, lints, rustdoc, all tests; --install first installs what they need (Debian, as root)
+  test [--install]     format, lints, all tests; --install first installs what they need (Debian, as root)
   test --quick         format, clippy and the unit tests
   search               a seed search in every reference protocol, 90 seconds in all: after a change of a protocol
   accept [NAME...] [--times N]

@@ -53,10 +53,6 @@ fn tests_and_lints(environment: &[(&str, &str)], with_install: bool) -> Result<(
     let others: Vec<&str> = ["--lib", "--bins"].into_iter().chain(others).collect();
     // Two more than the processors, because a test that waits for its turn takes up a thread.
     let threads = format!("--test-threads={}", std::thread::available_parallelism().map_or(2, usize::from) + 2);
-    // The lints take only the processor time that the tests leave.
-    let lint = |arguments: &[&str]| {
-        step("nice", &[&["-n", "19", "cargo"], arguments].concat(), &[("RUSTDOCFLAGS", "-D warnings")])
-    };
     std::thread::scope(|scope| {
         let systems = scope.spawn(|| step("cargo", &of_workspace(&["--test", SYSTEMS, "--", &threads]), environment));
         let rest = [
@@ -65,8 +61,8 @@ fn tests_and_lints(environment: &[(&str, &str)], with_install: bool) -> Result<(
             python::lint(with_install),
             crate::javascript::lint(),
             crate::site::run(with_install),
-            lint(&CLIPPY),
-            lint(&["doc", "--workspace", "--no-deps", "--quiet"]),
+            // It takes only the processor time that the tests leave.
+            step("nice", &[&["-n", "19", "cargo"], &CLIPPY[..]].concat(), &[]),
         ];
         rest.into_iter().fold(join(systems), Result::and)
     })

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use base::NodeId;
 use base::thread::{in_parallel, lock};
@@ -23,6 +23,7 @@ use crate::filter::NodeFilter;
 use crate::flows::needs_helper;
 use crate::launcher::ComposeLauncher;
 use crate::networks::ProjectNetworks;
+use crate::restarts::RestartLog;
 use crate::tools::HostTools;
 
 /// The services of a run.
@@ -41,6 +42,7 @@ pub(crate) struct ComposeNodes<'a> {
     /// The addresses of the clients.
     gateways: Vec<IpAddr>,
     tracked: Mutex<Vec<TrackedNode>>,
+    restart_log: Mutex<RestartLog>,
 }
 
 /// The state of a node that is kept between faults.
@@ -98,6 +100,7 @@ impl<'a> ComposeNodes<'a> {
             needs_helper,
             gateways,
             tracked,
+            restart_log: Mutex::default(),
         };
         Ok((nodes, notes))
     }
@@ -149,7 +152,8 @@ impl<'a> ComposeNodes<'a> {
     /// Reads the states of all nodes from the engine.
     fn refresh(&self) -> MutexGuard<'_, Vec<TrackedNode>> {
         let mut tracked = lock(&self.tracked);
-        let mut states = engine::inspect(self.tools.docker, self.services.iter().flatten());
+        let mut states = engine::inspect(self.tools.docker, self.project.services.keys());
+        lock(&self.restart_log).observe(&states);
         for (node, services) in tracked.iter_mut().zip(&self.services) {
             // The engine counts from 0 after each `docker start`.
             let restarts_before = node.states.first().map_or(u64::MAX, |state| state.restarts);
@@ -376,11 +380,13 @@ impl LocalNodes for ComposeNodes<'_> {
     }
 
     fn timed_logs(&self, epoch: Instant, record: &mut dyn FnMut(runner::OutputLine)) {
-        let epoch = std::time::SystemTime::now() - epoch.elapsed();
+        let epoch = SystemTime::now() - epoch.elapsed();
+        let time_in_run = |at: SystemTime| base::Time::ZERO + at.duration_since(epoch).unwrap_or_default();
+        drop(self.refresh());
+        lock(&self.restart_log).lines(time_in_run).for_each(&mut *record);
         for service in self.project.services.keys() {
             for (at, text) in engine::timed_log(self.tools.docker, service).unwrap_or_default() {
-                let at = base::Time::ZERO + at.duration_since(epoch).unwrap_or_default();
-                record(runner::OutputLine::new(at, service.clone(), &text));
+                record(runner::OutputLine::new(time_in_run(at), service.clone(), &text));
             }
         }
     }

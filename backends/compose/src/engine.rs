@@ -6,6 +6,7 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 use testbed::DockerProject;
@@ -21,6 +22,8 @@ pub(crate) struct ContainerState {
     pub exit_code: i64,
     /// How often its restart policy has started it again.
     pub restarts: u64,
+    /// When it last exited.
+    pub finished: Option<SystemTime>,
     out_of_memory: bool,
     /// Why it is not healthy, if it has a healthcheck.
     unhealthy: Option<String>,
@@ -47,6 +50,7 @@ impl ContainerState {
             pid: state["Pid"].as_u64().unwrap_or(0) as u32,
             exit_code: state["ExitCode"].as_i64().unwrap_or(0),
             restarts: container["RestartCount"].as_u64().unwrap_or(0),
+            finished: state["FinishedAt"].as_str().and_then(parse_time),
             out_of_memory: state["OOMKilled"] == true,
             unhealthy: unhealthy.map(|reason| reason.trim_end_matches([':', ' ']).to_string()),
             addresses: addresses.filter_map(|address| address.as_str()?.parse().ok()).collect(),
@@ -126,18 +130,18 @@ pub(crate) fn save_log(docker: &DockerProject, service: &str, file: &Path) -> io
 }
 
 /// The last lines of a service's output, each with the time at which the engine got it.
-pub(crate) fn timed_log(docker: &DockerProject, service: &str) -> io::Result<Vec<(std::time::SystemTime, String)>> {
+pub(crate) fn timed_log(docker: &DockerProject, service: &str) -> io::Result<Vec<(SystemTime, String)>> {
     let output = docker.command(["logs", "--timestamps", "--tail=100000", &docker.name_of(service)]).output()?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let parse = |(time, text): (&str, &str)| {
-        Some((
-            std::time::UNIX_EPOCH + time.parse::<jiff::Timestamp>().ok()?.as_duration().unsigned_abs(),
-            text.to_string(),
-        ))
-    };
+    let parse = |(time, text): (&str, &str)| Some((parse_time(time)?, text.to_string()));
     let mut lines = Vec::from_iter(text.lines().filter_map(|line| parse(line.split_once(' ')?)));
     lines.sort_by_key(|(at, _)| *at);
     Ok(lines)
+}
+
+/// The engine writes the year 1 for "never".
+fn parse_time(text: &str) -> Option<SystemTime> {
+    UNIX_EPOCH.checked_add(text.parse::<jiff::Timestamp>().ok()?.as_duration().try_into().ok()?)
 }
 
 /// Copies lines into a file, without the secrets in them.

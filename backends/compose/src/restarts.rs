@@ -1,9 +1,44 @@
 //! Sets the restart policies of the nodes once they are ready: none, or those of the Compose file.
+//! Records the restarts that they cause.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
+use base::Time;
 use compose_system::{ComposeProject, ComposeSystem};
+use runner::OutputLine;
 use testbed::DockerProject;
+
+use crate::engine::ContainerState;
+
+/// The restarts by a policy, from successive states of the containers. A state has only the time of the last one.
+#[derive(Default)]
+pub(crate) struct RestartLog {
+    counts: BTreeMap<String, u64>,
+    /// The time, the service, and its restarts since the state before.
+    exits: Vec<(SystemTime, String, u64)>,
+}
+
+impl RestartLog {
+    pub fn observe(&mut self, states: &BTreeMap<String, ContainerState>) {
+        for (service, state) in states {
+            let before = self.counts.insert(service.clone(), state.restarts).unwrap_or(0);
+            // The engine counts from 0 after each `docker start`.
+            let new = state.restarts.checked_sub(before).unwrap_or(state.restarts);
+            self.exits.extend(state.finished.filter(|_| new > 0).map(|at| (at, service.clone(), new)));
+        }
+    }
+
+    pub fn lines(&self, time_in_run: impl Fn(SystemTime) -> Time) -> impl Iterator<Item = OutputLine> {
+        self.exits.iter().map(move |(at, service, count)| {
+            OutputLine::policy_restart(
+                time_in_run(*at),
+                service.clone(),
+                (*count > 1).then(|| format!("{count} times")),
+            )
+        })
+    }
+}
 
 /// Without a policy, an exit is a finding.
 pub(crate) fn apply<'a>(

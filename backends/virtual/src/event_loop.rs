@@ -220,6 +220,9 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             let node = tracer::name(line.node, nodes);
             self.output_log.push(&OutputLine::new(line.at, node, &line.text))?;
         }
+        for restart in self.nodes.supervisor.iter_mut().flat_map(|supervisor| supervisor.new_restarts.drain(..)) {
+            self.output_log.push(&restart)?;
+        }
         if self.output_log.is_due(self.nodes.now()) {
             // The tracer has the logs with their exact times.
             let is_traced = self.shared.borrow().world.world().is_some();

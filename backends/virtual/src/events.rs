@@ -129,7 +129,7 @@ impl EventWatcher {
     fn take_context(&mut self, event: &NodeEvent<'_>, pattern: &str) -> String {
         let recent = self.recent_calls.entry(event.thread).or_insert_with(|| [String::new(), THREAD_START.into()]);
         let context = if recent[0].is_empty() { recent[1].clone() } else { recent.join(", ") };
-        let path = pattern.trim_start_matches('^').trim_end_matches('$').replace(".*", "*").replace('\\', "");
+        let path = path_in_context(pattern);
         let call = format!("{} {path}", if event.appends { "append" } else { event.kind.name() });
         if call != recent[1] {
             recent[0] = std::mem::replace(&mut recent[1], call);
@@ -176,4 +176,9 @@ impl EventWatcher {
         }
         folder.write_json(FILE, &all)
     }
+}
+
+/// The `matching` of a crash point, as the `following` of the next one has it.
+pub fn path_in_context(pattern: &str) -> String {
+    pattern.trim_start_matches('^').trim_end_matches('$').replace(".*", "*").replace('\\', "")
 }

@@ -1,5 +1,6 @@
 //! Scans the logs of a node for the reason why it did not start, and for panics.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use base::NodeId;
@@ -55,17 +56,16 @@ pub fn problem_in_logs(
     exit: Option<String>,
     excused: impl Fn(&Path, u64) -> bool,
 ) -> Option<NodeProblem> {
-    let (mut evidence, mut survived, mut has_memory_error) = (Vec::new(), true, false);
+    let mut findings = Vec::new();
     for file in node_logs(log) {
-        let is_relevant = |finding: &&Finding| is_memory_error(finding) || !excused(&file, finding.line);
-        for finding in log_scan::scan_log(&file).unwrap_or_default().iter().filter(is_relevant) {
-            has_memory_error |= is_memory_error(finding);
-            let message =
-                (evidence.len() < TAIL_LINES).then(|| message_below(&file, finding)).flatten().unwrap_or_default();
-            evidence.push(format!("{}:{}: {}{message}", short_path(&file), finding.line, finding.text));
-            survived &= finding.kind == FindingKind::Exception;
-        }
+        let mut found = log_scan::scan_log(&file).unwrap_or_default();
+        found.retain(|finding| is_memory_error(finding) || !excused(&file, finding.line));
+        append_messages(&file, &mut found);
+        findings.extend(found.into_iter().map(|finding| (short_path(&file), finding)));
     }
+    let has_memory_error = findings.iter().any(|(_, finding)| is_memory_error(finding));
+    let survived = findings.iter().all(|(_, finding)| finding.kind == FindingKind::Exception);
+    let mut evidence = quote_distinct(findings);
     let node = node.to_string();
     if let Some(exit) = exit {
         let is_segfault = exit.contains("signal 11") || exit.contains("SIGSEGV");
@@ -81,13 +81,53 @@ pub fn problem_in_logs(
 }
 
 /// Rust and Python write the message of a panic or an exception in the next line that is not indented.
-fn message_below(log: &Path, finding: &Finding) -> Option<String> {
-    let below = crate::oracles::lines(log).ok().filter(|_| finding.text.ends_with(':'))?.skip(finding.line as usize);
-    below.take(200).find(|line| !line.starts_with(' ')).map(|line| format!(" {}", base::text::shortened(&line, 300)))
+fn append_messages(log: &Path, findings: &mut [Finding]) {
+    let mut lines = (1..).zip(crate::oracles::lines(log).into_iter().flatten());
+    for finding in findings.iter_mut().filter(|finding| finding.text.ends_with(':')) {
+        let below = lines.by_ref().skip_while(|(number, _)| *number <= finding.line);
+        if let Some((_, message)) = below.take(200).find(|(_, line)| !line.starts_with(' ')) {
+            finding.text += &format!(" {}", base::text::shortened(&message, 300));
+        }
+    }
+}
+
+/// Quotes the findings that differ in more than numbers, each with its file. Crashes come before exceptions.
+fn quote_distinct(mut findings: Vec<(String, Finding)>) -> Vec<String> {
+    findings.sort_by_key(|(_, finding)| finding.kind == FindingKind::Exception);
+    let mut seen = BTreeSet::new();
+    let distinct = findings.iter().filter(|(_, it)| seen.insert(report::signature::without_numbers(&it.text)));
+    let mut quotes =
+        Vec::from_iter(distinct.take(TAIL_LINES).map(|(file, it)| format!("{file}:{}: {}", it.line, it.text)));
+    let others = findings.len() - quotes.len();
+    quotes.extend((others > 0).then(|| format!("and at least {others} more")));
+    quotes
 }
 
 /// A program may give up when its disk is full or fails, but must not corrupt its memory.
 fn is_memory_error(finding: &Finding) -> bool {
     let is_segfault = |line: &String| line.contains("SIGSEGV") || line.contains("Segmentation fault");
     finding.kind == FindingKind::Sanitizer || std::iter::once(&finding.text).chain(&finding.context).any(is_segfault)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_exception_is_quoted_once() {
+        let traceback = |message: String| format!("Traceback (most recent call last):\n  a\n  b\n{message}\n");
+        let messages = (0..20).map(|key| format!("KeyError: {key}")).chain(["OSError".into()]);
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        std::fs::write(&log, String::from_iter(messages.map(traceback)) + "panic: torn\n").unwrap();
+        let evidence = problem(NodeId(0), &log, None, |_| false).unwrap().evidence;
+        let quotes = Vec::from_iter(evidence.iter().filter_map(|line| line.rsplit("log:").next()));
+        let expected = [
+            "85: panic: torn",
+            "1: Traceback (most recent call last): KeyError: 0",
+            "81: Traceback (most recent call last): OSError",
+            "and at least 19 more",
+        ];
+        assert_eq!(quotes, expected);
+    }
 }

@@ -408,8 +408,8 @@ impl LoadSections {
         let sessions = workload.as_ref().and_then(|(_, generator)| generator.sessions());
         let own_loads = sessions.map_or(&[][..], |sessions| sessions.loads());
         let mut phases = early_phases.unwrap_or_else(|| {
-            let ends = own_loads.iter().map(|load| load.end(default_of(PHASES.fields, "load")));
-            read_phases(ends.chain(shape.default_length()).max())
+            let ends = crate::sessions::ends(own_loads, default_of(PHASES.fields, "load"));
+            read_phases(ends.into_iter().chain(shape.default_length()).max())
         });
         let initial = initial(&root.section("workload"), system.as_deref());
         let profile = match workload.as_ref().and_then(|(_, generator)| generator.arrivals()) {

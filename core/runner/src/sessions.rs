@@ -82,7 +82,25 @@ pub(crate) fn representative_profile(root: &Table<'_>, loads: &[ScenarioLoad], h
     Some(open.or(loads.first())?.profile.clone())
 }
 
+/// When each load ends at the latest, if one without a length of its own lasts `default`.
+pub(crate) fn ends(loads: &[ScenarioLoad], default: Duration) -> Vec<Duration> {
+    let mut ends = Vec::<Duration>::new();
+    for load in loads {
+        let wait = load.after.iter().map(|index| ends[*index]).max().unwrap_or_default();
+        ends.push(wait.saturating_add(load.end(default)));
+    }
+    ends
+}
+
 pub(crate) fn check_own_loads(root: &Table<'_>, loads: &[ScenarioLoad], length: Duration, engines: usize) {
+    let mut awaited = loads.iter().flat_map(|load| &load.after).map(|index| &loads[*index]).peekable();
+    if awaited.peek().is_some() && engines > 1 {
+        let message = format!("{engines} threads and agents cannot wait for each other's users");
+        root.section("workload").error("scenario", message, "replace `after` by `start`, or use one thread");
+    } else if awaited.any(|load| load.lasts.is_none() && !load.shape.ends_by_count()) {
+        let message = "`after` names a scenario that runs until the load phase ends";
+        root.section("workload").error("scenario", message, "give that one `lasts`, `count` or `iterations`");
+    }
     if loads.iter().any(|load| load.start >= length) {
         root.section("phases").error(
             "load",

@@ -92,6 +92,8 @@ pub fn tells_of_full_disk(path: &Path) -> bool {
 
 /// The maximum number of findings per log.
 const MAX_FINDINGS: usize = 50;
+/// A program may survive any number of exceptions, which must leave room for a later crash.
+const MAX_EXCEPTIONS: usize = 40;
 const MAX_LINE_BYTES: u64 = 64 << 10;
 /// Characters of a line that are kept.
 const MAX_EXCERPT_CHARS: usize = 300;
@@ -156,7 +158,8 @@ impl LogScanner {
         if let Some(last) = self.findings.last_mut().filter(|last| self.lines - last.line <= CONTEXT_LINES) {
             return last.context.push(shortened(line, MAX_EXCERPT_CHARS));
         }
-        if let Some(kind) = classify(line).filter(|_| !self.is_full()) {
+        let limit = |kind| if kind == FindingKind::Exception { MAX_EXCEPTIONS } else { MAX_FINDINGS };
+        if let Some(kind) = classify(line).filter(|kind| self.findings.len() < limit(*kind)) {
             self.findings.push(Finding {
                 line: self.lines,
                 kind,
@@ -285,5 +288,11 @@ mod tests {
         let findings = scan_log(&path).unwrap();
         assert_eq!(findings.len(), 1);
         assert_eq!(findings[0].text, "panic: at the end");
+    }
+
+    #[test]
+    fn exceptions_do_not_hide_a_later_crash() {
+        let log = "Traceback (most recent call last):\n 1\n 2\nKeyError\n".repeat(1000) + "Segmentation fault\n";
+        assert_eq!(scan_text(&log).last().unwrap().kind, FindingKind::Crash);
     }
 }

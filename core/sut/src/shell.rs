@@ -64,7 +64,7 @@ pub fn read_environment(system: &Table<'_>) -> Vec<(String, String)> {
         if !is_variable_name(name) {
             table.error(name, format!("`{name}` is not the name of a variable"), "use letters, digits and `_`");
         }
-        Some((name.to_string(), table.get(name)?))
+        Some((name.to_string(), table.get::<plan::Scalar>(name)?.0))
     };
     table.keys().into_iter().filter_map(variable).collect()
 }

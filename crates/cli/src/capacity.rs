@@ -27,6 +27,9 @@ pub struct CapacityOptions {
     /// The first rate [default: the plan's own]
     #[arg(long, value_name = "RATE")]
     pub from: Option<String>,
+    /// The highest rate to try [default: no limit]
+    #[arg(long, value_name = "RATE")]
+    pub to: Option<String>,
     /// Search again for each of these values of a setting, like `client.processes=1,2,4,8`, and
     /// draw the curve. With six numbers or more, the universal scalability law is fitted to it
     #[arg(long, value_name = "KEY=V1,V2,...")]
@@ -69,6 +72,7 @@ struct CapacityRequest<'a> {
     plan: PlanText,
     each: Duration,
     from: Option<f64>,
+    to: f64,
     options: &'a CapacityOptions,
     stop: &'a Stop,
 }
@@ -83,8 +87,12 @@ impl<'a> CapacityRequest<'a> {
         if from.is_some_and(|rate| rate <= 0.0 || !rate.is_finite()) {
             return Err("`--from` must be above 0".into());
         }
+        let to = options.to.as_deref().map_or(Ok(f64::INFINITY), parse_rate)?;
+        if to <= 0.0 || from.is_some_and(|from| from > to) {
+            return Err("`--to` must be above 0, and not below `--from`".into());
+        }
         let plan = PlanText::new(name, text).with(options.set.iter().cloned());
-        Ok(CapacityRequest { plan, each, from, options, stop })
+        Ok(CapacityRequest { plan, each, from, to, options, stop })
     }
 
     /// Prints a line, unless only JSON is wanted.
@@ -106,6 +114,7 @@ impl<'a> CapacityRunner<'a> {
     fn prepare(request: &'a CapacityRequest<'a>, extra_override: Option<(&str, &str)>) -> Result<Self, RunError> {
         let mut plan = CapacityPlan::new(&request.plan, request.each, extra_override)?;
         plan.start_rate = request.from.unwrap_or(plan.start_rate);
+        plan.max_rate = request.to;
         Ok(CapacityRunner { request, plan })
     }
 
@@ -196,8 +205,12 @@ fn table(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>) -> Stri
     let mut row = |name: &str, value: String| text.push_str(&format!("{name:<13}{value}\n"));
     row("capacity", bracket(found));
     if let Some(wanted) = wanted {
-        let met = found.passed.is_some_and(|passed| passed >= wanted);
-        row("wanted", format!("{}: {}", show_rate(wanted), if met { "met" } else { "missed" }));
+        let status = match found.passed {
+            Some(passed) if passed >= wanted => "met",
+            _ if found.failed.is_none() => "unknown",
+            _ => "missed",
+        };
+        row("wanted", format!("{}: {status}", show_rate(wanted)));
     }
     if let Some(reason) = &found.failed_by {
         row("failed first", reason.clone());

@@ -102,8 +102,8 @@ pub(crate) fn command(name: &str) -> CliResult {
             println!("wrote {}/, which it uses", used.name);
         }
     }
-    if example.mentions("../../crates/") || example.mentions(".workspace = true") {
-        println!("it needs the crates of assize: build it in the folder `examples` of the sources");
+    if example.mentions("../../crates/") {
+        println!("it uses the crates of assize: cargo needs their sources in ./assize, or a link to them");
     }
     let lines = example.texts().flat_map(str::lines);
     let commands = lines.filter_map(|line| line.strip_prefix("#     ")).filter(|line| line.starts_with("assize "));
@@ -128,7 +128,8 @@ impl Example {
             let parent = file.parent().unwrap_or(folder);
             std::fs::create_dir_all(parent).map_err(|error| unwritable(parent, error))?;
             match str::from_utf8(bytes).map(in_copy) {
-                Ok(text) if name.ends_with(".toml") && name != "Cargo.toml" => SchemaKind::Plan.create(&file, &text)?,
+                Ok(text) if name == "Cargo.toml" => create(&file, text.replace("../../", "../assize/"))?,
+                Ok(text) if name.ends_with(".toml") => SchemaKind::Plan.create(&file, &text)?,
                 Ok(text) => create(&file, text)?,
                 Err(_) => create(&file, bytes)?,
             }

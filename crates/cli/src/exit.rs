@@ -5,7 +5,8 @@ use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
 
-use run::{RunError, Stop};
+use runner::Stop;
+use sut::RunError;
 
 macro_rules! exits {
     ($($name:ident = $code:literal, $about:literal;)+) => {

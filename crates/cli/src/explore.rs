@@ -32,7 +32,7 @@ Examples:
 pub struct ExploreOptions {
     /// A plan file, or the name of a built-in plan
     plan: String,
-    /// Start no run after this time
+    /// Start no run that would probably end after this time; minimising comes on top
     #[arg(long = "for", value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
     time: Duration,
     /// Stop after N runs

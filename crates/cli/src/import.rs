@@ -50,7 +50,7 @@ pub fn command(arguments: &ImportArguments) -> CliResult {
     (options.origins, options.assets) = (arguments.origin.clone(), arguments.assets);
     options.properties = arguments.property.clone();
     let name = if file == dash { "stdin".into() } else { file.file_name().unwrap_or_default().to_string_lossy() };
-    let plan = ::import::import(&name, &text, &options, &|data| first_line(&file.with_file_name("").join(data)))
+    let plan = ::import::import(&name, &text, &options, &|data| data_text(&file.with_file_name("").join(data)))
         .map_err(|error| Exit::BadData.error(format!("{}, {error}", file.display())))?;
     let output =
         arguments.output.clone().unwrap_or(if file == dash { dash.into() } else { file.with_extension("toml") });
@@ -69,10 +69,18 @@ fn read(source: impl Read, limit: u64) -> io::Result<String> {
     base::text::decode(bytes)
 }
 
-/// Empty if the file is no text. Only regular files are opened: a pipe could block.
-fn first_line(path: &Path) -> Option<String> {
-    let text = read(path.is_file().then(|| File::open(path).ok())??, 1 << 16).unwrap_or_default();
-    Some(text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().into())
+/// A whole data file, or the first line of a long one; empty if it is no text. Only regular files are
+/// opened: a pipe could block.
+fn data_text(path: &Path) -> Option<String> {
+    const MAX_BYTES: u64 = 4 << 20;
+    let is_whole = path.metadata().ok().filter(|it| it.is_file())?.len() <= MAX_BYTES;
+    let text = read(File::open(path).ok()?, if is_whole { MAX_BYTES } else { 1 << 16 }).unwrap_or_default();
+    let text = text.trim_start_matches('\u{feff}');
+    Some(if is_whole && !text.is_empty() {
+        format!("{text}\n")
+    } else {
+        text.lines().next().unwrap_or_default().into()
+    })
 }
 
 fn report(plan: &ImportedPlan, output: Option<&Path>) {

@@ -1,5 +1,5 @@
 //! The binary `assize`: parses the command line, calls the module of the subcommand and turns its
-//! result into an exit code. This is the only crate that prints.
+//! result into an exit code. No library prints.
 
 /// Shadows `print!` with a version that never panics: see [`output`].
 macro_rules! print {

@@ -1,6 +1,5 @@
 //! `assize run`: runs a plan once or with many seeds, shows its progress and prints the verdicts.
 
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -10,7 +9,7 @@ use runner::seeds::{self, SeedJob};
 
 use crate::arguments::{Setting, at_least_one, setting};
 use crate::exit::{CliResult, Exit, exit_of, failed, stop_on_signals, usage, worse};
-use crate::view::{LiveView, PlainView, View, width};
+use crate::view::{self, View};
 
 mod search;
 
@@ -139,10 +138,8 @@ impl Series<'_> {
             Box::new(JsonView)
         } else if self.options.quiet {
             Box::new(QuietView)
-        } else if std::io::stdout().is_terminal() {
-            Box::new(LiveView::new())
         } else {
-            Box::new(PlainView::new())
+            view::for_stdout()
         }
     }
 
@@ -160,9 +157,7 @@ impl Series<'_> {
             }
             return;
         }
-        let terminal = std::io::stdout().is_terminal();
-        let colour = if terminal && console::colors_enabled() { report::Colour::On } else { report::Colour::Off };
-        print!("{}", with_program(results).to_terminal(width(), colour));
+        print!("{}", view::summary(&with_program(results)));
     }
 
     /// Runs consecutive seeds, prints the count of each verdict, and returns the worst.

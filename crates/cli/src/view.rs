@@ -3,12 +3,23 @@
 
 use base::units::{show_count, show_duration};
 use console::{Term, style};
-use run::{Event, Tick};
+use runner::{Event, Tick};
 use std::time::Duration;
 
 /// Shows events as they come.
 pub trait View {
     fn show(&mut self, event: &Event);
+}
+
+/// The view that fits standard output.
+pub fn for_stdout() -> Box<dyn View> {
+    if Term::stdout().is_term() { Box::new(LiveView::new()) } else { Box::new(PlainView::new()) }
+}
+
+/// The results of a run, as text for standard output.
+pub fn summary(results: &report::RunResults) -> String {
+    let has_colours = Term::stdout().is_term() && console::colors_enabled();
+    results.to_terminal(width(), if has_colours { report::Colour::On } else { report::Colour::Off })
 }
 
 /// For terminals: events scroll by above a status block.

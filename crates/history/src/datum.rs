@@ -138,6 +138,9 @@ impl fmt::Display for Datum {
 }
 
 fn quoted(text: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    if !text.bytes().any(|byte| byte < b' ' || byte == b'"' || byte == b'\\') {
+        return ["\"", text, "\""].into_iter().try_for_each(|part| f.write_str(part));
+    }
     let mut out = String::with_capacity(text.len() + 2);
     quote::put(&mut out, text);
     f.write_str(&out)

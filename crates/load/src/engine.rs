@@ -243,6 +243,7 @@ impl<W: Transport> Engine<W> {
 struct ActiveStage<'e, 's, W: Transport> {
     engine: &'e mut Engine<W>,
     source: Sources<'s>,
+    shares_pacing: bool,
     generator: Option<&'s mut dyn Generator>,
     phase: Phase,
     drain: Duration,
@@ -289,6 +290,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         Ok(ActiveStage {
             engine,
             source,
+            shares_pacing: generator.as_ref().and_then(|it| it.sessions()).is_some_and(|it| it.shares_pacing()),
             generator,
             phase,
             drain,
@@ -350,6 +352,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
 
     /// Sends all due operations that have a free process, then flushes their bytes together.
     fn invoke_all(&mut self, now: Time) -> io::Result<()> {
+        self.source.begin_waiting(now)?;
         let due = self.source.admit(now);
         self.count_offered(due);
         // A queued operation expires one timeout after it was due.
@@ -374,6 +377,12 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
                 }
                 let number = self.engine.processes.get(next.process).number;
                 let generator = self.generator.as_mut().expect("a load has a generator");
+                if self.shares_pacing
+                    && let Some(sessions) = generator.sessions_mut()
+                {
+                    let [of_load, all] = self.source.running(next.process, self.engine.network.now());
+                    sessions.set_running(number, of_load, all);
+                }
                 if let Some(rest) = generator.prepare(index, number, next.ready) {
                     self.source.on_response(next.process, self.engine.network.now(), rest);
                     return Ok(());

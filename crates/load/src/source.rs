@@ -420,6 +420,23 @@ impl Source<'_> {
         }
     }
 
+    /// When it is over if nothing more happens; `None` if it needs a response first.
+    pub(crate) fn over_at(&self) -> Option<Time> {
+        let (Source::Open(OpenLoop { load, .. }) | Source::Closed(ClosedLoop { load, .. })) = self else { return None };
+        [Time::ZERO, load.end, load.graceful.deadline].into_iter().find(|time| self.is_over(*time))
+    }
+
+    /// How many processes are in an iteration, or between two.
+    pub(crate) fn running(&self, now: Time) -> usize {
+        match self {
+            Source::Closed(ClosedLoop { load, thinking, think, .. }) if now < load.end => {
+                load.graceful.busy + thinking.partition_point(|(ready, _)| *ready <= now + *think)
+            }
+            Source::Open(OpenLoop { load, .. }) if now < load.end => load.graceful.busy,
+            _ => 0,
+        }
+    }
+
     /// Stops sending operations that are due after `now`.
     pub fn stop(&mut self, now: Time) {
         match self {

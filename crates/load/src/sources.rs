@@ -22,6 +22,10 @@ const UNNUMBERED: u64 = 1 << 62;
 /// The sources of one engine in one stage.
 pub(crate) struct Sources<'a> {
     parts: Vec<Part<'a>>,
+    /// The loads of scenarios that have not begun, each with its index and its first process of all engines.
+    waiting: Vec<(usize, ScenarioLoad, u64)>,
+    /// When the time of the stage is over.
+    deadline: Time,
     /// The stage lasts until then, also if all sources are over.
     min_end: Time,
     shard: Shard,
@@ -35,6 +39,8 @@ struct Part<'a> {
     source: Source<'a>,
     /// Among those of the engine.
     processes: Range<u32>,
+    /// The index of the scenario's own load.
+    load: Option<usize>,
 }
 
 impl<'a> Sources<'a> {
@@ -46,7 +52,9 @@ impl<'a> Sources<'a> {
         processes: usize,
         shard: Shard,
     ) -> io::Result<(Sources<'a>, Option<&'a mut dyn Generator>)> {
-        let mut sources = Sources { parts: Vec::new(), min_end: start, shard, base, numbered: 0, is_mixed: false };
+        let (parts, waiting) = (Vec::new(), Vec::new());
+        let mut sources =
+            Sources { parts, waiting, deadline: start, min_end: start, shard, base, numbered: 0, is_mixed: false };
         let has_own_loads = |generator: &dyn Generator| generator.sessions().is_some_and(|it| !it.loads().is_empty());
         let shape = stage.work.shape();
         match stage.work {
@@ -56,22 +64,17 @@ impl<'a> Sources<'a> {
             {
                 let sessions = generator.sessions().expect("it has loads");
                 let mut first = 0;
-                for ScenarioLoad { profile, shape, start: delay, lasts, processes, .. } in sessions.loads() {
-                    let range = shard.share(first) as u32..shard.share(first + *processes as u64) as u32;
-                    let rest = length.saturating_sub(*delay).min(lasts.unwrap_or(Duration::MAX));
-                    if stage.phase == Phase::Load && !rest.is_zero() {
-                        let load = (profile, Limit::Time(rest), Some(shape));
-                        let source =
-                            Source::for_load(load, start + *delay, UNNUMBERED, range.len(), shard.counted_from(first))?;
-                        sources.parts.push(Part { source, processes: range });
-                    }
-                    first += *processes as u64;
+                for (index, load) in sessions.loads().iter().enumerate() {
+                    sources.waiting.extend((stage.phase == Phase::Load).then(|| (index, load.clone(), first)));
+                    first += load.processes as u64;
                 }
+                sources.deadline = start + length;
+                sources.begin_waiting(start)?;
                 if sessions.has_shared_load() {
                     let (load, range) =
                         ((profile, Limit::Time(length), shape), shard.share(first) as u32..processes as u32);
                     let source = Source::for_load(load, start, UNNUMBERED, range.len(), shard.counted_from(first))?;
-                    sources.parts.push(Part { source, processes: range });
+                    sources.parts.push(Part { source, processes: range, load: None });
                 }
                 let mut shapes = sessions.loads().iter().map(|load| &load.shape).chain(shape);
                 if !shapes.any(|shape| shape.ends_by_count()) {
@@ -81,10 +84,39 @@ impl<'a> Sources<'a> {
             }
             work => {
                 let (source, generator) = Source::for_shard(work, start, base, processes, shard)?;
-                sources.parts.push(Part { source, processes: 0..processes as u32 });
+                sources.parts.push(Part { source, processes: 0..processes as u32, load: None });
                 Ok((sources, generator))
             }
         }
+    }
+
+    /// Begins the loads of scenarios that wait for no other any more.
+    pub(crate) fn begin_waiting(&mut self, now: Time) -> io::Result<()> {
+        while let Some(at) =
+            self.waiting.iter().position(|(_, load, _)| self.ready_at(load).is_some_and(|it| it <= now))
+        {
+            let (index, ScenarioLoad { profile, shape, start, lasts, processes, .. }, first) = self.waiting.remove(at);
+            let (start, shard) = ((now + start).min(self.deadline), self.shard);
+            let range = shard.share(first) as u32..shard.share(first + processes as u64) as u32;
+            let limit = Limit::Time(self.deadline.since(start).min(lasts.unwrap_or(Duration::MAX)));
+            let load = (&profile, limit, Some(&shape));
+            let source = Source::for_load(load, start, UNNUMBERED, range.len(), shard.counted_from(first))?;
+            self.parts.push(Part { source, processes: range, load: Some(index) });
+        }
+        Ok(())
+    }
+
+    /// When the loads that this one waits for are over, if that is known.
+    fn ready_at(&self, load: &ScenarioLoad) -> Option<Time> {
+        let end = |index| self.parts.iter().find(|part| part.load == Some(index))?.source.over_at();
+        load.after.iter().try_fold(Time::ZERO, |ready, index| Some(ready.max(end(*index)?)))
+    }
+
+    /// How many users run under the load of this process, and under all loads. Each engine has its share.
+    pub(crate) fn running(&self, process: u32, now: Time) -> [u32; 2] {
+        let count = |part: &Part<'_>| part.source.running(now) as u32 * self.shard.of;
+        let own = self.parts.iter().filter(|part| part.processes.contains(&process));
+        [own.map(count).sum(), self.parts.iter().map(count).sum()]
     }
 
     fn all(&self) -> impl Iterator<Item = &Source<'a>> {
@@ -103,7 +135,7 @@ impl<'a> Sources<'a> {
     }
 
     pub(crate) fn take(&mut self, now: Time) -> Option<NextOperation> {
-        let mut next = self.parts.iter_mut().find_map(|Part { source, processes }| {
+        let mut next = self.parts.iter_mut().find_map(|Part { source, processes, .. }| {
             source.take(now).map(|next| NextOperation { process: next.process + processes.start, ..next })
         })?;
         if let OperationOrigin::Scheduled(index) | OperationOrigin::Again(index) = &mut next.what {
@@ -147,6 +179,7 @@ impl<'a> Sources<'a> {
 
     pub(crate) fn stop(&mut self, now: Time) {
         self.min_end = self.min_end.min(now);
+        self.waiting.clear();
         self.all_mut().for_each(|source| source.stop(now));
     }
 
@@ -159,7 +192,10 @@ impl<'a> Sources<'a> {
     }
 
     pub(crate) fn next(&self) -> Option<Time> {
-        self.all().filter_map(Source::next).min()
+        self.all()
+            .filter_map(Source::next)
+            .chain(self.waiting.iter().filter_map(|(_, load, _)| self.ready_at(load)))
+            .min()
     }
 
     pub(crate) fn oldest(&self) -> Option<Time> {
@@ -171,7 +207,7 @@ impl<'a> Sources<'a> {
     }
 
     pub(crate) fn is_over(&self, now: Time) -> bool {
-        self.all().all(|source| source.is_over(now)) && now >= self.min_end
+        self.waiting.is_empty() && self.all().all(|source| source.is_over(now)) && now >= self.min_end
     }
 
     pub(crate) fn end(&self) -> Time {

@@ -60,6 +60,7 @@ pub struct RateAttempt {
 #[derive(Clone, Debug)]
 pub struct CapacitySearch {
     start: f64,
+    max_rate: f64,
     attempts: Vec<RateAttempt>,
 }
 
@@ -100,7 +101,12 @@ impl CapacitySearch {
     /// Starts a search at this rate, which must be positive.
     pub fn new(start: f64) -> CapacitySearch {
         assert!(start.is_finite() && start > 0.0, "a search cannot begin at a rate of {start}");
-        CapacitySearch { start, attempts: Vec::new() }
+        CapacitySearch { start, max_rate: f64::INFINITY, attempts: Vec::new() }
+    }
+
+    /// The same search, but it tries no rate above this one.
+    pub fn up_to(self, max_rate: f64) -> CapacitySearch {
+        CapacitySearch { start: self.start.min(max_rate), max_rate, ..self }
     }
 
     /// Records the outcome of a run.
@@ -127,7 +133,10 @@ impl CapacitySearch {
         }
         let bracket = Bracket::new(&tallies);
         match (bracket.passed, bracket.failed) {
-            (_, None) => Some(round_to_three_digits(highest * 2.0)),
+            (passed, None) if *highest >= self.max_rate => {
+                passed.filter(|(_, tally)| tally.passed < REPEATS).map(|(rate, _)| rate)
+            }
+            (_, None) => Some(round_to_three_digits(highest * 2.0).min(self.max_rate)),
             // Overloaded runs are slow, so the search descends in larger steps.
             (None, Some(_)) => Some(round_to_three_digits(lowest / 4.0)).filter(|rate| *rate >= 1.0),
             (Some(passed), Some(failed)) => {
@@ -277,7 +286,10 @@ mod tests {
         }
 
         fn search(&mut self, start: f64) -> CapacitySearch {
-            let mut search = CapacitySearch::new(start);
+            self.finish(CapacitySearch::new(start))
+        }
+
+        fn finish(&mut self, mut search: CapacitySearch) -> CapacitySearch {
             while let Some(rate) = search.next_rate() {
                 search.record(self.run(rate));
             }
@@ -367,5 +379,13 @@ mod tests {
         // One bad run on the way is none.
         assert_eq!(knee_of(&[(100.0, 500.0), (200.0, 5000.0), (400.0, 600.0), (800.0, 700.0)]), None);
         assert_eq!(knee_of(&[]), None);
+    }
+
+    #[test]
+    fn no_rate_is_above_the_maximum() {
+        let tried = |start, max| rates(&MadeUp::new(750.0).finish(CapacitySearch::new(start).up_to(max)));
+        assert_eq!(tried(100.0, 300.0), [100.0, 200.0, 300.0, 300.0, 300.0]);
+        assert_eq!(tried(500.0, 300.0), [300.0; 3]);
+        assert_eq!(tried(700.0, 760.0), [700.0, 760.0, 760.0, 760.0, 700.0, 700.0]);
     }
 }

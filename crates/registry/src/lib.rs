@@ -97,6 +97,3 @@ const fn system_kind<P: proto::ReferenceProtocol>() -> SystemKind {
     };
     kind
 }
-
-#[cfg(test)]
-mod tests;

@@ -26,6 +26,8 @@ pub struct CapacityPlan {
     profile: &'static str,
     /// The first rate.
     pub start_rate: f64,
+    /// No higher rate is tried.
+    pub max_rate: f64,
     /// The objectives of each run.
     pub objectives: Vec<Objective>,
     /// Whether the plan has no objective for latency, so that defaults are used.
@@ -50,7 +52,7 @@ impl CapacityPlan {
         let missing = if limits_errors { &DEFAULT_OBJECTIVES[..1] } else { &DEFAULT_OBJECTIVES[..] };
         let plan = plan.with(missing.iter().copied().filter(|_| has_default_objectives));
         let (start_rate, objectives) = (rate.unwrap_or(DEFAULT_START_RATE), plan.read(1)?.objectives);
-        Ok(CapacityPlan { plan, profile, start_rate, objectives, has_default_objectives })
+        Ok(CapacityPlan { plan, profile, start_rate, max_rate: f64::INFINITY, objectives, has_default_objectives })
     }
 
     /// Runs the rates that the search chooses, until it is over or a run ends with an error.
@@ -59,7 +61,7 @@ impl CapacityPlan {
         series: RunSeries<'_>,
         on_run: &mut dyn FnMut(&RateAttempt, &RunResults),
     ) -> (CapacitySearch, Result<(), RunError>) {
-        let mut search = CapacitySearch::new(self.start_rate);
+        let mut search = CapacitySearch::new(self.start_rate).up_to(self.max_rate);
         while let Some(rate) = search.next_rate() {
             let load = format!("{{ profile = \"{}\", rate = \"{rate}/s\" }}", self.profile);
             let results = match series.run(&self.plan.with([("load", load.as_str())]), search.attempts().len() as u64) {
@@ -89,6 +91,7 @@ impl CapacityPlan {
         let found = search.found();
         let enough = |passed: f64| self.wanted_rate().is_none_or(|wanted| passed >= wanted);
         match (found.undecided, found.passed, found.failed) {
+            (None, Some(passed), None) if passed >= self.max_rate && enough(passed) => ObjectiveStatus::Met,
             (Some(_), ..) | (None, Some(_), None) => ObjectiveStatus::Unknown,
             (None, Some(passed), Some(_)) if enough(passed) => ObjectiveStatus::Met,
             _ => ObjectiveStatus::Missed,

@@ -159,10 +159,16 @@ fn a_daemon_that_hides_is_found_by_its_namespace() {
 #[test]
 fn two_runs_use_the_same_addresses_side_by_side_and_leave_nothing() {
     needs_namespaces!("two_runs_use_the_same_addresses_side_by_side_and_leave_nothing");
-    let interfaces = || std::fs::read_to_string("/proc/net/dev").unwrap().lines().count();
+    // Docker's interfaces come and go with the containers of other tests.
+    let interfaces = || {
+        let table = std::fs::read_to_string("/proc/net/dev").unwrap();
+        let names = table.lines().filter_map(|line| Some(line.split_once(':')?.0.trim().to_string()));
+        Vec::from_iter(names.filter(|name| !["veth", "br-", "docker"].iter().any(|start| name.starts_with(start))))
+    };
     let before = interfaces();
     let (one, other) = (Cluster::new("one", 2), Cluster::new("other", 2));
-    assert_eq!(interfaces(), before, "nothing is added to the machine's own network");
+    let added = Vec::from_iter(interfaces().into_iter().filter(|name| !before.contains(name)));
+    assert!(added.is_empty(), "nothing is added to the machine's own network: {added:?}");
     eventually("both clusters talk", || one.from(1, 2) > 0 && other.from(1, 2) > 0);
     let runs = [&one, &other].map(|cluster| cluster.guard.tag().run().to_string());
     drop((one, other));

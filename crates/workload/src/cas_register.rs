@@ -31,7 +31,10 @@ pub static CAS_REGISTER: Workload = Workload {
     reveals: "what `register` reveals, refused compare-and-sets that took effect, two that won over the same value",
     functions: &[Function::Read, Function::Write, Function::Cas],
     options: keys::OPTIONS,
-    build: |section, seed| Some(Box::new(CasRegister::new(seed, &Options::from_plan(section)?))),
+    build: |section, seed| {
+        let varies_length = section.get_or_declared(keys::OPTIONS, "vary_length");
+        Some(Box::new(CasRegister { varies_length, ..CasRegister::new(seed, &Options::from_plan(section)?) }))
+    },
 };
 
 /// The workload's settings.
@@ -82,6 +85,7 @@ pub struct CasRegister {
     keys: Keys,
     mix: Mix,
     value_size: u32,
+    varies_length: bool,
     touched: WrittenKeys,
     /// For each key, its predicted value before request `next`, and the previous value.
     expected: Vec<[u64; 2]>,
@@ -96,7 +100,16 @@ impl CasRegister {
         let touched = WrittenKeys::new(keys.count());
         let expected = vec![[NIL; 2]; keys.count() as usize];
         let value_size = options.value_size.max(8);
-        CasRegister { seed: seed.derive("guess").0, keys, mix, value_size, touched, expected, next: 0 }
+        CasRegister {
+            seed: seed.derive("guess").0,
+            keys,
+            mix,
+            value_size,
+            varies_length: false,
+            touched,
+            expected,
+            next: 0,
+        }
     }
 
     /// Advances the predicted store to the state before `index`. Consecutive indices cost O(1)
@@ -114,7 +127,7 @@ impl CasRegister {
             };
             if takes_effect {
                 let [value, before] = &mut self.expected[self.keys.key(earlier) as usize];
-                (*before, *value) = (*value, earlier + 1);
+                (*before, *value) = (*value, mix::written_value(earlier, self.varies_length));
             }
         }
         self.next = index;
@@ -133,7 +146,7 @@ impl Generator for CasRegister {
             return Request::read(key);
         }
         self.touched.insert(key);
-        let value = index + 1;
+        let value = mix::written_value(index, self.varies_length);
         let request = match function {
             Function::Cas => {
                 self.simulate_until(index);
@@ -173,7 +186,20 @@ mod tests {
 
     #[test]
     fn on_a_sequential_store_three_in_four_guesses_hold() {
-        let mut workload = CasRegister::new(Seed(5), &Options { keys: 5, ..Options::default() });
+        let workload = CasRegister::new(Seed(5), &Options { keys: 5, ..Options::default() });
+        check_guesses(CasRegister { varies_length: true, ..workload.clone() });
+        check_guesses(workload);
+    }
+
+    #[test]
+    fn values_of_varying_length_shrink_and_stay_unique() {
+        let mut values = Vec::from_iter((0..1_000).chain(999_000..1_001_000).map(|it| mix::written_value(it, true)));
+        assert!(values[..1_000].windows(2).filter(|pair| pair[1].ilog10() < pair[0].ilog10()).count() > 200);
+        values.sort_unstable();
+        assert!(values.windows(2).all(|pair| pair[0] != pair[1]));
+    }
+
+    fn check_guesses(mut workload: CasRegister) {
         let mut store: BTreeMap<u32, u64> = BTreeMap::new();
         let [mut won, mut refused] = [0, 0];
         for request in (0..40_000).map(|i| workload.request(i)) {

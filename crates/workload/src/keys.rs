@@ -53,6 +53,12 @@ pub(crate) const OPTIONS: &[Field] = &[
         "\"16B\"",
         "Bytes of a written value on the wire, at least 8: a number, filled up with dots. Your own system gets the number alone up to 16B.",
     ),
+    field(
+        "vary_length",
+        "`true` or `false`",
+        "false",
+        "Whether a million is added to half of the values, so that a write can be shorter than the one before. Otherwise values count up from 1.",
+    ),
 ];
 
 impl Distribution {

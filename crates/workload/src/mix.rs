@@ -83,6 +83,14 @@ pub(crate) fn value_size_from_plan(section: &Table<'_>, fields: &[Field]) -> Opt
     }
 }
 
+/// The unique value that the operation with this index writes.
+pub(crate) fn written_value(index: u64, varies_length: bool) -> u64 {
+    // Small enough for a 24-bit column or a 32-bit float.
+    const OFFSET: u64 = 1_000_000;
+    let is_long = varies_length && (index >= OFFSET || mix(OFFSET, index).is_multiple_of(2));
+    index + 1 + if is_long { OFFSET } else { 0 }
+}
+
 /// A number in `[0, 1)` from a random word.
 pub(crate) fn unit(word: u64) -> f64 {
     (word >> 11) as f64 / (1u64 << 53) as f64

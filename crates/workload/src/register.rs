@@ -22,7 +22,10 @@ pub static REGISTER: Workload = Workload {
     reveals: "stale reads, lost writes, values that were never written, split brain",
     functions: &[Function::Read, Function::Write],
     options: keys::OPTIONS,
-    build: |section, seed| Some(Box::new(Register::new(seed, &Options::from_plan(section)?))),
+    build: |section, seed| {
+        let varies_length = section.get_or_declared(keys::OPTIONS, "vary_length");
+        Some(Box::new(Register { varies_length, ..Register::new(seed, &Options::from_plan(section)?) }))
+    },
 };
 
 /// The workload's settings.
@@ -64,6 +67,7 @@ pub struct Register {
     keys: Keys,
     mix: Mix,
     value_size: u32,
+    varies_length: bool,
     touched: WrittenKeys,
 }
 
@@ -73,7 +77,7 @@ impl Register {
         let keys = Keys::new(seed, options.keys, options.distribution);
         let mix = Mix::new(seed, options.reads, 1.0 - options.reads, 0.0);
         let touched = WrittenKeys::new(keys.count());
-        Register { keys, mix, value_size: options.value_size.max(8), touched }
+        Register { keys, mix, value_size: options.value_size.max(8), varies_length: false, touched }
     }
 }
 
@@ -84,7 +88,7 @@ impl Generator for Register {
             Function::Read => Request::read(key),
             _ => {
                 self.touched.insert(key);
-                Request { size: self.value_size, ..Request::write(key, index + 1) }
+                Request { size: self.value_size, ..Request::write(key, mix::written_value(index, self.varies_length)) }
             }
         }
     }

@@ -402,6 +402,8 @@ fn mistakes_in_sessions_are_named() {
         ("check = [{ status = 200 }, { status = 201 }]", "no status passes"),
         ("multipart.a = { type = 'a/b' }", "needs either `file` or `text`"),
         ("step = [{ request = 'GET /' }]", "has a `request` and steps"),
+        ("share_pacing = 'all'", "no pacing to share"),
+        ("next_row = 'people'", "there is no data `people`"),
     ] {
         let wrong = read(&format!("[[workload.scenario]]\nstep = [{{ request = 'GET /', {step} }}]")).err();
         assert!(wrong.as_ref().is_some_and(|wrong| wrong.contains(message)), "{step}: {wrong:?}");
@@ -494,6 +496,35 @@ fn a_step_with_pacing_waits_for_the_rest_of_its_interval() {
 }
 
 #[test]
+fn a_shared_pacing_grows_with_the_users_that_run() {
+    for (group, pause) in [("load", 3), ("all", 7)] {
+        let step =
+            format!("{{ repeat = 2, step = [{{ request = 'GET /', pacing = '1s', share_pacing = '{group}' }}] }}");
+        let mut users = read(&format!("[[workload.scenario]]\nstep = [{step}]")).unwrap();
+        users.sessions_mut().unwrap().set_running(0, 3, 7);
+        assert_eq!(users.prepare(0, 0, Time::ZERO), None);
+        let invoked = users.invocation(0, 0);
+        users.complete(0, &invoked, &mut answer("null"), Time::ZERO);
+        assert_eq!(users.rest(0).pause.as_secs(), pause);
+    }
+}
+
+#[test]
+fn a_loop_can_take_a_row_for_each_pass_and_see_its_last_result() {
+    let plan = r#"
+        data.customers = { file = "customers.csv", order = "in-turn" }
+        [[workload.scenario]]
+        on_error = "continue"
+        step = [{ repeat = 3, next_row = "customers", request = "GET /{customers.email}/{last.ok}" }]"#;
+    let respond =
+        |sent: &str| if sent.contains("ben") { Completion::fail(ErrorKind::Other).into() } else { answer("null") };
+    let sent = walk(plan, 2, respond).replace("GET | /", "").replace("%40x.org", "").replace('\n', " ");
+    assert_eq!(sent, "ann/true ben/true ann/false ben/true ann/false ben/true");
+    let wrong = read(&plan.replace(r#", order = "in-turn""#, "")).err().unwrap();
+    assert!(wrong.contains("has one row for each iteration"), "{wrong}");
+}
+
+#[test]
 fn a_pause_with_a_deviation_is_normally_distributed() {
     let plan = "[[workload.scenario]]\nstep = [{ think = '10s', deviation = '1s' }, { request = 'GET /' }]";
     let mut users = read(plan).unwrap();
@@ -515,5 +546,17 @@ fn pacing_leaves_a_pause_for_what_the_iteration_did_not_use() {
         let invoked = users.invocation(index, 0);
         users.complete(0, &invoked, &mut Completion::fail(ErrorKind::Other).into(), Time(done * 1_000_000_000));
         assert_eq!(users.rest(0).pause.as_secs(), pause);
+    }
+}
+
+#[test]
+fn a_failed_check_ends_the_iteration_only_if_the_plan_says_so() {
+    for (setting, goes_on) in [("", true), ("on_failed_check = 'end'", false)] {
+        let steps = "step = [{ request = 'GET /a', check.text = 'a' }, { request = 'GET /b' }]";
+        let mut users = read(&format!("[[workload.scenario]]\nname = 'a'\n{setting}\n{steps}")).unwrap();
+        let (first, mut failed) = (users.invocation(0, 0), answer("{}"));
+        failed.completion.error = ErrorKind::Unexpected;
+        users.heard(0, &first, &failed);
+        assert_eq!(users.rest(0).then.is_some(), goes_on);
     }
 }

@@ -7,6 +7,7 @@
 //! | `parts` | the body instead, if it has files: texts, and lists of one text in Base64 |
 //! | `absolute` | the path is a URL that must name a node or a further host |
 //! | `new_session`, `session` | the cookies of earlier operations are dropped; the number of a cookie jar that stays |
+//! | `keep_method` | `true`: a redirect never changes the method |
 //! | `cookies` | `false`: the cookies of the response are not stored |
 //! | `status`, `refused` | the statuses that are expected (200 to 399 or gRPC's 0 if nothing is said), and those that say that it certainly did not happen |
 //! | `text`, `not_text`, `regex`, `not_regex`, `in`, `json`, `includes`, `json_regex`, `within_ns` | a check of the response; `checks` lists further ones |
@@ -158,6 +159,7 @@ impl StepExchange {
         if !is_redirect || !step.get("redirects").map_or_else(by_default, |flag| flag.text() == Some("true")) {
             return None;
         }
+        self.request.keeps_method = step.get("keep_method").and_then(Datum::text) == Some("true");
         let location = self.headers("location").next();
         let next = location.and_then(|location| self.request.follow(status, location, &self.servers));
         if next.is_none() {

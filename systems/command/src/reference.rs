@@ -94,7 +94,7 @@ pub(crate) const COMMAND: Section = Section {
         ),
         field(
             "env",
-            "a table of texts",
+            "a table of values",
             "none",
             "environment variables of these commands, with the same placeholders: `{ MODE = \"fast\", TOKEN = \"{env.TOKEN}\" }`. \
              In virtual time they are added to a [clean environment](../guides/virtual-time.md#the-world)",
@@ -178,7 +178,7 @@ pub(crate) const ROLE: Section = Section {
         field("replica", "text or table", "inherited", "replaces that of `[system]`"),
         field("vars", "a table of values", "none", "adds to those of `[system]`"),
         field("files", "a table of texts", "none", "adds to those of `[system]`"),
-        field("env", "a table of texts", "none", "adds to those of `[system]`"),
+        field("env", "a table of values", "none", "adds to those of `[system]`"),
         field("actions", "a table of texts or tables", "none", "adds to those of `[system]`"),
     ],
 };

@@ -9,6 +9,7 @@ use self::shape::Shape;
 use crate::isolation::violations;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
+use crate::selection::ServiceEndpoint;
 use crate::source::ComposeSource;
 
 mod shape;
@@ -111,7 +112,22 @@ fn client(project: &ComposeProject, shape: &Shape) -> String {
     let registers = if template.contains("[workload]") { "" } else { REGISTERS };
     let is_alone = shape.endpoints.len() == 1;
     let lines = template.lines().filter(|line| !(is_alone && line.starts_with("leader = \"docker")));
-    lines.map(|line| line.replace("LOGIN ", &login) + "\n").collect::<String>() + registers
+    let path = shape.endpoints.first().and_then(|endpoint| healthcheck_path(project, endpoint));
+    let request = json!(format!("GET {}", path.unwrap_or("/"))).to_string();
+    lines.map(|line| line.replace("REQUEST", &request).replace("LOGIN ", &login) + "\n").collect::<String>() + registers
+}
+
+/// The path that a service's healthcheck requests from the endpoint's port. Its query may have a secret.
+fn healthcheck_path<'a>(project: &'a ComposeProject, endpoint: &ServiceEndpoint) -> Option<&'a str> {
+    let test = &project.services[&endpoint.service].spec["healthcheck"]["test"];
+    let texts = test.as_array().into_iter().flatten().chain([test]).filter_map(|part| part.as_str());
+    texts.flat_map(|text| text.split(|c: char| c.is_whitespace() || "'\"`|&;>?".contains(c))).find_map(|word| {
+        let url = word.trim_start_matches("http://");
+        let (authority, path) = url.split_at(url.find('/')?);
+        let (host, port) = authority.split_once(':').unwrap_or((authority, "80"));
+        let is_own = ["localhost", "127.0.0.1", "0.0.0.0", &endpoint.service].contains(&host);
+        (is_own && port.parse() == Ok(endpoint.port) && !path.contains(['$', '{', '\\'])).then_some(path)
+    })
 }
 
 /// A cluster is killed, paused and partitioned. Each dependency of an application is killed, and the

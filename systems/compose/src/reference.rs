@@ -41,7 +41,7 @@ pub(crate) const COMPOSE: Section = Section {
         field("profiles", "list of texts", "none", "the Compose profiles to enable"),
         field(
             "env",
-            "a table of texts",
+            "a table of values",
             "none",
             "variables for `${NAME}` in the files, on top of the environment and `.env`",
         ),

@@ -144,3 +144,18 @@ services:
     "#]],
     );
 }
+
+#[test]
+fn a_draft_requests_the_page_of_the_healthcheck() {
+    for (test, path) in [
+        ("[CMD, curl, -f, 'http://localhost:8000/healthz?token=1']", "/healthz"),
+        ("'wget -O /dev/null 127.0.0.1:8000/api/up||exit 1'", "/api/up"),
+        (r#"[CMD, python, -c, "urlopen('http://app:8000/ping')"]"#, "/ping"),
+        ("'curl http://localhost:9090/admin'", "/"),
+    ] {
+        let app = format!("app: {{ image: shop, expose: ['8000'], healthcheck: {{ test: {test} }} }}");
+        let config = format!("services: {{ {app}, db: {{ image: redis }} }}");
+        let plan = crate::draft::draft_from_config(&config).unwrap();
+        assert!(plan.contains(&format!(r#"step = [{{ request = "GET {path}" }}]"#)), "{test}: {plan}");
+    }
+}

@@ -50,7 +50,7 @@ const ETCD: Section = Section {
         SERIALIZABLE_READS,
         API,
         field("arguments", "list of texts", "none", "further arguments of every node"),
-        field("env", "a table of texts", "none", "environment variables of every node"),
+        field("env", "a table of values", "none", "environment variables of every node"),
         field("bin", "a program", "`\"etcd\"`", "the server; a path, or a name on PATH"),
     ],
 };

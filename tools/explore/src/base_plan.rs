@@ -77,6 +77,8 @@ pub(crate) struct BasePlan {
     pub cheap_processes: Option<usize>,
     pub keys: Option<u64>,
     pub value_size: Option<u64>,
+    /// Whether the workload has `vary_length`, and the plan leaves it open.
+    pub can_vary_length: bool,
 }
 
 impl BasePlan {
@@ -147,6 +149,8 @@ impl BasePlan {
                 .filter(|_| matches!(plan.profile, Profile::Open(_)) && !has_client_programs),
             keys: workload.get("keys").filter(|keys| has_free_keys && *keys > 1),
             value_size: workload.get("value_size").map(|Size(bytes)| bytes),
+            can_vary_length: matches!(workload.get::<String>("kind").as_deref(), Some("register" | "cas-register"))
+                && !plan.settings.has("workload.vary_length"),
         };
         base.check_ranges()?;
         Ok(base)

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use plan::FromValue;
 use serde::{Deserialize, Serialize};
+use virtual_backend::events::path_in_context;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Case {
@@ -84,17 +85,6 @@ impl Case {
     pub(crate) fn fault_classes(&self) -> BTreeSet<String> {
         self.effective_faults().map(DrawnFault::class).collect()
     }
-
-    /// Whether this case has a fault of every class in `other`. A triggered fault also matches a
-    /// timed fault of the same kind, and a hold matches one at some of its functions.
-    pub(crate) fn has_faults_like(&self, other: &Case) -> bool {
-        other.effective_faults().all(|wanted| {
-            self.effective_faults().any(|fault| {
-                [fault.class(), fault.kind.clone()].contains(&wanted.class())
-                    || wanted.functions.iter().any(|function| fault.functions.contains(function))
-            })
-        })
-    }
 }
 
 impl DrawnFault {
@@ -133,6 +123,15 @@ impl DrawnFault {
 }
 
 impl Failpoint {
+    /// Whether `next` is before the call that follows this one, so that a crash at either leaves the same files.
+    pub(crate) fn directly_precedes(&self, next: &Failpoint) -> bool {
+        let previous = next.following.as_deref().and_then(|calls| calls.rsplit(", ").next()?.split_once(' '));
+        let is_this_call = |(event, path): (&str, &str)| {
+            event.replace("append", "write") == self.event && path == path_in_context(&self.matching)
+        };
+        !self.before && next.before && previous.is_some_and(is_this_call)
+    }
+
     fn timing(&self) -> &'static str {
         if self.before { "before" } else { "after" }
     }

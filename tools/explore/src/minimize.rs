@@ -48,17 +48,32 @@ pub(crate) fn group(
         for number in 1..=MAX_GROUPS_PER_SYMPTOM {
             let Some(&first) = ungrouped.first() else { break };
             let is_last = number == MAX_GROUPS_PER_SYMPTOM || report::signature::is_specific(symptom);
-            let has_others = !is_last && ungrouped.iter().any(|trial| !trial.case.has_faults_like(&first.case));
+            let has_others = !is_last && ungrouped.iter().any(|trial| !trial.has_faults_like(first));
             let deadline = split_deadline(deadline, 1 + usize::from(has_others));
             let (smallest, repeats) = shrink(first, symptom, runner, deadline, &mut |case| on_progress(symptom, case))?;
-            let belongs = |it: &&Trial| is_last || it.number == first.number || it.case.has_faults_like(&smallest.case);
+            let belongs = |it: &&Trial| is_last || it.number == first.number || it.has_faults_like(&smallest);
             let members: Vec<&Trial>;
             (members, ungrouped) = ungrouped.into_iter().partition(belongs);
             let trials = members.iter().map(|trial| trial.number).collect();
-            groups.push(FailureGroup { symptom: symptom.to_string(), trials, smallest, repeats });
+            add_group(&mut groups, FailureGroup { symptom: symptom.to_string(), trials, smallest, repeats });
         }
     }
     Ok(groups)
+}
+
+/// Merges groups of one symptom unless minimising has told them apart: the faults of a case that was
+/// not minimised say nothing about its cause.
+fn add_group(groups: &mut Vec<FailureGroup>, mut new: FailureGroup) {
+    let is_minimized = |group: &FailureGroup| group.repeats == Some(true);
+    let is_same = |old: &FailureGroup| {
+        let is_reduced_by_new = is_minimized(&new) && old.smallest.has_faults_like(&new.smallest);
+        old.symptom == new.symptom && (is_reduced_by_new || !is_minimized(old) && !is_minimized(&new))
+    };
+    let Some(old) = groups.iter_mut().find(|old| is_same(old)) else { return groups.push(new) };
+    if is_minimized(&new) {
+        std::mem::swap(old, &mut new);
+    }
+    old.trials.extend(new.trials);
 }
 
 /// The end of the first of `parts` equal parts of the time until a deadline.
@@ -226,4 +241,41 @@ fn without_settings(case: &Case) -> Vec<Case> {
         case
     };
     Some(&keys[..]).filter(|keys| keys.len() > 1).into_iter().chain(keys.chunks(1)).map(without).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The sizes of the groups of runs that each have one kill, like `after unlink log: EARLIER CALLS`.
+    fn group_sizes(kills: &[&str], repeats: Option<bool>) -> Vec<usize> {
+        let mut groups = Vec::new();
+        for (call, following) in kills.iter().filter_map(|kill| kill.split_once(": ")) {
+            let words = Vec::from_iter(call.split(' '));
+            let point = json!({ "before": words[0] == "before", "event": words[1], "matching": format!("^{}$", words[2]), "following": following });
+            let kill = json!({ "at_ms": 0, "lasts_ms": 1, "kind": "kill", "options": {}, "trigger": [point, 1], "began_ms": 0 });
+            let trial = json!({
+                "number": 1, "case": { "seed": 1, "settings": {}, "faults": [kill] }, "outcome": { "failed": ["loss"] },
+                "seconds": 1, "points": [], "assertions": [], "hits": [point],
+            });
+            let smallest = serde_json::from_value(trial).unwrap();
+            add_group(&mut groups, FailureGroup { symptom: "loss".into(), trials: vec![1], smallest, repeats });
+        }
+        groups.iter().map(|group| group.trials.len()).collect()
+    }
+
+    const KILLS: [&str; 3] =
+        ["after unlink log: fsync new", "before rename snapshot: fsync new, unlink log", "after truncate data: start"];
+
+    #[test]
+    fn kills_between_the_same_two_calls_are_one_bug() {
+        assert_eq!(group_sizes(&KILLS, Some(true)), [2, 1]);
+    }
+
+    #[test]
+    fn failures_that_were_not_minimised_are_one_entry() {
+        assert_eq!(group_sizes(&KILLS, None), [3]);
+    }
 }

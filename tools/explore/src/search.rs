@@ -45,7 +45,7 @@ pub struct Exploration<'a> {
     pub runs: PathBuf,
     /// The folder of an earlier search, to continue it.
     pub resume: Option<PathBuf>,
-    /// No run starts after this time.
+    /// No run starts that would probably end after this time.
     pub time: Duration,
     /// The maximum number of runs.
     pub max_runs: u64,
@@ -183,7 +183,7 @@ impl<'a> Exploration<'a> {
         let lock = || base::thread::lock(&state);
         // Returns whether the run has failed, or `None` if the search is over.
         let run_trial = move |job: &SeedJob<'_>| -> Result<Option<bool>, RunError> {
-            if runner.stop.is_set() || (job.seed > first && Instant::now() >= deadline) {
+            if runner.stop.is_set() || (job.seed > first && Instant::now() + lock().mean_run_time() >= deadline) {
                 return Ok(None);
             }
             let case = lock().draw(plan, job.seed, first_seed.wrapping_add(job.seed))?;
@@ -283,6 +283,13 @@ impl SearchState {
                 Err(_) => {}
             }
         }
+    }
+
+    /// Of the runs after the first, which has no faults.
+    fn mean_run_time(&self) -> Duration {
+        let later = self.trials.get(1..).unwrap_or_default();
+        let seconds = later.iter().map(|trial| trial.seconds).sum::<f64>() / later.len() as f64;
+        Duration::try_from_secs_f64(seconds).unwrap_or_default()
     }
 
     fn summary(&self, plan: &BasePlan, folder: &Path) -> ExploreSummary {

@@ -84,6 +84,10 @@ impl<'a> Swarm<'a> {
         if plan.value_size.is_some_and(|size| size < 1024) && self.rng.chance(0.5) {
             self.draw_setting(&mut settings, "workload.value_size", &["1KiB".into(), "16KiB".into()]);
         }
+        // Padding gives all values one length.
+        if plan.can_vary_length && !settings.contains_key("workload.value_size") {
+            self.draw_setting(&mut settings, "workload.vary_length", &["true".into()]);
+        }
         settings.extend(self.coverage.next_rate(plan).map(|rate| (plan.rate_setting.to_string(), rate)));
         settings.extend(plan.ranges.iter().filter_map(|(key, range)| Some((key.clone(), self.value_in(range)?))));
         settings

@@ -17,7 +17,7 @@ use virtual_backend::activity::{Activity, ReachedFunctions};
 use virtual_backend::events::{self, CrashPoint};
 
 use crate::base_plan::BasePlan;
-use crate::case::{Case, Failpoint};
+use crate::case::{Case, DrawnFault, Failpoint};
 use crate::crash_points::failpoint;
 use crate::spark::SparkExecutors;
 
@@ -99,6 +99,27 @@ impl Trial {
     pub(crate) fn failpoints_hit(&self) -> Vec<Failpoint> {
         let triggers = self.case.effective_faults().filter_map(|fault| Some(fault.trigger.clone()?.0));
         self.hits.clone().unwrap_or_else(|| triggers.collect())
+    }
+
+    /// Whether it has a fault of every class in `other`. A triggered fault also matches a timed fault
+    /// of its kind and one between the same two calls, and a hold matches one at some of its functions.
+    pub(crate) fn has_faults_like(&self, other: &Trial) -> bool {
+        let is_like = |fault: &DrawnFault, wanted: &DrawnFault| {
+            let is_same_gap = |own: &Failpoint| {
+                other.hits_of(wanted).any(|theirs| own.directly_precedes(theirs) || theirs.directly_precedes(own))
+            };
+            [fault.class(), fault.kind.clone()].contains(&wanted.class())
+                || wanted.functions.iter().any(|function| fault.functions.contains(function))
+                || (fault.kind == wanted.kind && self.hits_of(fault).any(is_same_gap))
+        };
+        other.case.effective_faults().all(|wanted| self.case.effective_faults().any(|fault| is_like(fault, wanted)))
+    }
+
+    /// Where a triggered fault began, with the calls before. A minimised fault no longer names those.
+    fn hits_of(&self, fault: &DrawnFault) -> impl Iterator<Item = &Failpoint> {
+        let without_context = |point: &Failpoint| Failpoint { following: None, ..point.clone() };
+        let trigger = fault.trigger.as_ref().map(|(point, _)| without_context(point));
+        self.hits.iter().flatten().filter(move |hit| Some(without_context(hit)) == trigger)
     }
 
     /// The number of crash points and assertions reached.

@@ -61,7 +61,8 @@ impl Credentials {
         let mut names = std::iter::once(stem.clone()).chain((2..).map(|number| format!("{stem}_{number}")));
         let variable = names.find(|name| !self.has(name)).expect("names never run out");
         let placeholder = format!("{{env.{variable}}}");
-        if is_distinctive(value) {
+        // A manual may give a field its own name as the value.
+        if is_distinctive(value) && !name.contains(value) {
             self.secrets.add(value, &placeholder);
         }
         self.variables.push(EnvVariable { name: variable, field: name.into(), line, value: value.into() });

@@ -51,6 +51,13 @@ pub(crate) fn read(text: &str) -> Result<Draft, ImportError> {
         ImportError::new(1, "this is no HAR file, JMeter test plan or curl command", help)
     };
     if !text.split_whitespace().any(is_curl) {
+        if let Some(index) = text.lines().position(|line| line.contains("$(curl ")) {
+            return Err(ImportError::new(
+                index + 1,
+                "a command inside `$(...)` is not imported",
+                "put it on a line of its own",
+            ));
+        }
         return Err(unknown_format());
     }
     let mut script = CurlScript::default();
@@ -131,6 +138,10 @@ impl CurlScript {
         }
         self.jars.extend(curl.jar.clone());
         let request = curl.request(&mut self.draft);
+        let is_read = matches!(&*request.method, "GET" | "HEAD") && matches!(request.body, Body::None);
+        if curl.has("location") && curl.method.is_some() && !is_read && !curl.body.is_upload {
+            settings.set("keep_method", true);
+        }
         for word in &curl.urls {
             let urls =
                 if curl.has("globoff") { vec![word.text.clone()] } else { url::expand(word, &mut self.draft.notes) };
@@ -305,14 +316,13 @@ impl CurlCommand {
             _ => "POST",
         };
         request.method = self.method.as_deref().unwrap_or(usual_method).to_ascii_uppercase();
-        let is_read = matches!(&*request.method, "GET" | "HEAD") && matches!(request.body, Body::None);
         let user = self.user.as_ref().filter(|_| request.header("authorization").is_none());
         let lone_user = user.filter(|user| !user.contains(':'));
         let is_plain = self.urls.iter().any(|url| !url.text.starts_with("https://"));
         let differences = [
             (self.method.as_ref().is_some_and(|it| *it != request.method), "the method is sent in capitals"),
             (
-                self.has("location") && !is_read && self.method.is_some(),
+                self.has("location") && self.body.is_upload && self.method.is_some(),
                 "after status 301, 302 or 303, curl keeps the method of `--request`; the plan does as a browser",
             ),
             (request.header("transfer-encoding").is_some(), "the body is sent with its length, not in chunks"),

@@ -143,7 +143,14 @@ struct PlanWriter<'a> {
 }
 
 /// How often each name was given. Steps of one scenario need different names.
-type NameCounts = BTreeMap<String, usize>;
+pub(crate) type NameCounts = BTreeMap<String, usize>;
+
+pub(crate) fn unique_name(name: &str, names: &mut NameCounts) -> String {
+    // Names are often the request, whose query may have credentials.
+    let name = printable(name).split(['?', ';']).next().unwrap_or_default().trim().to_string();
+    let count = names.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
+    if *count > 1 && !name.is_empty() { format!("{name} ({count})") } else { name }
+}
 
 impl PlanWriter<'_> {
     fn section(&mut self, path: &str, settings: &Settings) {
@@ -167,13 +174,7 @@ impl PlanWriter<'_> {
             Some(Value::Text(request)) => request.as_str(),
             _ => "",
         };
-        // Names are often the request, whose query may have credentials.
-        let name = printable(if step.name.trim().is_empty() { default_name } else { &step.name });
-        let mut name = name.split(['?', ';']).next().unwrap_or_default().trim().to_string();
-        let count = names.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
-        if *count > 1 && !name.is_empty() {
-            name = format!("{name} ({count})");
-        }
+        let name = unique_name(if step.name.trim().is_empty() { default_name } else { &step.name }, names);
         if name != default_name {
             Settings::of("name", name).write(&mut self.out, self.edit);
         }

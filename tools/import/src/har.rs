@@ -42,7 +42,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
     let from_server = entries.iter().filter(|entry| entry.responder == Responder::Server);
     let fetched = BTreeSet::from_iter(from_server.map(|entry| (entry.request.method.clone(), entry.url.clone())));
     let set_values = BTreeSet::from_iter(entries.iter().flat_map(Entry::set_cookies).map(|it| it.1.to_string()));
-    let (mut known_cookies, mut kept) = (BTreeSet::new(), Vec::new());
+    let (mut known_cookies, mut seen_urls, mut kept) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for mut entry in entries {
         // What a service worker passes on is mostly recorded a second time, as its own request.
         if let Responder::ServiceWorker { has_fetched } = entry.responder {
@@ -64,6 +64,10 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
             }
             entry.sent_cookies.retain(|(name, _)| !known_cookies.contains(name));
             known_cookies.extend(entry.set_cookies().map(|(name, _)| name.to_string()));
+            // A recording has the cached body of a 304. The plan must take values where the body is sent.
+            if !seen_urls.insert(entry.url.clone()) && entry.status == 304 {
+                entry.content.clear();
+            }
             kept.push(entry);
         }
     }
@@ -72,16 +76,30 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
         let help = "record while the network panel is open; `--origin` and `--assets` choose what is imported";
         return Err(ImportError::new(1, "the recording has no request to import", help));
     }
+    let steps = steps(&chains, &mut draft);
+    draft.set_single_user(steps);
+    draft.phases.set("load", Value::duration((2 * pauses_ms(&chains).sum::<u64>()).max(1).next_multiple_of(60_000)));
+    Ok(draft)
+}
+
+fn steps(chains: &[Chain], draft: &mut Draft) -> Vec<Step> {
+    // A browser caches a preflight, so it also speaks for later requests.
+    let authorized = BTreeSet::from_iter(chains.iter().flatten().filter(|it| it.needs_authorization).map(|it| &it.url));
     let (mut correlator, mut leftover) = (Correlator::default(), LeftoverTokens::default());
     let mut steps = Vec::new();
     for (at, chain) in chains.iter().enumerate() {
-        let mut request = request(&chain[0], &chains[..at], &mut draft);
+        let mut request = request(&chain[0], &chains[..at], draft);
         correlator.replace_in(&mut request);
-        if chain[0].status == 304 {
+        restore_credentials(&mut request, &chain[0], &authorized, draft);
+        if chain[0].status == 304 || request.method == "GET" && request.header("if-none-match").is_some() {
             let message = "a request asks whether a cached copy has changed; without its `If-` headers it fetches all";
             draft.notes.info(request.line, message);
         }
-        add_own_cookies(&mut request, &chain[0], &mut correlator, &mut draft);
+        add_own_cookies(&mut request, &chain[0], &mut correlator, draft);
+        for kind in correlator.guessed_ids.drain(..) {
+            let message = format!("an id of `{kind}` is taken from another kind of object that had the same number");
+            draft.notes.approximate(request.line, message);
+        }
         if !chain[0].is_asset() {
             leftover.check(&request, &mut draft.notes);
         }
@@ -89,16 +107,57 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
         chain.iter().for_each(|entry| leftover.add_response(entry));
         steps.push(Step::from_request(request));
     }
-    for (at, step) in steps.iter_mut().enumerate() {
-        step.settings = after_request(&chains, at, correlator.takes(at), &mut draft.notes);
+    for (at, (step, pause_ms)) in steps.iter_mut().zip(pauses_ms(chains)).enumerate() {
+        let takes = correlator.takes(at);
+        if let Some(request) = step.request.as_mut().filter(|_| chains[at][0].status == 304 && needs_body(&takes)) {
+            request.headers.retain(|(name, _)| !name.to_ascii_lowercase().starts_with("if-"));
+            let message = "a later step needs a value of a cached answer, so the plan fetches that in full";
+            draft.notes.approximate(request.line, message);
+        }
+        step.settings = after_request(chains, at, takes, &mut draft.notes);
+        if pause_ms > 0 {
+            step.settings.set("think", Value::duration(pause_ms));
+        }
     }
-    draft.set_single_user(steps);
-    Ok(draft)
+    steps
+}
+
+/// After each step, the time in which no request was under way, in whole seconds.
+fn pauses_ms(chains: &[Chain]) -> impl Iterator<Item = u64> {
+    (0..chains.len()).scan(i64::MIN, |idle_from_ms, at| {
+        *idle_from_ms = chains[at].iter().map(|entry| entry.ended_ms).fold(*idle_from_ms, i64::max);
+        let pause_ms = chains.get(at + 1).map_or(0, |next| next[0].started_ms.saturating_sub(*idle_from_ms));
+        Some(((pause_ms.max(0) as u64 + 500) / 1000).min(MAX_THINK_S) * 1000)
+    })
+}
+
+fn needs_body(takes: &Settings) -> bool {
+    takes.0.iter().any(|(_, extractor)| match extractor {
+        Value::Text(text) => !text.starts_with("header ") && !text.starts_with("cookie "),
+        Value::Table(table) => table.get("header").or(table.get("in")).is_none(),
+        _ => false,
+    })
+}
+
+/// Lists what an export without sensitive data has left out. `authorized`: the URLs that got `Authorization`.
+fn restore_credentials(request: &mut HttpRequest, entry: &Entry, authorized: &BTreeSet<&String>, draft: &mut Draft) {
+    if request.header("authorization").is_some() || request.method == "OPTIONS" {
+        return;
+    }
+    if authorized.contains(&entry.url) {
+        let message = "the export has left out `Authorization`, which the variable AUTHORIZATION must hold";
+        draft.notes.approximate(request.line, message);
+        request.default_header("Authorization", &draft.credentials.external("AUTHORIZATION", request.line));
+    } else if entry.lacks_header && entry.request.header("cookie").is_none() {
+        let message =
+            "the export has left out `Cookie` or `Authorization`; the plan sends only the cookies that it gets";
+        draft.notes.approximate(request.line, message);
+    }
 }
 
 /// The origins to import: those given by the user, else the first page's, else the most frequent.
 fn origins(entries: &[Entry], options: &ImportOptions) -> Result<Vec<String>, ImportError> {
-    let requests = entries.iter().filter(|entry| !entry.request.origin.is_empty());
+    let requests = entries.iter().filter(|entry| !entry.request.origin.is_empty() && entry.request.method != "CONNECT");
     let recorded = by_frequency(requests.clone().map(|entry| entry.request.origin.clone()));
     let find = |wanted: &String| {
         let origin = split_url(wanted).map(|(origin, ..)| origin);
@@ -114,23 +173,31 @@ fn origins(entries: &[Entry], options: &ImportOptions) -> Result<Vec<String>, Im
     if !options.origins.is_empty() {
         return options.origins.iter().map(find).collect();
     }
+    // A frame is often a tracker or an advertisement.
+    let frames = requests.clone().filter(|it| matches!(it.request.header("sec-fetch-dest"), Some("iframe" | "frame")));
+    let foreign = BTreeSet::from_iter(
+        frames.filter(|it| it.request.header("sec-fetch-site") == Some("cross-site")).map(|it| &it.request.origin),
+    );
+    let requests = requests.filter(|entry| !foreign.contains(&entry.request.origin));
     let is_page =
         |entry: &&Entry| entry.is_html() && entry.status == 200 && matches!(&*entry.resource_type, "" | "document");
     let first_page = requests.clone().find(is_page).map(|entry| entry.request.origin.clone());
     let others = by_frequency(requests.filter(|entry| !entry.is_asset()).map(|entry| entry.request.origin.clone()));
-    Ok(first_page.into_iter().chain(others).chain(recorded).take(1).collect())
+    Ok(first_page.into_iter().chain(others).chain(recorded).filter(|it| !foreign.contains(it)).take(1).collect())
 }
 
 /// Whether the entry is imported. If not, adds a note with the reason.
 fn is_imported(entry: &Entry, origins: &[String], options: &ImportOptions, draft: &mut Draft) -> bool {
     let (line, origin) = (entry.request.line, &entry.request.origin);
-    if entry.status == 101 || entry.url.starts_with("ws") {
+    if entry.request.method == "CONNECT" {
+        draft.notes.info(line, "left out: the tunnels of the recording proxy");
+    } else if entry.status == 101 || entry.url.starts_with("ws") {
         draft.notes.not_translated(line, "a WebSocket connection");
     } else if origin.is_empty() {
         draft.notes.info(line, "left out: URLs that are not HTTP, such as `data:`");
     } else if !origins.contains(origin) {
         let message = format!("requests to {origin}; `--origin` names the origins to import");
-        match is_of_application(entry, &origins[0]) {
+        match origins.first().is_some_and(|main| is_of_application(entry, main)) {
             true => draft.notes.not_translated(line, message),
             false => draft.notes.info(line, format!("left out: {message}")),
         }
@@ -159,8 +226,9 @@ fn is_of_application(entry: &Entry, main_origin: &str) -> bool {
         let host = origin.split([':', '/']).nth(3).unwrap_or_default();
         Vec::from_iter(host.rsplit('.').take(2)).join(".")
     };
-    let is_related =
-        site(&entry.request.origin) == site(main_origin) || entry.request.header("authorization").is_some();
+    let is_related = site(&entry.request.origin) == site(main_origin)
+        || entry.needs_authorization
+        || entry.request.header("authorization").is_some();
     let leads_back = entry.redirect().is_some_and(|url| url.starts_with(&format!("{main_origin}/")));
     let has_answer = entry.responder == Responder::Server && (200..300).contains(&entry.status);
     !entry.is_asset() && (leads_back || (is_related && has_answer))
@@ -338,10 +406,6 @@ fn after_request(chains: &[Chain], at: usize, takes: Settings, notes: &mut Notes
         settings.set("redirects", true);
     } else if let Some(title) = title_after_form(chains, at) {
         settings.set("check", Settings::of("text", literal(title)));
-    }
-    let pause_ms = chains.get(at + 1).map_or(0, |next| next[0].started_ms.saturating_sub(last.ended_ms));
-    if pause_ms >= 500 {
-        settings.set("think", Value::duration(((pause_ms as u64 + 500) / 1000).min(MAX_THINK_S) * 1000));
     }
     settings
 }

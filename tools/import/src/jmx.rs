@@ -31,7 +31,7 @@ mod timer;
 mod variables;
 
 use element::Element;
-use load::GroupLoad;
+use load::{GroupLoad, GroupOrder};
 use sampler::Sampler;
 use timer::merge_pauses;
 use variables::Variables;
@@ -101,8 +101,10 @@ struct GroupState<'a> {
     users: u64,
     /// The plan's number of its first user.
     first_user: u64,
-    has_stages: bool,
-    has_one_iteration: bool,
+    /// `None` is for ever.
+    iterations: Option<u64>,
+    /// The most iterations that its data sets have rows for: of each user, and of all.
+    row_limits: [Option<u64>; 2],
     /// The line of the endless loop that ends it.
     endless_loop: Option<usize>,
     /// How many loops and conditions are around this point. At 0, it is reached once in an iteration.
@@ -110,8 +112,8 @@ struct GroupState<'a> {
     /// Whether a thread reaches this point only once.
     is_once: bool,
     has_values: bool,
-    /// Whether an assertion checks more than the status.
-    has_checks: bool,
+    /// Whether it has samples with a result of their own that are no request.
+    has_silent_samples: bool,
     /// The variables that were used so far, each with the number of the last step that did.
     used: BTreeMap<String, usize>,
     /// The counters that each iteration resets.
@@ -131,7 +133,7 @@ struct GroupState<'a> {
 impl GroupState<'_> {
     /// Whether a thread comes to this point at most once in the whole run.
     fn is_reached_once(&self) -> bool {
-        self.is_once || (self.has_one_iteration && self.depth == 0 && self.endless_loop.is_none())
+        self.is_once || (self.iterations == Some(1) && self.depth == 0 && self.endless_loop.is_none())
     }
 }
 
@@ -144,7 +146,7 @@ struct Translator<'a> {
     draft: Draft,
     survey: Survey,
     group: GroupState<'a>,
-    /// The thread groups of the load, and their threads.
+    /// The thread groups that become scenarios, and their threads.
     group_count: usize,
     all_users: u64,
     /// The variables that have a value at this point of the walk.
@@ -159,6 +161,8 @@ struct Translator<'a> {
     vars: Settings,
     /// The assignments that the next step must make.
     results: Settings,
+    /// The data sets whose next row that step takes.
+    next_rows: Vec<String>,
     /// The line of each sampler, with its response and connect timeouts in milliseconds.
     timeouts: Vec<(usize, [Option<u64>; 2])>,
     steps: usize,
@@ -195,6 +199,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions, first_line: FirstLine<'_
         file_positions: BTreeMap::new(),
         vars: Settings::default(),
         results: Settings::default(),
+        next_rows: Vec::new(),
         timeouts: Vec::new(),
         steps: 0,
         module_depth: 0,
@@ -211,8 +216,11 @@ impl<'a> Translator<'a> {
             return Err(ImportError::new(plan.line(), format!("the plan has more than {MAX_STEPS} steps"), "split it"));
         }
         if loads.is_empty() {
-            let notes = self.draft.notes.0.iter();
-            let cause = notes.min_by_key(|note| (!note.message.contains(sampler::NO_SERVER), note.kind));
+            let mut groups = plan.children().into_iter().filter(|it| role(*it) == Role::ThreadGroup).peekable();
+            let are_disabled = groups.peek().is_some() && groups.all(|it| !it.is_enabled());
+            let notes = self.draft.notes.0.iter().filter(|_| !are_disabled);
+            let causes = [sampler::NO_SERVER, "IncludeController", "Sampler"];
+            let cause = notes.min_by_key(|note| (causes.map(|it| !note.message.contains(it)), note.kind));
             let help =
                 cause.map_or("only HTTP samplers in enabled thread groups are imported".into(), |it| it.to_string());
             return Err(ImportError::new(
@@ -247,20 +255,14 @@ impl<'a> Translator<'a> {
                 }
             }
         }
-        let groups = Vec::from_iter(groups.into_iter().map(|group| (group, self.group_load(group))));
-        let main = groups.iter().filter(|(group, _)| !matches!(group.kind(), "SetupThreadGroup" | "PostThreadGroup"));
-        let users = main.map(|(_, load)| load.users).filter(|users| *users > 0);
+        let mut groups = Vec::from_iter(groups.into_iter().map(|group| (group, self.group_load(group))));
+        groups.sort_by_key(|(_, load)| load.order);
+        let users = groups.iter().filter(|(_, load)| !load.is_setup() && load.users > 0).map(|(_, load)| load.users);
         (self.group_count, self.all_users) = (users.clone().count(), users.sum());
-        let (mut loads, mut are_independent) = (Vec::<GroupLoad>::new(), true);
+        let mut loads = Vec::<GroupLoad>::new();
         for (group, load) in groups {
             let first_user = loads.iter().map(|load| load.users).sum();
             loads.extend(self.thread_group(group, &scope, load, first_user));
-            let is_used = |name: &String| self.group.used.contains_key(name) || self.is_assigned(name);
-            let shares_name = self.survey.assigned.iter().any(|(line, name)| *line != self.group.line && is_used(name));
-            are_independent &= !shares_name && self.group.pacer.is_none();
-        }
-        if are_independent && self.draft.data.is_empty() {
-            self.join_serial_groups(&mut loads);
         }
         loads
     }
@@ -279,45 +281,45 @@ impl<'a> Translator<'a> {
         mut load: GroupLoad,
         first_user: u64,
     ) -> Option<GroupLoad> {
-        let (line, name, is_setup) = (group.line(), group.name(), group.kind() == "SetupThreadGroup");
-        if group.kind() == "PostThreadGroup" {
-            self.draft.notes.not_translated(line, format!("{}; see `fixture.teardown`", group.label()));
-            return None;
-        } else if load.users == 0 || load.iterations == Some(0) {
+        let (line, name, is_setup) = (group.line(), group.name(), load.is_setup());
+        if load.users == 0 || load.iterations == Some(0) {
             self.draft.notes.info(line, format!("left out: {} has no threads or no loops", group.label()));
             return None;
         }
-        let (users, has_stages) = (if is_setup { 1 } else { load.users }, !load.stages.is_empty());
-        self.group = GroupState { line, name, is_setup, users, first_user, has_stages, ..GroupState::default() };
-        self.group.has_one_iteration = load.iterations == Some(1);
+        let GroupLoad { users, iterations, .. } = load;
+        self.group = GroupState { line, name, is_setup, users, first_user, iterations, ..GroupState::default() };
+        let has_result = |it: &Element<'_>| it.kind() == "DebugSampler" || it.flag("TransactionController.parent");
+        self.group.has_silent_samples = group.descendants().iter().any(has_result);
         let before = (self.variables.clone(), self.unread_data.clone());
         let mut scenario = Step::group(name, Settings::default(), self.iteration(group, outer));
         (self.variables, self.unread_data) = before;
         if scenario.requests().is_empty() {
+            let pauses = scenario.steps.iter().any(|step| step.settings.get("think").is_some());
+            if pauses && (load.order == GroupOrder::SetUp || self.is_serial()) {
+                self.draft.notes.not_translated(line, format!("{} only pauses; set `start` instead", group.label()));
+            }
             return None;
         }
         load.iterations = load.iterations.filter(|_| self.group.endless_loop.is_none());
+        let [of_user, of_all] = self.group.row_limits;
+        (load.iterations, load.count) = (load.iterations.into_iter().chain(of_user).min(), of_all);
         self.set_sessions(group, &load, &mut scenario);
         if is_setup {
-            if !load.is_single_pass() {
-                self.draft.notes.approximate(line, format!("{} runs once, with one user", group.label()));
-            }
             scenario.settings.0.retain(|(key, _)| key == "cookies");
             self.draft.setup.push(scenario);
             return None;
         }
-        let difference = match &*self.setting(group, "ThreadGroup.on_sample_error") {
-            "" | "continue" => {
-                scenario.settings.set("on_error", "continue");
-                None
+        match &*self.setting(group, "ThreadGroup.on_sample_error") {
+            "" | "continue" => scenario.settings.set("on_error", "continue"),
+            action => {
+                scenario.settings.set("on_failed_check", "end");
+                // A thread without a further iteration ends either way.
+                if action != "startnextloop" && !(action == "stopthread" && load.iterations == Some(1)) {
+                    let message = format!("{}: an error ends the iteration, not the thread or the test", group.label());
+                    self.draft.notes.approximate(line, message);
+                }
             }
-            // A thread without a further iteration ends either way.
-            action if action == "startnextloop" || (action == "stopthread" && load.iterations == Some(1)) => {
-                self.group.has_checks.then_some("an error ends the iteration, but a failed check does not")
-            }
-            _ => Some("an error ends the iteration, not the thread or the test"),
-        };
-        difference.into_iter().for_each(|it| self.draft.notes.approximate(line, format!("{}: {it}", group.label())));
+        }
         if self.group.has_values && load.iterations != Some(1) {
             scenario.settings.set("keep_values", true);
         }
@@ -334,7 +336,7 @@ impl<'a> Translator<'a> {
         self.group.is_once = self.group.endless_loop.is_some();
         self.group.depth = usize::from(self.group.is_once);
         self.define_loop_index(group, "{iteration}");
-        outer.iter().filter(|element| data::is_data(**element)).for_each(|element| self.data(*element));
+        outer.iter().rev().filter(|element| data::is_data(**element)).for_each(|element| self.data(*element));
         let (assignments, children) = self.children(group, outer);
         let mut steps = merge_pauses(assignments.into_iter().chain(children.concat()).collect());
         if let Some(repeated) = steps.pop_if(|_| self.group.endless_loop.is_some()) {
@@ -417,10 +419,14 @@ impl<'a> Translator<'a> {
         (ordered, scope)
     }
 
-    /// The step that makes the pending assignments.
+    /// The step that takes the pending rows and makes the pending assignments.
     fn assignments(&mut self) -> Option<Step> {
-        let values = Some(std::mem::take(&mut self.results)).filter(|values| !values.is_empty())?;
-        Some(Step::group("", Settings::of("set", values), Vec::new()))
+        let mut control = Settings::default();
+        self.next_rows.drain(..).for_each(|name| control.append("next_row", name));
+        if !self.results.is_empty() {
+            control.set("set", std::mem::take(&mut self.results));
+        }
+        (!control.is_empty()).then(|| Step::group("", control, Vec::new()))
     }
 
     /// The assignments that begin each pass of a controller, and the steps of each child that has any.
@@ -429,7 +435,8 @@ impl<'a> Translator<'a> {
         // A data set below a sampler belongs to the sampler's controller.
         let own = parent.children().into_iter().filter(|child| child.is_enabled());
         let own = own.flat_map(|child| if role(child) == Role::Sampler { child.children() } else { vec![child] });
-        own.filter(|it| it.is_enabled() && data::is_data(*it)).for_each(|element| self.data(element));
+        // JMeter calls them from the last to the first (`GenericController.addIterationListener`).
+        own.rev().filter(|it| it.is_enabled() && data::is_data(*it)).for_each(|element| self.data(element));
         let assignments = self.assignments();
         let is_choice = matches!(parent.kind(), "RandomController" | "InterleaveControl" | "SwitchController");
         self.group.depth += usize::from(is_choice);
@@ -499,10 +506,13 @@ impl<'a> Translator<'a> {
     fn module(&mut self, element: Element<'a>, outer: &[Element<'a>]) -> Vec<Step> {
         // The path begins with the tree's root and the test plan.
         let path = element.items(&["ModuleController.node_path"]);
-        let child = |parent: Element<'a>, name: &Element<'a>| {
-            parent.children().into_iter().find(|it| it.name() == name.value())
+        let children = |parents: Vec<Element<'a>>, name: &Element<'a>| {
+            let all = parents.into_iter().flat_map(Element::children);
+            all.filter(|it| it.name() == name.value() && it.kind() != "ModuleController").collect()
         };
-        let target = path.iter().skip(2).try_fold(self.test_plan, child).filter(|it| role(*it) == Role::Controller);
+        // Of several with that path, JMeter takes the last.
+        let target = path.iter().skip(2).fold(vec![self.test_plan], children).pop();
+        let target = target.filter(|it| role(*it) == Role::Controller);
         let Some(target) = target.filter(|_| self.module_depth < MAX_MODULE_DEPTH) else {
             self.draft.notes.not_translated(
                 element.line(),

@@ -51,7 +51,8 @@ pub struct ImportedPlan {
     pub variables: Vec<(String, String)>,
 }
 
-/// Returns the first line of a data file that the input names, if it can be read.
+/// Returns the first line of a data file that the input names, if it can be read. It may return the whole
+/// file instead, with a line break at the end; then its rows are counted and looked at.
 pub type FirstLine<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Translates the `text` of the file called `file_name`.

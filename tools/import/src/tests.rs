@@ -327,3 +327,111 @@ fn bad_input_gets_its_line_and_a_hint() {
     "#]]
     .assert_eq(&inputs.map(|text| plan("t", text) + "\n").concat());
 }
+
+#[test]
+fn a_recording_keeps_the_order_and_the_pauses_that_the_server_saw() {
+    let at = |second: u32, ms: u32, sent: &str| json!({"startedDateTime": format!("2026-01-01T00:00:0{second}Z"), "time": ms, "sent": sent});
+    let preflight = "Access-Control-Request-Method: DELETE\nAccess-Control-Request-Headers: authorization";
+    let entries = [
+        ("DELETE /x", 200, at(0, 4000, "")),
+        ("OPTIONS /x", 204, at(1, 10, preflight)),
+        ("GET /meanwhile", 200, at(2, 10, "")),
+        ("GET /later", 200, at(5, 10, "")),
+    ];
+    expect![[r##"
+        # approximate: the export has left out `Authorization`, which the variable AUTHORIZATION must hold (entry 1)
+        # set the variable AUTHORIZATION: `AUTHORIZATION` of entry 1
+        [[workload.scenario.step]]
+        request = "OPTIONS /x"
+        headers = ["Access-Control-Request-Method: DELETE", "Access-Control-Request-Headers: authorization"]
+        [[workload.scenario.step]]
+        request = "DELETE /x"
+        headers = ["Authorization: {env.AUTHORIZATION}"]
+        [[workload.scenario.step]]
+        request = "GET /meanwhile"
+        think = "1s"
+        [[workload.scenario.step]]
+        request = "GET /later"
+    "##]]
+    .assert_eq(&notes_and_steps(&recording(&entries)));
+}
+
+#[test]
+fn nothing_is_taken_from_the_body_of_a_304() {
+    let content = json!({"text": r#"{"id": "4f7a9c21e05b7d36"}"#});
+    let entries = [
+        ("GET /item", 200, json!({"content": content})),
+        ("GET /item", 304, json!({"content": content, "sent": "If-None-Match: 1"})),
+        ("DELETE /items/4f7a9c21e05b7d36", 200, json!({})),
+    ];
+    expect![[r##"
+        # note: a request asks whether a cached copy has changed; without its `If-` headers it fetches all (entry 2)
+        [[workload.scenario.step]]
+        request = "GET /item"
+        take = { id = "/id" }
+        [[workload.scenario.step]]
+        name = "GET /item (2)"
+        request = "GET /item"
+        headers = ["If-None-Match: 1"]
+        [[workload.scenario.step]]
+        request = "DELETE /items/{id}"
+    "##]]
+    .assert_eq(&notes_and_steps(&recording(&entries)));
+    expect![[r##"
+        # approximate: a later step needs a value of a cached answer, so the plan fetches that in full (entry 1)
+        # note: a request asks whether a cached copy has changed; without its `If-` headers it fetches all (entry 1)
+        [[workload.scenario.step]]
+        request = "GET /item"
+        take = { id = "/id" }
+        [[workload.scenario.step]]
+        request = "DELETE /items/{id}"
+    "##]]
+    .assert_eq(&notes_and_steps(&recording(&entries[1..])));
+}
+
+#[test]
+fn a_short_id_comes_from_its_kind_of_object() {
+    let answer = |text: &str| json!({"content": {"text": text}});
+    let order =
+        json!({"body": {"mimeType": "application/json", "text": r#"{"productId": 1, "user_id": 1, "shopId": 1}"#}});
+    let entries = [
+        ("GET /me", 200, answer(r#"{"user": {"id": 1}}"#)),
+        ("GET /products", 200, answer(r#"{"data": [{"id": 1}]}"#)),
+        ("GET /products/1", 200, json!({})),
+        ("POST /orders", 200, order),
+    ];
+    expect![[r##"
+        # approximate: an id of `shop` is taken from another kind of object that had the same number (entry 4)
+        [[workload.scenario.step]]
+        request = "GET /me"
+        take = { id_2 = "/user/id" }
+        [[workload.scenario.step]]
+        request = "GET /products"
+        take = { id = "/data/0/id" }
+        [[workload.scenario.step]]
+        request = "GET /products/{id}"
+        [[workload.scenario.step]]
+        request = "POST /orders"
+        headers = ["Content-Type: application/json"]
+        body = '{"productId": {id}, "user_id": {id_2}, "shopId": {id_2}}'
+    "##]]
+    .assert_eq(&notes_and_steps(&recording(&entries)));
+}
+
+#[test]
+fn a_frame_of_another_site_is_not_the_endpoint() {
+    let frame =
+        json!({"sent": "Sec-Fetch-Dest: iframe\nSec-Fetch-Site: cross-site", "content": {"mimeType": "text/html"}});
+    let entries = [("GET https://ads.test/", 200, frame), ("GET /cart", 200, json!({}))];
+    assert!(plan("t", &recording(&entries)).contains(r#"endpoints = ["https://shop.test"]"#));
+    assert!(plan("t", &recording(&entries[..1])).contains("no request to import"));
+}
+
+#[test]
+fn the_sample_values_of_a_manual_change_nothing_silently() {
+    let plan = plan("t", r#"curl 'a.test/<USER ID>' --json '{"client_secret": "client_secret"}'"#);
+    assert!(
+        plan.contains(r#"{"client_secret": "{env.CLIENT_SECRET}"}"#) && plan.contains("a space in a URL"),
+        "{plan}"
+    );
+}

@@ -1,4 +1,5 @@
-//! `cargo xtask accept api`: checks that programs written against the releases still compile.
+//! `cargo xtask accept api`: checks that programs written against the releases still compile, and that
+//! rustdoc has no warning.
 //!
 //! Each version of the workspace is documented as rustdoc JSON, which [`rustdoc`] reads and
 //! [`compare`] compares. `accept api/COMMIT` compares with that commit instead.
@@ -42,6 +43,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
         eprintln!("{} breaking changes since {commit}", breaks.len());
         acceptance.expect(breaks.is_empty(), || format!("{} breaking changes since {commit}", breaks.len()));
     }
+    let lint = ["doc", "--quiet", "--workspace", "--no-deps", "--target-dir", "target/api/target"];
+    acceptance.expect_cargo(&lint, &[UNSTABLE, ("RUSTDOCFLAGS", "-D warnings")]);
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Measures the tables of `docs/guides/choosing.md`: which faults each store survives, and how long
+//! The comparison of `docs/guides/choosing.md`: which faults each store survives, and how long
 //! it takes to recover.
 
 use serde_json::Value;
@@ -21,8 +21,8 @@ const FAULTS: &[(&str, &str)] = &[
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     eprintln!(
-        "{:24} {:16} {:8} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9}",
-        "fault", "store", "verdict", "recovery", "p50 us", "p99 us", "ok %", "CPU us", "messages"
+        "{:24} {:16} {:8} {:>9} {:>13} {:>9} {:>9} {:>9} {:>9} {:>9}",
+        "fault", "store", "verdict", "gap", "recovery", "p50 us", "p99 us", "ok %", "CPU us", "messages"
     );
     for (name, fault) in FAULTS {
         for store in STORES {
@@ -53,10 +53,13 @@ fn line(name: &str, store: &str, finished: &FinishedRun) -> String {
     let verdict = if is_left_out { "not done" } else { finished.verdict() };
     let ok = 100.0 * finished.count("/operations/ok") as f64 / finished.operations().max(1) as f64;
     let recovery = results["faults"].as_array().and_then(|faults| faults.first()).map(|fault| &fault["recovery"]);
-    let recovery = recovery.and_then(|recovery| recovery["seconds"].as_f64());
+    let recovery = recovery.map_or("-".into(), |recovery| match recovery["state"].as_str() {
+        Some("recovered") => format_cell(recovery["seconds"].as_f64(), 1),
+        state => state.unwrap_or("-").to_string(),
+    });
     format!(
-        "{name:24} {store:16} {verdict:8} {:>9} {:>9} {:>9} {ok:>9.1} {:>9} {:>9}  {}",
-        format_cell(recovery, 2),
+        "{name:24} {store:16} {verdict:8} {:>9} {recovery:>13} {:>9} {:>9} {ok:>9.1} {:>9} {:>9}  {}",
+        format_cell(figure("/longest_gap/seconds"), 2),
         format_cell(figure("/latency_us/p50"), 0),
         format_cell(figure("/latency_us/p99"), 0),
         format_cell(figure("/resources/cpu_us_per_ok"), 0),

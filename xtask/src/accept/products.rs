@@ -74,7 +74,7 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     {
         let row = run_case(case, acceptance).unwrap_or_else(|error| {
             acceptance.miss(error);
-            format!("| {} |  | {} |  | did not run |  |  |  |\n", case.product, case.setting)
+            format!("| {} |  | {} |  | did not run |  |\n", case.product, case.setting)
         });
         rows.insert(row_key(&row), row);
         let row = |case: &Case| rows.get(&(case.product.clone(), case.setting.clone())).cloned();

@@ -7,9 +7,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use runner::HostCommand;
 use runner::folder::log_tail;
 use runner::logs::log_ending;
+use runner::{HostCommand, OutputLine};
 use sut::RunError;
 use tracer::{Exit, ProgramId, World};
 
@@ -30,6 +30,8 @@ pub(crate) struct Supervisor {
     logs: PathBuf,
     /// Once the nodes are ready, they lose their restart policies, unless the plan keeps them.
     pub is_ready: bool,
+    /// The restarts that are not yet on the timeline.
+    pub new_restarts: Vec<OutputLine>,
 }
 
 #[derive(Default)]
@@ -67,7 +69,7 @@ struct HealthState {
 impl Supervisor {
     pub fn new(project: Rc<VirtualProject>, run_folder: &Path) -> Supervisor {
         let states = project.services.iter().map(|_| ServiceState::default()).collect();
-        Supervisor { project, states, logs: run_folder.join("clients"), is_ready: false }
+        Supervisor { project, states, logs: run_folder.join("clients"), is_ready: false, new_restarts: Vec::new() }
     }
 
     /// Does what is due. `is_held`: a fault has stopped or paused this machine.
@@ -294,6 +296,8 @@ impl Supervisor {
             (state.restarts, state.late_restarts) =
                 (state.restarts + 1, state.late_restarts + u64::from(self.is_ready));
             state.phase = Phase::Restarting(now + state.delay);
+            let how = format!("with {}", describe_exit(exit));
+            self.new_restarts.push(OutputLine::policy_restart(now, service.name.clone(), Some(how)));
         }
     }
 

@@ -65,7 +65,8 @@ impl StoredRun {
         rows.extend(
             choose(&starts, &moments, near).into_iter().filter(|it| !problems_of.contains_key(it)).map(&operation),
         );
-        for all in [tests, lines] {
+        let (restarts, lines) = lines.into_iter().partition(|row| row.kind == RowKind::Restart);
+        for all in [tests, lines, restarts] {
             let chosen = choose(&Vec::from_iter(all.iter().map(|row| row.span.0)), &moments, near);
             let is_kept = |(index, row): &(usize, TimelineRow)| chosen.contains(index) || !row.problems.is_empty();
             rows.extend(all.into_iter().enumerate().filter(is_kept).map(|(_, row)| row));
@@ -147,7 +148,7 @@ impl StoredRun {
         self.folder.read_lines(TestRun::FILE).into_iter().map(row).collect()
     }
 
-    /// The log lines and the assertions.
+    /// The log lines, the assertions and the restarts by a policy.
     fn output_rows(&self, timeline: &mut Timeline) -> Vec<TimelineRow> {
         let mut lines: Vec<OutputLine> = self.folder.read_lines(OutputLine::FILE);
         OutputLine::remove_logs_with_keys(&mut lines);
@@ -156,8 +157,9 @@ impl StoredRun {
             lines.iter().filter(|line| line.at_ns > self.load_start().0).filter_map(|line| line.uncertainty_ns);
         timeline.log_uncertainty =
             Time(in_load.max().or(lines.iter().filter_map(|it| it.uncertainty_ns).min()).unwrap_or(0)).seconds();
-        let row = |OutputLine { at_ns, node, text, .. }: OutputLine| {
-            let mut row = TimelineRow::new(RowKind::Log, (Time(at_ns).seconds(), Time(at_ns).seconds()), &node, text);
+        let row = |OutputLine { at_ns, node, text, is_restart, .. }: OutputLine| {
+            let kind = if is_restart { RowKind::Restart } else { RowKind::Log };
+            let mut row = TimelineRow::new(kind, (Time(at_ns).seconds(), Time(at_ns).seconds()), &node, text);
             if row.text.starts_with('{') && row.text.contains("\"antithesis_") {
                 let event: Value = serde_json::from_str(&row.text).ok()?;
                 let assertion = Some(&event["antithesis_assert"]).filter(|it| it["hit"] == true)?;

@@ -68,13 +68,21 @@ fn new_log_lines(run: &EvidenceSource<'_>, since: Time) -> Vec<String> {
     let (mut seen, mut new) = (BTreeSet::new(), BTreeMap::<String, Vec<String>>::new());
     let mut all: Vec<OutputLine> = run.folder.read_lines(OutputLine::FILE);
     OutputLine::remove_logs_with_keys(&mut all);
-    for OutputLine { at_ns, node, text, .. } in all.into_iter().filter(|_| run.plan.shows_logs) {
+    for OutputLine { at_ns, node, text, .. } in all.into_iter().filter(|it| run.plan.shows_logs && !it.is_restart) {
         if seen.insert((node.clone(), report::signature::without_numbers(&text))) && at_ns > since.0 {
-            new.entry(node.clone()).or_default().push(format!("{node} | {}", crate::oracles::excerpt(&text)));
+            new.entry(node).or_default().push(text);
         }
     }
-    let last = new.into_values().flat_map(|mut lines| lines.split_off(lines.len().saturating_sub(MAX_LINES)));
-    let mut lines = Vec::from_iter(last);
+    let mut lines = Vec::new();
+    for (node, mut texts) in new {
+        // The frames of a stack trace would push its message out.
+        let is_frame = |text: &String| text.starts_with("  ") || text.starts_with('\t');
+        if texts.len() > MAX_LINES && !texts.iter().all(is_frame) {
+            texts.retain(|text| !is_frame(text));
+        }
+        let last = &texts[texts.len().saturating_sub(MAX_LINES)..];
+        lines.extend(last.iter().map(|text| format!("{node} | {}", crate::oracles::excerpt(text))));
+    }
     lines.splice(..0, (!lines.is_empty()).then(|| "log lines that are new since the last success:".into()));
     lines
 }

@@ -115,11 +115,19 @@ impl<'h> FileHistory<'h> {
         let what = || format!("read version {seen}");
         match (self.by_version.get(&seen), latest) {
             (Some((_, source)), Some(latest)) if source.done < latest.sent => {
-                anomaly(if read.is_in(Phase::Final) { "lost write" } else { "stale file" }, what(), &[source, latest])
+                let is_lost = read.is_in(Phase::Final) && !self.survives(latest);
+                anomaly(if is_lost { "lost write" } else { "stale file" }, what(), &[source, latest])
             }
             (Some((sent, _)), _) if *sent <= read.done => None,
             _ => anomaly("version that was not written", what(), &[]),
         }
+    }
+
+    /// Whether a final read found this write, or one that may have replaced it. Then a mount that
+    /// returns an older version is stale, and nothing is lost.
+    fn survives(&self, write: Operation<'h>) -> bool {
+        let finals = self.reads.iter().filter(|read| read.is_ok() && read.is_in(Phase::Final));
+        finals.filter_map(|read| self.by_version.get(&version(read)?)).any(|(_, source)| source.done >= write.sent)
     }
 
     /// The anomaly of a file that was written, and whose final reads all return an error.
@@ -196,6 +204,21 @@ mod tests {
     fn line(process: usize, function: &str, (sent, done, _): Span, value: &str) -> String {
         let end = done.map_or(r#""outcome":"info""#.into(), |done| format!(r#""outcome":"ok","done":{done}"#));
         format!(r#"{{"process":{process},"f":"{function}","value":{{"file":"a"{value}}},"sent":{sent},{end}}}"#) + "\n"
+    }
+
+    #[test]
+    fn a_write_is_lost_only_if_no_final_read_finds_it() {
+        let anomaly = |finals: [i64; 2]| {
+            let operation = |n: u64, function, version: i64| {
+                line(n as usize, function, (10 * n, Some(10 * n + 5), version), &format!(r#","version":{version}"#))
+            };
+            let reads = operation(2, "read", finals[0]) + &operation(3, "read", finals[1]);
+            let reads = reads.replace(r#""sent""#, r#""phase":"final","sent""#);
+            let text = operation(0, "write", 1) + &operation(1, "write", 2) + &reads;
+            let events = import::read(text.as_bytes(), Format::JsonLines).expect("a history");
+            FILES.check(&events, &CheckRequest::default()).expect("a report").anomalies[0].title.clone()
+        };
+        assert_eq!([[1, 1], [1, 2], [2, 1]].map(anomaly), ["lost write, a", "stale file, a", "stale file, a"]);
     }
 
     #[test]

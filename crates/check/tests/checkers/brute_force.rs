@@ -56,6 +56,7 @@ fn agrees_on_every_history_of_three_operations() {
 }
 
 #[test]
+#[ignore = "half a minute: part of the acceptance runs"]
 fn agrees_on_every_history_of_four_reads_and_writes() {
     let (valid, invalid) = exhaust(Small { operations: 4, cas: false, failures: false, pending: true });
     assert!(valid > 10_000 && invalid > 10_000, "{valid} {invalid}");

@@ -40,5 +40,6 @@ fn plans_without_a_rate_or_in_virtual_time_are_refused_with_a_hint() {
             .refuses(69, &["--set testbed=loopback"]);
     }
     bench.assize(&["capacity", "raft-kv", "--from", "0/s"]).expect(64);
+    bench.assize(&["capacity", "raft-kv", "--from", "9/s", "--to", "8/s"]).refuses(64, &["not below `--from`"]);
     bench.assize(&["capacity", "raft-kv", "--each", "fast"]).expect(64);
 }

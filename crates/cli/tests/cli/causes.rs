@@ -16,7 +16,7 @@ const STORE: &str = r#"
 #include <unistd.h>
 static long values[8], cache[8];
 void replay_log(volatile long *entry) { *entry = 1; }
-void wait_for_lock(void) { fprintf(stderr, "the lock is taken\n"); for (;;) pause(); }
+void wait_for_lock(void) { fprintf(stderr, "the lock is taken\n"); for (int c = 'a'; c < 'z'; c++) fprintf(stderr, "\tat %c\n", c); for (;;) pause(); }
 int main(int argc, char **argv) {
   int on = 1, count = 1, is_restart = chdir(argv[3]) || open("started", O_CREAT | O_EXCL, 0600) < 0;
   if (is_restart && !strcmp(argv[4], "crashes")) replay_log(0);
@@ -88,7 +88,7 @@ fn one_click_leads_from_a_counterexample_to_the_log() {
     for width in [1200, 390] {
         browser.set_width(width);
         browser.open("about:blank").open(&format!("file://{}", bench.path("runs/latest/report.html").display()));
-        browser.shows(&["A log line may be up to", "violation"]);
+        browser.shows(&["A log line may be up to", "violation", "evidence of a problem"]);
         let all = listed_after(&mut browser, "");
         let near = listed_after(&mut browser, "document.querySelector('#problems a.moment').click()");
         assert!(near.contains(LINE) && near.contains("wrote") && near.len() < all.len() / 2, "{near}");
@@ -120,6 +120,19 @@ fn log_lines_stay_out_by_a_setting_and_of_exports_with_secrets() {
     run(&bench, &["system.env.TOKEN='{secret.token}'"]).expect(1);
     bench.assize(&["serve", "--export", "site"]).expect(0);
     assert!(has_lines("runs") && !has_lines("site"));
+}
+
+#[test]
+fn a_stripped_function_is_not_named_after_its_neighbour() {
+    testkit::require!(&["cc"]);
+    let bench = with_store();
+    bench.write("store.c", &STORE.replace("void replay_log", "static void replay_log"));
+    let compiled = Command::new("cc")
+        .args(["-s", "-rdynamic", "-w", "-o", "store", "store.c"])
+        .current_dir(bench.path("."))
+        .output();
+    CommandOutput::of(compiled.expect("it runs")).expect(0);
+    run(&bench, &["system.vars.bug=crashes", KILL]).expect(1).says(&["#0 store+0x", "#1 main"]);
 }
 
 #[test]

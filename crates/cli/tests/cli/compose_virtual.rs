@@ -127,3 +127,17 @@ fn a_power_cut_loses_what_a_service_of_an_archive_has_not_synced() {
     bench.write("compose.yaml", &read(&bench, "compose.yaml").replace("shm_size: 1m", "runtime: other"));
     run(&bench, &[]).expect(69).says(&["cannot model `runtime` of the service `store`", "--real-time"]);
 }
+
+#[test]
+fn a_restart_by_a_policy_is_on_the_timeline_also_without_logs() {
+    let crashes_once = "command: sh -c 'test -e /data/ran && exec redis-server; echo >/data/ran; exit 3'";
+    let (file, plan) = (
+        WRITERS.replace("command: redis-server", crashes_once),
+        "endpoints = ['store:6379']\n\
+        [tests.ran]\nservice = 'store'\nwhen = 'after'\ncommand = 'test -e /data/ran'\n[report]\nlogs = false\n",
+    );
+    let Some((bench, _image)) = project("a_restart_by_a_policy", &file, plan) else { return };
+    run(&bench, &[]).expect(0);
+    let row = r#""restart","store","store","","","has ended with exit code 3, and its restart policy"#;
+    assert_eq!(read(&bench, "runs/latest/report.html").matches(row).count(), 1);
+}

@@ -52,6 +52,8 @@ const SAME: &[&str] = &[
     // Several requests.
     "curl HOST/moved",
     "curl -L HOST/moved -d a=1",
+    "curl -L -X POST HOST/moved",
+    "curl --location --request PUT HOST/moved -d a=1",
     "curl HOST/a -d a=1 -H 'X-A: 1' --next HOST/b -: -I HOST/c",
     "curl HOST/login; curl -d a HOST/missing&&curl HOST/a",
     "curl -c jar HOST/login\ncurl -b jar HOST/a",
@@ -71,7 +73,7 @@ const SAME: &[&str] = &[
 /// Commands whose plans differ, and what the import says about it.
 const LISTED: &[(&str, &str)] = &[
     ("curl HOST/a -d @lines.txt", "line ends"),
-    ("curl -L -X POST HOST/moved", "keeps the method"),
+    ("curl -L -X POST -T data.json HOST/moved", "keeps the method"),
     ("curl --http2 http://HOST/a", "upgrade"),
     ("curl HOST/{id}", "takes out the braces"),
     ("curl HOST/a?b=1&c=2", "unquoted `&`"),

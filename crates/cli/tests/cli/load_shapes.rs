@@ -64,6 +64,33 @@ fn each_scenario_can_have_its_own_load_and_start() {
 }
 
 #[test]
+fn a_scenario_can_wait_for_others_and_its_users_can_share_a_pace() {
+    let bench = Bench::new();
+    let lines = serve(&bench, "a.sock");
+    let plan = "system = { endpoints = ['unix:a.sock'], settle = '0s' }
+        workload.kind = 'scenario'
+        workload.scenario = [
+          { name = 'a', load = { profile = 'closed', processes = 4, iterations = 3 }, step = [{ request = 'GET /a', pacing = '200ms', share_pacing = 'load' }] },
+          { name = 'b', load = { profile = 'closed', processes = 2, iterations = 1 }, step = [{ request = 'GET /b' }] },
+          { name = 'c', after = ['a', 'b'], load = { profile = 'closed', processes = 2, iterations = 1 }, step = [{ request = 'GET /c' }] },
+        ]";
+    bench.write("plan.toml", plan);
+    bench.assize(&["run", "plan.toml"]).expect(0);
+    let requests = Vec::from_iter(lines.lock().unwrap().iter().filter(|line| line.starts_with("GET")).cloned());
+    assert_eq!(requests[14..], ["GET /c HTTP/1.1"; 2], "{requests:?}");
+    // Each user waits twice, for four times the pacing.
+    assert!((1.3..30.0).contains(&bench.results()["load_seconds"].as_f64().unwrap()), "{}", bench.results());
+    bench.assize(&["run", "plan.toml", "--set", "client.threads=2"]).says(&["cannot wait for each other's users"]);
+    for (old, new, message) in [
+        (", iterations = 3", "", "runs until the load phase ends"),
+        ("['a', 'b']", "'c'", "there is no load of `c` to wait for"),
+    ] {
+        bench.write("plan.toml", &plan.replace(old, new));
+        bench.assize(&["run", "plan.toml"]).says(&[message]);
+    }
+}
+
+#[test]
 fn counts_and_a_graceful_stop_let_scenarios_finish() {
     let bench = Bench::new();
     let _servers = [serve(&bench, "a.sock"), serve(&bench, "b.sock")];

@@ -11,6 +11,13 @@
   const LABEL_WIDTH = 84;
   const AXIS_HEIGHT = 20;
   const NOTABLE = "no routine operations";
+  /** @type {Record<string, string>} The CSS variable of each entry of the legend. */
+  const COLOURS = {
+    evidence: "bad", fault: "band", leader: "good", restart: "ink", log: "muted", ok: "line2", fail: "lost", info: "force",
+    operation: "line",
+  };
+  /** @type {Record<string, string>} */
+  const LABELS = { evidence: "evidence of a problem", leader: "new leader", log: "log line", info: "info: outcome unknown" };
 
   /** @type {(id: string) => StoredRow[]} */
   const read = (id) => JSON.parse(document.getElementById(id)?.textContent ?? "[]");
@@ -62,12 +69,16 @@
   add(controls, "button", "Zoom out").onclick = () => zoom(3);
   add(controls, "button", "All").onclick = () => go(whole[0], whole[1]);
   const canvas = add(view, "canvas");
+  const legend = Object.assign(add(view, "ul"), { className: "key" });
   const status = Object.assign(add(view, "p"), { className: "hint" });
   const scroller = Object.assign(add(view, "div"), { className: "scroll list" });
   const list = add(Object.assign(add(scroller, "table"), { className: "moments" }), "tbody");
 
   /** @type {(row: Row) => boolean} */
   const isEvidence = (row) => (problem < 0 ? row.problems.length > 0 : row.problems.includes(problem));
+
+  /** @type {(row: Row) => string} */
+  const legendEntry = (row) => (isEvidence(row) ? "evidence" : row.outcome || row.kind);
 
   /** @type {(row: Row) => boolean} */
   function matches(row) {
@@ -81,7 +92,16 @@
   function draw() {
     const shown = rows.filter((row) => row.to >= from && row.from <= to && matches(row));
     drawLanes(shown);
+    drawLegend(new Set(shown.map(legendEntry)));
     drawList(shown);
+  }
+
+  /** @param {Set<string>} entries */
+  function drawLegend(entries) {
+    legend.replaceChildren();
+    for (const [entry, colour] of Object.entries(COLOURS).filter(([name]) => entries.has(name))) {
+      add(legend, "li", LABELS[entry] ?? entry).style.setProperty("--swatch", `var(--${colour})`);
+    }
   }
 
   /** @param {Row[]} shown */
@@ -99,10 +119,8 @@
     Object.assign(canvas, { width: width * devicePixelRatio, height: height * devicePixelRatio });
     const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"));
     const style = getComputedStyle(view);
-    const palette = Object.fromEntries(["ink", "muted", "faint", "line", "line2", "bad", "good", "force", "band", "lost"]
+    const palette = Object.fromEntries(["faint", ...Object.values(COLOURS)]
       .map((name) => [name, style.getPropertyValue(`--${name}`)]));
-    /** @type {Record<string, string>} */
-    const colours = { fault: "band", leader: "good", restart: "ink", log: "muted", ok: "line2", fail: "lost", info: "force" };
     /** @type {(time: number) => number} */
     const x = (time) => LABEL_WIDTH + Math.max(0, (time - from) / (to - from)) * (width - LABEL_WIDTH - 4);
     pen.scale(devicePixelRatio, devicePixelRatio);
@@ -119,11 +137,12 @@
     names.slice(0, MAX_LANES).forEach((name, lane) =>
       pen.fillText(lane < MAX_LANES - 1 ? name : "others", 0, (lane + 0.75) * step, LABEL_WIDTH - 8));
     for (const row of [...shown.filter((it) => !isEvidence(it)), ...shown.filter(isEvidence)]) {
-      pen.fillStyle = palette[isEvidence(row) ? "bad" : colours[row.outcome || row.kind] ?? "line"];
-      const [left, inset] = [x(row.from), row.kind === "fault" || isEvidence(row) ? 1 : step / 4];
+      pen.fillStyle = palette[COLOURS[legendEntry(row)]];
+      const standsOut = isEvidence(row) || ["fault", "restart", "leader"].includes(row.kind);
+      const [left, inset] = [x(row.from), standsOut ? 1 : step / 4];
       for (const lane of lanesOf(row).filter(Boolean)) {
         const top = (lanes.get(lane) ?? 0) * step + inset;
-        pen.fillRect(left, top, Math.max(x(row.to) - left, isEvidence(row) ? 4 : 1.5), step - 2 * inset);
+        pen.fillRect(left, top, Math.max(x(row.to) - left, standsOut ? 4 : 1.5), step - 2 * inset);
       }
     }
   }

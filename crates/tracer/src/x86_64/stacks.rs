@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use gimli::{BaseAddresses, CfaRule, EhFrame, LittleEndian, RegisterRule, UnwindContext, UnwindSection, X86_64};
-use object::{Object, ObjectSection, ObjectSegment};
+use object::{Object, ObjectSection, ObjectSegment, ObjectSymbol};
 
 use super::kernel;
 use super::symbols::demangle;
@@ -44,6 +44,8 @@ type Modules = BTreeMap<String, Option<Module>>;
 
 struct Module {
     symbols: addr2line::Loader,
+    /// The addresses of each symbol. The loader would name a stripped function after the symbol before it.
+    named: Vec<Range<u64>>,
     /// The address, the offset in the file and the size of each segment.
     segments: Vec<(u64, u64, u64)>,
     /// The address and the content of `.eh_frame`.
@@ -123,7 +125,14 @@ impl Module {
         let file = object::read::elf::ElfFile64::<object::Endianness, _>::parse(&data).ok()?;
         let rules = file.section_by_name(".eh_frame").and_then(|it| Some((it.address(), it.data().ok()?.to_vec())));
         let segments = file.segments().map(|it| (it.address(), it.file_range().0, it.file_range().1)).collect();
-        Some(Module { symbols: addr2line::Loader::new(path).ok()?, segments, unwind_rules: rules.unwrap_or_default() })
+        let symbols = file.symbols().chain(file.dynamic_symbols()).filter(ObjectSymbol::is_definition);
+        let named = symbols.map(|it| it.address()..it.address().saturating_add(it.size())).collect();
+        Some(Module {
+            symbols: addr2line::Loader::new(path).ok()?,
+            named,
+            segments,
+            unwind_rules: rules.unwrap_or_default(),
+        })
     }
 
     /// The address, as the file counts it, of an offset in it.
@@ -136,7 +145,8 @@ impl Module {
 
     /// The function at an address, after those that were inlined there.
     fn names(&self, address: u64) -> Vec<String> {
-        let (mut names, symbol) = (Vec::new(), self.symbols.find_symbol(address).map(demangle));
+        let is_named = self.named.iter().any(|range| range.contains(&address));
+        let (mut names, symbol) = (Vec::new(), self.symbols.find_symbol(address).filter(|_| is_named).map(demangle));
         let mut frames = self.symbols.find_frames(address).ok();
         while let Some(frame) = frames.as_mut().and_then(|frames| frames.next().ok()?) {
             let function = frame.function.and_then(|it| Some(demangle(&it.raw_name().ok()?))).or(symbol.clone());

@@ -82,6 +82,11 @@ impl DataFile {
         DataFile { name: name.to_string(), file, secret, share, order, ..content }
     }
 
+    /// Whether a row follows from the previous one, and not from the iteration.
+    pub(super) fn takes_turns(&self) -> bool {
+        matches!(self.order, InTurn | PerUser)
+    }
+
     /// Reports the first row whose cell cannot fill a placeholder of this style in the setting `key`.
     pub(super) fn check_column(&self, table: &Table<'_>, key: &str, column: &str, style: PlaceholderStyle) {
         let Some(position) = self.columns.iter().flatten().position(|known| known == column) else { return };

@@ -11,6 +11,7 @@ use super::condition::Condition;
 use super::headers::SharedSettings;
 use super::reference::STEP;
 use super::scope::PlaceholderScope;
+use super::script::find_data;
 use super::step::Step;
 use super::take;
 use super::template::StepTemplate;
@@ -40,6 +41,8 @@ pub(super) struct Block {
     pub while_conditions: Vec<Condition>,
     /// The name of the item, and the list.
     pub for_each: Option<(String, StepTemplate)>,
+    /// The data sets from which each pass takes a row.
+    pub next_row: Vec<usize>,
     /// The assignments at the start of each pass.
     pub set: Vec<(String, StepTemplate)>,
     /// The pause after each pass.
@@ -48,6 +51,14 @@ pub(super) struct Block {
     pub deviation: Option<Duration>,
     /// The least time since the user's previous block with a pacing began.
     pub pacing: Option<DurationRange>,
+    pub share_pacing: Option<PacingGroup>,
+}
+
+/// The users that keep a pace together.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum PacingGroup {
+    Load,
+    All,
 }
 
 /// How a group with `choose` picks the single child that runs.
@@ -74,6 +85,10 @@ impl Block {
         if deviation.is_some() && think.is_none() {
             table.error("deviation", "`deviation` needs a mean", "add `think = \"1s\"`");
         }
+        let share_pacing = table.choice("share_pacing", &[("load", PacingGroup::Load), ("all", PacingGroup::All)]);
+        if share_pacing.is_some() && !table.keys().contains(&"pacing") {
+            table.error("share_pacing", "there is no pacing to share", "add `pacing = \"100ms\"`");
+        }
         Block {
             name,
             once: once || exactly_once,
@@ -83,10 +98,12 @@ impl Block {
             repeat,
             while_conditions: read_conditions(table, "while", scope),
             for_each: lists.pop(),
+            next_row: read_next_row(table, scope),
             set: assignments(table, "set", scope),
             think,
             deviation,
             pacing: table.get("pacing"),
+            share_pacing,
             ..Block::default()
         }
     }
@@ -173,7 +190,7 @@ impl FlowReader<'_, '_> {
         let has = |key| table.keys().contains(&key);
         if has("step") {
             self.read_group(&mut block, table, shared, schedule);
-        } else if has("request") || !(has("think") || has("set") || has("pacing")) {
+        } else if has("request") || !["think", "set", "next_row", "pacing"].into_iter().any(has) {
             self.read_request(&mut block, table, shared, schedule);
         } else if !block.while_conditions.is_empty() && block.think.is_none() {
             table.error("while", "this loop neither sends a request nor pauses", "add a `request`, or `think`");
@@ -269,6 +286,16 @@ fn assignments(table: &Table<'_>, key: &str, scope: &mut PlaceholderScope) -> Ve
         Some((name.to_string(), value))
     };
     section.keys().into_iter().filter_map(read).collect()
+}
+
+fn read_next_row(table: &Table<'_>, scope: &PlaceholderScope) -> Vec<usize> {
+    let names = OneOrMore::<String>::read(table, "next_row");
+    let files = Vec::from_iter(names.iter().filter_map(|name| find_data(scope.data, table, "next_row", name)));
+    for file in files.iter().map(|data| &scope.data[*data]).filter(|file| !file.takes_turns()) {
+        let help = format!("set `workload.data.{}.order` to `in-turn` or `per-user`", file.name);
+        table.error("next_row", format!("`{}` has one row for each iteration", file.name), help);
+    }
+    files
 }
 
 fn read_repeat(table: &Table<'_>) -> Option<(i64, i64)> {

@@ -20,6 +20,7 @@ pub(super) struct SharedSettings {
     pub cookies: Option<bool>,
     pub escape: Option<bool>,
     pub continues_on_error: bool,
+    pub ends_on_failed_check: bool,
 }
 
 /// A user name and a password.
@@ -67,6 +68,8 @@ impl SharedSettings {
         merged.escape = table.get("escape").or(self.escape);
         let continues = table.choice("on_error", &[("end", false), ("continue", true)]);
         merged.continues_on_error = continues.unwrap_or(self.continues_on_error);
+        let ends = table.choice("on_failed_check", &[("end", true), ("continue", false)]);
+        merged.ends_on_failed_check = ends.unwrap_or(self.ends_on_failed_check);
         merged
     }
 

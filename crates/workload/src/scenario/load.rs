@@ -1,10 +1,11 @@
-//! Reads `load`, `start` and `lasts` of a scenario that does not share `[load]`.
+//! Reads `load`, `after`, `start` and `lasts` of a scenario that does not share `[load]`.
 
 use std::time::Duration;
 
 use base::Seed;
 use plan::Table;
 
+use super::check::OneOrMore;
 use crate::{LoadShape, Profile};
 
 /// As many as `client.processes` has by default.
@@ -20,7 +21,9 @@ pub struct ScenarioLoad {
     pub profile: Profile,
     /// Its stages, counts and graceful stop.
     pub shape: LoadShape,
-    /// When it begins in the load phase.
+    /// The indices of the earlier loads whose end it waits for.
+    pub after: Vec<usize>,
+    /// When it begins in the load phase, or after the loads that it waits for.
     pub start: Duration,
     /// For how long iterations begin; `None` until the load phase ends.
     pub lasts: Option<Duration>,
@@ -29,11 +32,31 @@ pub struct ScenarioLoad {
 }
 
 impl ScenarioLoad {
-    pub(super) fn from_plan(table: &Table<'_>, scenario: usize, seed: Seed) -> Option<ScenarioLoad> {
+    /// Reads the loads of those scenarios that have one.
+    pub(super) fn read_all(tables: &[Table<'_>], seed: Seed) -> Vec<ScenarioLoad> {
+        let (mut loads, mut names) = (Vec::new(), Vec::new());
+        for (scenario, table) in tables.iter().enumerate() {
+            let Some(mut load) = ScenarioLoad::from_plan(table, scenario, seed) else { continue };
+            for name in OneOrMore::<String>::read(table, "after") {
+                match names.iter().position(|known: &Option<String>| known.as_ref() == Some(&name)) {
+                    Some(index) => load.after.push(index),
+                    None => {
+                        let help = "name a scenario above this one that has a `load`";
+                        table.error("after", format!("there is no load of `{name}` to wait for"), help);
+                    }
+                }
+            }
+            names.push(table.get("name"));
+            loads.push(load);
+        }
+        loads
+    }
+
+    fn from_plan(table: &Table<'_>, scenario: usize, seed: Seed) -> Option<ScenarioLoad> {
         let (start, lasts, has) =
             (table.get("start"), table.get::<Duration>("lasts"), |key: &&str| table.keys().contains(key));
         let Some(load) = table.table("load") else {
-            for key in ["start", "lasts"].into_iter().filter(has) {
+            for key in ["after", "start", "lasts"].into_iter().filter(has) {
                 table.error(
                     key,
                     format!("`{key}` needs a load of the scenario's own"),
@@ -55,10 +78,11 @@ impl ScenarioLoad {
         if processes == 0 || lasts.is_some_and(|lasts| lasts.is_zero()) {
             table.error("load", "this load sends nothing", "choose `processes` and `lasts` above 0");
         }
-        Some(ScenarioLoad { scenario, profile, shape, start: start.unwrap_or_default(), lasts, processes })
+        let start = start.unwrap_or_default();
+        Some(ScenarioLoad { scenario, profile, shape, after: Vec::new(), start, lasts, processes })
     }
 
-    /// When it ends at the latest, if it would last `default` without a length of its own.
+    /// When it ends at the latest, counted like `start`, if it would last `default` without a length of its own.
     pub fn end(&self, default: Duration) -> Duration {
         self.start.saturating_add(self.lasts.or(self.shape.default_length()).unwrap_or(default))
     }

@@ -29,6 +29,12 @@ const REDIRECTS: Field = field(
 );
 const ON_ERROR: Field =
     field("on_error", "`end` or `continue`", "inherited, or `end`", "Whether an iteration ends when a step fails.");
+const ON_FAILED_CHECK: Field = field(
+    "on_failed_check",
+    "`end` or `continue`",
+    "inherited, or `continue`",
+    "Whether an iteration ends when a check fails. The run is `invalid` either way.",
+);
 const ESCAPE: Field = field(
     "escape",
     "`true` or `false`",
@@ -86,6 +92,7 @@ pub(super) const OPTIONS: &[Field] = &[
     REDIRECTS,
     COOKIES,
     ON_ERROR,
+    ON_FAILED_CHECK,
     ESCAPE,
 ];
 
@@ -110,7 +117,13 @@ pub(crate) const SECTIONS: [Section; 8] = [
                 "none",
                 "Instead of a weight: a load of its own, with the profiles and counts of `[load]`. With a rate, `processes` is its most users at once (20).",
             ),
-            field("start", "a duration", "\"0s\"", "When its own load begins in the load phase."),
+            field(
+                "after",
+                "a name, or a list of them",
+                "none",
+                "Its own load waits until those of these scenarios above it have ended.",
+            ),
+            field("start", "a duration", "\"0s\"", "When its own load begins in the load phase, or after that wait."),
             field("lasts", "a duration", "its stages, or the rest of the load phase", "How long its own load lasts."),
             field(
                 "keep_cookies",
@@ -135,6 +148,7 @@ pub(crate) const SECTIONS: [Section; 8] = [
             REDIRECTS,
             COOKIES,
             ON_ERROR,
+            ON_FAILED_CHECK,
             ESCAPE,
             field(
                 "step",
@@ -289,8 +303,15 @@ pub(super) const STEP: Section = Section {
         ),
         MEANS,
         REDIRECTS,
+        field(
+            "keep_method",
+            "`true` or `false`",
+            "`false`",
+            "Whether status 301, 302 and 303 are followed with the same method and no body, as by `curl -L -X`.",
+        ),
         COOKIES,
         ON_ERROR,
+        ON_FAILED_CHECK,
         ESCAPE,
         field("until", "a section like `check`", "none", "The request is repeated until this holds."),
         field("every", "a duration", "\"1s\"", "The pause between the tries of `until`."),
@@ -300,6 +321,12 @@ pub(super) const STEP: Section = Section {
             "a list of sections",
             "none",
             "The steps of a group, in place of a request. Groups nest up to 32 deep.",
+        ),
+        field(
+            "next_row",
+            "a name, or a list of them",
+            "none",
+            "Each pass begins by taking the next row of this [data](../guides/scenarios.md#data-files).",
         ),
         field("choose", "`random` or `in-turn`", "all steps", "Each pass of a group runs only one of its steps."),
         field(
@@ -337,6 +364,12 @@ pub(super) const STEP: Section = Section {
             "a duration, or a range",
             "none",
             "It begins no sooner than this after the user's previous step with `pacing`, also of an earlier iteration.",
+        ),
+        field(
+            "share_pacing",
+            "`load` or `all`",
+            "each user by itself",
+            "`pacing` is multiplied by the number of users that now run under this load, or under all. So together they keep one rate.",
         ),
         field("p50", "a duration", "none", "An objective: at most this median latency of the step."),
         field("p90", "a duration", "none", "The same of the 90th percentile."),

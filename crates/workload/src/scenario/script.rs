@@ -134,8 +134,7 @@ impl Script {
         let settings = SharedSettings::from_workload(section, &in_load.clone().with_steps(taken).with_later_values());
         let mut reader = ScriptReader { data: &data, settings, blocks: Vec::new(), steps: Vec::new() };
         let mut scenarios = reader.read_scenarios(section, &tables, &in_load);
-        let loads =
-            tables.iter().zip(0..).filter_map(|(table, index)| ScenarioLoad::from_plan(table, index, seed)).collect();
+        let loads = ScenarioLoad::read_all(&tables, seed);
         scenarios.push(reader.read_setup(&setup, in_setup));
         let audits = (1..).zip(section.tables("audit"));
         let audits = audits.map(|(number, table)| reader.read_audit(number, &table, &in_audits)).collect();
@@ -175,7 +174,7 @@ impl Script {
         drawn.chain(cells).collect()
     }
 
-    fn row(&self, data: usize, row: usize) -> impl Iterator<Item = (String, Datum)> {
+    pub(super) fn row(&self, data: usize, row: usize) -> impl Iterator<Item = (String, Datum)> {
         let data = &self.data[data];
         let cells = data.rows.get(row).into_iter().flatten().cloned();
         data.columns.iter().flatten().zip(cells).map(|(column, cell)| (format!("{}.{column}", data.name), cell))
@@ -226,12 +225,16 @@ impl ScriptReader<'_> {
     }
 
     fn read_scenario(&mut self, name: &str, table: &Table<'_>, scope: PlaceholderScope) -> Scenario {
-        let steps = table.tables("step");
+        let (steps, first_block) = (table.tables("step"), self.blocks.len());
         let scope = scope.with_steps(flow::defined_values(&steps));
         let settings = self.settings.with(table, &scope.with_later_values());
         let mut scenario = self.read_steps(name, &steps, &settings, scope);
         if table.get("keep_values") == Some(true) {
             scenario.kept_values = flow::defined_values(&steps).into_iter().map(|(name, _)| name).collect();
+            let files =
+                self.blocks[first_block..].iter().flat_map(|block| &block.next_row).map(|data| &self.data[*data]);
+            let cells = files.flat_map(|file| file.columns.iter().flatten().map(|it| format!("{}.{it}", file.name)));
+            scenario.kept_values.extend(cells);
         }
         scenario.pacing = table.get("pacing");
         if scenario.steps.is_empty() {
@@ -283,6 +286,8 @@ impl ScriptReader<'_> {
         let in_blocks = blocks.iter().flat_map(Block::templates).flat_map(StepTemplate::placeholders);
         let has_control = |block: &Block| block.once || block.is_loop() || block.step.is_none();
         let may_vary = |step: &Step| step.schedule.is_optional || step.poll.is_some() || step.continues_on_error;
+        let mut data = data_of(self.data, steps.clone().flat_map(Step::placeholders).chain(in_blocks));
+        data.retain(|data| !blocks.iter().any(|block| block.next_row.contains(data)));
         let scenario = Scenario {
             weight: 0.0,
             users: None,
@@ -293,14 +298,14 @@ impl ScriptReader<'_> {
             pacing: None,
             kept_values,
             kept_data: data_of(self.data, used_once.iter().map(String::as_str)),
-            data: data_of(self.data, steps.flat_map(Step::placeholders).chain(in_blocks)),
+            data,
         };
         self.blocks.push(Block { name: name.into(), children, ..Block::default() });
         scenario
     }
 
     fn read_audit(&mut self, number: usize, table: &Table<'_>, scope: &PlaceholderScope) -> Audit {
-        let each = table.get::<String>("each").and_then(|name| find_data(self.data, table, &name));
+        let each = table.get::<String>("each").and_then(|name| find_data(self.data, table, "each", &name));
         let name = table.get("name").unwrap_or_else(|| format!("audit {number}"));
         let scope = scope.clone().without_user(each.map(|data| self.data[data].name.clone()));
         let step = Step::from_plan(StepName { step: name, ..StepName::default() }, table, &self.settings, &scope);
@@ -374,13 +379,13 @@ fn mark_path_values(steps: &mut [Step]) {
     }
 }
 
-fn find_data(data: &[DataFile], table: &Table<'_>, name: &str) -> Option<usize> {
+pub(super) fn find_data(data: &[DataFile], table: &Table<'_>, key: &str, name: &str) -> Option<usize> {
     let found = data.iter().position(|data| data.name == name);
     if found.is_none() {
         let near = plan::nearest(name, data.iter().map(|data| data.name.as_str()));
         let help = near.map(|near| format!("did you mean `{near}`?"));
         let help = help.unwrap_or_else(|| format!("add `[workload.data.{name}]` with `file = \"{name}.csv\"`"));
-        table.error("each", format!("there is no data `{name}`"), help);
+        table.error(key, format!("there is no data `{name}`"), help);
     }
     found
 }

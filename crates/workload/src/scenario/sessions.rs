@@ -67,6 +67,16 @@ impl Sessions {
         self.claimed_users() != (0, false)
     }
 
+    /// Whether a step has `share_pacing`, and so needs [`set_running`](Sessions::set_running).
+    pub fn shares_pacing(&self) -> bool {
+        self.script.blocks.iter().any(|block| block.share_pacing.is_some())
+    }
+
+    /// Sets how many users run under the load of this process, and under all loads.
+    pub fn set_running(&mut self, process: u32, of_load: u32, all: u32) {
+        self.user(process as usize).running = [of_load, all];
+    }
+
     /// For each data set that is used and not shared: its name, its rows, and how many users may hold
     /// one at once if `[load]` has `shared_users`.
     pub fn row_demands(&self, shared_users: usize) -> Vec<(String, usize, usize)> {
@@ -255,7 +265,7 @@ impl Generator for Sessions {
         }
         let user = &mut self.users[user_index];
         (user.now, user.pause) = (due, Duration::ZERO);
-        user.advance(&self.script);
+        user.advance(&self.script, &mut self.pools);
         if user.index.is_none() {
             self.end_iteration(user_index);
         }
@@ -319,7 +329,7 @@ impl Generator for Sessions {
     fn complete(&mut self, process: u32, _invoked: &Invocation, answer: &mut Answer, now: Time) {
         let Some(user) = self.users.get_mut(process as usize) else { return };
         user.now = now;
-        user.complete(&self.script, answer);
+        user.complete(&self.script, &mut self.pools, answer);
         if user.index.is_none() {
             self.end_iteration(process as usize);
         }

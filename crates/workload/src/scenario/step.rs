@@ -46,6 +46,7 @@ pub(super) struct Step {
     pub nonempty: Vec<String>,
     pub means: Vec<Meaning>,
     pub continues_on_error: bool,
+    pub ends_on_failed_check: bool,
     pub schedule: StepSchedule,
 }
 
@@ -105,6 +106,7 @@ impl Step {
             nonempty: Vec::new(),
             means,
             continues_on_error: shared.continues_on_error,
+            ends_on_failed_check: shared.ends_on_failed_check,
             schedule: StepSchedule::default(),
         })
     }
@@ -306,8 +308,12 @@ fn fixed_fields(table: &Table<'_>, checks: &[Check], shared: &SharedSettings) ->
     let statuses = [("status", common_statuses(table, checks)), ("refused", refused)];
     let statuses = statuses.into_iter().filter_map(|(name, statuses)| Some((name, status_list(&statuses?))));
     let has_origin = table.get::<String>("request").is_some_and(|request| absolute_url(&request).is_some());
-    let flags =
-        [("redirects", shared.redirects), ("cookies", shared.cookies), ("absolute", has_origin.then_some(true))];
+    let flags = [
+        ("redirects", shared.redirects),
+        ("keep_method", table.get("keep_method")),
+        ("cookies", shared.cookies),
+        ("absolute", has_origin.then_some(true)),
+    ];
     statuses.chain(flags.into_iter().filter_map(|(name, value)| Some((name, flag(value?))))).collect()
 }
 

@@ -8,7 +8,8 @@ use base::{Time, mix};
 use history::{Answer, Datum, ErrorKind, Invocation};
 
 use super::condition::Condition;
-use super::flow::{Block, Choice, within};
+use super::data::RowPool;
+use super::flow::{Block, Choice, PacingGroup, within};
 use super::script::Script;
 use super::step::StepPosition;
 use super::template::{StepTemplate, Values, as_list};
@@ -50,6 +51,12 @@ pub(super) struct User {
     paced_until: Time,
     /// When its last block with `pacing` began.
     last_paced_block: Option<Time>,
+    /// How many users run under its load, and under all loads.
+    pub running: [u32; 2],
+    /// For each data set, how many rows `next_row` has given it.
+    rows_taken: BTreeMap<usize, u64>,
+    /// Whether its last request failed, or failed a check.
+    last_failed: bool,
     idle_moves: u32,
     idle_pause: Duration,
     /// The `once` blocks that are done.
@@ -129,7 +136,7 @@ impl User {
     }
 
     /// Advances to the next request or the end of the iteration, and sums the pauses on the way.
-    pub(super) fn advance(&mut self, script: &Script) {
+    pub(super) fn advance(&mut self, script: &Script, pools: &mut [RowPool]) {
         while self.step.is_none() {
             let Some(frame) = self.stack.last_mut() else { return self.end_iteration(script) };
             let block = &script.blocks[frame.block];
@@ -141,7 +148,7 @@ impl User {
             self.idle_moves += 1;
             match frame.children.next() {
                 Some(child) => self.enter(script, block.children[child]),
-                None => self.next_pass(script, block),
+                None => self.next_pass(script, block, pools),
             }
         }
     }
@@ -160,7 +167,7 @@ impl User {
     }
 
     /// Handles its step's answer and advances. Marks the answer if it completes the iteration.
-    pub(super) fn complete(&mut self, script: &Script, answer: &mut Answer) {
+    pub(super) fn complete(&mut self, script: &Script, pools: &mut [RowPool], answer: &mut Answer) {
         let Some(step_index) = self.step else { return };
         let step = &script.steps[step_index];
         (self.idle_moves, self.idle_pause, self.pause) = Default::default();
@@ -174,18 +181,19 @@ impl User {
         let is_found = |name: &String| answer.body.get("took").is_some_and(|took| took.get(name).is_some());
         let has_all_values = step.takes.iter().all(|name| is_found(name) || step.optional.contains(name));
         let failed_check = answer.completion.error == ErrorKind::Unexpected;
-        self.iteration.failures += u32::from(failed_check || !answer.is_ok());
+        self.last_failed = failed_check || !answer.is_ok();
+        self.iteration.failures += u32::from(self.last_failed);
         self.iteration.has_error |= !answer.completion.is_answer();
         // Later steps depend on a login or a poll, so there a failed check counts as an error.
         let is_prerequisite = step.schedule.is_once || step.poll.is_some();
         let has_failed = !answer.is_ok() || !has_all_values || (failed_check && is_prerequisite);
         (self.step, self.iteration.tries) = (None, 0);
-        if has_failed && !step.continues_on_error {
+        if (has_failed && !step.continues_on_error) || (failed_check && step.ends_on_failed_check) {
             self.note(|| format!("the iteration ends, because `{}` failed", step.name.step));
             self.think(script);
             return self.end_iteration(script);
         }
-        self.advance(script);
+        self.advance(script, pools);
         let is_complete = self.index.is_none() && !self.iteration.has_error && answer.is_ok();
         if is_complete && !script.scenarios[self.iteration.scenario].is_linear {
             let duration = Datum::from(self.now.since(self.iteration.began).as_nanos() as i64);
@@ -236,7 +244,12 @@ impl User {
         }
         self.done_once.extend(block.exactly_once.then_some(number));
         if let Some(pacing) = block.pacing {
-            let due = self.last_paced_block.map(|last| last + within(pacing, unit(self.draw())));
+            let users = match block.share_pacing {
+                Some(PacingGroup::Load) => self.running[0].max(1),
+                Some(PacingGroup::All) => self.running[1].max(1),
+                None => 1,
+            };
+            let due = self.last_paced_block.map(|last| last + within(pacing, unit(self.draw())).saturating_mul(users));
             self.pause = self.pause.max(due.unwrap_or(self.now).max(self.now).since(self.now));
             self.last_paced_block = Some(self.now + self.pause);
         }
@@ -255,7 +268,7 @@ impl User {
     }
 
     /// Ends the pass through the innermost block, and begins another or leaves the block.
-    fn next_pass(&mut self, script: &Script, block: &Block) {
+    fn next_pass(&mut self, script: &Script, block: &Block, pools: &mut [RowPool]) {
         self.think(script);
         let Some(frame) = self.stack.last_mut() else { return };
         frame.pass += 1;
@@ -270,6 +283,11 @@ impl User {
                 self.done_once.insert(number);
             }
             return drop(self.stack.pop());
+        }
+        for &data in &block.next_row {
+            let earlier = *self.rows_taken.entry(data).and_modify(|rows| *rows += 1).or_default();
+            let row = pools[data].take(&script.data[data], 0, earlier);
+            self.values.extend(row.into_iter().flat_map(|row| script.row(data, row)));
         }
         for (name, template) in &block.set {
             let value = self.evaluate(script, template);
@@ -354,6 +372,7 @@ impl User {
             iteration: self.iterations,
             index: self.index.unwrap_or(0),
             pass: innermost.map_or(1, |frame| frame.pass),
+            last_failed: self.last_failed,
             seed: self.random(),
             draws: Cell::new(0),
             date: Cell::new(None),

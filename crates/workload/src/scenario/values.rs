@@ -29,6 +29,7 @@ pub(super) enum BuiltIn {
     Iteration,
     AllIterations,
     Loop,
+    LastOk,
 }
 
 impl BuiltIn {
@@ -42,6 +43,7 @@ impl BuiltIn {
             "iteration" => BuiltIn::Iteration,
             "iteration.all" => BuiltIn::AllIterations,
             "loop" => BuiltIn::Loop,
+            "last.ok" => BuiltIn::LastOk,
             _ => {
                 let (min, max) = name.strip_prefix("random.")?.split_once("..")?;
                 let (min, max) = (min.trim().parse().ok()?, max.trim().parse().ok()?);
@@ -68,6 +70,7 @@ pub(super) struct Bindings<'a> {
     pub index: u64,
     /// The pass of the innermost loop.
     pub pass: u64,
+    pub last_failed: bool,
     pub seed: u64,
     /// How many random values have been drawn from the seed.
     pub draws: Cell<u64>,
@@ -129,6 +132,7 @@ impl<'a> Bindings<'a> {
             BuiltIn::Iteration => (self.iteration as i64).into(),
             BuiltIn::AllIterations => (self.index.wrapping_add(1) as i64).into(),
             BuiltIn::Loop => (self.pass as i64).into(),
+            BuiltIn::LastOk => Datum::Word(if self.last_failed { "false" } else { "true" }.into()),
         }
     }
 

@@ -38,6 +38,8 @@ pub(super) struct StepRequest {
     pub body: Vec<u8>,
     /// How many redirects have led here.
     pub redirects: usize,
+    /// The step's `keep_method`.
+    pub keeps_method: bool,
 }
 
 impl StepRequest {
@@ -122,13 +124,15 @@ impl StepRequest {
             next.headers.retain(|line| !is_secret_name(line.split(':').next().unwrap_or_default()));
             next.cookies.clear();
         }
-        let becomes_get = match status {
+        let loses_body = match status {
+            301..=303 if self.keeps_method => true,
             301 | 302 => self.method == "POST",
             303 => self.method != "HEAD",
             _ => false,
         };
-        if becomes_get {
-            (next.method, next.body) = ("GET".into(), Vec::new());
+        if loses_body {
+            next.method = if self.keeps_method { next.method } else { "GET".into() };
+            next.body.clear();
             next.headers.retain(|line| !line.to_ascii_lowercase().starts_with("content-"));
         }
         Some(next)

@@ -18,6 +18,9 @@ static GLOB: LazyLock<Regex> = LazyLock::new(|| {
 
 /// The URLs that a glob stands for, in curl's order.
 pub(super) fn expand(url: &Word, notes: &mut Notes) -> Vec<String> {
+    if url.doubt.is_none() && url.text.contains(' ') {
+        notes.approximate(url.line, "a space in a URL; curl refuses it, and the plan sends `%20`");
+    }
     let (mut urls, mut copied) = (vec![String::new()], 0);
     for glob in GLOB.captures_iter(&url.text) {
         let (range, mut choices) = (glob.get(0).expect("the whole match").range(), choices(&glob));

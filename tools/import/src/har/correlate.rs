@@ -65,6 +65,10 @@ pub(super) struct Correlator<'a> {
     sources: BTreeMap<String, Source>,
     /// By name and value. Small ids are equal by chance, so a field of the same name comes first.
     named_sources: BTreeMap<(String, String), Source>,
+    /// The short ids of JSON, by value and by the kind of their object.
+    ids: BTreeMap<String, BTreeMap<String, Source>>,
+    /// The kinds of the ids in the last request for which only other kinds had a source.
+    pub guessed_ids: Vec<String>,
     /// Values that the user typed. A response that echoes one is not its source.
     typed: BTreeSet<String>,
     takes: Vec<Take>,
@@ -123,7 +127,8 @@ impl<'a> Correlator<'a> {
         let mut segments: Vec<String> = path.split('/').map(String::from).collect();
         for (at, segment) in segments.iter_mut().enumerate() {
             let named = (format!("{}_id", path.split('/').nth(at.saturating_sub(1)).unwrap_or("")), segment.clone());
-            if let Some(source) = self.named_sources.get(&named).cloned() {
+            if let Some(source) = self.named_sources.get(&named).cloned().or_else(|| self.id_of_kind(&named.0, segment))
+            {
                 *segment = self.take(source);
             } else if is_token(segment) || segment.parse::<u64>().is_ok() {
                 let parent = Vec::from_iter(path.split('/').take(at + 1)).join("/");
@@ -171,16 +176,25 @@ impl<'a> Correlator<'a> {
         if matches!(value, "" | "0" | "-1") || self.typed.contains(value) {
             return None;
         }
-        let fits = |source: &&Source| {
+        let fits = |source: &Source| {
             is_token(value) || (is_id(name) && is_id(&source.name)) || (is_secret(name) && is_secret(&source.name))
         };
-        let source = self.named_sources.get(&(name.into(), value.into())).or_else(|| self.sources.get(value));
-        let source = source.filter(fits).cloned();
+        let named = self.named_sources.get(&(name.into(), value.into())).cloned();
+        let source = named.or_else(|| self.id_of_kind(name, value)).or_else(|| self.sources.get(value).cloned());
+        let source = source.filter(fits);
         let Some(source) = source.or_else(|| self.in_text(name, value)) else {
             self.typed.extend(is_token(value).then(|| value.to_string()));
             return None;
         };
         Some(self.take(source))
+    }
+
+    /// The source of a short id among the objects of the kind that its field names, like `productId`.
+    fn id_of_kind(&mut self, name: &str, value: &str) -> Option<Source> {
+        let (kind, sources) = (kind_of(name).filter(|_| is_id(name))?, self.ids.get(value)?);
+        let source = sources.get(&kind).or(sources.get("").filter(|_| sources.len() == 1)).cloned();
+        self.guessed_ids.extend(source.is_none().then_some(kind));
+        source
     }
 
     fn take(&mut self, source: Source) -> String {
@@ -280,6 +294,17 @@ impl<'a> Correlator<'a> {
                 // An id's position in a list varies between runs, so prefer an earlier source.
                 let is_listed =
                     matches!(&extractor, Value::Text(it) if it.split('/').any(|key| key.parse::<u64>().is_ok()));
+                if let (Value::Text(pointer), false) = (&extractor, is_token(&value))
+                    && pointer.starts_with('/')
+                    && is_id(&name)
+                {
+                    let path = last.request.target.split('?').next().unwrap_or_default();
+                    let kind = pointer.rsplit('/').chain(path.rsplit('/')).find_map(kind_of).unwrap_or_default();
+                    let known = self.ids.entry(value.clone()).or_default();
+                    if !is_listed || !known.contains_key(&kind) {
+                        known.insert(kind, source.clone());
+                    }
+                }
                 if !is_listed || !self.sources.contains_key(&value) {
                     self.sources.insert(value.clone(), source.clone());
                     self.named_sources.extend((name != "id").then_some(((name, value), source)));
@@ -371,4 +396,14 @@ fn is_id(name: &str) -> bool {
     let name = name.trim_end_matches('s');
     let lower = name.to_ascii_lowercase();
     matches!(&*lower, "id" | "pk") || ["_id", "-id"].iter().any(|end| lower.ends_with(end)) || name.ends_with("Id")
+}
+
+/// The kind of object that a key or a segment of a path names: `product` for `productId` and `products`.
+fn kind_of(name: &str) -> Option<String> {
+    const WRAPPERS: [&str; 12] =
+        ["", "pk", "data", "result", "content", "row", "list", "all", "search", "create", "add", "new"];
+    let lower = name.to_ascii_lowercase().replace(['_', '-'], "");
+    let noun = if is_id(name) { lower.trim_end_matches('s').trim_end_matches("id") } else { &lower };
+    let singular = noun.strip_suffix("ies").map_or(noun.trim_end_matches('s').into(), |stem| format!("{stem}y"));
+    Some(singular).filter(|it| !WRAPPERS.contains(&&**it) && !it.contains(|c: char| c.is_ascii_digit()))
 }

@@ -26,6 +26,10 @@ pub(super) struct Entry {
     pub content: String,
     /// The response had a body, which was not recorded.
     pub lacks_content: bool,
+    /// The request had a header that the export has left out.
+    pub lacks_header: bool,
+    /// Its preflight has announced `Authorization`.
+    pub needs_authorization: bool,
 }
 
 /// Who answered a request.
@@ -94,7 +98,33 @@ pub(super) fn entries(text: &str) -> Result<Vec<Entry>, ImportError> {
     };
     let mut entries = entries.iter().zip(lines).enumerate().map(entry).collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(|entry| entry.started_ms);
+    pair_preflights(&mut entries);
     Ok(entries)
+}
+
+/// Puts each CORS preflight before its request. Chromium dates a request from before its preflight.
+fn pair_preflights(entries: &mut [Entry]) {
+    const MAX_DISTANCE: usize = 50;
+    for at in 0..entries.len() {
+        let preflight = &entries[at];
+        let Some(method) = preflight.request.header("access-control-request-method") else { continue };
+        let announced = preflight.request.header("access-control-request-headers").unwrap_or_default().to_lowercase();
+        let is_its_request = |index: &usize| {
+            let entry = &entries[*index];
+            entry.url == preflight.url && entry.request.method == method && entry.ended_ms >= preflight.ended_ms
+        };
+        let nearby = (0..at).rev().take(MAX_DISTANCE).chain((at..entries.len()).take(MAX_DISTANCE));
+        let Some(request) = nearby.into_iter().find(is_its_request) else { continue };
+        entries[request].needs_authorization = announced.split(',').any(|name| name.trim() == "authorization");
+        entries[request.min(at)..=at].rotate_right(1);
+    }
+}
+
+/// Whether the size of a request's head shows that one of its headers is missing. Only HTTP/1 has that size.
+fn lacks_header(sent: &Json, target: &str) -> bool {
+    let lines = pairs(&sent["headers"]).into_iter().map(|(name, value)| name.len() + value.len() + ": \r\n".len());
+    let size = string(&sent["method"]).len() + target.len() + "  HTTP/1.1\r\n".len() + lines.sum::<usize>();
+    sent["headersSize"].as_u64().is_some_and(|recorded| recorded >= (size + "Cookie: a=b\r\n".len()) as u64)
 }
 
 impl Entry {
@@ -133,6 +163,9 @@ impl Entry {
         Some(Entry {
             sent_cookies: if cookies.is_empty() { pairs(&sent["cookies"]) } else { cookies },
             responder: Responder::Server,
+            // Other tools count the size in other ways.
+            lacks_header: json["_resourceType"].is_string() && lacks_header(sent, &target),
+            needs_authorization: false,
             request,
             url,
             started_ms,

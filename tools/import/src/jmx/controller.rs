@@ -14,7 +14,10 @@ impl<'a> Translator<'a> {
     /// The steps of a controller.
     pub(super) fn controller(&mut self, element: Element<'a>, outer: &[Element<'a>]) -> Vec<Step> {
         let mut control = self.control(element).unwrap_or_else(|| {
-            let message = format!("{}: its steps run once in each iteration, in order", element.label());
+            let message = match element.kind() {
+                "IncludeController" => format!("{}: the steps of its file are missing", element.label()),
+                _ => format!("{}: its steps run once in each iteration, in order", element.label()),
+            };
             self.draft.notes.not_translated(element.line(), message);
             Settings::default()
         });

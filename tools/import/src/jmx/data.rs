@@ -3,14 +3,25 @@
 
 use super::Translator;
 use super::element::Element;
-use super::functions::arithmetic;
-use super::variables::Variable;
+use super::functions::{arithmetic, plan_call};
+use super::variables::{Variable, fixed_text};
 use crate::request::placeholder_name;
 use crate::toml::{Settings, Value};
 
 pub(super) fn is_data(element: Element<'_>) -> bool {
     matches!(element.kind(), "CSVDataSet" | "RandomVariableConfig" | "CounterConfig")
         || (element.kind() == "UserParameters" && element.flag("UserParameters.per_iteration"))
+}
+
+/// How a CSV data set reads its file.
+struct CsvUse<'a> {
+    sharing: &'a str,
+    delimiter: &'a str,
+    /// The rows that are known, without the header.
+    rows: Vec<&'a str>,
+    /// Whether they are all.
+    is_whole: bool,
+    shares_position: bool,
 }
 
 impl Translator<'_> {
@@ -25,6 +36,7 @@ impl Translator<'_> {
 
     fn csv(&mut self, element: Element<'_>) {
         let (file, line) = (self.setting(element, "filename"), element.line());
+        let file = self.find_file(file, line);
         let [names, delimiter, sharing] =
             ["variableNames", "delimiter", "shareMode"].map(|it| self.setting(element, it));
         // Older files have the label in place of its key.
@@ -39,7 +51,9 @@ impl Translator<'_> {
             "\t" | "\\t" => "\t".into(),
             _ => delimiter,
         };
-        let first_line = (self.first_line)(&file);
+        let text = (self.first_line)(&file);
+        let first_line = text.as_ref().map(|text| text.lines().next().unwrap_or_default());
+        let has_header = names.is_empty() || element.flag("ignoreFirstLine");
         let columns = match (&*names, &first_line) {
             ("", Some(header)) => {
                 Vec::from_iter(header.split(&*delimiter).map(|it| it.trim().trim_matches('"').trim()))
@@ -62,26 +76,65 @@ impl Translator<'_> {
             if delimiter != "," {
                 data.set("separator", delimiter.replace('\t', "tab"));
             }
-            if names.is_empty() || element.flag("ignoreFirstLine") {
+            if has_header {
                 data.set("skip_header", true);
             }
         }
         let (name, shares_position) = self.data_name(&file, sharing, data);
-        let is_only_reader = self.all_users == 1 && !self.group.is_setup && self.draft.setup.is_empty();
-        let reads_one_row = (is_only_reader || sharing == "shareMode.thread") && self.group.is_reached_once();
-        let may_end = !reads_one_row && self.setting(element, "recycle").eq_ignore_ascii_case("false");
+        let lines = text.iter().flat_map(|text| text.lines()).skip(usize::from(has_header));
+        let rows = lines.filter(|row| !row.trim().is_empty()).collect();
+        let is_whole = text.as_ref().is_some_and(|text| text.ends_with('\n'));
+        let csv = CsvUse { sharing, delimiter: &delimiter, rows, is_whole, shares_position };
+        self.note_csv_differences(element, &columns, &csv);
+        if self.group.depth > 0 && !self.group.is_once {
+            self.next_rows.push(name.clone());
+            self.group.has_values = true;
+        }
+        self.note_missing_file(&file, line);
+        self.bind_columns(element, &name, &columns, &plan_columns);
+    }
+
+    /// Whether the plan goes on where JMeter has no row left. If JMeter stops there, so does the load.
+    fn passes_end_of_file(&mut self, element: Element<'_>, csv: &CsvUse<'_>) -> bool {
+        let is_per_user = csv.sharing == "shareMode.thread";
+        let is_only_group = self.group_count == 1 && !self.group.is_setup && self.draft.setup.is_empty();
+        if !self.setting(element, "recycle").eq_ignore_ascii_case("false") {
+            return false;
+        } else if !(is_only_group || is_per_user || csv.sharing == "shareMode.group") {
+            return true;
+        }
+        let is_each_iteration = self.group.depth == 0 && !self.group.is_once;
+        let reads = match self.group.is_reached_once() {
+            true => Some(1),
+            false => self.group.iterations.filter(|_| is_each_iteration && self.group.endless_loop.is_none()),
+        };
+        let rows = if csv.is_whole { csv.rows.len() as u64 } else { 1 };
+        if reads.is_some_and(|reads| reads.saturating_mul(if is_per_user { 1 } else { self.group.users }) <= rows) {
+            return false;
+        }
+        let stops =
+            csv.is_whole && is_each_iteration && self.setting(element, "stopThread").eq_ignore_ascii_case("true");
+        if stops {
+            let limit = &mut self.group.row_limits[usize::from(!is_per_user)];
+            *limit = Some(limit.unwrap_or(rows).min(rows));
+            self.draft
+                .notes
+                .info(element.line(), format!("the load ends after the {rows} rows of {}", element.label()));
+        }
+        !stops
+    }
+
+    fn note_csv_differences(&mut self, element: Element<'_>, columns: &[&str], csv: &CsvUse<'_>) {
+        let CsvUse { delimiter, shares_position, ref rows, .. } = *csv;
+        let may_end = self.passes_end_of_file(element, csv);
         let encoding = element.text("fileEncoding").trim().to_lowercase();
-        let has_quotes = !element.flag("quotedData") && first_line.as_ref().is_some_and(|it| it.contains('"'));
-        let is_padded =
-            !names.is_empty() && first_line.iter().flat_map(|it| it.split(&*delimiter)).any(|it| it.trim() != it);
+        let has_quotes = !element.flag("quotedData") && rows.iter().any(|row| row.contains('"'));
+        let cells = || rows.iter().flat_map(|row| row.split(delimiter).take(columns.len()));
+        let is_padded = !rows.iter().any(|row| row.contains('"')) && cells().any(|cell| cell.trim() != cell);
         for (applies, difference) in [
-            (!matches!(&*delimiter, "," | ";" | "\t" | "|"), "change its delimiter to `,`, `;`, `|` or tabs"),
+            (!matches!(delimiter, "," | ";" | "\t" | "|"), "change its delimiter to `,`, `;`, `|` or tabs"),
             (may_end, "the rows are used again at the end of the file; limit `load.count`"),
             (shares_position, "it reads the file from the start; in JMeter, it takes turns with another data set"),
-            (
-                self.group.depth > 0 && !self.group.is_once,
-                "it gives one row in each iteration, not in each pass of its controller",
-            ),
             (
                 !matches!(&*encoding, "" | "utf-8" | "utf8" | "ascii" | "us-ascii"),
                 "its encoding is ignored; save it as UTF-8",
@@ -97,12 +150,15 @@ impl Translator<'_> {
             ),
         ] {
             if applies {
-                self.draft.notes.approximate(line, format!("{}: {difference}", element.label()));
+                self.draft.notes.approximate(element.line(), format!("{}: {difference}", element.label()));
             }
         }
-        self.note_missing_file(&file, line);
-        self.unread_data.extend(columns.is_empty().then(|| name.clone()));
-        for (column, plan_column) in columns.iter().zip(&plan_columns) {
+    }
+
+    /// Makes JMeter's variables stand for the cells of the data set `name`.
+    fn bind_columns(&mut self, element: Element<'_>, name: &str, columns: &[&str], plan_columns: &[String]) {
+        self.unread_data.extend(columns.is_empty().then(|| name.to_string()));
+        for (column, plan_column) in columns.iter().zip(plan_columns) {
             let cell = format!("{name}.{plan_column}");
             if self.is_assigned(column) {
                 self.assign(column, &format!("{{{cell}}}"));
@@ -115,7 +171,7 @@ impl Translator<'_> {
                 return self
                     .draft
                     .notes
-                    .approximate(line, format!("{}: it gives a row in each iteration", element.label()));
+                    .approximate(element.line(), format!("{}: it gives a row in each iteration", element.label()));
             };
             let row = self.plan_name(&format!("{name} row"));
             self.group.kept_rows.set(&row, format!("{{{name}.{column}}}"));
@@ -196,17 +252,50 @@ impl Translator<'_> {
 
     pub(super) fn user_parameters(&mut self, element: Element<'_>) {
         let users = element.items(&["UserParameters.thread_values"]);
-        if users.len() > 1 && self.group.users > 1 {
-            self.draft.notes.approximate(element.line(), format!("{}: all users are the first", element.label()));
-        }
-        let values = users.first().map(|user| user.items(&[])).unwrap_or_default();
-        for (name, value) in element.items(&["UserParameters.names"]).into_iter().zip(values) {
-            let mut text = self.template(value.value(), value.line());
-            if super::variables::is_credential(name.value()) && !text.is_empty() && !text.contains('{') {
-                text = self.draft.credentials.variable(name.value(), &text, value.line());
+        let users = Vec::from_iter(users.iter().take(self.group.users.max(1) as usize).map(|user| user.items(&[])));
+        for (at, name) in element.items(&["UserParameters.names"]).into_iter().map(Element::value).enumerate() {
+            let mut values = Vec::new();
+            for value in users.iter().filter_map(|user| user.get(at)) {
+                let text = self.template(value.value(), value.line());
+                let is_hidden = super::variables::is_credential(name) && !text.is_empty() && !text.contains('{');
+                values.push(if is_hidden { self.draft.credentials.variable(name, &text, value.line()) } else { text });
             }
-            self.assign(name.value(), &text);
+            let Some(first) = values.first() else { continue };
+            let value = match values.iter().all(|value| value == first) {
+                true => Some(first.clone()),
+                false => self.value_of_user(&format!("{name} of line {}", element.line()), &values),
+            };
+            if value.is_none() {
+                self.draft.notes.approximate(element.line(), format!("{}: all users are the first", element.label()));
+            }
+            self.assign(name, value.as_ref().unwrap_or(first));
         }
+    }
+
+    /// The template that gives the threads these fixed values in turn. `name` is that of their list.
+    fn value_of_user(&mut self, name: &str, values: &[String]) -> Option<String> {
+        let texts = values.iter().map(|value| fixed_text(value)).collect::<Option<Vec<_>>>()?;
+        let thread = arithmetic("add", "{user}", &format!("-{}", self.group.first_user))?;
+        let number = arithmetic("add", &arithmetic("mod", &thread, &texts.len().to_string())?, "1")?;
+        let list = self.plan_name(name);
+        self.vars.set(&list, Value::list(texts));
+        plan_call("item", &[&format!("{{{list}}}"), &number])
+    }
+
+    /// A path is often that of its author's machine. The file may then be near the test plan, under the end of that path.
+    fn find_file(&mut self, written: String, line: usize) -> String {
+        if (self.first_line)(&written).is_some() {
+            return written;
+        }
+        let parts =
+            Vec::from_iter(written.rsplit(['/', '\\']).take_while(|part| !matches!(*part, "" | "." | "..")).take(3));
+        let ends = (1..=parts.len()).rev().map(|count| Vec::from_iter(parts[..count].iter().rev().copied()).join("/"));
+        let found = ends
+            .flat_map(|end| ["", "../", "../../"].map(|up| format!("{up}{end}")))
+            .find(|it| (self.first_line)(it).is_some());
+        let Some(found) = found else { return written };
+        self.draft.notes.info(line, format!("the file `{written}` is not there, so the plan reads `{found}`"));
+        found
     }
 
     pub(super) fn note_missing_file(&mut self, file: &str, line: usize) {

@@ -68,7 +68,7 @@ impl Translator<'_> {
         let word = |at: usize| text(at).trim();
         match name {
             "__P" | "__property" => Some(self.property(word(0), arguments.get(1), line)),
-            "__env" => Some(self.draft.credentials.external(word(0), line)),
+            "__env" => Some(self.property(word(0), None, line)),
             "__UUID" => Some("{uuid}".into()),
             "__time" => self.date(word(0), "", line),
             "__timeShift" if word(1).is_empty() && word(3).is_empty() => self.date(word(0), word(2), line),

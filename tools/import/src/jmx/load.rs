@@ -2,7 +2,7 @@
 
 use super::Translator;
 use super::element::Element;
-use crate::draft::Step;
+use crate::draft::{NameCounts, unique_name};
 use crate::toml::{Settings, Value};
 
 /// The length of a test that JMeter runs until it is stopped.
@@ -18,24 +18,36 @@ struct Ramp {
     over_ms: u64,
 }
 
+/// JMeter runs the thread groups of each kind after those of the kinds before it.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum GroupOrder {
+    SetUp,
+    #[default]
+    Main,
+    TearDown,
+}
+
 /// The load of one thread group.
 #[derive(Default)]
 pub(super) struct GroupLoad {
     line: usize,
+    pub order: GroupOrder,
     /// The most at one time.
     pub users: u64,
     /// The number of users that each reaches, and its milliseconds. Empty if all start at once.
-    pub stages: Vec<(u64, u64)>,
+    stages: Vec<(u64, u64)>,
     start_ms: u64,
     /// `None` is for ever.
     pub iterations: Option<u64>,
+    /// The most iterations of all users together.
+    pub count: Option<u64>,
     duration_ms: Option<u64>,
 }
 
 impl GroupLoad {
-    /// Whether one user goes through it once.
-    pub(super) fn is_single_pass(&self) -> bool {
-        self.users == 1 && self.iterations == Some(1)
+    /// Whether its steps are the plan's setup, which one user goes through once.
+    pub(super) fn is_setup(&self) -> bool {
+        self.order == GroupOrder::SetUp && self.users == 1 && self.iterations == Some(1)
     }
 
     /// The load that is the sum of these ramps, until the last has ended.
@@ -69,6 +81,7 @@ impl GroupLoad {
             false => load.set("stages", Value::list(self.stages.iter().map(stage))),
         }
         self.iterations.into_iter().for_each(|count| load.set("iterations", count));
+        self.count.into_iter().for_each(|count| load.set("count", count));
         load
     }
 }
@@ -111,7 +124,13 @@ impl Translator<'_> {
         let iterations = Some(loops.unwrap_or(1.0)).filter(|loops| *loops >= 0.0).map(|loops| loops.min(1e15) as u64);
         let users = self.count(group, "ThreadGroup.num_threads").unwrap_or(1);
         let stages = Vec::from_iter(ramp_ms.filter(|_| users > 1).map(|ms| (users, ms)));
-        GroupLoad { line: group.line(), users, stages, start_ms: start_ms.unwrap_or(0), iterations, duration_ms }
+        let order = match group.kind() {
+            "SetupThreadGroup" => GroupOrder::SetUp,
+            "PostThreadGroup" => GroupOrder::TearDown,
+            _ => GroupOrder::Main,
+        };
+        let start_ms = start_ms.unwrap_or(0);
+        GroupLoad { line: group.line(), order, users, stages, start_ms, iterations, count: None, duration_ms }
     }
 
     fn concurrency_ramps(&mut self, group: Element<'_>) -> Option<Vec<Ramp>> {
@@ -186,50 +205,41 @@ impl Translator<'_> {
         (!rows.is_empty() && rows.len() as u64 <= MAX_RAMPS).then_some(ramps)
     }
 
-    /// Makes one scenario of thread groups that run one after another, if one user goes through each
-    /// once, no error ends one, and none gets the cookies of another.
-    pub(super) fn join_serial_groups(&mut self, loads: &mut Vec<GroupLoad>) {
-        let scenarios = &mut self.draft.scenarios;
-        if !self.test_plan.flag("TestPlan.serialize_threadgroups")
-            || loads.len() < 2
-            || !loads.iter().all(|it| it.is_single_pass() && it.start_ms == 0 && it.duration_ms.is_none())
-            || scenarios.iter().any(|it| it.settings.get("on_error").is_none())
-            || scenarios.iter().rev().skip(1).any(|it| it.settings.get("cookies").is_none())
-        {
-            return;
-        }
-        let mut groups = std::mem::take(scenarios);
-        groups.iter_mut().for_each(|group| group.settings.0.retain(|(key, _)| key != "keep_cookies"));
-        scenarios.push(Step::group(self.test_plan.name(), Settings::default(), groups));
-        loads.truncate(1);
+    pub(super) fn is_serial(&self) -> bool {
+        self.test_plan.flag("TestPlan.serialize_threadgroups")
     }
 
     /// Sets `[load]`, or the load of each scenario, and `[phases]`. There is a group for each scenario.
-    pub(super) fn set_load(&mut self, mut groups: Vec<GroupLoad>) {
-        let is_serial = self.test_plan.flag("TestPlan.serialize_threadgroups");
-        let (mut end_ms, mut is_end_known, is_alone) = (0, true, groups.len() == 1);
-        for (scenario, group) in self.draft.scenarios.iter_mut().zip(&mut groups) {
-            if is_serial && !is_end_known {
-                let message = "thread groups one after another: this scenario does not wait for the one before it";
-                self.draft.notes.not_translated(group.line, message);
-            }
-            group.start_ms += if is_serial && is_end_known { end_ms } else { 0 };
-            is_end_known &= group.duration_ms.is_some() && group.iterations.is_none();
-            let length_ms = group.duration_ms.or(group.iterations.map(|_| COUNTED_MS)).unwrap_or_else(|| {
+    pub(super) fn set_load(&mut self, groups: Vec<GroupLoad>) {
+        let (is_serial, mut counts) = (self.is_serial(), NameCounts::new());
+        // The name of each scenario so far, and when it ends at the latest.
+        let mut earlier = Vec::<(String, u64)>::new();
+        for (at, (scenario, group)) in self.draft.scenarios.iter_mut().zip(&groups).enumerate() {
+            let counted_ms = group.iterations.or(group.count).map(|_| COUNTED_MS);
+            let length_ms = group.duration_ms.or(counted_ms).unwrap_or_else(|| {
                 self.draft.notes.info(group.line, "JMeter runs this until it is stopped; the plan for ten minutes");
                 group.stages.iter().map(|(_, ms)| ms).sum::<u64>() + ENDLESS_MS
             });
-            end_ms = end_ms.max(group.start_ms + length_ms);
-            if is_alone && group.start_ms == 0 {
+            let awaited = match is_serial {
+                true => &earlier[at.saturating_sub(1)..],
+                false => &earlier[..groups.partition_point(|other| other.order < group.order)],
+            };
+            if groups.len() == 1 && group.start_ms == 0 {
                 self.draft.load = group.settings();
-                break;
+            } else {
+                let name = Some(unique_name(&scenario.name, &mut counts)).filter(|name| !name.is_empty());
+                scenario.name = name.unwrap_or_else(|| format!("scenario {}", at + 1));
+                scenario.control.set("load", group.settings());
+                awaited.iter().for_each(|(name, _)| scenario.control.append("after", &**name));
+                if group.start_ms > 0 {
+                    scenario.control.set("start", Value::duration(group.start_ms));
+                }
+                scenario.control.set("lasts", Value::duration(length_ms));
             }
-            scenario.control.set("load", group.settings());
-            if group.start_ms > 0 {
-                scenario.control.set("start", Value::duration(group.start_ms));
-            }
-            scenario.control.set("lasts", Value::duration(length_ms));
+            let wait_ms = awaited.iter().map(|(_, end_ms)| *end_ms).max().unwrap_or(0);
+            earlier.push((scenario.name.clone(), wait_ms + group.start_ms + length_ms));
         }
+        let end_ms = earlier.iter().map(|(_, end_ms)| *end_ms).max().unwrap_or(0);
         self.draft.phases = Settings::of("warmup", "0s").with("load", Value::duration(end_ms));
     }
 

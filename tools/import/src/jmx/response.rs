@@ -118,7 +118,6 @@ impl Translator<'_> {
         }
         assertions[first..].iter().for_each(|it| self.expect(**it, &mut expectations));
         self.variables.extend(originals.into_iter().rev());
-        self.group.has_checks |= !(expectations.body.is_empty() && expectations.headers.is_empty());
         if !expectations.take.is_empty() {
             settings.set("take", expectations.take.clone());
         }
@@ -136,6 +135,9 @@ impl Translator<'_> {
             self.differs(element, "it sees the last response, and not the redirects before it");
         }
         let result = match element.kind() {
+            kind if is_extractor(kind) && extracted_names(element).next().is_none() => {
+                return self.draft.notes.info(element.line(), "left out: extractors that name no variable");
+            }
             _ if scope.iter().any(|it| matches!(*it, "variable" | "children" | "VAR")) => {
                 Err("it applies to a variable or to sub-samples")
             }
@@ -179,7 +181,7 @@ impl Translator<'_> {
             }
             _ => Settings::of("regex", self.regex(raw("regex"), element.line())?),
         };
-        let name = extracted_names(element).next().ok_or("it names no variable")?;
+        let name = extracted_names(element).next().unwrap_or_default();
         let pattern =
             extractor.get("regex").and_then(|it| if let Value::Text(it) = it { Regex::new(it).ok() } else { None });
         let groups = pattern.as_ref().map_or(0, Regex::captures_len);
@@ -256,9 +258,9 @@ impl Translator<'_> {
         for ((name, path), default) in extracted_names(element).zip(paths.split(';')).zip(defaults.split(';')) {
             let (pointer, number) = (pointer(path)?, numbers.next().unwrap_or("0").trim());
             let is_single = !pointer.contains('*');
-            if !is_single && element.kind() == "JSONPathExtractor" {
-                return Err("its path can find several values");
-            } else if is_single && element.kind() == "JMESPathExtractor" && !matches!(number, "" | "0" | "1") {
+            // The plugin numbers all matches.
+            let number = if !is_single && element.kind() == "JSONPathExtractor" { "-1" } else { number };
+            if is_single && element.kind() == "JMESPathExtractor" && !matches!(number, "" | "0" | "1") {
                 return Err("it picks from a list; write the path with `[*]`");
             }
             // JMeter ignores the number if there is one match.
@@ -352,7 +354,7 @@ impl Translator<'_> {
             "Assertion.response_headers" => &mut expectations.headers,
             _ if is_status || field == "Assertion.response_data" => &mut expectations.body,
             // Without a field, it tests the URL.
-            "" if strings.is_empty() => return Ok(()),
+            "" | "Assertion.sample_label" if strings.is_empty() => return Ok(()),
             _ => return Err("it tests neither the status, the headers nor the body of the response"),
         };
         let not = if kind & NOT == 0 { "" } else { "not_" };

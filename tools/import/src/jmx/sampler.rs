@@ -104,11 +104,11 @@ impl<'a> Translator<'a> {
 
     /// The origin, the target, and whether the path is a whole URL.
     fn url(&mut self, sampler: &Sampler<'a, '_>) -> Option<(String, String, bool)> {
-        let path = self.inherited(sampler, "HTTPSampler.path");
-        let written = sampler.owner("HTTPSampler.path").text("HTTPSampler.path");
-        if written.trim_matches(' ') != written {
-            let message = "spaces around a path are dropped; JMeter sends them as `%20`";
-            self.draft.notes.approximate(sampler.element.line(), message);
+        let owner = sampler.owner("HTTPSampler.path");
+        let written = owner.text("HTTPSampler.path").trim_matches(['\r', '\n', '\t']);
+        let path = self.constant(written, owner.line());
+        if path.trim() != path {
+            self.draft.notes.info(owner.line(), "JMeter sends the spaces around a path as `%20`, and so does the plan");
         }
         let (origin, target) = match split_url(&path) {
             Some((origin, target, user)) => {
@@ -120,21 +120,21 @@ impl<'a> Translator<'a> {
             None => {
                 let [protocol, domain] =
                     ["HTTPSampler.protocol", "HTTPSampler.domain"].map(|it| self.inherited(sampler, it));
-                let owner = sampler.owner("HTTPSampler.port");
-                let port = Some(self.numeral(owner.text("HTTPSampler.port"), owner.line()))
+                let port = sampler.owner("HTTPSampler.port");
+                let port = Some(self.numeral(port.text("HTTPSampler.port"), port.line()))
                     .filter(|port| port != "0")
                     .unwrap_or_default();
                 let protocol = if protocol.is_empty() { "http" } else { &protocol };
                 let colon = if port.is_empty() { "" } else { ":" };
                 let domain = Some(domain.trim_end_matches('/')).filter(|it| !it.is_empty() && !it.contains('/'))?;
                 let (origin, ..) = split_url(&format!("{protocol}://{domain}{colon}{port}"))?;
-                let owner = sampler.owner("HTTPSampler.path");
-                let path = self.template(owner.text("HTTPSampler.path").trim(), owner.line());
+                let path = self.template(written, owner.line());
                 let is_link = plan::template::placeholders(&path).any(|it| it.as_str() == path);
                 (origin, if path.starts_with('/') || is_link { path } else { format!("/{path}") })
             }
         };
         let is_known = !origin.contains('$') && plan::template::placeholders(&origin).all(|it| it.variable().is_some());
+        let target = target.strip_suffix(' ').map_or(target.clone(), |start| format!("{start}%20"));
         is_known.then_some((origin, target, split_url(&path).is_some()))
     }
 
@@ -284,7 +284,7 @@ impl<'a> Translator<'a> {
     }
 
     fn field(&mut self, argument: Element<'_>, coding: Option<Coding>) -> (String, String) {
-        let texts = [argument.text("Argument.name").trim(), argument.text("Argument.value")];
+        let texts = [argument.text("Argument.name").trim_matches(' '), argument.text("Argument.value")];
         let translate = |text| match coding {
             Some((code, function)) => self.coded(text, argument.line(), code, function),
             None => self.template(text, argument.line()),

@@ -101,17 +101,17 @@ fn data_sets_share_their_position_or_are_listed() {
     let elements =
         [csv("", ""), once, sampler("/${First name}/${a}/${b}", &(csv("a", "shareMode.thread") + &csv("b", "")))];
     expect![[r#"
-        approximate: CSVDataSet: it reads the file from the start; in JMeter, it takes turns with another data set (line 10)
+        approximate: CSVDataSet: it reads the file from the start; in JMeter, it takes turns with another data set (line 4)
         [workload] kind = "scenario" escape = false
-        [data.rows] file = "rows.csv" order = "in-turn" columns = ["id", "First name"] skip_header = true
+        [data.rows] file = "rows.csv" order = "in-turn" columns = ["b"]
         [data.rows-2] file = "rows.csv" order = "per-user" columns = ["a"]
-        [data.rows-3] file = "rows.csv" order = "in-turn" columns = ["b"]
+        [data.rows-3] file = "rows.csv" order = "in-turn" columns = ["id", "First name"] skip_header = true
         [data.rows-4] file = "rows.csv" order = "in-turn" columns = ["login"]
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] name = "keep the rows" once = true set = { rows_4_row = "{rows-4.login}" }
         [[scenario.step]] exactly_once = true
         [[scenario.step.step]] request = "GET /in/{rows-4.login}"
-        [[scenario.step]] request = "GET /{rows.First name}/{rows-2.a}/{rows-3.b}"
+        [[scenario.step]] request = "GET /{rows-3.First name}/{rows-2.a}/{rows.b}"
     "#]].assert_eq(&steps(&elements));
 }
 
@@ -154,9 +154,9 @@ fn timers_keep_their_distribution_and_their_pace() {
     expect![[r#"
         [workload] kind = "scenario" escape = false
         [[scenario]] cookies = false on_error = "continue"
-        [[scenario.step]] pacing = "4s" think = "300ms" deviation = "100ms"
+        [[scenario.step]] pacing = "2s" share_pacing = "load" think = "300ms" deviation = "100ms"
         [[scenario.step]] request = "GET /a"
-        [[scenario.step]] pacing = "4s" request = "GET /b"
+        [[scenario.step]] pacing = "2s" share_pacing = "load" request = "GET /b"
     "#]]
     .assert_eq(&steps(&[throughput, sampler("/a", &gaussian), sampler("/b", "")]));
 }
@@ -238,11 +238,11 @@ fn each_thread_group_has_its_own_load() {
     expect![[r#"
         [phases] warmup = "0s" load = "66s"
         [workload] kind = "scenario" escape = false
-        [[scenario]] load = { profile = "closed", stages = [{ users = 4, over = "8s" }], iterations = 3 } start = "5s" lasts = "1m" cookies = false on_error = "continue"
+        [[scenario]] name = "scenario 1" load = { profile = "closed", stages = [{ users = 4, over = "8s" }], iterations = 3 } start = "5s" lasts = "1m" cookies = false on_error = "continue"
         [[scenario.step]] request = "GET /a"
-        [[scenario]] load.profile = "closed" load.stages = [   { users = 2, over = "0s" },   { users = 2, over = "10s" },   { users = 4, over = "0s" },   { users = 4, over = "20s" }, ] lasts = "30s" cookies = false on_error = "continue"
+        [[scenario]] name = "scenario 2" load.profile = "closed" load.stages = [   { users = 2, over = "0s" },   { users = 2, over = "10s" },   { users = 4, over = "0s" },   { users = 4, over = "20s" }, ] lasts = "30s" cookies = false on_error = "continue"
         [[scenario.step]] request = "GET /{fn.add({user}, -3)}"
-        [[scenario]] load.profile = "closed" load.stages = [   { users = 2, over = "2s" },   { users = 2, over = "8s" },   { users = 5, over = "0s" },   { users = 5, over = "5s" },   { users = 2, over = "0s" },   { users = 2, over = "47s" },   { users = 0, over = "4s" }, ] lasts = "66s" cookies = false on_error = "continue"
+        [[scenario]] name = "scenario 3" load.profile = "closed" load.stages = [   { users = 2, over = "2s" },   { users = 2, over = "8s" },   { users = 5, over = "0s" },   { users = 5, over = "5s" },   { users = 2, over = "0s" },   { users = 2, over = "47s" },   { users = 0, over = "4s" }, ] lasts = "66s" cookies = false on_error = "continue"
         [[scenario.step]] request = "GET /c"
     "#]].assert_eq(&translated(&groups, &[("threads_schedule", "spawn(2,0s,2s,1m,4s) spawn(3,10s,0s,5s,0s)")]));
 }
@@ -339,7 +339,6 @@ fn requests_are_built_as_jmeter_builds_them() {
     let host = with_xml(&element("HeaderManager", &[], ""), host);
     let file = r#"<elementProp name="HTTPsampler.Files"><collectionProp name="HTTPFileArgs.files"><elementProp><stringProp name="File.path">a.txt</stringProp></elementProp></collectionProp></elementProp>"#;
     expect![[r#"
-        approximate: spaces around a path are dropped; JMeter sends them as `%20` (line 11)
         approximate: HTTPSamplerProxy: its file is sent; JMeter sends only its parameters or body (line 12)
         [workload] kind = "scenario" escape = false
         [[scenario]] cookies = false on_error = "continue"
@@ -347,7 +346,7 @@ fn requests_are_built_as_jmeter_builds_them() {
         [[scenario.step]] name = "GET /query" request = "GET /query?a=1"
         [[scenario.step]] request = "POST /form" form = { a = "1" }
         [[scenario.step]] request = "GET /app" headers = ["Host: a.test:81"]
-        [[scenario.step]] request = "GET /padded"
+        [[scenario.step]] request = "GET /padded%20"
         [[scenario.step]] request = "POST /file" body_file = "a.txt"
     "#]]
     .assert_eq(&steps(&[
@@ -394,36 +393,112 @@ fn a_single_iteration_has_fewer_differences() {
     expect![[r#"
         approximate: ThreadGroup: an error ends the iteration, not the thread or the test (line 3)
         approximate: CSVDataSet: the rows are used again at the end of the file; limit `load.count` (line 4)
-        approximate: ConstantThroughputTimer: the rate is lower while not all users run (line 5)
     "#]]
     .assert_eq(&notes(group(&properties, &children)));
     let longer = children.replace("shareMode.thread", "shareMode.all") + &sampler("/b", "");
     expect![[r#"
         approximate: CSVDataSet: the rows are used again at the end of the file; limit `load.count` (line 4)
-        approximate: ConstantThroughputTimer: the rate is lower while not all users run (line 5)
     "#]]
     .assert_eq(&notes(element("ThreadGroup", &properties, &longer)));
 }
 
 #[test]
-fn single_passes_in_series_are_one_scenario() {
-    let serial = |first: &str, second: &str| {
-        let groups = [first, second].map(|children| element("ThreadGroup", &[], children)).concat();
-        translated_plan(&element("TestPlan", &[("TestPlan.serialize_threadgroups", "true")], &groups), &[])
+fn thread_groups_wait_for_those_that_jmeter_runs_before_them() {
+    let two_users = [("ThreadGroup.num_threads", "2")];
+    let groups = ["PostThreadGroup", "ThreadGroup", "ThreadGroup", "SetupThreadGroup"]
+        .map(|kind| element(kind, &two_users, &sampler("/", "")).replacen('>', &format!(r#" testname="{kind}">"#), 1));
+    let waits = |is_serial| {
+        let test_plan = element("TestPlan", &[("TestPlan.serialize_threadgroups", is_serial)], &groups.concat());
+        let plan = translated_plan(&test_plan, &[])
+            .replace(r#"load = { profile = "closed", processes = 2, iterations = 1 } "#, "");
+        String::from_iter(plan.split_inclusive('\n').filter(|line| !line.starts_with("[[scenario.step")))
     };
-    let (first, cookies) = (sampler("/a", &json_extractor("id", "id", "1")), element("CookieManager", &[], ""));
     expect![[r#"
-        [load] profile = "closed" processes = 1 iterations = 1
-        [phases] warmup = "0s" load = "24h"
+        [phases] warmup = "0s" load = "4320m"
         [workload] kind = "scenario" escape = false
-        [[scenario]]
-        [[scenario.step]] cookies = false on_error = "continue"
-        [[scenario.step.step]] request = "GET /a" take = { id = { json = "/id", default = "" } }
-        [[scenario.step]] on_error = "continue"
-        [[scenario.step.step]] request = "GET /b"
+        [[scenario]] name = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
+        [[scenario]] name = "ThreadGroup" after = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
+        [[scenario]] name = "ThreadGroup (2)" after = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
+        [[scenario]] name = "PostThreadGroup" after = ["SetupThreadGroup", "ThreadGroup", "ThreadGroup (2)"] lasts = "24h" cookies = false on_error = "continue"
+    "#]].assert_eq(&waits("false"));
+    expect![[r#"
+        [phases] warmup = "0s" load = "5760m"
+        [workload] kind = "scenario" escape = false
+        [[scenario]] name = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
+        [[scenario]] name = "ThreadGroup" after = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
+        [[scenario]] name = "ThreadGroup (2)" after = "ThreadGroup" lasts = "24h" cookies = false on_error = "continue"
+        [[scenario]] name = "PostThreadGroup" after = "ThreadGroup (2)" lasts = "24h" cookies = false on_error = "continue"
+    "#]].assert_eq(&waits("true"));
+}
+
+#[test]
+fn a_data_set_in_a_loop_gives_a_row_for_each_pass() {
+    let looped = element("LoopController", &[("LoopController.loops", "2")], &(csv("id", "") + &sampler("/${id}", "")));
+    expect![[r#"
+        [workload] kind = "scenario" escape = false
+        [data.rows] file = "rows.csv" order = "in-turn" columns = ["id"]
+        [[scenario]] cookies = false on_error = "continue" keep_values = true
+        [[scenario.step]] repeat = 2 next_row = "rows"
+        [[scenario.step.step]] request = "GET /{rows.id}"
+        [[scenario.step]] request = "GET /{last.ok}"
     "#]]
-    .assert_eq(&serial(&first, &(cookies.clone() + &sampler("/b", ""))));
-    for plan in [serial(&first, &sampler("/${id}", "")), serial(&(cookies + &first), &sampler("/b", ""))] {
-        assert!(plan.starts_with("not translated: thread groups one after another"), "{plan}");
-    }
+    .assert_eq(&steps(&[looped, sampler("/${JMeterThread.last_sample_ok}", "")]));
+}
+
+#[test]
+fn the_end_of_a_data_file_ends_the_load_or_is_listed() {
+    let import_with = |stops: &str, rows: &str| {
+        let properties = [("filename", "rows.csv"), ("recycle", "false"), ("stopThread", stops)];
+        let children = element("CSVDataSet", &properties, "") + &sampler("/${id}", "");
+        let text = format!("<jmeterTestPlan><hashTree>{}</hashTree></jmeterTestPlan>", group(&[], &children));
+        let plan = import("t", &text, &ImportOptions::default(), &|_| Some(format!("id\n{rows}"))).unwrap();
+        let is_listed = plan.notes.iter().any(|note| note.kind != crate::NoteKind::Info);
+        (plan.text.contains("\ncount = 2\n"), is_listed)
+    };
+    assert_eq!(import_with("true", "1\n2\n"), (true, false));
+    assert_eq!(import_with("false", "1\n2\n"), (false, true));
+    assert_eq!(import_with("false", "1\n2\n3\n"), (false, false));
+    assert_eq!(import_with("false", "1\n2\n 3\n"), (false, true), "JMeter keeps the space");
+}
+
+#[test]
+fn each_user_has_its_own_parameters() {
+    let list = |name: &str, items: &str| format!(r#"<collectionProp name="{name}">{items}</collectionProp>"#);
+    let users = ["ann", "ben"].map(|name| list("1", &format!("<stringProp>{name}</stringProp>"))).concat();
+    let lists =
+        list("UserParameters.names", "<stringProp>who</stringProp>") + &list("UserParameters.thread_values", &users);
+    expect![[r#"
+        [workload] kind = "scenario" escape = false vars = { who_of_line_4 = ["ann", "ben"] }
+        [[scenario]] cookies = false on_error = "continue" keep_values = true
+        [[scenario.step]] set = { who = "{fn.item({who_of_line_4}, {fn.add({fn.mod({user}, 2)}, 1)})}" } request = "GET /{who}"
+    "#]].assert_eq(&steps(&[with_xml(&element("UserParameters", &[], ""), &lists), sampler("/${who}", "")]));
+}
+
+#[test]
+fn a_module_runs_the_last_controller_of_its_name() {
+    let fragment =
+        |path| element("TestFragmentController", &[], &sampler(path, "")).replacen('>', r#" testname="a">"#, 1);
+    let path = format!(
+        r#"<collectionProp name="ModuleController.node_path">{}</collectionProp>"#,
+        "<stringProp>a</stringProp>".repeat(3)
+    );
+    let module = with_xml(&element("ModuleController", &[], ""), &path);
+    let plan = translated(&[fragment("/first"), fragment("/last"), group(&[], &module)], &[]);
+    assert!(plan.contains("GET /last") && !plan.contains("/first"), "{plan}");
+}
+
+#[test]
+fn a_data_file_of_another_machine_is_found_by_the_end_of_its_path() {
+    let data = element("CSVDataSet", &[("filename", r"C:\tests\data\rows.csv")], "");
+    let text = format!("<jmeterTestPlan><hashTree>{data}{}</hashTree></jmeterTestPlan>", sampler("/${id}", ""));
+    let first_line = |file: &str| (file == "../data/rows.csv").then(|| "id".to_string());
+    let plan = import("t", &text, &ImportOptions::default(), &first_line).unwrap().text;
+    assert!(plan.contains(r#"file = "../data/rows.csv""#) && plan.contains("GET /{rows.id}"), "{plan}");
+}
+
+#[test]
+fn of_two_elements_that_set_a_variable_the_upper_wins() {
+    let random = |max| element("RandomVariableConfig", &[("variableName", "n"), ("maximumValue", max)], "");
+    let plan = steps(&[random("5"), random("9"), sampler("/${n}", "")]);
+    assert!(plan.contains("{random 0..5}") && !plan.contains("0..9"), "{plan}");
 }

@@ -38,11 +38,12 @@ impl<'a> Translator<'a> {
             None => random.push((fixed, fixed, 0.0)),
         }
         let mut steps = Vec::from_iter(random.into_iter().filter_map(pause).chain(own));
-        if let Some(ms) = pacing {
+        if let Some((us, sharing)) = pacing {
             if steps.is_empty() {
                 steps.push(Step::default());
             }
-            steps[0].control.set("pacing", Value::duration(ms));
+            steps[0].control.set("pacing", if us % 1000 == 0 { duration(us / 1000) } else { format!("{us}us") });
+            sharing.into_iter().for_each(|sharing| steps[0].control.set("share_pacing", sharing));
         }
         steps
     }
@@ -55,8 +56,8 @@ impl<'a> Translator<'a> {
         drawn.unwrap_or_else(|| self.number(element, name).map_or((0.0, 0.0), |number| (number, number)))
     }
 
-    /// The milliseconds between two samples of one thread.
-    fn pacing(&mut self, timer: Element<'a>) -> Option<u64> {
+    /// The microseconds between two samples, and the users that keep this pace together.
+    fn pacing(&mut self, timer: Element<'a>) -> Option<(u64, Option<&'static str>)> {
         const MODES: [&str; 5] = ["calcMode.1", "calcMode.2", "calcMode.3", "calcMode.4", "calcMode.5"];
         let is_precise = timer.kind() == "PreciseThroughputTimer";
         let period_ms = if is_precise { self.number(timer, "throughputPeriod")? * 1000.0 } else { 60_000.0 };
@@ -67,26 +68,20 @@ impl<'a> Translator<'a> {
             self.draft.notes.not_translated(timer.line(), format!("{}: its throughput or mode", timer.label()));
             return None;
         };
-        let threads = match mode {
-            0 => 1,
-            1 | 3 => self.all_users,
-            _ => self.group.users,
+        let (threads, sharing) = match mode {
+            0 => (1, None),
+            1 | 3 => (self.all_users, Some("all")),
+            _ => (self.group.users, Some("load")),
         };
-        // The first sample of a thread waits only for a shared timer.
-        let is_idle = mode < 3 && self.group.pacer.is_none() && self.group.is_reached_once();
         let differences = [
             (is_precise, "each user keeps an even pace, without random arrivals"),
             (mode >= 3 && threads > 1, "each user keeps its own pace, and none makes up for a slow one"),
-            (
-                !is_idle && threads > 1 && (self.group.has_stages || threads > self.group.users),
-                "the rate is lower while not all users run",
-            ),
             (*self.group.pacer.get_or_insert(timer.line()) != timer.line(), "a user has one pace for all such timers"),
         ];
         if let Some((_, difference)) = differences.iter().find(|(applies, _)| *applies) {
             self.draft.notes.approximate(timer.line(), format!("{}: {difference}", timer.label()));
         }
-        Some(whole_ms(threads as f64 * period_ms / samples)).filter(|ms| *ms > 0)
+        Some(((1000.0 * period_ms / samples).clamp(1.0, 1e12).round() as u64, sharing))
     }
 }
 

@@ -122,7 +122,9 @@ impl Translator<'_> {
 
     /// The template for how often the user, or any user, has come to this line, from 1.
     pub(super) fn visits(&mut self, line: usize, per_user: bool) -> Option<String> {
-        let per_user = per_user || (self.group.users == 1 && self.group_count == 1);
+        let is_alone = self.group.users == 1 && self.group_count == 1;
+        // A count of all iterations stays right if the plan is given more users.
+        let per_user = per_user || (is_alone && (self.group.depth > 0 || self.group.is_setup));
         match (self.group.depth, per_user) {
             (0, true) => Some("{iteration}".into()),
             (0, false) if self.group_count == 1 => Some("{iteration.all}".into()),
@@ -256,6 +258,9 @@ impl Translator<'_> {
         match self.variables.get(name) {
             Some(Variable::Constant(value)) => return Some(value.clone()),
             Some(Variable::Placeholder(name)) => return Some(format!("{{{name}}}")),
+            None if name == "JMeterThread.last_sample_ok" && !self.group.has_silent_samples => {
+                return Some("{last.ok}".into());
+            }
             None => {}
         }
         let (stem, suffix) = name.rsplit_once('_').unwrap_or_default();

@@ -3,7 +3,7 @@
 use plan::{Diagnostics, Document};
 use runner::{PlanSource, RunPlan};
 
-use crate::{REGISTRY, sections};
+use registry::{REGISTRY, sections};
 
 mod conversation;
 mod declared_types;
@@ -17,9 +17,9 @@ fn read(source: &PlanSource<'_>) -> Result<RunPlan, Diagnostics> {
 
 #[test]
 fn every_built_in_plan_is_read_and_every_setting_is_documented() {
-    for plan in crate::plans::PLANS {
+    for plan in registry::plans::PLANS {
         let name = format!("plans/{}.toml", plan.name);
-        let document = Document::parse_with(&name, plan.text, &crate::plans::load).expect("parses");
+        let document = Document::parse_with(&name, plan.text, &registry::plans::load).expect("parses");
         assert!(REGISTRY.read_sections(&document).is_some(), "{name}");
         document.finish().unwrap_or_else(|error| panic!("{error}"));
         // A system of commands has ports, variables and files that its author names.
@@ -61,7 +61,7 @@ fn reports_call_nodes_by_the_names_that_a_plan_gives_them() {
 
 #[test]
 fn the_effective_plan_is_its_own_effective_plan() {
-    for plan in crate::plans::PLANS {
+    for plan in registry::plans::PLANS {
         let name = format!("plans/{}.toml", plan.name);
         let first =
             read(&PlanSource { name: &name, text: plan.text, seed: Some(7), ..PlanSource::default() }).expect("reads");
@@ -76,7 +76,7 @@ fn the_effective_plan_is_its_own_effective_plan() {
 
 #[test]
 fn every_plan_of_our_store_takes_every_workload() {
-    for plan in crate::plans::PLANS.iter().filter(|plan| plan.text.contains("raft-kv")) {
+    for plan in registry::plans::PLANS.iter().filter(|plan| plan.text.contains("raft-kv")) {
         for workload in workload::WORKLOADS.iter().filter(|workload| workload.stands_alone()) {
             let set = [("workload.kind".to_string(), workload.name.to_string())];
             let source = PlanSource { name: plan.name, text: plan.text, set: &set, seed: Some(1) };

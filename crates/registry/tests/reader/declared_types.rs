@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use plan::Document;
 use plan::reference::{Section, kinds_read};
 
-use crate::{REGISTRY, sections};
+use registry::{REGISTRY, sections};
 
 /// The type that a declaration or a reader's `kind` describes.
 #[derive(Debug, PartialEq)]
@@ -112,7 +112,9 @@ fn declared_types_are_those_that_readers_ask_for() {
     for file in ["plans", "examples", "products"].iter().flat_map(|folder| toml_files(&root.join(folder))) {
         let text = fs::read_to_string(&file).unwrap();
         // Not every TOML file is a plan.
-        let Ok(document) = Document::parse_with(file.to_str().unwrap(), &text, &crate::plans::load) else { continue };
+        let Ok(document) = Document::parse_with(file.to_str().unwrap(), &text, &registry::plans::load) else {
+            continue;
+        };
         REGISTRY.read_sections(&document);
         for (path, key, asked) in kinds_read(&document) {
             let fields = sections.iter().filter(|it| describes(it, &path, &document)).flat_map(|it| it.fields);

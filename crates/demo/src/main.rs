@@ -1,0 +1,70 @@
+//! The shortest way to a first report: `assize run`, with a registry of one system and one testbed.
+//! That is half of the build. The modules are those of the binary `assize`.
+
+#![forbid(unsafe_code)]
+
+#[path = "../../cli/src/exit.rs"]
+#[expect(dead_code, reason = "the other subcommands use the rest")]
+mod exit;
+#[path = "../../cli/src/node/options.rs"]
+mod node;
+#[path = "../../cli/src/view.rs"]
+mod view;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+use reference_system::ReferenceProtocol;
+use runner::{PlanSource, Registry, RunRequest};
+use sut::{RunError, SystemKind};
+
+use exit::{CliError, CliResult, Exit};
+
+static RAFT: ReferenceProtocol = ReferenceProtocol::new::<raft::RaftKv>();
+static SYSTEMS: &[SystemKind] =
+    &[SystemKind::new("raft-kv", "a store on Raft", |system, _, _| Some(RAFT.system(system)))];
+static REGISTRY: Registry =
+    Registry::from_lists(SYSTEMS, &[], &[local_backend::LOOPBACK], &[], |_, _| Err(INSTALL_HINT.into()));
+
+const INSTALL_HINT: &str = "`cargo install --path crates/cli` installs `assize`, with all its commands and systems";
+
+/// Tests five nodes of the built-in store under load and faults
+#[derive(Parser)]
+#[command(after_help = INSTALL_HINT)]
+struct Arguments {
+    /// Override a setting of the plan, like `system.bug=stale-read`; can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = base::text::split_setting)]
+    set: Vec<(String, String)>,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    #[command(hide = true)]
+    Node(node::NodeOptions),
+}
+
+fn main() -> ExitCode {
+    let result = match Arguments::try_parse() {
+        Ok(Arguments { command: Some(Command::Node(options)), .. }) => options.serve(&RAFT),
+        Ok(Arguments { set, .. }) => run(&set),
+        Err(error) if error.use_stderr() => {
+            eprintln!("{error}\n{INSTALL_HINT}");
+            Ok(Exit::Usage)
+        }
+        Err(help) => help.exit(),
+    };
+    result.unwrap_or_else(CliError::print).into()
+}
+
+fn run(set: &[(String, String)]) -> CliResult {
+    let source =
+        PlanSource { name: "plans/raft-kv.toml", text: include_str!("../../../plans/raft-kv.toml"), set, seed: None };
+    let (plan, stop) = (REGISTRY.read_plan(&source).map_err(RunError::Plan)?, exit::stop_on_signals()?);
+    let (request, mut view) = (RunRequest::new(plan, Path::new("runs"), &stop), view::for_stdout());
+    let results = runner::execute(&REGISTRY, request, &mut move |event| view.show(event))?;
+    println!("{}\n{INSTALL_HINT}", view::summary(&results));
+    Ok(exit::exit_of(results.exit_code))
+}
