@@ -173,6 +173,7 @@ impl<E: Exchange> HttpClient<E> {
         let is_safe = [&b"GET "[..], b"HEAD ", b"OPTIONS "].iter().any(|it| effects.bytes[start..].starts_with(it));
         pending.is_repeatable = is_safe && !pending.invocation.request.function.is_mutation();
         let connection = &mut self.connections[node.index()];
+        connection.on_request(&effects.bytes[start..]);
         if connection.is_in_doubt() && !pending.is_repeatable {
             let wait = connection.wait(now);
             pending.held = !wait.is_zero();
@@ -443,9 +444,13 @@ mod tests {
 
     struct StatusExchange;
 
+    /// Its requests ask the server to close the connection.
+    const LAST_KEY: u32 = 9;
+
     impl Exchange for StatusExchange {
         fn put_request(&mut self, _node: NodeId, request: &Request, buffer: &mut Vec<u8>) {
-            http::put_request(buffer, "GET", &format!("/{}", request.key), "test", "", b"");
+            let headers = if request.key == LAST_KEY { "Connection: Close\r\n" } else { "" };
+            http::put_request(buffer, "GET", &format!("/{}", request.key), "test", headers, b"");
         }
 
         fn completion(&self, _request: &Request, response: &Response) -> Completion {
@@ -590,6 +595,17 @@ mod tests {
             client.receive(at(2), NODE, ANSWER, &mut effects);
         }
         assert_eq!(effects.effects.iter().filter(|effect| **effect == Effect::Close(NODE)).count(), 4);
+    }
+
+    #[test]
+    fn a_request_that_asks_to_close_is_the_last_of_its_connection() {
+        let (mut client, mut effects) = (kept(), Effects::default());
+        for (key, closes) in [(0, false), (LAST_KEY, true), (0, false)] {
+            effects.clear();
+            client.invoke(at(1), Token(2), &Request::read(key), Target::Only(NODE), &mut effects);
+            client.receive(at(1), NODE, ANSWER, &mut effects);
+            assert_eq!(effects.effects.contains(&Effect::Close(NODE)), closes);
+        }
     }
 
     #[test]

@@ -3,19 +3,19 @@
 //! A request and the redirects that followed it are one step. Cookies are left to the cookie jar,
 //! and the pauses between requests become think times.
 //!
-//! - `entry`: the requests and responses. `multipart`: their uploads.
+//! - `entry`: the requests and responses. `multipart`: their uploads. `cookies`: where the jar would differ.
 //! - `correlate`: takes tokens and ids from earlier responses. `page` and `headers`: find them
 //!   there. `leftover`: lists those that were not taken.
 
 use std::collections::BTreeSet;
 
 use crate::ImportOptions;
-use crate::credentials::is_secret;
 use crate::draft::{Draft, Step, by_frequency};
 use crate::notes::{ImportError, Notes};
-use crate::request::{Body, HttpRequest, literal, placeholder_name, split_url};
+use crate::request::{Body, HttpRequest, literal, split_url};
 use crate::toml::{Settings, Value};
 
+mod cookies;
 mod correlate;
 mod entry;
 mod headers;
@@ -42,6 +42,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
     let from_server = entries.iter().filter(|entry| entry.responder == Responder::Server);
     let fetched = BTreeSet::from_iter(from_server.map(|entry| (entry.request.method.clone(), entry.url.clone())));
     let set_values = BTreeSet::from_iter(entries.iter().flat_map(Entry::set_cookies).map(|it| it.1.to_string()));
+    let returned = BTreeSet::from_iter(entries.iter().flat_map(|it| &it.sent_cookies).map(|it| it.0.clone()));
     let (mut known_cookies, mut seen_urls, mut kept) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for mut entry in entries {
         // What a service worker passes on is mostly recorded a second time, as its own request.
@@ -76,7 +77,8 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
         let help = "record while the network panel is open; `--origin` and `--assets` choose what is imported";
         return Err(ImportError::new(1, "the recording has no request to import", help));
     }
-    let steps = steps(&chains, &mut draft);
+    let mut steps = steps(&chains, &mut draft);
+    cookies::withhold(&chains, &returned, &mut steps, &mut draft.notes);
     draft.set_single_user(steps);
     draft.phases.set("load", Value::duration((2 * pauses_ms(&chains).sum::<u64>()).max(1).next_multiple_of(60_000)));
     Ok(draft)
@@ -95,7 +97,7 @@ fn steps(chains: &[Chain], draft: &mut Draft) -> Vec<Step> {
             let message = "a request asks whether a cached copy has changed; without its `If-` headers it fetches all";
             draft.notes.info(request.line, message);
         }
-        add_own_cookies(&mut request, &chain[0], &mut correlator, draft);
+        cookies::add_own(&mut request, &chain[0], &mut correlator, draft);
         for kind in correlator.guessed_ids.drain(..) {
             let message = format!("an id of `{kind}` is taken from another kind of object that had the same number");
             draft.notes.approximate(request.line, message);
@@ -148,6 +150,8 @@ fn restore_credentials(request: &mut HttpRequest, entry: &Entry, authorized: &BT
         let message = "the export has left out `Authorization`, which the variable AUTHORIZATION must hold";
         draft.notes.approximate(request.line, message);
         request.default_header("Authorization", &draft.credentials.external("AUTHORIZATION", request.line));
+    } else if entry.lacks_header && entry.request.headers.len() < 2 {
+        draft.notes.not_translated(request.line, "the headers of the requests, which were not recorded");
     } else if entry.lacks_header && entry.request.header("cookie").is_none() {
         let message =
             "the export has left out `Cookie` or `Authorization`; the plan sends only the cookies that it gets";
@@ -275,7 +279,7 @@ fn hides_value(redirect: &Entry, target: &Entry, later: &[Entry]) -> bool {
 /// The request of a step, before correlation.
 fn request(entry: &Entry, earlier: &[Chain], draft: &mut Draft) -> HttpRequest {
     let (mut request, line) = (entry.request.clone(), entry.request.line);
-    let has_length = request.header("content-length").is_some_and(|length| length != "0");
+    let has_length = entry.had_body || request.header("content-length").is_some_and(|length| length != "0");
     let is_multipart = request.header("content-type").is_some_and(|kind| kind.starts_with("multipart/"));
     match request.body {
         Body::Multipart(parts) => {
@@ -307,41 +311,6 @@ fn request(entry: &Entry, earlier: &[Chain], draft: &mut Draft) -> HttpRequest {
     drop_browser_headers(&mut request, draft);
     follow_endpoint(&mut request, draft);
     request
-}
-
-/// Adds the cookies that no step gets. A script may have made them of a response.
-fn add_own_cookies(request: &mut HttpRequest, entry: &Entry, correlator: &mut Correlator<'_>, draft: &mut Draft) {
-    /// How the cookies begin that scripts for analytics keep for themselves.
-    const ANALYTICS: &str = "_ga _gid _gcl __utm _fbp _hj _pk_ _uet _clck _clsk __hs _mkto _ym_ ajs_ \
-        amp_ mp_ AMCV Hm_l optimizely __stripe_";
-    let (line, mut cookies, mut missing) = (request.line, Vec::new(), Vec::new());
-    let is_session = |name: &str| is_secret(name) || name.to_lowercase().contains("sess");
-    for (name, value) in &entry.sent_cookies {
-        if ANALYTICS.split(' ').any(|start| name.starts_with(start)) {
-            draft.notes.info(line, "left out: the cookies of analytics scripts");
-            continue;
-        }
-        let variable = placeholder_name(&format!("{name}_value"));
-        match correlator.placeholder(name, value) {
-            Some(taken) => cookies.push(format!("{name}={taken}")),
-            // A setting, like a language. Written into the header, it would count as a credential.
-            None if value.len() < 8 && !is_session(name) && set_variable(draft, &variable, value) => {
-                cookies.push(format!("{name}={{{variable}}}"));
-            }
-            None => missing.push(&**name),
-        }
-    }
-    if missing.iter().any(|name| is_session(name)) {
-        let message =
-            "the recording began with a session, which the variable COOKIE must hold; better record the login too";
-        draft.notes.approximate(line, message);
-        cookies.insert(0, draft.credentials.external("COOKIE", line));
-    } else if !missing.is_empty() {
-        draft.notes.not_translated(line, format!("cookies that no response set: {}", missing.join(", ")));
-    }
-    if !cookies.is_empty() {
-        request.default_header("Cookie", &cookies.join("; "));
-    }
 }
 
 /// Adds a constant to `workload.vars`. Returns false if the name has another value.

@@ -63,7 +63,7 @@ fn role(element: Element<'_>) -> Role {
         "ConfigTestElement" if !element.attribute("guiclass").contains("Login") => Role::Scoped,
         _ if timer::is_timer(kind) || data::is_data(element) => Role::Scoped,
         _ if response::is_assertion(kind) || response::is_extractor(kind) => Role::Scoped,
-        "Summariser" | "ResultSaver" | "ProxyControl" | "HttpMirrorControl" => Role::Listener,
+        "Summariser" | "ResultSaver" | "JDBCDataSource" | "ProxyControl" | "HttpMirrorControl" => Role::Listener,
         "JSR223Listener" | "BeanShellListener" | "BSFListener" => Role::Unknown,
         _ if kind.ends_with("Listener") || kind.ends_with("Collector") || kind.starts_with("Debug") => Role::Listener,
         "DNSCacheManager"
@@ -244,11 +244,15 @@ impl<'a> Translator<'a> {
         let plan = self.test_plan;
         self.define_constants(plan.items(&["TestPlan.user_defined_variables", "Arguments.arguments"]));
         self.define_constants_below(plan);
+        // JMeter also runs the groups that a handwritten file has beside the test plan.
+        let stray_groups = Vec::from_iter(plan.later_siblings().filter(|it| role(*it) == Role::ThreadGroup));
+        stray_groups.iter().for_each(|group| self.define_constants_below(*group));
         let (mut groups, mut scope) = (vec![plan], Vec::new());
         if plan.kind() != "TestPlan" && plan.children().into_iter().all(|it| role(it) != Role::ThreadGroup) {
             self.draft.notes.info(plan.line(), "there is no thread group, so one user goes through the steps once");
         } else {
             (groups, scope) = self.enter(plan, &[]);
+            groups.extend(stray_groups);
             for other in groups.extract_if(.., |child| role(*child) != Role::ThreadGroup) {
                 if other.kind() != "TestFragmentController" {
                     self.draft.notes.not_translated(other.line(), format!("{} is in no thread group", other.label()));

@@ -269,7 +269,8 @@ fn an_endless_loop_becomes_the_iteration() {
 
 #[test]
 fn what_has_no_translation_is_listed_with_its_line() {
-    let look_ahead = element("RegexExtractor", &[("RegexExtractor.regex", "a(?=b)")], "");
+    let look_ahead =
+        element("RegexExtractor", &[("RegexExtractor.refname", "a"), ("RegexExtractor.regex", "a(?=b)")], "");
     let elements = [
         sampler("/${__XPath(a.xml,a)}", &(look_ahead + &element("JSR223PostProcessor", &[], ""))),
         element("IfController", &[("IfController.condition", "a() || b()")], &element("JDBCSampler", &[], "")),
@@ -434,4 +435,73 @@ fn the_sample_values_of_a_manual_change_nothing_silently() {
         plan.contains(r#"{"client_secret": "{env.CLIENT_SECRET}"}"#) && plan.contains("a space in a URL"),
         "{plan}"
     );
+}
+
+#[test]
+fn a_variable_that_may_be_the_whole_path_is_listed() {
+    assert!(plan("t", "curl https://a.test$TARGET").contains("a variable right after the host"));
+    for url in ["https://$NAME.a.test/$ID", "https://a.test:$PORT/b", "$BASE/b", "https://node$N/b"] {
+        assert!(!plan("t", &format!("curl {url}")).contains("not translated"), "{url}");
+    }
+}
+
+#[test]
+fn a_default_of_the_shell_is_the_value_unless_it_is_secret() {
+    let plan = plan("t", "B=2\ncurl -u \"${USER:-ann}:${PASSWORD:-x}\" a.test/${A:-1}/${B:-1}");
+    assert!(plan.contains("GET /1/2") && plan.contains("\"ann\"") && plan.contains("{env.PASSWORD}"), "{plan}");
+    assert!(!plan.contains("approximate"), "{plan}");
+}
+
+#[test]
+fn cookies_that_the_client_withheld_are_not_stored_or_listed() {
+    let entry = |sent: &str, got: &str| json!({"sent": format!("Accept-Encoding: gzip\n{sent}"), "got": got});
+    let across = "Sec-Fetch-Site: cross-site";
+    let sets = ("GET /a", 200, entry("", "Set-Cookie: a=1; Path=/"));
+    let plan_of = |later: &[(&str, u16, Json)]| plan("t", &recording(&[std::slice::from_ref(&sets), later].concat()));
+    assert!(plan_of(&[("GET /b", 200, entry(across, ""))]).contains("cookies = false"));
+    let cleaned = plan_of(&[("GET /b", 200, entry("", ""))]);
+    assert!(!cleaned.contains("cookies"), "{cleaned}");
+    let mixed = plan_of(&[("GET /b", 200, entry("", "")), ("GET /c", 200, entry("Cookie: a=1", ""))]);
+    assert!(mixed.contains("a request without cookies") && !mixed.contains("cookies = false"), "{mixed}");
+    let logout = ("GET /out", 200, entry("Cookie: a=1", "Set-Cookie: a=; Path=/"));
+    assert!(!plan_of(&[logout, ("GET /b", 200, entry("", ""))]).contains("cookies"));
+}
+
+#[test]
+fn an_echo_is_not_the_source_of_an_id() {
+    let entries = [
+        ("GET /me", 200, json!({"content": {"text": r#"{"account": "4f7a9c21e05b"}"#}})),
+        ("GET /users/4f7a9c21e05b", 200, json!({"content": {"text": r#"{"shown": "4f7a9c21e05b"}"#}})),
+        ("GET /files?owner=eq.4f7a9c21e05b", 200, json!({})),
+    ];
+    assert!(plan("t", &recording(&entries)).contains("GET /files?owner=eq.{account}"));
+}
+
+#[test]
+fn pages_and_assets_are_known_by_what_the_page_asked_for() {
+    let of_worker = json!({"_resourceType": "Image", "response": {"_fetchedViaServiceWorker": true}});
+    let entries = [
+        ("GET /", 200, json!({"_resourceType": "Document", "content": {"mimeType": "text/html"}})),
+        ("GET /logo", 200, of_worker),
+        ("GET /logo", 200, json!({"_resourceType": "Fetch"})),
+        ("POST https://ads.test/", 200, json!({})),
+        ("POST https://ads.test/", 200, json!({})),
+        ("POST https://ads.test/", 200, json!({})),
+    ];
+    let plan = plan("t", &recording(&entries));
+    assert!(plan.contains(r#"endpoints = ["https://shop.test"]"#) && !plan.contains("/logo"), "{plan}");
+}
+
+#[test]
+fn what_a_proxy_did_not_record_is_listed() {
+    let entry = |method: &str, path: &str| {
+        let request =
+            json!({"method": method, "url": format!("http://a.test{path}"), "headersSize": 400, "bodySize": 9});
+        json!({"request": request, "response": {"status": 200, "bodySize": 20, "content": {"size": 0}}})
+    };
+    let entries = [entry("POST", "/orders"), entry("GET", "/orders/7"), entry("GET", "/a.ttf")];
+    let plan = plan("t", &json!({"log": {"entries": entries}}).to_string());
+    for note in ["a body that was not recorded", "the headers of the requests", "responses lack their bodies"] {
+        assert!(plan.contains(note) && !plan.contains("a.ttf"), "{note}: {plan}");
+    }
 }

@@ -68,6 +68,8 @@ const SAME: &[&str] = &[
     "cat lines.txt |\n  curl HOST/a --data-binary @-",
     "cat <<EOF | curl HOST/a -F 'a=<-'\nb\nEOF",
     "BASE=http://HOST/v1\nexport ID='a b'\ncurl $BASE/a -d \"id=${ID}\"",
+    "curl HOST//a//b",
+    "A=1\ncurl HOST/${A:-2}/${UNSET:-b} -u \"${NAME:-ann}:${PASSWORD:-x}\"",
 ];
 
 /// Commands whose plans differ, and what the import says about it.
@@ -75,10 +77,10 @@ const LISTED: &[(&str, &str)] = &[
     ("curl HOST/a -d @lines.txt", "line ends"),
     ("curl -L -X POST -T data.json HOST/moved", "keeps the method"),
     ("curl --http2 http://HOST/a", "upgrade"),
-    ("curl HOST/{id}", "takes out the braces"),
+    ("curl HOST/{id}", "drops or refuses the braces"),
     ("curl HOST/a?b=1&c=2", "unquoted `&`"),
     ("curl HOST/a -d \"$(echo a b)\"", "output of another command"),
-    ("curl HOST/a -d \"a=${UNSET:-b}\"", "parameter of the shell"),
+    ("curl HOST/a -d \"a=${TOKEN%n}\"", "parameter of the shell"),
     ("curl HOST/a -F 'a=<lines.txt'", "`--form`"),
     ("curl HOST/a -F a=1 -F b=@lines.txt -F a=2", "sent together"),
     ("curl -c jar HOST/login; curl HOST/a", "cookies of earlier commands"),

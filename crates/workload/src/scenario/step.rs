@@ -207,6 +207,9 @@ impl Step {
         let mut path = self.path.render(lookup);
         if !self.follows_link && !path.starts_with('/') && !path.contains("://") {
             path.insert(0, '/');
+        } else if self.follows_link && path.starts_with("//") {
+            // In a link, a host follows. The client sends a path that begins with `/` as it is.
+            path.insert_str(0, "http:");
         }
         let headers = self.header_lines(lookup, for_history);
         let parts = (self.body.has_files() && !for_history).then(|| ("parts", self.body.describe(lookup)));

@@ -39,6 +39,15 @@ impl ConnectionState {
         wait
     }
 
+    /// Records a request. After one with `Connection: close` no other may follow, whatever the
+    /// response says.
+    pub fn on_request(&mut self, request: &[u8]) {
+        let mut head = request.split(|byte| *byte == b'\n').take_while(|line| line.len() > 1);
+        if head.any(|line| line.eq_ignore_ascii_case(b"connection: close\r")) {
+            self.closes_left = self.closes_left.max(1);
+        }
+    }
+
     /// Records a response. Returns whether the connection can be used again.
     pub fn on_response(&mut self, now: Time) -> bool {
         (self.answers, self.last_response) = (self.answers + 1, now);

@@ -45,12 +45,10 @@ pub(super) struct StepRequest {
 impl StepRequest {
     /// The request that a step begins with. `page`: the path that the user requested last.
     pub(super) fn first([method, path, headers, body]: [&str; 4], page: &str) -> StepRequest {
-        let is_plain = path.starts_with('/') && !path.starts_with("//");
         let link = || Url::parse(&format!("http://node{page}")).ok()?.join(path).ok().filter(|url| url.has_host());
-        let path = match if is_plain { None } else { link() } {
-            Some(url) => target(&url).to_string(),
-            None if path.starts_with('/') => path.to_string(),
-            None => format!("/{path}"),
+        let path = match path.starts_with('/') {
+            true => path.to_string(),
+            false => link().map_or_else(|| format!("/{path}"), |url| target(&url).to_string()),
         };
         let mut request = StepRequest { method: method.into(), path, body: body.into(), ..StepRequest::default() };
         for line in headers.lines() {
@@ -247,8 +245,8 @@ mod tests {
     #[test]
     fn links_are_relative_to_the_last_page() {
         let path = |link| StepRequest::first(["GET", link, "", ""], "/list/all?page=1").path;
-        let paths = ["?page=2", "7", "/a/../b", "https://cdn.test/c?d#e"].map(path);
-        assert_eq!(paths, ["/list/all?page=2", "/list/7", "/a/../b", "/c?d"]);
+        let paths = ["?page=2", "7", "/a/../b", "https://cdn.test/c?d#e", "//a/b"].map(path);
+        assert_eq!(paths, ["/list/all?page=2", "/list/7", "/a/../b", "/c?d", "//a/b"]);
     }
 
     #[test]

@@ -16,17 +16,26 @@ static GLOB: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(pattern).expect("a valid pattern")
 });
 
+/// A URL whose host or port is complete when a variable follows.
+static PATH_VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"^(\w+://)?[^/?]*(\.\w+|:\d+|localhost|\})\{env\.\w+\}($|[/?])").expect("a valid pattern")
+});
+
 /// The URLs that a glob stands for, in curl's order.
 pub(super) fn expand(url: &Word, notes: &mut Notes) -> Vec<String> {
     if url.doubt.is_none() && url.text.contains(' ') {
         notes.approximate(url.line, "a space in a URL; curl refuses it, and the plan sends `%20`");
+    }
+    if PATH_VARIABLE.is_match(&url.text) {
+        notes.not_translated(url.line, "a variable right after the host; write its path into the request");
     }
     let (mut urls, mut copied) = (vec![String::new()], 0);
     for glob in GLOB.captures_iter(&url.text) {
         let (range, mut choices) = (glob.get(0).expect("the whole match").range(), choices(&glob));
         if choices.is_empty() {
             if !glob[0].starts_with("{env.") {
-                let message = "a `{name}` or JSON in a URL; curl takes out the braces, and the plan has them as text";
+                let message =
+                    "a `{name}` or JSON in a URL; curl drops or refuses the braces, and the plan has them as text";
                 notes.approximate(url.line, message);
             }
             continue;

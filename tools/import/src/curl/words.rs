@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-use crate::credentials::Credentials;
+use crate::credentials::{Credentials, is_secret};
 use crate::notes::ImportError;
 use crate::request::literal;
 
@@ -318,8 +318,16 @@ impl<'a> Lexer<'a> {
     /// Adds a character, or the variable or command that it begins.
     fn expand(&mut self, c: char) {
         static NAME: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(\{(env:)?[A-Za-z_]\w*\}|(env:)?[A-Za-z_]\w*)"));
+        static WITH_DEFAULT: LazyLock<Regex> = LazyLock::new(|| pattern(r#"^\{[A-Za-z_]\w*:-[^{}$`\\"'\s]*\}"#));
         if let Some(name) = (c == '$').then(|| self.eat_match(&NAME)).flatten() {
             return self.push_variable(name.trim_matches(['{', '}']).trim_start_matches("env:"));
+        }
+        if let Some(parameter) = (c == '$').then(|| self.eat_match(&WITH_DEFAULT)).flatten() {
+            let (name, default) = parameter[1..parameter.len() - 1].split_once(":-").expect("the pattern has it");
+            if self.variables.contains_key(name) || default.is_empty() || is_secret(name) {
+                return self.push_variable(name);
+            }
+            return self.text += default;
         }
         self.text.push(c);
         if c == '`' || (c == '$' && self.rest.starts_with('(')) {
@@ -332,7 +340,7 @@ impl<'a> Lexer<'a> {
             let command = self.advance(end.map_or(self.rest.len(), |end| end + 1));
             self.text += command;
         } else if c == '$' && self.rest.starts_with(|next: char| next.is_ascii_digit() || "{@*#?$!".contains(next)) {
-            self.word.doubt = Some("a parameter of the shell, like `$1` or `${a:-b}`; the plan has it as text");
+            self.word.doubt = Some("a parameter of the shell, like `$1` or `${a%b}`; the plan has it as text");
         }
     }
 

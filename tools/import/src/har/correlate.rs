@@ -142,12 +142,15 @@ impl<'a> Correlator<'a> {
     }
 
     fn query(&mut self, query: &str) -> String {
-        let parameter = |pair: &str| {
-            let taken =
-                pair.split_once('=').and_then(|(name, value)| Some((name, self.placeholder(name, &decode(value))?)));
-            taken.map_or_else(|| pair.to_string(), |(name, taken)| format!("{name}={taken}"))
+        let mut parameter = |pair: &str| {
+            let (name, value) = pair.split_once('=')?;
+            if let Some(taken) = self.placeholder(name, &decode(value)) {
+                return Some(format!("{name}={taken}"));
+            }
+            // A filter of PostgREST, like `id=eq.7`.
+            Some(format!("{name}=eq.{}", self.placeholder(name, &decode(value.strip_prefix("eq.")?))?))
         };
-        Vec::from_iter(query.split('&').map(parameter)).join("&")
+        Vec::from_iter(query.split('&').map(|pair| parameter(pair).unwrap_or_else(|| pair.into()))).join("&")
     }
 
     fn xml(&mut self, text: &str) -> String {
@@ -305,7 +308,9 @@ impl<'a> Correlator<'a> {
                         known.insert(kind, source.clone());
                     }
                 }
-                if !is_listed || !self.sources.contains_key(&value) {
+                // The request's own value under another name may be equal by chance, like a default display name.
+                let is_echo = |known: &Source| known.name != name && is_token(&value) && chain[0].url.contains(&value);
+                if self.sources.get(&value).is_none_or(|known| !is_listed && !is_echo(known)) {
                     self.sources.insert(value.clone(), source.clone());
                     self.named_sources.extend((name != "id").then_some(((name, value), source)));
                 }

@@ -1,5 +1,7 @@
 //! The entries of a HAR file: each request with its response.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use regex_lite::Regex;
 use serde_json::Value as Json;
@@ -26,8 +28,12 @@ pub(super) struct Entry {
     pub content: String,
     /// The response had a body, which was not recorded.
     pub lacks_content: bool,
+    /// The size of the request says that it had a body.
+    pub had_body: bool,
     /// The request had a header that the export has left out.
     pub lacks_header: bool,
+    /// The request was recorded whole, and had no cookie.
+    pub omits_cookies: bool,
     /// Its preflight has announced `Authorization`.
     pub needs_authorization: bool,
 }
@@ -99,7 +105,17 @@ pub(super) fn entries(text: &str) -> Result<Vec<Entry>, ImportError> {
     let mut entries = entries.iter().zip(lines).enumerate().map(entry).collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(|entry| entry.started_ms);
     pair_preflights(&mut entries);
+    inherit_resource_types(&mut entries);
     Ok(entries)
+}
+
+/// A service worker's own request is a `fetch`, whatever the page has asked it for.
+fn inherit_resource_types(entries: &mut [Entry]) {
+    let of_pages = entries.iter().filter(|entry| matches!(entry.responder, Responder::ServiceWorker { .. }));
+    let types = BTreeMap::from_iter(of_pages.map(|entry| (entry.url.clone(), entry.resource_type.clone())));
+    for entry in entries.iter_mut().filter(|entry| entry.resource_type == "fetch") {
+        types.get(&entry.url).into_iter().for_each(|kind| entry.resource_type.clone_from(kind));
+    }
 }
 
 /// Puts each CORS preflight before its request. Chromium dates a request from before its preflight.
@@ -160,21 +176,32 @@ impl Entry {
         headers.push(("location".into(), string(&response["redirectURL"])));
         headers
             .extend(pairs(&response["cookies"]).iter().map(|it| ("set-cookie".into(), format!("{}={}", it.0, it.1))));
+        let sent_cookies = if cookies.is_empty() { pairs(&sent["cookies"]) } else { cookies };
+        // Other tools count the size in other ways.
+        let is_chromium = json["_resourceType"].is_string();
+        let lacks_header = (is_chromium || pairs(&sent["headers"]).is_empty()) && lacks_header(sent, &target);
+        let has_bytes = |size: &Json| size.as_i64().is_some_and(|size| size > 0);
+        // A proxy that keeps no bodies may give their size only there.
+        let is_unsized = !is_chromium && response["content"]["text"].is_null() && has_bytes(&response["bodySize"]);
+        let has_size = response["content"]["size"].as_i64().is_some_and(|size| size != 0);
+        // A browser's provisional headers lack what its network layer adds.
+        let is_whole = !lacks_header && request.header("accept-encoding").is_some();
         Some(Entry {
-            sent_cookies: if cookies.is_empty() { pairs(&sent["cookies"]) } else { cookies },
+            omits_cookies: is_whole && sent_cookies.is_empty(),
+            sent_cookies,
             responder: Responder::Server,
-            // Other tools count the size in other ways.
-            lacks_header: json["_resourceType"].is_string() && lacks_header(sent, &target),
+            had_body: has_bytes(&sent["bodySize"]) && matches!(&*request.method, "POST" | "PUT" | "PATCH"),
+            lacks_header,
             needs_authorization: false,
             request,
             url,
             started_ms,
             ended_ms: started_ms.saturating_add(json["time"].as_f64().unwrap_or(0.0) as i64),
-            resource_type: string(&json["_resourceType"]),
+            resource_type: string(&json["_resourceType"]).to_ascii_lowercase(),
             status: if response.is_null() { 200 } else { response["status"].as_u64().unwrap_or(0) },
             headers,
             content_type: string(&response["content"]["mimeType"]).to_ascii_lowercase(),
-            lacks_content: content.is_empty() && response["content"]["size"].as_i64().is_some_and(|size| size != 0),
+            lacks_content: content.is_empty() && (has_size || is_unsized),
             content,
         })
     }
@@ -215,13 +242,15 @@ impl Entry {
     /// Whether it fetches an image, style, script or font.
     pub(super) fn is_asset(&self) -> bool {
         const TYPES: [&str; 7] = ["image/", "font", "text/css", "javascript", "ecmascript", "video/", "audio/"];
-        const ENDINGS: [&str; 11] =
-            [".css", ".js", ".map", ".ico", ".png", ".jpg", ".gif", ".svg", ".webp", ".woff", ".woff2"];
+        const ENDINGS: &str =
+            ".css .js .mjs .map .ico .png .jpg .jpeg .gif .svg .webp .avif .woff .woff2 .ttf .otf .eot";
         let path = self.request.target.split('?').next().unwrap_or_default();
         let is_asset = match &*self.resource_type {
             "image" | "stylesheet" | "script" | "font" | "media" | "manifest" => true,
             "document" | "xhr" | "fetch" => false,
-            _ => TYPES.iter().any(|it| self.content_type.contains(it)) || ENDINGS.iter().any(|it| path.ends_with(it)),
+            _ => {
+                TYPES.iter().any(|it| self.content_type.contains(it)) || ENDINGS.split(' ').any(|it| path.ends_with(it))
+            }
         };
         is_asset && self.request.method == "GET"
     }

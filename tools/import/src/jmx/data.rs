@@ -3,8 +3,8 @@
 
 use super::Translator;
 use super::element::Element;
-use super::functions::{arithmetic, plan_call};
-use super::variables::{Variable, fixed_text};
+use super::functions::arithmetic;
+use super::variables::Variable;
 use crate::request::placeholder_name;
 use crate::toml::{Settings, Value};
 
@@ -274,12 +274,9 @@ impl Translator<'_> {
 
     /// The template that gives the threads these fixed values in turn. `name` is that of their list.
     fn value_of_user(&mut self, name: &str, values: &[String]) -> Option<String> {
-        let texts = values.iter().map(|value| fixed_text(value)).collect::<Option<Vec<_>>>()?;
         let thread = arithmetic("add", "{user}", &format!("-{}", self.group.first_user))?;
-        let number = arithmetic("add", &arithmetic("mod", &thread, &texts.len().to_string())?, "1")?;
-        let list = self.plan_name(name);
-        self.vars.set(&list, Value::list(texts));
-        plan_call("item", &[&format!("{{{list}}}"), &number])
+        let number = arithmetic("add", &arithmetic("mod", &thread, &values.len().to_string())?, "1")?;
+        self.item(name, values, &number)
     }
 
     /// A path is often that of its author's machine. The file may then be near the test plan, under the end of that path.

@@ -119,6 +119,12 @@ impl<'a> Element<'a> {
         tree.into_iter().flat_map(Element::parts).filter(|element| element.kind() != "hashTree").collect()
     }
 
+    /// The enabled elements after it, below the same parent.
+    pub(super) fn later_siblings(self) -> impl Iterator<Item = Element<'a>> {
+        let nodes = self.node.next_siblings().skip(1).filter(Node::is_element);
+        nodes.map(move |node| Element { node, ..self }).filter(|it| it.kind() != "hashTree" && it.is_enabled())
+    }
+
     /// The element above it in JMeter's tree.
     pub(super) fn parent(self) -> Option<Element<'a>> {
         self.node.parent()?.prev_sibling_element().map(|node| Element { node, ..self })

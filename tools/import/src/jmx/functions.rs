@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use super::Translator;
 use super::variables::{fixed_text, is_credential, unescaped_chars};
 use crate::request::{literal, pack_call};
+use crate::toml::Value;
 
 /// The template that calls a function of the plan; `None` if an argument cannot be written.
 pub(super) fn plan_call(function: &str, arguments: &[&str]) -> Option<String> {
@@ -52,6 +53,7 @@ impl Translator<'_> {
             "__Random" | "__RandomString" | "__changeCase" => 2,
             "__digest" | "__timeShift" => 4,
             "__intSum" | "__longSum" if !is_number(arguments.last()?.trim()) => arguments.len() - 1,
+            "__chooseRandom" => arguments.len() - 1,
             _ => usize::MAX,
         };
         let variable = (at < arguments.len()).then(|| arguments.remove(at)).filter(|name| !name.trim().is_empty());
@@ -67,7 +69,7 @@ impl Translator<'_> {
         let text = |at: usize| arguments.get(at).map_or("", String::as_str);
         let word = |at: usize| text(at).trim();
         match name {
-            "__P" | "__property" => Some(self.property(word(0), arguments.get(1), line)),
+            "__P" | "__property" => Some(self.property(word(0), arguments.get(1).map(|it| it.trim()), line)),
             "__env" => Some(self.property(word(0), None, line)),
             "__UUID" => Some("{uuid}".into()),
             "__time" => self.date(word(0), "", line),
@@ -85,6 +87,10 @@ impl Translator<'_> {
                 plan_call("random_text", &[word(0)])
             }
             "__RandomString" if is_number(word(0)) => plan_call("random_text", &[word(0), word(1)]),
+            "__chooseRandom" if !arguments.is_empty() => {
+                let number = format!("{{random.1..{}}}", arguments.len());
+                self.item(&format!("choices of line {line}"), arguments, &number)
+            }
             "__threadNum" if self.group.users <= 1 => Some("1".into()),
             "__threadNum" => arithmetic("add", "{user}", &(1 - self.group.first_user as i64).to_string()),
             "__threadGroupName" => Some(literal(self.group.name)),
@@ -122,6 +128,17 @@ impl Translator<'_> {
         }
     }
 
+    /// The template for one of these fixed values, by its number from 1. `name` is that of their list.
+    pub(super) fn item(&mut self, name: &str, values: &[String], number: &str) -> Option<String> {
+        let texts = Value::list(values.iter().map(|value| fixed_text(value)).collect::<Option<Vec<_>>>()?);
+        let list = self.plan_name(name);
+        if self.vars.get(&list).is_some_and(|other| *other != texts) {
+            return self.item(&format!("{name} b"), values, number);
+        }
+        self.vars.set(&list, texts);
+        plan_call("item", &[&format!("{{{list}}}"), number])
+    }
+
     /// Each call in the file has a counter of its own.
     fn counter_call(&mut self, per_user: bool, line: usize) -> Option<String> {
         if per_user || self.group.users == 1 {
@@ -156,9 +173,9 @@ impl Translator<'_> {
         }
     }
 
-    fn property(&mut self, name: &str, default: Option<&String>, line: usize) -> String {
-        let given = self.options.properties.iter().rfind(|(known, _)| known == name).map(|(_, value)| literal(value));
-        match given.or(default.cloned()) {
+    fn property(&mut self, name: &str, default: Option<&str>, line: usize) -> String {
+        let given = self.options.properties.iter().rfind(|(known, _)| known == name);
+        match given.map(|(_, value)| literal(value.trim())).or(default.map(String::from)) {
             Some(value) if !is_credential(name) || value.is_empty() => value,
             value => {
                 let placeholder = self.draft.credentials.external(name, line);

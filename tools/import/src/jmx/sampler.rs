@@ -135,6 +135,8 @@ impl<'a> Translator<'a> {
         };
         let is_known = !origin.contains('$') && plan::template::placeholders(&origin).all(|it| it.variable().is_some());
         let target = target.strip_suffix(' ').map_or(target.clone(), |start| format!("{start}%20"));
+        let is_java = self.inherited(sampler, "HTTPSampler.implementation") == "Java";
+        let target = if is_java { target } else { without_empty_segments(&target) };
         is_known.then_some((origin, target, split_url(&path).is_some()))
     }
 
@@ -318,6 +320,14 @@ impl<'a> Translator<'a> {
         }
         Some(path.into())
     }
+}
+
+/// Apache HttpClient sends `//` in a path as `/`.
+fn without_empty_segments(target: &str) -> String {
+    let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
+    let mut characters = Vec::from_iter(path.chars());
+    characters.dedup_by(|next, last| (*next, *last) == ('/', '/'));
+    String::from_iter(characters) + query
 }
 
 /// JMeter leaves out a field whose name is empty, or a variable without a value.

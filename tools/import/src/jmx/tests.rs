@@ -502,3 +502,23 @@ fn of_two_elements_that_set_a_variable_the_upper_wins() {
     let plan = steps(&[random("5"), random("9"), sampler("/${n}", "")]);
     assert!(plan.contains("{random 0..5}") && !plan.contains("0..9"), "{plan}");
 }
+
+#[test]
+fn a_property_is_trimmed_and_a_path_has_no_empty_segments() {
+    let plan = steps(&[sampler("//a/${__P(b, c )}///d?e=//f", "")]);
+    assert!(plan.contains("GET /a/c/d?e=//f"), "{plan}");
+}
+
+#[test]
+fn a_group_beside_the_test_plan_runs_too() {
+    let [first, second] = ["/first", "/second"].map(|path| group(&[], &sampler(path, "")));
+    let plan = translated_plan(&(element("TestPlan", &[], &first) + &second), &[]);
+    assert!(plan.contains("GET /first") && plan.contains("GET /second"), "{plan}");
+}
+
+#[test]
+fn each_random_choice_has_its_own_list() {
+    let plan = steps(&[sampler("/${__chooseRandom(a,b,x)}/${__chooseRandom(c,d,e,)}/${x}", "")]);
+    assert!(plan.contains(r#"["a", "b"]"#) && plan.contains(r#"["c", "d", "e"]"#), "{plan}");
+    assert!(plan.contains("{random 1..3})}/{x}") && !plan.contains("not translated"), "{plan}");
+}
