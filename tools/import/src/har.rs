@@ -344,13 +344,16 @@ fn drop_browser_headers(request: &mut HttpRequest, draft: &mut Draft) {
 }
 
 /// Servers compare `Origin` and `Referer` with their own address, so both use one `{origin}`
-/// variable.
+/// variable. A query with a token would be out of date.
 fn follow_endpoint(request: &mut HttpRequest, draft: &mut Draft) {
     for (name, value) in &mut request.headers {
         let is_origin = name.eq_ignore_ascii_case("origin");
         let url = split_url(value).filter(|_| is_origin || name.eq_ignore_ascii_case("referer"));
         if let Some((origin, target, _)) = url.filter(|(origin, ..)| Some(origin) == draft.main_origin.as_ref()) {
-            *value = format!("{{origin}}{}", if is_origin { "" } else { target.split('?').next().unwrap_or_default() });
+            let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+            let has_token = query.split(['&', '=']).any(correlate::is_token);
+            let target = if has_token { path } else { &target };
+            *value = format!("{{origin}}{}", if is_origin { "" } else { target });
             set_variable(draft, "origin", &origin);
         }
     }

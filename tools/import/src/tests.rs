@@ -505,3 +505,10 @@ fn what_a_proxy_did_not_record_is_listed() {
         assert!(plan.contains(note) && !plan.contains("a.ttf"), "{note}: {plan}");
     }
 }
+
+#[test]
+fn a_referer_keeps_its_query_unless_that_has_a_token() {
+    let from = |query: &str| json!({"sent": format!("Referer: https://shop.test/login?{query}")});
+    let plan = plan("t", &recording(&[("POST /a", 200, from("next=/")), ("POST /b", 200, from("s=4f7a9c21e05b"))]));
+    assert!(plan.contains("{origin}/login?next=/\"") && plan.contains("{origin}/login\""), "{plan}");
+}

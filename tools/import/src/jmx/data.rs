@@ -280,7 +280,7 @@ impl Translator<'_> {
     }
 
     /// A path is often that of its author's machine. The file may then be near the test plan, under the end of that path.
-    fn find_file(&mut self, written: String, line: usize) -> String {
+    pub(super) fn find_file(&mut self, written: String, line: usize) -> String {
         if (self.first_line)(&written).is_some() {
             return written;
         }

@@ -59,6 +59,11 @@ impl<'a> Sampler<'a, '_> {
         self.all("CookieManager").last().filter(|manager| manager.text("CookieManager.policy") != "ignoreCookies")
     }
 
+    /// Whether Java's own client sends it, instead of Apache HttpClient.
+    fn uses_java(&self) -> bool {
+        self.owner("HTTPSampler.implementation").text("HTTPSampler.implementation") == "Java"
+    }
+
     pub(super) fn follows_redirects(&self) -> bool {
         self.flag("HTTPSampler.follow_redirects") || self.flag("HTTPSampler.auto_redirects")
     }
@@ -135,8 +140,7 @@ impl<'a> Translator<'a> {
         };
         let is_known = !origin.contains('$') && plan::template::placeholders(&origin).all(|it| it.variable().is_some());
         let target = target.strip_suffix(' ').map_or(target.clone(), |start| format!("{start}%20"));
-        let is_java = self.inherited(sampler, "HTTPSampler.implementation") == "Java";
-        let target = if is_java { target } else { without_empty_segments(&target) };
+        let target = if sampler.uses_java() { target } else { without_empty_segments(&target) };
         is_known.then_some((origin, target, split_url(&path).is_some()))
     }
 
@@ -247,7 +251,7 @@ impl<'a> Translator<'a> {
         } else {
             arguments.retain(has_name);
             if !arguments.is_empty() || !files.is_empty() {
-                request.body = self.form(element, &arguments, files);
+                request.body = self.form(sampler, &arguments, files);
             } else if method != "DELETE" {
                 request.default_header("Content-Type", FORM_TYPE);
             }
@@ -271,13 +275,16 @@ impl<'a> Translator<'a> {
             .map_or(Body::None, Body::Text)
     }
 
-    fn form(&mut self, sampler: Element<'a>, arguments: &[Element<'a>], files: Vec<Part>) -> Body {
-        if sampler.flag("HTTPSampler.DO_MULTIPART_POST") || !files.is_empty() {
+    fn form(&mut self, sampler: &Sampler<'a, '_>, arguments: &[Element<'a>], files: Vec<Part>) -> Body {
+        if sampler.element.flag("HTTPSampler.DO_MULTIPART_POST") || !files.is_empty() {
             let part = |argument: &Element<'a>| {
                 let (name, text) = self.field(*argument, None);
                 let kind =
                     Some(argument.text("HTTPArgument.content_type")).filter(|it| !matches!(*it, "" | "text/plain"));
-                Part { content_type: kind.map(String::from), ..Part::field(name, text) }
+                Part {
+                    content_type: kind.filter(|_| !sampler.uses_java()).map(String::from),
+                    ..Part::field(name, text)
+                }
             };
             return Body::Multipart(arguments.iter().map(part).filter(|it| is_sent(&it.name)).chain(files).collect());
         }
@@ -311,7 +318,11 @@ impl<'a> Translator<'a> {
         let sources = plan::template::placeholders(path).map(|it| it.name().split('.').next());
         match Vec::from_iter(std::collections::BTreeSet::from_iter(sources))[..] {
             _ if path.is_empty() => return None,
-            [] => self.note_missing_file(path, line),
+            [] => {
+                let path = self.find_file(path.into(), line);
+                self.note_missing_file(&path, line);
+                return Some(path);
+            }
             [Some(data)] if self.draft.data.iter().any(|(name, _)| name == data) => {}
             _ => {
                 self.draft.notes.not_translated(line, "an upload whose file is chosen by more than a row of data");
