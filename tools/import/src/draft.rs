@@ -14,6 +14,8 @@ use crate::toml::{Edit, Settings, Value, key};
 pub(crate) struct Draft {
     /// The endpoint. Without one, it is the origin with the most requests.
     pub main_origin: Option<String>,
+    /// Origins that steps may reach, if only by a redirect.
+    pub reached_origins: Vec<String>,
     /// Origins of a recording that the plan only names in a comment.
     pub other_origins: Vec<String>,
     pub client: Settings,
@@ -66,6 +68,14 @@ impl Draft {
         self.objectives = Settings::of("error_share", "1%");
     }
 
+    /// Renumbers the lines of the input that it refers to, in the same order.
+    pub(crate) fn map_lines(&mut self, map: impl Fn(usize) -> usize) {
+        let requests = self.setup.iter_mut().chain(&mut self.scenarios).flat_map(Step::requests);
+        let lines = requests.map(|it| &mut it.line).chain(self.credentials.variables.iter_mut().map(|it| &mut it.line));
+        lines.chain(self.notes.0.iter_mut().flat_map(|note| &mut note.lines)).for_each(|line| *line = map(*line));
+        self.notes.0.iter_mut().for_each(|note| note.lines.dedup());
+    }
+
     pub(crate) fn finish(mut self, file_name: &str) -> ImportedPlan {
         let mut requests: Vec<_> = self.setup.iter_mut().chain(&mut self.scenarios).flat_map(Step::requests).collect();
         for request in &mut requests {
@@ -73,7 +83,8 @@ impl Draft {
             self.credentials.replace_in(request);
             request.keep_field_order(&mut self.notes);
         }
-        let mut origins = by_frequency(requests.iter().map(|request| request.origin.clone()));
+        let mut origins =
+            by_frequency(requests.iter().map(|it| it.origin.clone()).chain(self.reached_origins.drain(..)));
         origins.sort_by_key(|origin| Some(origin) != self.main_origin.as_ref());
         let count = requests.len();
         share_headers(requests, &mut self.workload);

@@ -77,6 +77,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
         let help = "record while the network panel is open; `--origin` and `--assets` choose what is imported";
         return Err(ImportError::new(1, "the recording has no request to import", help));
     }
+    draft.reached_origins = chains.iter().flat_map(|chain| &chain[1..]).map(|it| it.request.origin.clone()).collect();
     let mut steps = steps(&chains, &mut draft);
     cookies::withhold(&chains, &returned, &mut steps, &mut draft.notes);
     draft.set_single_user(steps);

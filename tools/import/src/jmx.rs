@@ -173,8 +173,10 @@ pub(crate) fn read(text: &str, options: &ImportOptions, first_line: FirstLine<'_
     // An XML declaration must come first, but people paste it after an empty line.
     let (blank, rest) = text.split_at(text.len() - text.trim_start().len());
     let text = &if rest.starts_with("<?xml") { rest.replacen("?>", &format!("?>{blank}"), 1) } else { text.into() };
-    let lines = LineIndex::new(text);
-    let document = element::parse(text, &lines)?;
+    let file_lines = LineIndex::new(text);
+    let document = element::parse(text, &file_lines)?;
+    // Elements are told apart by their lines, also in a generated file that has only one.
+    let lines = file_lines.separating(&element::offsets(&document));
     let root = Element::root(&document, &lines);
     if root.kind() != "jmeterTestPlan" {
         let message = format!("this XML is no JMeter test plan: it begins with `<{}>`", root.kind());
@@ -206,16 +208,18 @@ pub(crate) fn read(text: &str, options: &ImportOptions, first_line: FirstLine<'_
     };
     let mut first_walk = translator(Survey::default());
     first_walk.thread_groups();
-    translator(first_walk.survey).translate()
+    translator(first_walk.survey).translate(|line| file_lines.line(lines.start(line)))
 }
 
 impl<'a> Translator<'a> {
-    fn translate(mut self) -> Result<Draft, ImportError> {
+    /// `in_file`: the line of the file for the line of an element.
+    fn translate(mut self, in_file: impl Fn(usize) -> usize) -> Result<Draft, ImportError> {
         let (plan, loads) = (self.test_plan, self.thread_groups());
         if self.steps > MAX_STEPS {
             return Err(ImportError::new(plan.line(), format!("the plan has more than {MAX_STEPS} steps"), "split it"));
         }
         if loads.is_empty() {
+            self.draft.map_lines(in_file);
             let mut groups = plan.children().into_iter().filter(|it| role(*it) == Role::ThreadGroup).peekable();
             let are_disabled = groups.peek().is_some() && groups.all(|it| !it.is_enabled());
             let notes = self.draft.notes.0.iter().filter(|_| !are_disabled);
@@ -236,6 +240,7 @@ impl<'a> Translator<'a> {
         if !self.vars.is_empty() {
             self.draft.workload.set("vars", self.vars);
         }
+        self.draft.map_lines(in_file);
         Ok(self.draft)
     }
 

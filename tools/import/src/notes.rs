@@ -121,4 +121,17 @@ impl LineIndex {
     pub(crate) fn line(&self, offset: usize) -> usize {
         self.0.partition_point(|end| *end < offset) + 1
     }
+
+    /// The index of a text in which no two of these ascending offsets share a line.
+    pub(crate) fn separating(&self, offsets: &[usize]) -> LineIndex {
+        let shared = offsets.windows(2).filter(|pair| self.line(pair[0]) == self.line(pair[1]));
+        let mut ends = Vec::from_iter(shared.map(|pair| pair[1] - 1).chain(self.0.iter().copied()));
+        ends.sort_unstable();
+        LineIndex(ends)
+    }
+
+    /// The offset at which a line begins.
+    pub(crate) fn start(&self, line: usize) -> usize {
+        line.checked_sub(2).and_then(|at| self.0.get(at)).map_or(0, |end| end + 1)
+    }
 }

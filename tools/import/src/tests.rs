@@ -512,3 +512,40 @@ fn a_referer_keeps_its_query_unless_that_has_a_token() {
     let plan = plan("t", &recording(&[("POST /a", 200, from("next=/")), ("POST /b", 200, from("s=4f7a9c21e05b"))]));
     assert!(plan.contains("{origin}/login?next=/\"") && plan.contains("{origin}/login\""), "{plan}");
 }
+
+#[test]
+fn ids_are_found_inside_values_and_keep_their_type() {
+    let answer = |json: Json| json!({"content": {"text": json.to_string()}});
+    let list = json!([{"id": "66ce3f658716", "steps": [{"list_id": "66ce3f658716"}]}]);
+    let body = json!({"mimeType": "application/json", "text": r#"{"roleId": 4711, "key": "user:1449164:14491640"}"#});
+    let entries = [
+        ("GET /me", 200, answer(json!({"userId": 1449164, "docId": "a81f2c7d93", "roleId": "4711"}))),
+        ("GET /lists", 200, answer(list)),
+        ("POST /doca81f2c7d93?list_id=66ce3f658716&next=%2Fa%3Fuser%3D1449164", 200, json!({"body": body})),
+    ];
+    let plan = plan("t", &recording(&entries));
+    for expected in [
+        "POST /doc{docId}?list_id={id}&next=%2Fa%3Fuser%3D{userId}",
+        r#"{"roleId": {fn.add({roleId}, 0)}, "key": "user:{userId}:14491640"}"#,
+        r#"id = "/0/id""#,
+    ] {
+        assert!(plan.contains(expected), "{expected}: {plan}");
+    }
+}
+
+#[test]
+fn an_origin_that_only_a_redirect_reaches_is_a_host() {
+    let away = json!({"got": "Location: https://login.test/"});
+    let text = recording(&[("GET /a", 302, away), ("GET https://login.test/", 200, json!({}))]);
+    let options = ImportOptions { origins: vec!["shop.test".into(), "login.test".into()], ..ImportOptions::default() };
+    let plan = import("t", &text, &options, &|_| None).unwrap().text;
+    assert!(plan.contains("\nhosts = [\"https://login.test\"]"), "{plan}");
+}
+
+#[test]
+fn an_empty_parameter_is_no_body_and_a_variable_as_a_file_name_is_listed() {
+    let body = json!({"mimeType": "", "text": "", "params": [{"name": "", "value": ""}]});
+    assert!(plan("t", &recording(&[("GET /a", 200, json!({"body": body}))])).ends_with("request = \"GET /a\"\n"));
+    assert!(plan("t", r#"curl a.test -F "f=@$FILE""#).contains("a variable names an upload"));
+    assert!(!plan("t", r#"curl a.test -F "f=@$DIR/a.png""#).contains("approximate"));
+}

@@ -93,7 +93,9 @@ fn the_checkout_service_charges_twice_if_a_reply_is_lost() {
     let (bench, example) = (Bench::exclusive(), crate::bench::root().join("examples/checkout"));
     CommandOutput::of(Command::new(example.join("make-images.sh")).output().expect("it runs")).expect(0);
     let plan = example.join("plan.toml").display().to_string();
-    let set = ["system.env.MISTAKE=charges-twice", "phases.load=4s", "faults.recover=1s", LOST_REPLIES];
+    // Few charges are made twice: the first reply must be lost, and none while the service connects again.
+    let load = ["phases.load=4s", "load.rate=80/s", "workload.mix={ add = '90%', read = '10%' }"];
+    let set = [&load[..], &["system.env.MISTAKE=charges-twice", "faults.recover=1s", LOST_REPLIES]].concat();
     bench.assize(&with_settings(&["run", &plan], &set)).expect(1).says(&["twice"]);
 }
 

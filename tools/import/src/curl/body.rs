@@ -8,7 +8,7 @@ use super::shell::Content;
 use super::words::Word;
 use crate::har::multipart;
 use crate::notes::Notes;
-use crate::request::{Body, FORM_TYPE, Part, encode, outside_placeholders};
+use crate::request::{Body, FORM_TYPE, Part, encode, has_placeholder, outside_placeholders};
 
 /// The body options of one command.
 #[derive(Default)]
@@ -60,6 +60,10 @@ impl BodyOptions {
         if !self.parts.is_empty() {
             if !content_type.is_empty() && !content_type.starts_with("multipart/form-data") {
                 notes.approximate(line, format!("`--form` is sent as `multipart/form-data`, not as `{content_type}`"));
+            }
+            let unnamed = self.parts.iter().filter(|part| part.filename.is_none());
+            if unnamed.filter_map(|part| part.file.as_ref()?.rsplit('/').next()).any(has_placeholder) {
+                notes.approximate(line, "a variable names an upload; give the part its `filename` and `type`");
             }
             return Body::Multipart(self.parts.clone());
         }

@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 use super::entry::Entry;
 use super::{headers, page};
 use crate::credentials::is_secret;
-use crate::request::{Body, FORM_TYPE, HttpRequest, decode, placeholder_name, split_url};
+use crate::request::{Body, FORM_TYPE, HttpRequest, decode, pack_call, placeholder_name, split_url};
 use crate::toml::{Settings, Value};
 
 /// A JSON string or whole number, with its key if it has one.
@@ -28,6 +28,13 @@ static XML_VALUE: LazyLock<Regex> =
 /// An attribute with an entity in its value.
 static ESCAPED_ATTRIBUTE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r#"\s(data-[\w-]+)="([^"&]*&[^"]*)""#).expect("a valid pattern"));
+
+/// An escape of a URL or of JSON, or a word that may end in an id.
+static WORD: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"%(?:25)*\w\w|\\u\w{4}|\\.|[a-zA-Z\d-]+").expect("a valid pattern"));
+
+/// The lengths of the ids that are found inside other text. Shorter ones are there by chance.
+const EMBEDDED_ID_BYTES: std::ops::RangeInclusive<usize> = 6..=64;
 
 /// How many of the latest responses are searched as text.
 const SEARCHED_PAGES: usize = 10;
@@ -47,6 +54,17 @@ pub(super) struct Source {
 impl Source {
     pub(super) fn new(step: usize, name: &str, extractor: Value) -> Source {
         Source { step, name: name.into(), extractor, suffix: String::new() }
+    }
+
+    /// In how many lists the value is. Its position in each may differ between runs.
+    fn lists(&self) -> usize {
+        let Value::Text(pointer) = &self.extractor else { return 0 };
+        pointer.split('/').filter(|key| key.parse::<u64>().is_ok()).count()
+    }
+
+    /// Whether it is a better source than one that was found before it. Of lists, the earlier counts.
+    fn replaces(&self, known: &Source) -> bool {
+        self.lists() == 0 || (self.lists(), self.step) <= (known.lists(), known.step)
     }
 }
 
@@ -87,15 +105,17 @@ impl<'a> Correlator<'a> {
                 lower if is_correlated_header(lower) => {
                     let (scheme, token) = value.split_at(value.rfind(' ').map_or(0, |space| space + 1));
                     let taken = self.placeholder(if lower == "authorization" { "token" } else { name }, token);
-                    taken.map(|taken| format!("{scheme}{taken}"))
+                    Some(taken.map_or_else(|| self.embedded_ids(value), |taken| format!("{scheme}{taken}")))
                 }
+                "referer" => Some(self.embedded_ids(value)),
                 _ => None,
             };
             taken.into_iter().for_each(|taken| *value = taken);
         }
         let mut field = |name: &str, value: &mut String| {
             let is_json = value.starts_with(['{', '[']) && serde_json::from_str::<Json>(value).is_ok();
-            *value = if is_json { self.json(value) } else { self.placeholder(name, value).unwrap_or(value.clone()) };
+            let taken = if is_json { Some(self.json(value)) } else { self.placeholder(name, value) };
+            *value = taken.unwrap_or_else(|| self.embedded_ids(value));
         };
         match &mut request.body {
             Body::Form(fields) => fields.iter_mut().for_each(|(name, value)| field(name, value)),
@@ -135,22 +155,40 @@ impl<'a> Correlator<'a> {
                 let taken = self.link(path, at, r#"["?]"#).or_else(|| self.in_json(segment));
                 let taken = taken.or_else(|| self.link(&parent, at, r#"["?/]"#)).map(|source| self.take(source));
                 let value = decode(&segment.replace('+', "%2B"));
-                *segment = taken.or_else(|| self.placeholder("id", &value)).unwrap_or_else(|| segment.clone());
+                *segment =
+                    taken.or_else(|| self.placeholder("id", &value)).unwrap_or_else(|| self.embedded_ids(segment));
             }
         }
         segments.join("/") + &query.map(|query| format!("?{}", self.query(query))).unwrap_or_default()
     }
 
     fn query(&mut self, query: &str) -> String {
-        let mut parameter = |pair: &str| {
-            let (name, value) = pair.split_once('=')?;
-            if let Some(taken) = self.placeholder(name, &decode(value)) {
-                return Some(format!("{name}={taken}"));
-            }
+        let parameter = |pair: &str| {
+            let Some((name, value)) = pair.split_once('=') else { return self.embedded_ids(pair) };
+            let taken = self.placeholder(name, &decode(value));
             // A filter of PostgREST, like `id=eq.7`.
-            Some(format!("{name}=eq.{}", self.placeholder(name, &decode(value.strip_prefix("eq.")?))?))
+            let filter = || Some(format!("eq.{}", self.placeholder(name, &decode(value.strip_prefix("eq.")?))?));
+            format!("{name}={}", taken.or_else(filter).unwrap_or_else(|| self.embedded_ids(value)))
         };
-        Vec::from_iter(query.split('&').map(|pair| parameter(pair).unwrap_or_else(|| pair.into()))).join("&")
+        Vec::from_iter(query.split('&').map(parameter)).join("&")
+    }
+
+    /// Replaces the ids inside a longer value, as in `doc4f7a9c21`, `user:1449164` or an encoded URL.
+    fn embedded_ids(&mut self, text: &str) -> String {
+        let replace = |found: &Captures<'_>| {
+            let word = &found[0];
+            let starts = word.len().saturating_sub(*EMBEDDED_ID_BYTES.end())..word.len();
+            let splits = starts.filter_map(|at| word.split_at_checked(at));
+            let mut splits = splits.take_while(|(prefix, id)| {
+                EMBEDDED_ID_BYTES.contains(&id.len()) && !prefix.contains(|c: char| c.is_ascii_digit())
+            });
+            let known = splits.find_map(|(prefix, id)| {
+                let is_generated = id.contains(|c: char| c.is_ascii_digit()) && !self.typed.contains(id);
+                Some((prefix, self.sources.get(id).filter(|source| is_generated && is_id(&source.name))?.clone()))
+            });
+            known.map_or_else(|| word.to_string(), |(prefix, source)| format!("{prefix}{}", self.take(source)))
+        };
+        WORD.replace_all(text, replace).into_owned()
     }
 
     fn xml(&mut self, text: &str) -> String {
@@ -168,10 +206,24 @@ impl<'a> Correlator<'a> {
                 Some(text) => ("\"", serde_json::from_str(&format!("\"{}\"", text.as_str())).unwrap_or_default()),
                 None => ("", found[4].to_string()),
             };
-            let taken = self.placeholder(name, &value);
-            taken.map_or_else(|| found[0].to_string(), |taken| format!("{}{quote}{taken}{quote}", &found[1]))
+            let taken = match (self.placeholder(name, &value), found.get(3)) {
+                (None, Some(text)) => self.embedded_ids(text.as_str()),
+                (Some(taken), None) if self.was_json_string(&value) => pack_call(&format!("{{fn.add({taken}, 0)}}")),
+                (taken, _) => taken.unwrap_or(value),
+            };
+            format!("{}{quote}{taken}{quote}", &found[1])
         };
         JSON_VALUE.replace_all(text, replace).into_owned()
+    }
+
+    /// Whether the value that was taken last had quotes in its response, which it would keep.
+    fn was_json_string(&self, value: &str) -> bool {
+        let string = |Take { source, .. }: &Take| {
+            let Value::Text(pointer) = &source.extractor else { return None };
+            let json = serde_json::from_str::<Json>(&self.responses[source.step].content).ok()?;
+            Some(json.pointer(pointer)?.as_str() == Some(value))
+        };
+        self.takes.last().and_then(string).unwrap_or(false)
     }
 
     /// The placeholder for the value of the field `name`, if a response had it.
@@ -182,7 +234,8 @@ impl<'a> Correlator<'a> {
         let fits = |source: &Source| {
             is_token(value) || (is_id(name) && is_id(&source.name)) || (is_secret(name) && is_secret(&source.name))
         };
-        let named = self.named_sources.get(&(name.into(), value.into())).cloned();
+        let is_deeper = |named: &Source| is_token(value) && self.sources[value].lists() < named.lists();
+        let named = self.named_sources.get(&(name.into(), value.into())).filter(|it| !is_deeper(it)).cloned();
         let source = named.or_else(|| self.id_of_kind(name, value)).or_else(|| self.sources.get(value).cloned());
         let source = source.filter(fits);
         let Some(source) = source.or_else(|| self.in_text(name, value)) else {
@@ -294,9 +347,6 @@ impl<'a> Correlator<'a> {
             let Source { name, extractor, .. } = source.clone();
             // A short value can only be correlated by its name.
             if is_token(&value) || is_id(&name) || is_secret(&name) {
-                // An id's position in a list varies between runs, so prefer an earlier source.
-                let is_listed =
-                    matches!(&extractor, Value::Text(it) if it.split('/').any(|key| key.parse::<u64>().is_ok()));
                 if let (Value::Text(pointer), false) = (&extractor, is_token(&value))
                     && pointer.starts_with('/')
                     && is_id(&name)
@@ -304,13 +354,13 @@ impl<'a> Correlator<'a> {
                     let path = last.request.target.split('?').next().unwrap_or_default();
                     let kind = pointer.rsplit('/').chain(path.rsplit('/')).find_map(kind_of).unwrap_or_default();
                     let known = self.ids.entry(value.clone()).or_default();
-                    if !is_listed || !known.contains_key(&kind) {
+                    if known.get(&kind).is_none_or(|known| source.replaces(known)) {
                         known.insert(kind, source.clone());
                     }
                 }
                 // The request's own value under another name may be equal by chance, like a default display name.
                 let is_echo = |known: &Source| known.name != name && is_token(&value) && chain[0].url.contains(&value);
-                if self.sources.get(&value).is_none_or(|known| !is_listed && !is_echo(known)) {
+                if self.sources.get(&value).is_none_or(|known| source.replaces(known) && !is_echo(known)) {
                     self.sources.insert(value.clone(), source.clone());
                     self.named_sources.extend((name != "id").then_some(((name, value), source)));
                 }

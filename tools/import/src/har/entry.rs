@@ -274,6 +274,8 @@ fn content(json: &Json) -> String {
 fn body(json: &Json, content_type: &str) -> Body {
     let text = literal(&content(json));
     let parameters = json["params"].as_array().map_or(&[][..], Vec::as_slice);
+    // ZAP writes one empty parameter for a request without a body.
+    let is_empty = pairs(&json["params"]).iter().all(|(name, value)| name.is_empty() && value.is_empty());
     let part = |json: &Json| {
         // Tools write the bytes of a binary file in Base64 or as broken text, and do not say which.
         let is_binary = json["fileName"].is_string() && !string(&json["contentType"]).starts_with("text/");
@@ -286,7 +288,7 @@ fn body(json: &Json, content_type: &str) -> Body {
         Some(parts) => Body::Multipart(parts),
         None if !text.is_empty() && is_form => Body::from_encoded(&text),
         None if !text.is_empty() => Body::Text(text),
-        None if parameters.is_empty() => Body::None,
+        None if is_empty => Body::None,
         None if is_form => {
             Body::Form(pairs(&json["params"]).iter().map(|it| (decode(&it.0), literal(&it.1))).collect())
         }

@@ -36,6 +36,14 @@ pub(super) fn parse<'a>(text: &'a str, lines: &LineIndex) -> Result<Document<'a>
     })
 }
 
+/// The offsets of the elements of JMeter's tree.
+pub(super) fn offsets(document: &Document<'_>) -> Vec<usize> {
+    let is_tree = |node: Node<'_, '_>| node.has_tag_name("hashTree");
+    let elements =
+        document.descendants().filter(|it| it.is_element() && !is_tree(*it) && it.parent().is_some_and(is_tree));
+    elements.map(|it| it.range().start).collect()
+}
+
 /// The offset of the first element beyond the limit.
 fn too_deep(text: &str) -> Option<usize> {
     let (mut depth, mut at) = (0usize, 0);

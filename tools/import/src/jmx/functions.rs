@@ -91,7 +91,10 @@ impl Translator<'_> {
                 let number = format!("{{random.1..{}}}", arguments.len());
                 self.item(&format!("choices of line {line}"), arguments, &number)
             }
-            "__threadNum" if self.group.users <= 1 => Some("1".into()),
+            "__threadNum" if self.group.users <= 1 => {
+                self.draft.notes.info(line, "`__threadNum` is the text `1`; for more users, write `{user}`");
+                Some("1".into())
+            }
             "__threadNum" => arithmetic("add", "{user}", &(1 - self.group.first_user as i64).to_string()),
             "__threadGroupName" => Some(literal(self.group.name)),
             "__counter" => self.counter_call(word(0).eq_ignore_ascii_case("true"), line),
@@ -131,9 +134,9 @@ impl Translator<'_> {
     /// The template for one of these fixed values, by its number from 1. `name` is that of their list.
     pub(super) fn item(&mut self, name: &str, values: &[String], number: &str) -> Option<String> {
         let texts = Value::list(values.iter().map(|value| fixed_text(value)).collect::<Option<Vec<_>>>()?);
-        let list = self.plan_name(name);
+        let mut list = self.plan_name(name);
         if self.vars.get(&list).is_some_and(|other| *other != texts) {
-            return self.item(&format!("{name} b"), values, number);
+            list = self.plan_name(&format!("{name} {}", self.vars.0.len()));
         }
         self.vars.set(&list, texts);
         plan_call("item", &[&format!("{{{list}}}"), number])

@@ -144,13 +144,14 @@ impl<'a> Translator<'a> {
         is_known.then_some((origin, target, split_url(&path).is_some()))
     }
 
-    /// Header managers are merged, and the nearest wins.
+    /// Header managers are merged, and the nearest wins. Only that one can repeat a name.
     fn headers(&mut self, sampler: &Sampler<'a, '_>, request: &mut HttpRequest) {
-        for manager in sampler.all("HeaderManager") {
+        for (at, manager) in sampler.all("HeaderManager").enumerate() {
             let mut manager_headers = Pairs::new();
             for header in manager.items(&["HeaderManager.headers"]) {
                 let name = self.setting(header, "Header.name").trim_end_matches(':').to_string();
-                if !name.is_empty() && request.header(&name).is_none() {
+                let is_repeated = at > 0 && manager_headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(&name));
+                if !name.is_empty() && !is_repeated && request.header(&name).is_none() {
                     manager_headers.push((name, self.template(header.text("Header.value").trim(), header.line())));
                 }
             }

@@ -522,3 +522,19 @@ fn each_random_choice_has_its_own_list() {
     assert!(plan.contains(r#"["a", "b"]"#) && plan.contains(r#"["c", "d", "e"]"#), "{plan}");
     assert!(plan.contains("{random 1..3})}/{x}") && !plan.contains("not translated"), "{plan}");
 }
+
+#[test]
+fn a_function_may_store_into_the_variable_that_it_defines() {
+    let plan = steps(&[variables(&[("id", "n${__Random(1,9,id)}")]), sampler("/${id}", "")]);
+    assert!(plan.contains(r#"set = { id = "n{random 1..9}" }"#), "{plan}");
+}
+
+#[test]
+fn a_file_on_one_line_gives_the_same_plan() {
+    let delay = element("ConstantTimer", &[("ConstantTimer.delay", "1.5")], "");
+    let counting = [sampler("/a/${__counter(TRUE,)}", &delay), sampler("/b/${__counter(TRUE,)}", "")].concat();
+    let groups = [group(&[], &counting), group(&[], &sampler("/c", ""))];
+    let [spread, one_line] = [groups.concat(), groups.concat().replace('\n', "")].map(|it| translated(&[it], &[]));
+    assert!(spread.contains("a delay with a decimal point as 0 (line 5)"), "{spread}");
+    assert_eq!(spread.replace("(line 5)", "(line 2)"), one_line);
+}

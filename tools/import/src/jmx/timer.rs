@@ -24,6 +24,10 @@ impl<'a> Translator<'a> {
                 continue;
             }
             let (low, high) = self.range(timer, "ConstantTimer.delay");
+            if low == high && low > 0.0 && self.numeral(timer.text("ConstantTimer.delay"), timer.line()).contains('.') {
+                let message = format!("{}: JMeter reads a delay with a decimal point as 0", timer.label());
+                self.draft.notes.approximate(timer.line(), message);
+            }
             let range = self.number(timer, "RandomTimer.range").unwrap_or(0.0).abs();
             match timer.kind() {
                 "GaussianRandomTimer" => random.push((low, high, range)),

@@ -12,6 +12,7 @@ use super::element::Element;
 use super::functions::plan_call;
 use crate::credentials::is_secret;
 use crate::request::{has_placeholder, literal, placeholder_name};
+use crate::toml::Value;
 
 /// Variables that are defined by each other can double in size with each definition.
 const MAX_VALUE_BYTES: usize = 1 << 20;
@@ -66,8 +67,7 @@ impl Translator<'_> {
                 self.hidden_values.insert(placeholder.clone(), std::mem::replace(&mut value, placeholder));
             }
             if has_run_time_value(&value) {
-                let name = self.define(name, true);
-                self.results.set(&name, value);
+                self.assign(name, &value);
             } else {
                 self.variables.insert(name.into(), Variable::Constant(value));
             }
@@ -116,8 +116,14 @@ impl Translator<'_> {
     /// Assigns a template to a variable before the next step.
     pub(super) fn assign(&mut self, name: &str, value: &str) -> String {
         let name = self.define(name, true);
+        let placeholder = format!("{{{name}}}");
+        // A function in the value may have stored its result under the same name.
+        let value = match self.results.get(&name) {
+            Some(Value::Text(pending)) => value.replace(&placeholder, pending),
+            _ => value.into(),
+        };
         self.results.set(&name, value);
-        format!("{{{name}}}")
+        placeholder
     }
 
     /// The template for how often the user, or any user, has come to this line, from 1.
@@ -205,7 +211,7 @@ impl Translator<'_> {
         let number = text.parse().ok().filter(|number: &f64| number.is_finite());
         if number.is_none() && !text.is_empty() {
             let message =
-                format!("`{name}` of {} is no number before the run; `--property` sets properties", element.label());
+                format!("`{name}` of {} is no number before the run; `-J NAME=VALUE` sets properties", element.label());
             self.draft.notes.not_translated(element.line(), message);
         }
         number
@@ -303,7 +309,7 @@ impl Translator<'_> {
             return None;
         }
         let name = self.plan_name(&key);
-        self.vars.set(&name, crate::toml::Value::list(items));
+        self.vars.set(&name, Value::list(items));
         Some(format!("{{{name}}}"))
     }
 
