@@ -3,9 +3,9 @@
 //!
 //! A lease can pass to the next holder without a release, so mutual exclusion is not observable.
 //! Fencing guarantees that tokens grow, and that a write is accepted only with the latest token. So
-//! tokens order all acquires and writes, and each read follows the write that it saw. That order
-//! respects real time unless some operation ended before an earlier one in the order began; for
-//! intervals, checking pairs suffices.
+//! tokens order all acquires and writes, and each read is between the write that it saw and the next.
+//! That order respects real time unless some operation ended before an earlier one in the order
+//! began; for intervals, checking pairs suffices.
 //!
 //! An acquire with unknown outcome gave no token. A write with unknown outcome counts only if read.
 
@@ -43,7 +43,8 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
     let Some(writes) = writes_in_order(part, &reads, &mut findings) else { return findings };
     check_unique_tokens(part, &acquires, &mut findings);
     let accepted = acquires.iter().copied().chain(writes.values().copied()).collect();
-    if let Some((early, late)) = real_time_violation(accepted) {
+    let disorder = real_time_violation(accepted, None);
+    if let Some((early, late)) = disorder {
         report_order(part, &acquires, early, late, &mut findings);
     }
     let mut seen: Vec<OrderedCall<'_>> = writes.values().copied().collect();
@@ -58,10 +59,57 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
             }
         }
     }
-    if let Some((early, late)) = real_time_violation(seen) {
+    // A write that is too late for its token has been reported.
+    let is_new = |(early, late): &(OrderedCall<'_>, OrderedCall<'_>)| {
+        disorder.is_none() || early.call.action == ObjectAction::Read || is_from_future(&writes, *late)
+    };
+    if let Some((early, late)) = real_time_violation(seen.clone(), None).filter(is_new) {
         report_read(part, &acquires, &writes, early, late, &mut findings);
+    } else if disorder.is_none() {
+        seen.retain(|placed| placed.call.action == ObjectAction::Read);
+        check_reads_against_acquires(part, &acquires, &writes, &seen, &mut findings);
     }
     findings
+}
+
+/// A read follows the acquires before its write, and precedes those after the next write.
+fn check_reads_against_acquires(
+    part: KeyHistory<'_>,
+    acquires: &[OrderedCall<'_>],
+    writes: &BTreeMap<i64, OrderedCall<'_>>,
+    reads: &[OrderedCall<'_>],
+    findings: &mut Findings,
+) {
+    let name = |placed: OrderedCall<'_>| client(&part.history.labels, placed.call.process);
+    let show = |value| part.history.show(value);
+    let order = Some([ObjectAction::Acquire, ObjectAction::Read]);
+    if let Some((acquire, read)) = real_time_violation([acquires, reads].concat(), order) {
+        let write = writes[&read.call.result];
+        let [token, value, newer] = [acquire, read, write].map(|placed| show(placed.call.result));
+        let (own, other) = (name(acquire), name(read));
+        let because =
+            format!("{own} was given token {token} after {other} had read {value}, written with token {newer}");
+        return findings.add(
+            "token did not grow",
+            part.name(),
+            because,
+            BTreeSet::from([acquire.at, read.at, write.at]),
+        );
+    }
+    let by_position = BTreeMap::from_iter(writes.values().map(|write| (write.position, *write)));
+    let next_write = |read: &OrderedCall<'_>| by_position.range(read.position..).next();
+    let latest = reads.iter().filter_map(|read| Some(OrderedCall { position: *next_write(read)?.0, ..*read }));
+    let order = Some([ObjectAction::Read, ObjectAction::Acquire]);
+    if let Some((read, acquire)) = real_time_violation(latest.chain(acquires.iter().copied()).collect(), order) {
+        let next = by_position[&read.position];
+        let [old, token, new] = [read.call.result, acquire.call.result, next.call.argument].map(show);
+        let (own, other) = (name(read), name(acquire));
+        let because =
+            format!("{own} read {old} after {other} had been given token {token}, and so after the write of {new}");
+        let evidence = reads.iter().find(|it| !next.call.is_ok() && it.call.result == next.call.argument);
+        let witness = [&read, &acquire, &next].into_iter().chain(writes.get(&read.call.result)).chain(evidence);
+        findings.add("stale read", part.name(), because, BTreeSet::from_iter(witness.map(|placed| placed.at)));
+    }
 }
 
 /// The accepted writes by value, ordered by token and invocation. `None`: the order is unknown.
@@ -110,11 +158,17 @@ fn check_unique_tokens(part: KeyHistory<'_>, acquires: &[OrderedCall<'_>], findi
 }
 
 /// The first pair that violates real time: the earliest operation invoked after a later one ended.
-fn real_time_violation(mut calls: Vec<OrderedCall<'_>>) -> Option<(OrderedCall<'_>, OrderedCall<'_>)> {
+/// `actions`: those that the earlier and the later one must have.
+fn real_time_violation(
+    mut calls: Vec<OrderedCall<'_>>,
+    actions: Option<[ObjectAction; 2]>,
+) -> Option<(OrderedCall<'_>, OrderedCall<'_>)> {
+    let fits =
+        |placed: &OrderedCall<'_>, side: usize| actions.is_none_or(|actions| placed.call.action == actions[side]);
     sort_by_key(&mut calls, |placed| std::cmp::Reverse(placed.position));
     let (mut pair, mut earliest): (Option<(OrderedCall<'_>, OrderedCall<'_>)>, Option<OrderedCall<'_>>) = (None, None);
     for group in calls.chunk_by(|a, b| a.position == b.position) {
-        for &placed in group {
+        for &placed in group.iter().filter(|placed| fits(placed, 0)) {
             if let Some(later) = earliest
                 && later.call.completed < placed.call.invoked
                 && pair.is_none_or(|(early, _)| placed.call.invoked < early.call.invoked)
@@ -122,7 +176,8 @@ fn real_time_violation(mut calls: Vec<OrderedCall<'_>>) -> Option<(OrderedCall<'
                 pair = Some((placed, later));
             }
         }
-        earliest = group.iter().copied().chain(earliest).min_by_key(|placed| placed.call.completed);
+        let later = group.iter().copied().filter(|placed| fits(placed, 1));
+        earliest = later.chain(earliest).min_by_key(|placed| placed.call.completed);
     }
     pair
 }
@@ -155,6 +210,12 @@ fn report_order(
     findings.add(title, part.name(), because, witness);
 }
 
+/// Whether it is a read that ended before the write of its value began.
+fn is_from_future(writes: &BTreeMap<i64, OrderedCall<'_>>, OrderedCall { call, .. }: OrderedCall<'_>) -> bool {
+    call.action == ObjectAction::Read
+        && writes.get(&call.result).is_some_and(|write| call.completed < write.call.invoked)
+}
+
 /// Reports reads that contradict the order of the writes.
 fn report_read(
     part: KeyHistory<'_>,
@@ -183,9 +244,13 @@ fn report_read(
             ("stale read", format!("{own} read {old} after {other} had read {new}, which was written later"))
         }
         (true, false) => ("stale read", format!("{own} read {old} after {other} had written {new} over it")),
-        (false, true) if old == new => ("read from the future", format!("{other} read {new} before it was written")),
-        // A write that is too late for its token is reported separately.
-        (false, _) => return,
+        (false, _) if is_from_future(writes, late) => {
+            ("read from the future", format!("{other} read {new} before it was written"))
+        }
+        (false, _) => (
+            "late write",
+            format!("{own} wrote {old} after {other} had read {new} of a later holder, and it was taken"),
+        ),
     };
     findings.add(title, part.name(), because, witness);
 }

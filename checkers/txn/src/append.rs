@@ -196,7 +196,7 @@ impl<'a> ListAnalysis<'a> {
     /// Pass 2: walks each key's longest read to find positions, live writers and ww edges.
     fn walk_lists(&mut self) {
         for key in 0..self.longest.len() {
-            let (mut previous, mut aborted, mut is_clean) = (NONE, NONE, true);
+            let (mut previous, mut previous_version, mut aborted, mut is_clean) = (NONE, NONE, NONE, true);
             let list = self.longest_list(key as u32);
             for (position, version) in list.iter().enumerate() {
                 let entry = &mut self.versions[*version as usize];
@@ -221,11 +221,11 @@ impl<'a> ListAnalysis<'a> {
                     self.note_dirty_update(key as u32, std::mem::replace(&mut aborted, NONE), writer);
                 }
                 if previous == writer {
-                    self.check_program_order(key as u32, writer, list[position - 1], *version);
+                    self.check_program_order(key as u32, writer, previous_version, *version);
                 } else if previous != NONE {
                     self.edge(EdgeKind::Ww, previous, writer, key as u32);
                 }
-                previous = writer;
+                (previous, previous_version) = (writer, *version);
             }
             self.last[key] = previous;
             if !is_clean {
@@ -257,7 +257,7 @@ impl<'a> ListAnalysis<'a> {
         });
     }
 
-    /// Checks that two adjacent appends of one transaction are in program order.
+    /// Checks that two appends of one transaction, with only aborted ones between, are in program order.
     fn check_program_order(&mut self, key: u32, writer: u32, earlier: u32, later: u32) {
         let transactions = self.transactions;
         let appends = || transactions.ops(writer).iter().filter(|op| op.kind == MicroOpKind::Append);

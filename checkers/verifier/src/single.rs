@@ -131,14 +131,17 @@ impl<'a> AnomalyContext<'a> {
         self.reads(reader).any(|op| self.shows(op).iter().any(|version| written.contains(version)))
     }
 
-    /// Whether a read shows a version of the writer, but not its last of that key.
+    /// Whether a read shows a version of the writer, but not its last of that key, or ends with an earlier one.
     fn saw_intermediate_version(&self, reader: u32, writer: u32) -> bool {
         self.reads(reader).any(|op| {
             let written: Vec<u32> =
                 self.writes(writer).filter(|write| write.key == op.key).map(|op| op.value).collect();
             let shown = self.shows(op);
             let saw_any = written.iter().any(|version| shown.contains(version));
-            saw_any && written.last().is_some_and(|last| !shown.contains(last))
+            let newest = shown.iter().rfind(|version| self.writes(reader).all(|own| own.value != **version));
+            written.split_last().is_some_and(|(last, earlier)| {
+                (saw_any && !shown.contains(last)) || newest.is_some_and(|it| it != last && earlier.contains(it))
+            })
         })
     }
 

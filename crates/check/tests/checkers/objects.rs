@@ -441,6 +441,29 @@ fn what_is_missing_after_a_drain_is_lost_and_without_one_nobody_knows() {
 }
 
 #[test]
+fn a_read_of_a_later_write_is_found_behind_an_earlier_one() {
+    let history = |before: &str| {
+        let events = format!("{before}\n 2 invoke read nil\n 2 ok read 7\n 0 invoke write [5 6]\n 0 ok write [5 6]");
+        format!("0 invoke acquire nil\n 0 ok acquire 5\n {events}")
+    };
+    let future = explained("guarded-file", &(history("") + "\n 0 invoke write [5 7]\n 0 ok write [5 7]"));
+    assert!(future.starts_with("invalid\nread from the future"), "{future}");
+    let late = explained("guarded-file", &(history("1 invoke write [6 7]") + "\n 1 ok write [6 7]"));
+    assert!(late.starts_with("invalid\nlate write"), "{late}");
+}
+
+#[test]
+fn a_read_dates_a_write_against_an_acquire() {
+    let (read, acquire) = ("2 invoke read nil\n 2 ok read", "1 invoke acquire nil\n 1 ok acquire");
+    let during_write =
+        |events: String| explained("guarded-file", &format!("0 invoke write [5 7]\n {events}\n 0 ok write [5 7]"));
+    assert!(during_write(format!("{read} 7\n {acquire} 4")).starts_with("invalid\ntoken did not grow"));
+    assert!(during_write(format!("{acquire} 6\n {read} nil")).starts_with("invalid\nstale read"));
+    assert_eq!(during_write(format!("{acquire} 6\n {read} 7")), "valid\n");
+    assert_eq!(during_write(format!("{read} nil\n {acquire} 4")), "valid\n");
+}
+
+#[test]
 fn a_former_holder_writes_no_more() {
     let lost = "0 invoke acquire nil
          0 ok acquire 5

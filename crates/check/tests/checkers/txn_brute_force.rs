@@ -64,6 +64,12 @@ fn lists_with_many_lies_agree_with_the_definitions() {
 }
 
 #[test]
+fn a_list_that_ends_with_an_earlier_append_agrees() {
+    let history = notation("p0: (x+2 ?)\np1: (x+5 x+6 x+7)\np2: (x=[5,7,2,6])");
+    compare(&history, "reordered", DEFINITIONS, OF_GRAPHS, &mut [[0; 4]; 28]);
+}
+
+#[test]
 fn read_modify_writes_agree_with_the_definitions() {
     agree(Shape { lists: false, read_before_write: true, ..Shape::LISTS }, "updates", DEFINITIONS, OF_GRAPHS);
 }
