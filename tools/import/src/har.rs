@@ -183,12 +183,17 @@ fn origins(entries: &[Entry], options: &ImportOptions) -> Result<Vec<String>, Im
     let foreign = BTreeSet::from_iter(
         frames.filter(|it| it.request.header("sec-fetch-site") == Some("cross-site")).map(|it| &it.request.origin),
     );
-    let requests = requests.filter(|entry| !foreign.contains(&entry.request.origin));
-    let is_page =
-        |entry: &&Entry| entry.is_html() && entry.status == 200 && matches!(&*entry.resource_type, "" | "document");
+    let sender = |entry: &Entry| split_url(entry.request.header("referer")?).map(|(origin, ..)| origin);
+    let requests = requests.filter(|it| {
+        !foreign.contains(&it.request.origin) && sender(it).is_none_or(|origin| !foreign.contains(&origin))
+    });
+    let any = by_frequency(requests.clone().map(|entry| entry.request.origin.clone()));
+    let is_page = |entry: &&Entry| {
+        entry.is_html() && matches!(entry.status, 200 | 304) && matches!(&*entry.resource_type, "" | "document")
+    };
     let first_page = requests.clone().find(is_page).map(|entry| entry.request.origin.clone());
     let others = by_frequency(requests.filter(|entry| !entry.is_asset()).map(|entry| entry.request.origin.clone()));
-    Ok(first_page.into_iter().chain(others).chain(recorded).filter(|it| !foreign.contains(it)).take(1).collect())
+    Ok(first_page.into_iter().chain(others).chain(any).take(1).collect())
 }
 
 /// Whether the entry is imported. If not, adds a note with the reason.
@@ -328,7 +333,8 @@ fn set_variable(draft: &mut Draft, name: &str, value: &str) -> bool {
 
 /// Removes the headers that describe the browser, its cache and its connection.
 fn drop_browser_headers(request: &mut HttpRequest, draft: &mut Draft) {
-    const NAMES: &str = "accept-encoding cache-control connection dnt host pragma priority proxy-connection te upgrade-insecure-requests";
+    const NAMES: &str = "accept-encoding cache-control connection dnt host pragma priority \
+        proxy-authorization proxy-connection te upgrade-insecure-requests";
     if request.header("accept-encoding").is_some() {
         draft.workload.set("compression", true);
     }

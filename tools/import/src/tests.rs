@@ -425,7 +425,8 @@ fn a_frame_of_another_site_is_not_the_endpoint() {
         json!({"sent": "Sec-Fetch-Dest: iframe\nSec-Fetch-Site: cross-site", "content": {"mimeType": "text/html"}});
     let entries = [("GET https://ads.test/", 200, frame), ("GET /cart", 200, json!({}))];
     assert!(plan("t", &recording(&entries)).contains(r#"endpoints = ["https://shop.test"]"#));
-    assert!(plan("t", &recording(&entries[..1])).contains("no request to import"));
+    let beacon = ("POST https://beacon.test/", 204, json!({"sent": "Referer: https://ads.test/"}));
+    assert!(plan("t", &recording(&[entries[0].clone(), beacon])).contains("no request to import"));
 }
 
 #[test]
@@ -548,4 +549,16 @@ fn an_empty_parameter_is_no_body_and_a_variable_as_a_file_name_is_listed() {
     assert!(plan("t", &recording(&[("GET /a", 200, json!({"body": body}))])).ends_with("request = \"GET /a\"\n"));
     assert!(plan("t", r#"curl a.test -F "f=@$FILE""#).contains("a variable names an upload"));
     assert!(!plan("t", r#"curl a.test -F "f=@$DIR/a.png""#).contains("approximate"));
+}
+
+#[test]
+fn a_route_with_a_digit_is_no_id_and_a_setting_may_change() {
+    let page = json!({"mimeType": "text/html", "text": r#"<a href="/01_board/s04_my_dashboard2/stats">"#});
+    let entries = [
+        ("GET /", 200, json!({"content": page, "sent": "Cookie: lang=de\nProxy-Authorization: Basic YTpi"})),
+        ("GET /01_board/s04_my_dashboard2/news", 200, json!({"sent": "Cookie: lang=fr"})),
+    ];
+    let plan = plan("t", &recording(&entries));
+    assert!(plan.contains("GET /01_board/s04_my_dashboard2/news") && !plan.contains("Proxy"), "{plan}");
+    assert!(plan.contains(r#"lang_value = "de", lang_fr = "fr""#) && plan.contains("lang={lang_fr}"), "{plan}");
 }

@@ -24,13 +24,15 @@ pub(super) fn add_own(request: &mut HttpRequest, entry: &Entry, correlator: &mut
             draft.notes.info(line, "left out: the cookies of analytics scripts");
             continue;
         }
-        let variable = placeholder_name(&format!("{name}_value"));
-        match correlator.placeholder(name, value) {
-            Some(taken) => cookies.push(format!("{name}={taken}")),
-            // A setting, like a language. Written into the header, it would count as a credential.
-            None if value.len() < 8 && !is_session(name) && set_variable(draft, &variable, value) => {
-                cookies.push(format!("{name}={{{variable}}}"));
-            }
+        // A setting, like a language. Written into the header, it would count as a credential.
+        let setting = || {
+            let stems = [format!("{name}_value"), format!("{name}_{value}")];
+            let mut variables =
+                stems.iter().map(|it| placeholder_name(it)).filter(|_| value.len() < 8 && !is_session(name));
+            variables.find(|variable| set_variable(draft, variable, value)).map(|variable| format!("{{{variable}}}"))
+        };
+        match correlator.placeholder(name, value).or_else(setting) {
+            Some(value) => cookies.push(format!("{name}={value}")),
             None => missing.push(&**name),
         }
     }

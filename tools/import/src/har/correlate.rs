@@ -150,6 +150,8 @@ impl<'a> Correlator<'a> {
             if let Some(source) = self.named_sources.get(&named).cloned().or_else(|| self.id_of_kind(&named.0, segment))
             {
                 *segment = self.take(source);
+            } else if is_route(segment) {
+                *segment = self.in_json(segment).map_or_else(|| segment.clone(), |source| self.take(source));
             } else if is_token(segment) || segment.parse::<u64>().is_ok() {
                 let parent = Vec::from_iter(path.split('/').take(at + 1)).join("/");
                 let taken = self.link(path, at, r#"["?]"#).or_else(|| self.in_json(segment));
@@ -439,6 +441,14 @@ pub(super) fn is_token(value: &str) -> bool {
         value.chars().filter(char::is_ascii_uppercase).count() >= 4 && value.contains(char::is_lowercase);
     let is_text = value.contains(char::is_whitespace) || value.contains("://");
     !is_text && ((value.len() >= 8 && has_digit) || (value.len() >= 16 && has_mixed_case))
+}
+
+/// Whether a segment of a path is a name in words, like `01_dashboard` or `oauth2-callback`.
+fn is_route(segment: &str) -> bool {
+    static WORDS: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"^([a-zA-Z][a-z]*|)\d{0,2}([_.-]([a-zA-Z][a-z]*|)\d{0,2})+$").expect("a valid pattern")
+    });
+    WORDS.is_match(segment)
 }
 
 /// Whether a request's header of this name may have a value from a response.

@@ -46,9 +46,9 @@ impl Translator<'_> {
             "Current thread" => "shareMode.thread",
             other => other,
         };
-        let delimiter = match element.text("delimiter") {
-            "" => ",".into(),
-            "\t" | "\\t" => "\t".into(),
+        let delimiter = match (element.text("delimiter"), &*delimiter) {
+            ("", _) => ",".into(),
+            ("\t", _) | (_, "\\t") => "\t".into(),
             _ => delimiter,
         };
         let text = (self.first_line)(&file);

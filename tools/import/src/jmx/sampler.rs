@@ -220,8 +220,9 @@ impl<'a> Translator<'a> {
                 if name.is_empty() {
                     continue;
                 }
-                let equals =
-                    if value.is_empty() && argument.text("HTTPArgument.use_equals") == "false" { "" } else { "=" };
+                let lacks_equals = argument.text("HTTPArgument.use_equals") == "false"
+                    || argument.property("Argument.metadata").is_some_and(|it| it.value().is_empty());
+                let equals = if value.is_empty() && lacks_equals { "" } else { "=" };
                 let separator = if request.target.contains('?') { '&' } else { '?' };
                 request.target += &format!("{separator}{name}{equals}{value}");
             }
