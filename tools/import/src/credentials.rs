@@ -30,7 +30,8 @@ static JWT: LazyLock<Regex> =
 /// Whether a header, parameter or field of this name holds a credential.
 pub(crate) fn is_secret(name: &str) -> bool {
     let lower = name.to_lowercase();
-    let is_metadata = ["type", "tokens", "url", "uri", "method", "length"].iter().any(|end| lower.ends_with(end));
+    let is_metadata =
+        ["type", "tokens", "url", "uri", "method", "length", "postman-token"].iter().any(|end| lower.ends_with(end));
     let is_key = matches!(&*lower, "sig" | "signature" | "appid") || lower.ends_with("-key") || lower.ends_with("pwd");
     (plan::secret::is_secret_name(name) && !is_metadata) || (is_key && !lower.contains("idempotency"))
 }
@@ -164,8 +165,9 @@ impl Credentials {
     }
 }
 
+/// `fetch` in place of a CSRF token asks SAP's servers for one.
 fn is_literal(value: &str) -> bool {
-    !matches!(value.trim(), "" | "true" | "false" | "null") && !has_placeholder(value)
+    !matches!(value.trim(), "" | "true" | "false" | "null" | "fetch" | "Fetch") && !has_placeholder(value)
 }
 
 /// Whether the value cannot be an ordinary word or number of another request.

@@ -139,7 +139,7 @@ impl Translator<'_> {
                 !matches!(&*encoding, "" | "utf-8" | "utf8" | "ascii" | "us-ascii"),
                 "its encoding is ignored; save it as UTF-8",
             ),
-            (has_quotes || is_padded, "quotes and spaces around a cell are dropped"),
+            (has_quotes || is_padded, "quotes and spaces around a cell are dropped, and a cell in quotes is not split"),
             (
                 columns.iter().any(|it| {
                     self.group.used.contains_key(*it)
