@@ -22,8 +22,10 @@ static NAMED_VALUES: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     ]
     .map(|pattern| Regex::new(pattern).expect("a valid pattern"))
 });
-static PARAMETER: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r#"((?:^|[?&;])([\w.%\[\]-]+)=)([^&;"]+)"#).expect("a valid pattern"));
+/// A parameter of a query, or one of a path like `;jsessionid=1`, which ends with its segment.
+static PARAMETER: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"((?:^|[?&])([\w.%\[\]-]+)=)([^&;"]+)|(;([\w.%\[\]-]+)=)([^&;"?/]+)"#).expect("a valid pattern")
+});
 static JWT: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"eyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*").expect("a valid pattern"));
 
@@ -134,10 +136,11 @@ impl Credentials {
 
     fn parameters(&mut self, text: &str, line: usize) -> String {
         let text = PARAMETER.replace_all(text, |found: &Captures<'_>| {
-            let (name, value) = (decode(&found[2]), &found[3]);
+            let (whole, [prefix, name, value]) = found.extract();
+            let name = decode(name);
             match (is_secret(&name) || (name == "key" && value.len() >= 16)) && is_literal(value) {
-                true => format!("{}{}", &found[1], self.variable(&name, &decode(value), line)),
-                false => found[0].to_string(),
+                true => format!("{prefix}{}", self.variable(&name, &decode(value), line)),
+                false => whole.to_string(),
             }
         });
         JWT.replace_all(&text, |found: &Captures<'_>| self.variable("token", &found[0], line)).into_owned()

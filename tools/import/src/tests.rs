@@ -562,3 +562,13 @@ fn a_route_with_a_digit_is_no_id_and_a_setting_may_change() {
     assert!(plan.contains("GET /01_board/s04_my_dashboard2/news") && !plan.contains("Proxy"), "{plan}");
     assert!(plan.contains(r#"lang_value = "de", lang_fr = "fr""#) && plan.contains("lang={lang_fr}"), "{plan}");
 }
+
+#[test]
+fn a_session_in_a_path_ends_before_the_query() {
+    let request = "GET /list;jsessionid=1AD4F7C2E05B?kind=&token=a?b";
+    let alone = plan("t", &recording(&[(request, 200, json!({}))]));
+    assert!(alone.contains("GET /list;jsessionid={env.JSESSIONID}?kind=&token={env.TOKEN}\""), "{alone}");
+    let first = ("GET /", 200, json!({"got": "Set-Cookie: JSESSIONID=1AD4F7C2E05B"}));
+    let taken = plan("t", &recording(&[first, (request, 200, json!({}))]));
+    assert!(taken.contains("GET /list;jsessionid={JSESSIONID}?kind="), "{taken}");
+}

@@ -150,6 +150,9 @@ impl<'a> Correlator<'a> {
             if let Some(source) = self.named_sources.get(&named).cloned().or_else(|| self.id_of_kind(&named.0, segment))
             {
                 *segment = self.take(source);
+            } else if let Some((name, parameter)) = segment.split_once(';').filter(|(_, it)| it.contains('=')) {
+                *segment =
+                    format!("{name};{}", Vec::from_iter(parameter.split(';').map(|it| self.query(it))).join(";"));
             } else if is_route(segment) {
                 *segment = self.in_json(segment).map_or_else(|| segment.clone(), |source| self.take(source));
             } else if is_token(segment) || segment.parse::<u64>().is_ok() {

@@ -219,7 +219,9 @@ impl Translator<'_> {
         let (start, step, line) = (start.unwrap_or(0.0) as i64, step.unwrap_or(0.0) as i64, element.line());
         let per_user = element.flag("CounterConfig.per_user");
         let visits = self.visits(line, per_user).unwrap_or_else(|| {
-            self.draft.notes.approximate(line, format!("{} counts the iterations of all users", element.label()));
+            self.draft
+                .notes
+                .approximate(line, format!("{} counts iterations, so its values repeat in a loop", element.label()));
             "{iteration.all}".into()
         });
         let is_reset =

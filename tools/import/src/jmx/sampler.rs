@@ -174,6 +174,8 @@ impl<'a> Translator<'a> {
             if is_of_host && is_allowed && request.target.starts_with(&path) {
                 let value = self.template(cookie.text("Cookie.value"), cookie.line());
                 cookies.push(format!("{}={value}", cookie.attribute("name")));
+                let message = "a cookie of the manager keeps its value, also if the server sets it again";
+                self.draft.notes.approximate(cookie.line(), message);
             }
         }
         if !cookies.is_empty() {
