@@ -223,7 +223,7 @@ impl<'a> Translator<'a> {
             let mut groups = plan.children().into_iter().filter(|it| role(*it) == Role::ThreadGroup).peekable();
             let are_disabled = groups.peek().is_some() && groups.all(|it| !it.is_enabled());
             let notes = self.draft.notes.0.iter().filter(|_| !are_disabled);
-            let causes = ["IncludeController", sampler::NO_SERVER, "Sampler"];
+            let causes = ["IncludeController", sampler::NO_SERVER, "Sampler", "has no threads"];
             let cause = notes.min_by_key(|note| (causes.map(|it| !note.message.contains(it)), note.kind));
             let help =
                 cause.map_or("only HTTP samplers in enabled thread groups are imported".into(), |it| it.to_string());

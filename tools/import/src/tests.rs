@@ -460,6 +460,8 @@ fn cookies_that_the_client_withheld_are_not_stored_or_listed() {
     let sets = ("GET /a", 200, entry("", "Set-Cookie: a=1; Path=/"));
     let plan_of = |later: &[(&str, u16, Json)]| plan("t", &recording(&[std::slice::from_ref(&sets), later].concat()));
     assert!(plan_of(&[("GET /b", 200, entry(across, ""))]).contains("cookies = false"));
+    let parallel = plan_of(&[sets.clone(), ("GET /b", 200, entry(across, ""))]);
+    assert_eq!(parallel.matches("cookies = false").count(), 2, "{parallel}");
     let cleaned = plan_of(&[("GET /b", 200, entry("", ""))]);
     assert!(!cleaned.contains("cookies"), "{cleaned}");
     let mixed = plan_of(&[("GET /b", 200, entry("", "")), ("GET /c", 200, entry("Cookie: a=1", ""))]);
@@ -547,6 +549,7 @@ fn an_origin_that_only_a_redirect_reaches_is_a_host() {
 fn an_empty_parameter_is_no_body_and_a_variable_as_a_file_name_is_listed() {
     let body = json!({"mimeType": "", "text": "", "params": [{"name": "", "value": ""}]});
     assert!(plan("t", &recording(&[("GET /a", 200, json!({"body": body}))])).ends_with("request = \"GET /a\"\n"));
+    assert!(plan("t", "curl -T '{a,b}' a.test").contains("not translated: the option `--upload-file`"));
     assert!(plan("t", r#"curl a.test -F "f=@$FILE""#).contains("a variable names an upload"));
     assert!(!plan("t", r#"curl a.test -F "f=@$DIR/a.png""#).contains("approximate"));
 }

@@ -32,6 +32,7 @@ impl BodyOptions {
             ("form" | "form-string", _) => {
                 return part(text, name == "form", input).map(|part| self.parts.push(part)).is_some();
             }
+            ("upload-file", _) if super::url::has_glob(text) => None,
             ("upload-file", _) => content(text),
             ("data" | "data-ascii" | "data-binary" | "json", Some(file)) => content(file),
             ("data" | "data-ascii" | "data-binary" | "json" | "data-raw", _) => return self.add(name, text),

@@ -51,6 +51,11 @@ pub(super) fn expand(url: &Word, notes: &mut Notes) -> Vec<String> {
     urls.into_iter().map(|start| start + &url.text[copied..]).collect()
 }
 
+/// Whether curl reads a text as several.
+pub(super) fn has_glob(text: &str) -> bool {
+    GLOB.captures_iter(text).any(|glob| choices(&glob).len() > 1)
+}
+
 fn choices(glob: &Captures<'_>) -> Vec<String> {
     let group = |number| glob.get(number).map(|found| found.as_str());
     let number = |text: &str| text.parse::<usize>().unwrap_or(1);

@@ -52,15 +52,15 @@ pub(super) fn add_own(request: &mut HttpRequest, entry: &Entry, correlator: &mut
 /// Stores no cookies that the client never sent back, as a script does across origins. Lists the other requests
 /// that had none. `returned`: the names of all cookies that were sent.
 pub(super) fn withhold(chains: &[Chain], returned: &BTreeSet<String>, steps: &mut [Step], notes: &mut Notes) {
-    // By origin and name: the step that got the cookie, and when.
-    let mut stored = BTreeMap::<(&str, &str), (usize, i64)>::new();
+    // By origin and name: the steps that got the cookie and are not judged yet, and when.
+    let mut stored = BTreeMap::<(&str, &str), Vec<(usize, i64)>>::new();
     for (at, chain) in chains.iter().enumerate() {
         let Entry { request, started_ms, .. } = &chain[0];
         let is_across_origins = matches!(request.header("sec-fetch-site"), Some("same-site" | "cross-site"));
         // A recording without any cookie may have been cleaned of them.
         if chain[0].omits_cookies && (is_across_origins || !returned.is_empty()) {
-            let withheld = stored.iter().filter(|(key, got)| key.0 == request.origin && got.1 <= *started_ms);
-            for (_, &(step, _)) in withheld {
+            let of_origin = stored.iter_mut().filter(|(key, _)| key.0 == request.origin);
+            for (step, _) in of_origin.flat_map(|(_, got)| got.extract_if(.., |(_, ms)| *ms <= *started_ms)) {
                 let mut names = chains[step].iter().flat_map(Entry::set_cookies).map(|(name, _)| name);
                 if names.any(|name| returned.contains(name)) || takes_cookie(&steps[step]) {
                     notes.approximate(request.line, "a request without cookies; the plan sends those that it has");
@@ -76,7 +76,7 @@ pub(super) fn withhold(chains: &[Chain], returned: &BTreeSet<String>, steps: &mu
                 if line.contains("=;") || attributes.iter().any(|it| it == "max-age=0" || it.contains("1970")) {
                     stored.remove(&key);
                 } else if attributes.iter().any(|it| it == "path=/") {
-                    stored.insert(key, (at, entry.ended_ms));
+                    stored.entry(key).or_default().push((at, entry.ended_ms));
                 }
             }
         }

@@ -6,7 +6,7 @@ use super::functions::split_arguments;
 use super::variables::{fixed_text, next_reference};
 use crate::request::{Body, FORM_TYPE, HttpRequest, Pairs, Part, decode, encode, split_url};
 
-pub(super) const NO_SERVER: &str = "has no HTTP server or method that is known before the run";
+pub(super) const NO_SERVER: &str = "has no protocol, server or method that is known before the run";
 
 const ARGUMENTS: [&str; 2] = ["HTTPsampler.Arguments", "Arguments.arguments"];
 
@@ -134,7 +134,11 @@ impl<'a> Translator<'a> {
                 let domain = Some(domain.trim_end_matches('/')).filter(|it| !it.is_empty() && !it.contains('/'))?;
                 let (origin, ..) = split_url(&format!("{protocol}://{domain}{colon}{port}"))?;
                 let path = self.template(written, owner.line());
-                let is_link = plan::template::placeholders(&path).any(|it| it.as_str() == path);
+                // The value may begin with its own `/`.
+                let is_link = plan::template::placeholders(&path).next().is_some_and(|it| {
+                    let is_cell = self.draft.data.iter().any(|(data, _)| it.name().starts_with(&format!("{data}.")));
+                    it.before().is_empty() && (is_cell || it.after().is_empty() || it.after().starts_with('?'))
+                });
                 (origin, if path.starts_with('/') || is_link { path } else { format!("/{path}") })
             }
         };

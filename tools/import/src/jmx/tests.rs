@@ -538,3 +538,14 @@ fn a_file_on_one_line_gives_the_same_plan() {
     assert!(spread.contains("a delay with a decimal point as 0 (line 5)"), "{spread}");
     assert_eq!(spread.replace("(line 5)", "(line 2)"), one_line);
 }
+
+#[test]
+fn a_value_at_the_start_of_a_path_may_have_its_own_slash() {
+    let get =
+        |path| element("HTTPSamplerProxy", &[("HTTPSampler.domain", "shop.test"), ("HTTPSampler.path", path)], "");
+    let first = sampler("/", &regex_extractor("link", "href=(.+)", ""));
+    let plan = steps(&[csv("page", ""), first, get("${link}?a=1"), get("${link}/b"), get("${page}/c")]);
+    for request in ["GET {link}?a=1", "GET /{link}/b", "GET {rows.page}/c"] {
+        assert!(plan.contains(request), "{request}: {plan}");
+    }
+}
