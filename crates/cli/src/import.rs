@@ -75,7 +75,8 @@ fn data_text(path: &Path) -> Option<String> {
     const MAX_BYTES: u64 = 4 << 20;
     let is_whole = path.metadata().ok().filter(|it| it.is_file())?.len() <= MAX_BYTES;
     let text = read(File::open(path).ok()?, if is_whole { MAX_BYTES } else { 1 << 16 }).unwrap_or_default();
-    let text = text.trim_start_matches('\u{feff}');
+    // Excel for the Mac ends lines with a carriage return alone.
+    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
     Some(if is_whole && !text.is_empty() {
         format!("{text}\n")
     } else {

@@ -575,3 +575,14 @@ fn a_session_in_a_path_ends_before_the_query() {
     let taken = plan("t", &recording(&[first, (request, 200, json!({}))]));
     assert!(taken.contains("GET /list;jsessionid={JSESSIONID}?kind="), "{taken}");
 }
+
+#[test]
+fn a_numeric_id_is_taken_or_listed() {
+    let plan_of = |answer: &str| {
+        let entries = [("GET /", 200, json!({"content": {"text": answer}})), ("GET /a?watchId=12254", 200, json!({}))];
+        plan("t", &recording(&entries))
+    };
+    assert!(plan_of(r#"{"watchListID": "12254"}"#).contains("watchId={watchListID}"));
+    assert!(plan_of("{'watchId': '12254'}").contains("the URL has a value from an earlier response"));
+    assert!(!plan_of("{'watchId': '122540'}").contains("approximate"));
+}

@@ -463,7 +463,9 @@ pub(super) fn is_correlated_header(name: &str) -> bool {
 fn is_id(name: &str) -> bool {
     let name = name.trim_end_matches('s');
     let lower = name.to_ascii_lowercase();
-    matches!(&*lower, "id" | "pk") || ["_id", "-id"].iter().any(|end| lower.ends_with(end)) || name.ends_with("Id")
+    matches!(&*lower, "id" | "pk")
+        || ["_id", "-id"].iter().any(|end| lower.ends_with(end))
+        || ["Id", "ID"].iter().any(|end| name.ends_with(end))
 }
 
 /// The kind of object that a key or a segment of a path names: `product` for `productId` and `products`.

@@ -199,6 +199,10 @@ impl Translator<'_> {
             let [threads, delay, up, hold, down] = row.iter().map(number).collect::<Option<Vec<_>>>()?[..] else {
                 return None;
             };
+            if threads > 0 && up + hold + down == 0 {
+                let message = format!("{}: a row without a duration starts no threads", group.label());
+                self.draft.notes.approximate(group.line(), message);
+            }
             ramps.push(Ramp { threads: threads as i64, at_ms: delay * 1000, over_ms: up * 1000 });
             ramps.push(Ramp { threads: -(threads as i64), at_ms: (delay + up + hold) * 1000, over_ms: down * 1000 });
         }
