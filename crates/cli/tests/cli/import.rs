@@ -86,6 +86,17 @@ fn a_jmeter_plan_sends_its_requests_and_its_results_are_jtl() {
 }
 
 #[test]
+fn the_lines_of_a_data_file_may_end_in_carriage_returns() {
+    let bench = Bench::new();
+    bench.write("shop.jmx", &sample("shop.jmx"));
+    let [usual, of_mac] = ["\n", "\r"].map(|end| {
+        bench.write("items.csv", &sample("items.csv").replace('\n', end));
+        bench.assize(&["import", "shop.jmx", "-o", "-"]).expect(0).out
+    });
+    assert_eq!(usual, of_mac);
+}
+
+#[test]
 fn the_plan_of_a_recording_is_accepted() {
     let (bench, (port, requests)) = (Bench::new(), serve());
     bench.write("shop.har", &sample("shop.har").replace("https://shop.test", &format!("http://127.0.0.1:{port}")));
