@@ -22,9 +22,9 @@ static NAMED_VALUES: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     ]
     .map(|pattern| Regex::new(pattern).expect("a valid pattern"))
 });
-/// A parameter of a query, or one of a path like `;jsessionid=1`, which ends with its segment.
+/// A session in a path, like `;jsessionid=1`, which ends with its segment; or any other parameter.
 static PARAMETER: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r#"((?:^|[?&])([\w.%\[\]-]+)=)([^&;"]+)|(;([\w.%\[\]-]+)=)([^&;"?/]+)"#).expect("a valid pattern")
+    Regex::new(r#"(;((?i:\w*sess\w*))=)([^&;"?/]+)|((?:^|[?&;])([\w.%\[\]-]+)=)([^&;"]+)"#).expect("a valid pattern")
 });
 static JWT: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"eyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*").expect("a valid pattern"));

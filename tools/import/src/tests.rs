@@ -586,3 +586,9 @@ fn a_numeric_id_is_taken_or_listed() {
     assert!(plan_of("{'watchId': '12254'}").contains("the URL has a value from an earlier response"));
     assert!(!plan_of("{'watchId': '122540'}").contains("approximate"));
 }
+
+#[test]
+fn a_password_after_a_semicolon_is_replaced_as_a_whole() {
+    let plan = plan("t", "curl a.test -H 'X-Db: Server=db;Password=ab1/cd2?ef'");
+    assert!(plan.contains("X-Db: Server=db;Password={env.PASSWORD}\""), "{plan}");
+}
