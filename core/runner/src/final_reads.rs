@@ -187,7 +187,7 @@ pub(crate) fn is_refusal(error: ErrorKind) -> bool {
 /// The client's error text, or else the kind of the error.
 pub(crate) fn describe_error(answer: &Answer) -> String {
     const MAX_CHARACTERS: usize = 300;
-    let text = plan::secret::redact(answer.body.text().unwrap_or(answer.completion.error.name()));
+    let text = plan::secret::redact(answer.body.recorded().text().unwrap_or(answer.completion.error.name()));
     text.chars().take(MAX_CHARACTERS).collect()
 }
 

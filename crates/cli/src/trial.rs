@@ -72,7 +72,9 @@ fn register_secrets(trial: &Trial) {
     }
     let mut secrets = Secrets::default();
     for answer in trial.exchanges.iter().filter_map(|exchange| exchange.answer.as_ref()) {
-        compare(&answer.body, answer.body.recorded(), &mut secrets);
+        // With `take_on_error`, an error has its values one level down.
+        let result = answer.body.get("result").filter(|_| !answer.is_ok()).unwrap_or(&answer.body);
+        compare(result, result.recorded(), &mut secrets);
     }
     let computed = trial.exchanges.iter().filter_map(|exchange| exchange.invocation.body.get("secrets"));
     computed.flat_map(Datum::items).filter_map(Datum::text).for_each(|text| secrets.add(text, "[redacted]"));

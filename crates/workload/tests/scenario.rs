@@ -414,6 +414,7 @@ fn mistakes_in_sessions_are_named() {
 fn functions_compute_and_other_braces_stay_text() {
     for (body, expected) in [
         ("{fn.add(9007199254740993, {iteration})} {fn.sub(1, 3)} {fn.mod(7, 4)}", "9007199254740994 -2 3"),
+        ("{fn.pad(42, 5)} {fn.pad(-7, 2)} {fn.pad(123, 2)}", "00042 -07 123"),
         ("{fn.mul(19.99, 3)} {fn.div(7, 2)} {fn.round({fn.div(2, 3)}, 2)} {fn.add({word}, 1)}", "59.97 3.5 0.67 NaN"),
         (
             "{fn.date('%d %b, %H:%M', -1d 2h)} {fn.date(%F, 1mo)} {fn.date(%s%3f)}",
@@ -558,5 +559,17 @@ fn a_failed_check_ends_the_iteration_only_if_the_plan_says_so() {
         failed.completion.error = ErrorKind::Unexpected;
         users.heard(0, &first, &failed);
         assert_eq!(users.rest(0).then.is_some(), goes_on);
+    }
+}
+
+#[test]
+fn a_step_without_a_response_sets_its_defaults_only_if_the_plan_says_so() {
+    for (takes, path) in [(false, "/b/"), (true, "/b/none")] {
+        let steps = "step = [{ request = 'GET /a', take.id = { json = '/id', default = 'none' } }, { request = 'GET /b/{id}' }]";
+        let mut users =
+            read(&format!("[[workload.scenario]]\non_error = 'continue'\ntake_on_error = {takes}\n{steps}")).unwrap();
+        let first = users.invocation(0, 0);
+        users.heard(0, &first, &Completion::fail(ErrorKind::Other).into());
+        assert_eq!(users.invocation(0, 0).body.get("send").unwrap().items()[1].text(), Some(path));
     }
 }

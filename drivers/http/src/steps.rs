@@ -13,6 +13,7 @@
 //! | `text`, `not_text`, `regex`, `not_regex`, `in`, `json`, `includes`, `json_regex`, `within_ns` | a check of the response; `checks` lists further ones |
 //! | `until`, `try` | the check of a poll; the number of this try and of the last. A try that is to be repeated has the result 0 |
 //! | `take` | what to take, by name: `["json", pointer]`, `["header", name]`, `["cookie", name]`, `["text", before, after]`, `["regex", pattern]`, `["css", selector, attribute]`, each perhaps with a map of options |
+//! | `take_on_error` | after an unexpected status, the answer has the values under `result`, and is recorded as the error's text |
 //! | `events`, `heartbeat` | the response is a stream: see `stream`; the messages that keep a WebSocket open |
 //! | `random` | the number that chooses a random match |
 //! | `nonempty` | the names in `take` for which `null` or an empty text will not do |
@@ -188,7 +189,11 @@ impl StepExchange {
             lists(step, "status", status).unwrap_or(is_polled_status.is_some() || Response::is_good_status(status));
         if !is_expected && is_polled_status != Some(false) {
             let excerpt = redactor.excerpt(&response.page);
-            return failure(invocation, error, &format!("was answered with status {status}: {excerpt}"));
+            let mut answer = failure(invocation, error, &format!("was answered with status {status}: {excerpt}"));
+            if step.get("take_on_error").is_some() {
+                answer.body = Datum::map([("result", success(&taken, None, &redactor).body)]).recorded_as(answer.body);
+            }
+            return answer;
         }
         let mismatch = match (poll_mismatch(step, &response, &redactor), step.get("try").map_or(&[][..], Datum::items))
         {

@@ -161,7 +161,12 @@ impl Reply {
                 format!("status {status} {}", bytes::show(body))
             }
             (None, Some(hangup)) => hangup.clone(),
-            _ => self.answer.body.text().map_or_else(|| self.answer.completion.error.to_string(), String::from),
+            _ => self
+                .answer
+                .body
+                .recorded()
+                .text()
+                .map_or_else(|| self.answer.completion.error.to_string(), String::from),
         };
         draw::shorten(plan::secret::redact(&text).trim(), 160)
     }

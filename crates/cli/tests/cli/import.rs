@@ -141,3 +141,30 @@ DELETE /carts/82 [COOKIE]
 "#;
     assert_eq!(String::from_iter(requests.try_iter()), expected.replace("COOKIE", "XSRF-TOKEN=bmV3LXRva2VuLTE%3D"));
 }
+
+#[test]
+fn a_value_is_taken_from_an_error_and_stays_secret() {
+    let (bench, (port, requests)) = (Bench::new(), serve());
+    let plan = r#"
+        system = { endpoints = ["127.0.0.1:PORT"], settle = "0s" }
+        load = { profile = "closed", processes = 1, iterations = 1 }
+        phases.warmup = "0s"
+        [workload]
+        kind = "scenario"
+        on_error = "continue"
+        take_on_error = true
+        [[workload.scenario]]
+        step = [
+          { request = "GET /items/9", take = { code = "status", csrf = "css input @value" } },
+          { request = "GET /after/{code}/{csrf}" },
+        ]"#;
+    bench.write("plan.toml", &plan.replace("PORT", &port.to_string()));
+    for command in ["try", "run"] {
+        let ended = bench.assize(&[command, "plan.toml"]);
+        let said = ended.out + &ended.err;
+        assert!(requests.try_iter().any(|request| request == "GET /after/404/t0k3n []\n"), "{said}");
+        assert!(said.contains("was answered with status 404") && !said.contains("t0k3n"), "{said}");
+    }
+    let history = bench.assize(&["export", "--format", "jsonl"]).expect(0).out;
+    assert!(history.contains("/after/404/") && !history.contains("t0k3n"), "{history}");
+}

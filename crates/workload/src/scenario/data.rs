@@ -119,22 +119,43 @@ impl DataFile {
 /// A CSV file whose columns the plan names. Nothing about it is guessed.
 struct CsvLayout {
     columns: Vec<String>,
-    separator: u8,
+    /// One byte, unless the file is read verbatim.
+    separator: String,
+    is_verbatim: bool,
     skip_header: bool,
 }
 
 impl CsvLayout {
     fn from_plan(table: &Table<'_>) -> Option<CsvLayout> {
         let columns = table.get("columns")?;
-        let separators = [(",", b','), (";", b';'), ("|", b'|'), ("tab", b'\t')];
-        let separator = table.choice("separator", &separators).unwrap_or(b',');
-        Some(CsvLayout { columns, separator, skip_header: table.get_or_declared(DATA.fields, "skip_header") })
+        let [is_verbatim, skip_header] = ["verbatim", "skip_header"].map(|key| table.get_or_declared(DATA.fields, key));
+        let separator = match table.get::<String>("separator") {
+            Some(text) if is_verbatim && !matches!(&*text, "" | "tab") => text,
+            _ => table.choice("separator", &[(",", ","), (";", ";"), ("|", "|"), ("tab", "\t")]).unwrap_or(",").into(),
+        };
+        Some(CsvLayout { columns, separator, is_verbatim, skip_header })
+    }
+
+    /// The cells of each row, with its line.
+    fn rows(&self, text: &str) -> Result<Vec<(usize, Vec<String>)>, String> {
+        if !self.is_verbatim {
+            return spreadsheet::parse(text, self.separator.as_bytes()[0], None);
+        }
+        let cells = |line: &str| {
+            line.split(&self.separator)
+                .chain(std::iter::repeat(""))
+                .take(self.columns.len())
+                .map(String::from)
+                .collect()
+        };
+        let lines = (1..).zip(text.lines().flat_map(|line| line.split('\r')));
+        Ok(lines.filter(|(_, line)| !line.is_empty()).map(|(number, line)| (number, cells(line))).collect())
     }
 
     /// Cells beyond the named columns are left out.
     fn read(&self, text: &str) -> Result<DataFile, String> {
         let mut data = DataFile { columns: Some(self.columns.clone()), ..DataFile::default() };
-        let rows = spreadsheet::parse(text.trim_start_matches('\u{feff}'), self.separator, None)?;
+        let rows = self.rows(text.trim_start_matches('\u{feff}'))?;
         for (line, cells) in rows.into_iter().skip(usize::from(self.skip_header)) {
             let (has, names) = (cells.len(), self.columns.len());
             let too_few = || format!("line {line}: {has} cells for {names} `columns`; set `separator`?");
@@ -288,6 +309,16 @@ mod tests {
         ] {
             assert_eq!(render(text), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn verbatim_cells_keep_their_quotes_and_spaces() {
+        let columns = vec!["a".into(), "b".into()];
+        let layout = CsvLayout { columns, separator: "::".into(), is_verbatim: true, skip_header: true };
+        let data = layout.read("a::b\r\n\"x:: y::z\r\n\r\n007\r1::2").expect("rows");
+        let rows = Datum::list(data.rows.into_iter().map(Datum::list));
+        assert_eq!(rows.to_string(), r#"[["\"x"," y"],["007",""],[1,2]]"#);
+        assert_eq!(data.origins, ["line 2", "line 4", "line 5"]);
     }
 
     #[test]

@@ -20,13 +20,14 @@ const MAX_RANDOM_CHARS: usize = 1 << 20;
 const ALPHANUMERIC: &str = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
 
 /// Each function with its parameters. One that ends in `?` may be left out.
-pub(super) const FUNCTIONS: [(&str, &[&str]); 19] = [
+pub(super) const FUNCTIONS: [(&str, &[&str]); 20] = [
     ("add", &["NUMBER", "NUMBER"]),
     ("sub", &["NUMBER", "NUMBER"]),
     ("mul", &["NUMBER", "NUMBER"]),
     ("div", &["NUMBER", "NUMBER"]),
     ("mod", &["NUMBER", "NUMBER"]),
     ("round", &["NUMBER", "DIGITS?"]),
+    ("pad", &["NUMBER", "DIGITS"]),
     ("date", &["FORMAT", "OFFSET?"]),
     ("random_text", &["LENGTH", "CHARACTERS?"]),
     ("hash", &["md5|sha1|sha256|sha384|sha512", "TEXT", "hex|base64|base64url?"]),
@@ -147,6 +148,10 @@ fn apply(function: &str, arguments: &[&str]) -> Option<Datum> {
             let digits = i32::from(optional(digits, "0")?.parse::<u8>().ok().filter(|digits| *digits <= 9)?);
             let rounded = (finite(number.trim().parse().ok()?)? * 10f64.powi(digits)).round() / 10f64.powi(digits);
             return Some(typed(&format!("{:.*}", digits as usize, rounded + 0.0)));
+        }
+        ("pad", [number, digits]) => {
+            let number = number.trim().parse::<i128>().ok()?;
+            format!("{number:00$}", usize::from(digits.parse::<u8>().ok()?) + usize::from(number < 0))
         }
         ("date", [now, format, offset @ ..]) => {
             let now =

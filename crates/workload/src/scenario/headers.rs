@@ -19,6 +19,7 @@ pub(super) struct SharedSettings {
     pub redirects: Option<bool>,
     pub cookies: Option<bool>,
     pub escape: Option<bool>,
+    pub take_on_error: Option<bool>,
     pub continues_on_error: bool,
     pub ends_on_failed_check: bool,
 }
@@ -66,6 +67,7 @@ impl SharedSettings {
         merged.redirects = table.get("redirects").or(self.redirects);
         merged.cookies = table.get("cookies").or(self.cookies);
         merged.escape = table.get("escape").or(self.escape);
+        merged.take_on_error = table.get("take_on_error").or(self.take_on_error);
         let continues = table.choice("on_error", &[("end", false), ("continue", true)]);
         merged.continues_on_error = continues.unwrap_or(self.continues_on_error);
         let ends = table.choice("on_failed_check", &[("end", true), ("continue", false)]);

@@ -35,6 +35,12 @@ const ON_FAILED_CHECK: Field = field(
     "inherited, or `continue`",
     "Whether an iteration ends when a check fails. The run is `invalid` either way.",
 );
+const TAKE_ON_ERROR: Field = field(
+    "take_on_error",
+    "`true` or `false`",
+    "inherited, or `false`",
+    "Whether `take` also reads a response with an unexpected status, and sets its defaults if there is no response.",
+);
 const ESCAPE: Field = field(
     "escape",
     "`true` or `false`",
@@ -93,6 +99,7 @@ pub(super) const OPTIONS: &[Field] = &[
     COOKIES,
     ON_ERROR,
     ON_FAILED_CHECK,
+    TAKE_ON_ERROR,
     ESCAPE,
 ];
 
@@ -149,6 +156,7 @@ pub(crate) const SECTIONS: [Section; 8] = [
             COOKIES,
             ON_ERROR,
             ON_FAILED_CHECK,
+            TAKE_ON_ERROR,
             ESCAPE,
             field(
                 "step",
@@ -236,6 +244,7 @@ pub(crate) const SECTIONS: [Section; 8] = [
             IN,
             field("match", "a number, `random` or `all`", "1", "Which match. `all` gives a list, for `for_each`."),
             field("default", "a value", "none", "The value if nothing matches, which is then no error."),
+            field("allow_null", "`true` or `false`", "`true`", "With `json`: whether `null` is a value, or a miss."),
             field(
                 "optional",
                 "`true` or `false`",
@@ -312,6 +321,7 @@ pub(super) const STEP: Section = Section {
         COOKIES,
         ON_ERROR,
         ON_FAILED_CHECK,
+        TAKE_ON_ERROR,
         ESCAPE,
         field("until", "a section like `check`", "none", "The request is repeated until this holds."),
         field("every", "a duration", "\"1s\"", "The pause between the tries of `until`."),
@@ -397,6 +407,12 @@ pub(super) const DATA: Section = Section {
             "Names the first columns of a CSV file that has no header.",
         ),
         field("separator", "`,`, `;`, `|` or `tab`", "\",\"", "With `columns`: what stands between the cells."),
+        field(
+            "verbatim",
+            "`true` or `false`",
+            "`false`",
+            "With `columns`: each line is split at every `separator`, which may then be any text. Quotes and spaces stay, and missing cells are empty.",
+        ),
         field("skip_header", "`true` or `false`", "`false`", "With `columns`: whether the first row is left out."),
         field(
             "order",

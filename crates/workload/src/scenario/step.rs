@@ -45,6 +45,7 @@ pub(super) struct Step {
     /// The extracted values that must not be empty, because a later step uses them in its path.
     pub nonempty: Vec<String>,
     pub means: Vec<Meaning>,
+    takes_on_error: bool,
     pub continues_on_error: bool,
     pub ends_on_failed_check: bool,
     pub schedule: StepSchedule,
@@ -105,6 +106,7 @@ impl Step {
             takes,
             nonempty: Vec::new(),
             means,
+            takes_on_error: shared.take_on_error == Some(true),
             continues_on_error: shared.continues_on_error,
             ends_on_failed_check: shared.ends_on_failed_check,
             schedule: StepSchedule::default(),
@@ -121,6 +123,11 @@ impl Step {
         let is_safe_method = matches!(&*self.method, "GET" | "HEAD" | "OPTIONS");
         let changes = !is_safe_method || self.means.iter().any(|means| means.changes);
         if changes { Function::Submit } else { Function::Visit }
+    }
+
+    /// The values that an error sets, unless its response has others.
+    pub(super) fn defaults_on_error(&self) -> impl Iterator<Item = (&str, &Datum)> {
+        take::defaults(&self.take).filter(|_| self.takes_on_error)
     }
 
     /// The name in records: `buy: log in`.
@@ -235,6 +242,7 @@ impl Step {
         }
         if !self.takes.is_empty() {
             fields.push(("take", self.take.clone()));
+            fields.extend(self.takes_on_error.then(|| ("take_on_error", flag(true))));
         }
         if !self.nonempty.is_empty() {
             fields.push(("nonempty", Datum::list(self.nonempty.iter().map(|name| Datum::from(&**name)))));

@@ -43,6 +43,7 @@ fn long_form(table: &Table<'_>, name: &str) -> Option<Datum> {
     };
     let mut options = Vec::from_iter(table.get::<Scalar>("default").map(|default| ("default", typed(&default.0))));
     options.extend((table.get("optional") == Some(true)).then(|| ("optional", 1u32.into())));
+    options.extend((table.get("allow_null") == Some(false)).then(|| ("not_null", 1u32.into())));
     options.extend(read_match(table).map(|choice| ("match", choice)));
     let extractor = match *kind {
         "css" => css(table, kind, text, &table.get::<String>("attribute").unwrap_or_default())?,
@@ -141,6 +142,11 @@ pub(super) fn is_secret(name: &Datum, extractor: &Datum) -> bool {
 pub(super) fn optional_names(take: &Datum) -> Vec<String> {
     let is_optional = |extractor: &Datum| extractor.items().last().is_some_and(|it| it.get("optional").is_some());
     take.pairs().iter().filter(|it| is_optional(&it.1)).filter_map(|it| it.0.text()).map(String::from).collect()
+}
+
+/// The values that have a default, with it.
+pub(super) fn defaults(take: &Datum) -> impl Iterator<Item = (&str, &Datum)> {
+    take.pairs().iter().filter_map(|(name, extractor)| Some((name.text()?, extractor.items().last()?.get("default")?)))
 }
 
 /// Whether this extractor needs a random number.

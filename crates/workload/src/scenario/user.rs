@@ -177,7 +177,10 @@ impl User {
             self.iteration.draws += 1;
             return;
         }
-        self.store_extracted(answer);
+        match answer.is_ok() {
+            true => self.store_extracted(&answer.body),
+            false => self.store_after_error(script, step_index, answer),
+        }
         let is_found = |name: &String| answer.body.get("took").is_some_and(|took| took.get(name).is_some());
         let has_all_values = step.takes.iter().all(|name| is_found(name) || step.optional.contains(name));
         let failed_check = answer.completion.error == ErrorKind::Unexpected;
@@ -207,12 +210,21 @@ impl User {
     }
 
     /// Stores the values extracted from a response.
-    fn store_extracted(&mut self, answer: &Answer) {
-        let taken = answer.body.get("took").map_or(&[][..], Datum::pairs);
-        let recorded = answer.body.recorded().get("took");
+    fn store_extracted(&mut self, result: &Datum) {
+        let taken = result.get("took").map_or(&[][..], Datum::pairs);
+        let recorded = result.recorded().get("took");
         for (name, value) in taken.iter().filter_map(|(name, value)| Some((name.text()?, value))) {
             let recorded = recorded.and_then(|recorded| recorded.get(name)).filter(|recorded| *recorded != value);
             self.store(name, value.clone(), recorded.cloned());
+        }
+    }
+
+    /// Stores what `take_on_error` gives, and leaves only the error's text in the answer.
+    fn store_after_error(&mut self, script: &Script, step: usize, answer: &mut Answer) {
+        script.steps[step].defaults_on_error().for_each(|(name, value)| self.store(name, value.clone(), None));
+        if let Some(result) = answer.body.get("result") {
+            self.store_extracted(result);
+            answer.body = answer.body.recorded().clone();
         }
     }
 

@@ -32,8 +32,10 @@ impl StepResponse<'_> {
     pub(super) fn take(&self, step: &Datum) -> Taken {
         let nonempty = step.get("nonempty").map_or(&[][..], Datum::items);
         let take = |(name, extractor): &(Datum, Datum)| {
-            let is_acceptable =
-                |value: &Datum| !(nonempty.contains(name) && (value.is_nil() || value.text() == Some("")));
+            let is_acceptable = |value: &Datum| match value {
+                Datum::Nil => !nonempty.contains(name) && option(extractor, "not_null").is_none(),
+                _ => value.text() != Some("") || !nonempty.contains(name),
+            };
             let found = self.find(extractor, step).filter(is_acceptable);
             (name.clone(), found.or_else(|| option(extractor, "default").cloned()))
         };

@@ -116,3 +116,10 @@ fn redirects_are_followed_unless_the_plan_wants_them() {
     let (_, ended) = run_step(&step(Function::Submit, wanted), &answers[..1]);
     assert_eq!(ended.body.get("took").map(Datum::to_string).as_deref(), Some(r#"{"next":"/home"}"#));
 }
+
+#[test]
+fn null_may_be_a_miss() {
+    let take = r#"{"a": ["json", "/n", {"default": "x"}], "b": ["json", "/n", {"default": "x", "not_null": 1}]}"#;
+    let step = step(Function::Visit, &format!(r#"{{"send": ["GET", "/", "", ""], "take": {take}}}"#));
+    assert_eq!(run_step(&step, &["200 OK\n\n{\"n\": null}"]).1.body.to_string(), r#"{"took":{"a":null,"b":"x"}}"#);
+}
