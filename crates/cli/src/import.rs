@@ -78,7 +78,7 @@ fn data_text(path: &Path) -> Option<String> {
     // Excel for the Mac ends lines with a carriage return alone.
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
     Some(if is_whole && !text.is_empty() {
-        format!("{text}\n")
+        format!("{}\n", text.strip_suffix('\n').unwrap_or(&text))
     } else {
         text.lines().next().unwrap_or_default().into()
     })
@@ -90,6 +90,7 @@ fn report(plan: &ImportedPlan, output: Option<&Path>) {
     if let Some(output) = output.map(Path::display) {
         let plural = if plan.requests == 1 { "" } else { "s" };
         println!("wrote {output}: {} request{plural} to {}", plan.requests, plan.origins.join(", "));
+        println!("docs/guides/import.md has the differences that hold for every plan");
         println!(
             "read it, point it at a system that you may load, then: assize try {}",
             runner::folder::shell_word(&output.to_string())

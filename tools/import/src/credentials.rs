@@ -10,12 +10,15 @@ use base64::Engine;
 use plan::secret::Secrets;
 use regex_lite::{Captures, Regex};
 
-use crate::request::{Body, HttpRequest, decode, has_placeholder, literal, split_user};
+use crate::request::{
+    Body, HttpRequest, decode, encode, fixed_text, has_placeholder, literal, outside_placeholders, split_user,
+};
 
 /// Values with their names, as JSON, XML and queries write them: (prefix, name, value, suffix).
-static NAMED_VALUES: LazyLock<[Regex; 4]> = LazyLock::new(|| {
+static NAMED_VALUES: LazyLock<[Regex; 5]> = LazyLock::new(|| {
     [
-        r#"("([^"\\]+)"\s*:\s*")((?:[^"\\]|\\.)+)(")"#,
+        r#"("([^"\\]+)"\s*:[\s\[]*")((?:[^"\\]|\\.)+)(")"#,
+        r#"("([^"\\]+)"\s*:[\s\[]*\{[^{}]*?"(?:value|first|new|plain)"\s*:\s*")((?:[^"\\]|\\.)+)(")"#,
         r#"(\b([\w-]+)(?:\\"|')?\s*:\s*(?:\\"|'))([^"'\\]+)(\\"|')"#,
         r"(<([\w:.-]+)(?:\s[^<>]*)?>)([^<]+)(</)",
         r#"("((?i:pin|otp|cvc|cvv|password|passcode))"\s*:\s*)(\d+)()"#,
@@ -26,16 +29,33 @@ static NAMED_VALUES: LazyLock<[Regex; 4]> = LazyLock::new(|| {
 static PARAMETER: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r#"(;((?i:\w*sess\w*))=)([^&;"?/]+)|((?:^|[?&;])([\w.%\[\]-]+)=)([^&;"]+)"#).expect("a valid pattern")
 });
-static JWT: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"eyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*").expect("a valid pattern"));
+/// A JSON Web Token, or a token after its scheme: (prefix, token).
+static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(
+        r"()(eyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*)|(\bBearer )([\w.~+/=-]{16,})|(\bBasic )([\w+/]{4,}[\dA-Z][\w+/=]{6,})",
+    )
+    .expect("a valid pattern")
+});
 
 /// Whether a header, parameter or field of this name holds a credential.
 pub(crate) fn is_secret(name: &str) -> bool {
+    const METADATA: &str = "type tokens url uri method length name label postman-token";
+    const KEYS: &str = "-key pwd userpass -signature appkey app_key licensekey license_key";
     let lower = name.to_lowercase();
-    let is_metadata =
-        ["type", "tokens", "url", "uri", "method", "length", "postman-token"].iter().any(|end| lower.ends_with(end));
-    let is_key = matches!(&*lower, "sig" | "signature" | "appid") || lower.ends_with("-key") || lower.ends_with("pwd");
-    (plan::secret::is_secret_name(name) && !is_metadata) || (is_key && !lower.contains("idempotency"))
+    let ends_in = |endings: &str| endings.split(' ').any(|ending| lower.ends_with(ending));
+    let is_key = matches!(&*lower, "sig" | "signature" | "appid") || (ends_in(KEYS) && !lower.contains("idempotency"));
+    (plan::secret::is_secret_name(name) || is_key) && !ends_in(METADATA)
+}
+
+/// Whether a field has a credential written out. A short `key` is that of a store.
+fn holds_credential(name: &str, value: &str) -> bool {
+    (is_secret(name) || (name == "key" && is_key(value))) && is_literal(value)
+}
+
+/// Whether a value looks like an API key.
+fn is_key(value: &str) -> bool {
+    let is_word = value.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+    is_word && value.len() >= 20 && value.bytes().filter(u8::is_ascii_digit).count() >= 3
 }
 
 /// The variables of a plan.
@@ -57,16 +77,18 @@ pub(crate) struct EnvVariable {
 impl Credentials {
     /// The placeholder for the value of the field `name`.
     pub(crate) fn variable(&mut self, name: &str, value: &str, line: usize) -> String {
-        let stem = variable_name(name);
+        let (stem, value) = (variable_name(name), &*fixed_text(value).unwrap_or_else(|| value.into()));
         if let Some(known) = self.variables.iter().find(|known| known.value == value && known.name.starts_with(&stem)) {
             return format!("{{env.{}}}", known.name);
         }
         let mut names = std::iter::once(stem.clone()).chain((2..).map(|number| format!("{stem}_{number}")));
         let variable = names.find(|name| !self.has(name)).expect("names never run out");
         let placeholder = format!("{{env.{variable}}}");
-        // A manual may give a field its own name as the value.
-        if is_distinctive(value) && !name.contains(value) {
-            self.secrets.add(value, &placeholder);
+        // A manual may give a name like `api_token` as the value.
+        let is_name =
+            value.contains('_') && value.chars().all(|c| c.is_ascii_lowercase() || c == '_') && is_secret(value);
+        if is_distinctive(value) && !name.contains(value) && !is_name {
+            [value, &literal(value)].iter().for_each(|spelling| self.secrets.add(spelling, &placeholder));
         }
         self.variables.push(EnvVariable { name: variable, field: name.into(), line, value: value.into() });
         placeholder
@@ -76,6 +98,16 @@ impl Credentials {
     pub(crate) fn external(&mut self, name: &str, line: usize) -> String {
         let is_valid = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') && plan::template::is_name(name);
         let variable = if is_valid { name.to_string() } else { variable_name(name) };
+        self.declare(variable, name, line)
+    }
+
+    /// The placeholder for a `<name>` in a URL. The prefix keeps it apart from the shell's `USER` or `PATH`.
+    pub(crate) fn gap(&mut self, written: &str, line: usize) -> String {
+        let name = written.trim_matches(['<', '>', '{', '}']).replace([' ', '.', '-'], "_");
+        self.declare(format!("URL_{}", name.to_ascii_uppercase()), written, line)
+    }
+
+    fn declare(&mut self, variable: String, name: &str, line: usize) -> String {
         if !self.has(&variable) {
             self.variables.push(EnvVariable { name: variable.clone(), field: name.into(), line, value: String::new() });
         }
@@ -94,8 +126,11 @@ impl Credentials {
             request.remove_header("authorization");
         }
         if let Some((user, password)) = &mut request.basic_auth {
-            // Many APIs take a key as the user, without a password.
-            if password.is_empty() { self.field("api_key", user, line) } else { self.field("password", password, line) }
+            // Many APIs take a key as the user, with any password or none.
+            if password.is_empty() || (is_key(user) && password.len() < 16) {
+                self.field("api_key", user, line);
+            }
+            self.field("password", password, line);
         }
         request.headers.iter_mut().for_each(|(name, value)| self.header(name, value, line));
         request.target = self.parameters(&request.target, line);
@@ -122,13 +157,20 @@ impl Credentials {
                 && !has_placeholder(token)
         }) {
             *value = format!("{scheme} {}", self.variable("token", token.trim(), line));
+        } else if is_secret(name) && has_placeholder(value) {
+            let word = |word: &str| {
+                let key = word.trim_end_matches([' ', ':', '=', ',']);
+                if is_key(key) { self.variable(name, key, line) + &word[key.len()..] } else { word.into() }
+            };
+            let text = String::from_iter(value.split_inclusive([' ', ':', '=', ',']).map(word));
+            *value = self.document(&text, line);
         } else {
             self.field(name, value, line);
         }
     }
 
     fn field(&mut self, name: &str, value: &mut String, line: usize) {
-        *value = match is_secret(name) && is_literal(value) {
+        *value = match holds_credential(name, value) {
             true => self.variable(name, value, line),
             false => self.document(value, line),
         };
@@ -140,13 +182,27 @@ impl Credentials {
             let name = decode(name);
             match (is_secret(&name) || (name == "key" && value.len() >= 16)) && is_literal(value) {
                 true => format!("{prefix}{}", self.variable(&name, &decode(value), line)),
+                false if value.starts_with("%7B") => {
+                    let json = outside_placeholders(value, decode);
+                    let hidden = Some(self.named_values(&json, line)).filter(|hidden| *hidden != json);
+                    hidden.map_or(whole.into(), |json| format!("{prefix}{}", outside_placeholders(&json, encode)))
+                }
                 false => whole.to_string(),
             }
         });
-        JWT.replace_all(&text, |found: &Captures<'_>| self.variable("token", &found[0], line)).into_owned()
+        let token = |found: &Captures<'_>| {
+            let (_, [prefix, token]) = found.extract();
+            format!("{prefix}{}", self.variable("token", token, line))
+        };
+        TOKEN.replace_all(&text, token).into_owned()
     }
 
     fn document(&mut self, text: &str, line: usize) -> String {
+        let text = self.named_values(text, line);
+        self.parameters(&text, line)
+    }
+
+    fn named_values(&mut self, text: &str, line: usize) -> String {
         let mut text = text.to_string();
         for pattern in NAMED_VALUES.iter() {
             let replace = |found: &Captures<'_>| {
@@ -154,12 +210,15 @@ impl Credentials {
                 if !is_secret(name) || !is_literal(value) {
                     return found[0].to_string();
                 }
-                let value = serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.to_string());
+                let value = match found[1].starts_with('<') {
+                    true => html_escape::decode_html_entities(value).into_owned(),
+                    false => serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.to_string()),
+                };
                 format!("{}{}{}", &found[1], self.variable(name, &value, line), &found[4])
             };
             text = pattern.replace_all(&text, replace).into_owned();
         }
-        self.parameters(&text, line)
+        text
     }
 
     /// The text without the credentials that were found elsewhere.

@@ -7,7 +7,7 @@
 use crate::draft::{Draft, Step};
 use crate::notes::ImportError;
 use crate::request::{Body, split_url, split_user};
-use crate::request::{FORM_TYPE, HttpRequest, Pairs, encode, has_placeholder, outside_placeholders};
+use crate::request::{FORM_TYPE, HttpRequest, Pairs, has_placeholder, outside_placeholders};
 use crate::toml::{Settings, Value};
 
 mod body;
@@ -92,13 +92,19 @@ impl CurlScript {
     /// Adds the requests of a command in which curl is the word number `at`.
     fn add(&mut self, command: &ShellCommand, at: usize) -> Result<(), ImportError> {
         let (line, input) = (command.words[0].line, command.input.as_ref());
-        for word in command.words.iter().chain(if let Some(Content::Text(word)) = input { Some(word) } else { None }) {
+        let mut options = options(&command.words[at + 1..])?;
+        self.fill_gaps(&mut options);
+        for word in options.iter().map(|(_, word)| word).chain(if let Some(Content::Text(word)) = input {
+            Some(word)
+        } else {
+            None
+        }) {
             word.doubt.into_iter().for_each(|doubt| self.draft.notes.not_translated(word.line, doubt));
         }
         if command.joined_by == "||" {
             self.draft.notes.approximate(line, "a command after `||` is always sent");
         }
-        for options in options(&command.words[at + 1..])?.split(|(name, _)| name == "next") {
+        for options in options.split(|(name, _)| name == "next") {
             let mut curl = CurlCommand { line, ..CurlCommand::default() };
             for (name, argument) in options {
                 let is_translated = curl.request_option(name, argument, input)
@@ -113,6 +119,19 @@ impl CurlScript {
             self.add_steps(curl)?;
         }
         Ok(())
+    }
+
+    /// Makes variables of the gaps in the URLs, and lists those that another argument has too.
+    fn fill_gaps(&mut self, options: &mut [(String, Word)]) {
+        if options.iter().any(|(name, _)| name == "globoff") {
+            return;
+        }
+        let urls = options.iter_mut().filter(|(name, _)| name == "url");
+        for gap in Vec::from_iter(urls.flat_map(|(_, url)| url::fill_gaps(url, &mut self.draft.credentials))) {
+            if let Some((_, word)) = options.iter().find(|(_, word)| word.text.contains(&gap)) {
+                self.draft.notes.approximate(word.line, format!("`{gap}` is a variable in the URL, and text here"));
+            }
+        }
     }
 
     fn add_steps(&mut self, mut curl: CurlCommand) -> Result<(), ImportError> {
@@ -143,6 +162,7 @@ impl CurlScript {
             settings.set("keep_method", true);
         }
         for word in &curl.urls {
+            url::note_differences(word, &mut self.draft.notes);
             let urls =
                 if curl.has("globoff") { vec![word.text.clone()] } else { url::expand(word, &mut self.draft.notes) };
             for text in urls {
@@ -224,8 +244,10 @@ fn options(words: &[Word]) -> Result<Vec<(String, Word)>, ImportError> {
             false => Ok(with_text(attached)),
         };
         if let Some(long) = word.text.strip_prefix("--") {
-            let (name, attached) = long.split_once('=').unwrap_or((long, ""));
-            options.push((name.to_string(), argument(name, attached)?));
+            options.push(match long.split_once('=') {
+                Some((name, attached)) => (name.to_string(), with_text(attached)),
+                None => (long.to_string(), argument(long, "")?),
+            });
         } else if let Some(letters) = word.text.strip_prefix('-') {
             for (at, letter) in letters.char_indices() {
                 let (rest, letter) = (&letters[at + letter.len_utf8()..], letter.to_string());
@@ -319,6 +341,8 @@ impl CurlCommand {
         let user = self.user.as_ref().filter(|_| request.header("authorization").is_none());
         let lone_user = user.filter(|user| !user.contains(':'));
         let is_plain = self.urls.iter().any(|url| !url.text.starts_with("https://"));
+        let has_range = self.implied_headers.iter().any(|(name, _)| name == "Range");
+        let upgrades = self.has("http2") && is_plain && self.client.get("protocol").is_none();
         let differences = [
             (self.method.as_ref().is_some_and(|it| *it != request.method), "the method is sent in capitals"),
             (
@@ -326,10 +350,14 @@ impl CurlCommand {
                 "after status 301, 302 or 303, curl keeps the method of `--request`; the plan does as a browser",
             ),
             (request.header("transfer-encoding").is_some(), "the body is sent with its length, not in chunks"),
+            (self.body.is_upload && self.body.data.is_some(), "the body is sent with its length, not in chunks"),
+            (has_range && !matches!(request.body, Body::None), "with a body, curl sends `--range` as `Content-Range`"),
+            (self.own_headers("host").any(Option::is_none), "`Host` is always sent"),
+            (self.own_headers("cookie").count() > 1, "the cookies are sent in one header"),
             (self.body.is_upload && self.urls.len() > 1, "the file of `--upload-file` is sent to every URL"),
             (self.urls.len() > 1 && self.urls.iter().any(is_variable), "a variable by itself is taken for a URL"),
             (lone_user.is_some_and(|it| has_placeholder(it)), "the variable of `--user` is only the name"),
-            (self.has("http2") && is_plain, "`--http2` asks a server without TLS to upgrade; the plan uses HTTP/1.1"),
+            (upgrades, "`--http2` asks a server without TLS to upgrade; the plan uses HTTP/1.1"),
         ];
         differences.iter().filter(|(applies, _)| *applies).for_each(|(_, message)| notes.approximate(line, *message));
         if self.has("http2") && !is_plain {
@@ -341,6 +369,11 @@ impl CurlCommand {
             request.basic_auth = Some((user.clone(), draft.credentials.external("PASSWORD", line)));
         }
         request
+    }
+
+    /// The values that `--header` gives this header.
+    fn own_headers(&self, name: &str) -> impl Iterator<Item = &Option<String>> {
+        self.headers.iter().filter(move |(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value)
     }
 
     /// The headers of `--header`, and those of curl that they do not replace.
@@ -372,7 +405,8 @@ impl CurlCommand {
 
     fn with_url(&self, mut request: HttpRequest, url: &Word) -> Result<HttpRequest, ImportError> {
         let has_scheme = url.text.split(['?', '=']).next().unwrap_or_default().contains("://");
-        let absolute = if has_scheme { url.text.clone() } else { format!("http://{}", url.text) };
+        let absolute =
+            if has_scheme { url.text.clone() } else { format!("http://{}", url::with_slash_after_base(&url.text)) };
         let Some((origin, target, user)) = split_url(&absolute) else {
             let help = "write it like `https://host/path`, and put arguments with spaces in quotes";
             return Err(ImportError::new(url.line, "an argument is neither an option nor an HTTP URL", help));
@@ -383,7 +417,7 @@ impl CurlCommand {
         request.target = if self.has("path-as-is") { target } else { url::without_dot_segments(&target) };
         let folder_end = request.target.split('?').next().filter(|path| path.ends_with('/')).map(str::len);
         if let Some(((file, _), at)) = self.body.file.as_ref().zip(folder_end).filter(|_| self.body.is_upload) {
-            let name = outside_placeholders(file.rsplit(['/', '\\']).next().unwrap_or_default(), encode);
+            let name = outside_placeholders(file.rsplit(['/', '\\']).next().unwrap_or_default(), body::escape);
             request.target.insert_str(at, &name.replace('+', "%20"));
         }
         for parameter in self.query.iter().filter(|parameter| !parameter.is_empty()) {

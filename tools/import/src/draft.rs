@@ -81,6 +81,7 @@ impl Draft {
         for request in &mut requests {
             request.remove_implied_headers();
             self.credentials.replace_in(request);
+            request.validate(&mut self.notes);
             request.keep_field_order(&mut self.notes);
         }
         let mut origins =
@@ -96,9 +97,12 @@ impl Draft {
         }
         let redact = |text: &str| self.credentials.redact(text);
         let stem = file_name.rsplit_once('.').map_or(file_name, |(stem, _)| stem);
-        // Drafts spell `{random 1..9}` with a dot, which makes it a placeholder like any other.
-        let sections =
-            self.sections(stem, &origins, &|text| redact(&unpack_calls(text)).replace("{random.", "{random "));
+        let sections = self.sections(stem, &origins, &|text| self.final_text(text));
+        for it in self.credentials.variables.iter().filter(|it| sections.contains(&["{{env.", &it.name, "}}"].concat()))
+        {
+            self.notes
+                .not_translated(it.line, format!("the variable {} right inside braces, which make it text", it.name));
+        }
         let mut notes = self.notes.0.clone();
         for note in &mut notes {
             (note.message, note.counts_entries) = (printable(&redact(&note.message)), self.counts_entries);
@@ -113,6 +117,23 @@ impl Draft {
         variables.iter().for_each(|(name, about)| _ = writeln!(text, "# set the variable {name}: {about}"));
         let origins = origins.iter().map(|origin| printable(&redact(origin))).collect();
         ImportedPlan { text: text + "\n" + &sections, requests: count, origins, notes, variables }
+    }
+
+    /// A template as the plan has it, without credentials. A credential may be equal to the name of
+    /// a placeholder, which must stay.
+    fn final_text(&self, template: &str) -> String {
+        let (template, mut out, mut copied) = (unpack_calls(template), String::new(), 0);
+        for found in plan::template::placeholders(&template).filter(|found| !found.name().starts_with("fn.")) {
+            let is_text = found.before().ends_with('{') && found.after().starts_with('}');
+            if is_text {
+                continue;
+            }
+            out += &self.credentials.redact(&template[copied..found.before().len()]);
+            // Drafts spell `{random 1..9}` with a dot, which makes it a placeholder like any other.
+            out += &found.as_str().replace("{random.", "{random ");
+            copied = template.len() - found.after().len();
+        }
+        out + &self.credentials.redact(&template[copied..])
     }
 
     fn sections(&self, name: &str, origins: &[String], edit: Edit<'_>) -> String {

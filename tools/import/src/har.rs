@@ -4,8 +4,8 @@
 //! and the pauses between requests become think times.
 //!
 //! - `entry`: the requests and responses. `multipart`: their uploads. `cookies`: where the jar would differ.
-//! - `correlate`: takes tokens and ids from earlier responses. `page` and `headers`: find them
-//!   there. `leftover`: lists those that were not taken.
+//! - `correlate`: takes tokens and ids from earlier responses. `body`, `page` and `headers`: find
+//!   them there. `shape`: tells them from other values. `leftover`: lists those that were not taken.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +15,7 @@ use crate::notes::{ImportError, Notes};
 use crate::request::{Body, HttpRequest, literal, split_url};
 use crate::toml::{Settings, Value};
 
+mod body;
 mod cookies;
 mod correlate;
 mod entry;
@@ -22,7 +23,9 @@ mod headers;
 mod leftover;
 pub(crate) mod multipart;
 mod page;
+mod shape;
 
+use cookies::{OwnCookies, SimulatedJar};
 use correlate::Correlator;
 use entry::{Entry, Responder};
 use leftover::LeftoverTokens;
@@ -41,9 +44,8 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
     draft.client.set("timeout", "30s");
     let from_server = entries.iter().filter(|entry| entry.responder == Responder::Server);
     let fetched = BTreeSet::from_iter(from_server.map(|entry| (entry.request.method.clone(), entry.url.clone())));
-    let set_values = BTreeSet::from_iter(entries.iter().flat_map(Entry::set_cookies).map(|it| it.1.to_string()));
-    let returned = BTreeSet::from_iter(entries.iter().flat_map(|it| &it.sent_cookies).map(|it| it.0.clone()));
-    let (mut known_cookies, mut seen_urls, mut kept) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    let jar = SimulatedJar::new(&entries);
+    let (mut seen_urls, mut kept, mut left_out) = (BTreeSet::new(), Vec::new(), Vec::new());
     for mut entry in entries {
         // What a service worker passes on is mostly recorded a second time, as its own request.
         if let Responder::ServiceWorker { has_fetched } = entry.responder {
@@ -55,21 +57,15 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
         // The address that the user typed may only lead to the application.
         if kept.is_empty() && entry.redirect().is_some() && !origins.contains(&entry.request.origin) {
             draft.notes.info(entry.request.line, "left out: a redirect from another origin before the first step");
+            left_out.push(entry);
         } else if is_imported(&entry, &origins, options, &mut draft) {
-            for (name, value) in &entry.sent_cookies {
-                if known_cookies.contains(name) && !set_values.contains(value) {
-                    let message =
-                        format!("a script changed the cookie `{name}`; the plan sends it as the server set it");
-                    draft.notes.approximate(entry.request.line, message);
-                }
-            }
-            entry.sent_cookies.retain(|(name, _)| !known_cookies.contains(name));
-            known_cookies.extend(entry.set_cookies().map(|(name, _)| name.to_string()));
             // A recording has the cached body of a 304. The plan must take values where the body is sent.
             if !seen_urls.insert(entry.url.clone()) && entry.status == 304 {
                 entry.content.clear();
             }
             kept.push(entry);
+        } else if !entry.is_asset() {
+            left_out.push(entry);
         }
     }
     let chains = chains(kept);
@@ -78,18 +74,19 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
         return Err(ImportError::new(1, "the recording has no request to import", help));
     }
     draft.reached_origins = chains.iter().flat_map(|chain| &chain[1..]).map(|it| it.request.origin.clone()).collect();
-    let mut steps = steps(&chains, &mut draft);
-    cookies::withhold(&chains, &returned, &mut steps, &mut draft.notes);
+    let steps = steps(&chains, &left_out, jar, &mut draft);
     draft.set_single_user(steps);
     draft.phases.set("load", Value::duration((2 * pauses_ms(&chains).sum::<u64>()).max(1).next_multiple_of(60_000)));
     Ok(draft)
 }
 
-fn steps(chains: &[Chain], draft: &mut Draft) -> Vec<Step> {
+/// `left_out`: the entries that are no step, but may have given a value to one.
+fn steps(chains: &[Chain], left_out: &[Entry], mut jar: SimulatedJar, draft: &mut Draft) -> Vec<Step> {
     // A browser caches a preflight, so it also speaks for later requests.
     let authorized = BTreeSet::from_iter(chains.iter().flatten().filter(|it| it.needs_authorization).map(|it| &it.url));
     let (mut correlator, mut leftover) = (Correlator::default(), LeftoverTokens::default());
-    let mut steps = Vec::new();
+    let mut own_cookies = OwnCookies::default();
+    let (mut steps, mut left_out) = (Vec::new(), left_out.iter().peekable());
     for (at, chain) in chains.iter().enumerate() {
         let mut request = request(&chain[0], &chains[..at], draft);
         correlator.replace_in(&mut request);
@@ -98,10 +95,15 @@ fn steps(chains: &[Chain], draft: &mut Draft) -> Vec<Step> {
             let message = "a request asks whether a cached copy has changed; without its `If-` headers it fetches all";
             draft.notes.info(request.line, message);
         }
-        cookies::add_own(&mut request, &chain[0], &mut correlator, draft);
+        own_cookies.add(&mut request, jar.replay(chain, at, &mut draft.notes), &mut correlator, draft);
         for kind in correlator.guessed_ids.drain(..) {
             let message = format!("an id of `{kind}` is taken from another kind of object that had the same number");
             draft.notes.approximate(request.line, message);
+        }
+        while let Some(entry) =
+            left_out.next_if(|it| (it.started_ms, it.request.line) < (chain[0].started_ms, request.line))
+        {
+            leftover.add_left_out(entry);
         }
         if !chain[0].is_asset() {
             leftover.check(&request, &mut draft.notes);
@@ -122,14 +124,18 @@ fn steps(chains: &[Chain], draft: &mut Draft) -> Vec<Step> {
             step.settings.set("think", Value::duration(pause_ms));
         }
     }
+    jar.withhold(chains, &mut steps, &mut draft.notes);
     steps
 }
 
 /// After each step, the time in which no request was under way, in whole seconds.
 fn pauses_ms(chains: &[Chain]) -> impl Iterator<Item = u64> {
     (0..chains.len()).scan(i64::MIN, |idle_from_ms, at| {
-        *idle_from_ms = chains[at].iter().map(|entry| entry.ended_ms).fold(*idle_from_ms, i64::max);
-        let pause_ms = chains.get(at + 1).map_or(0, |next| next[0].started_ms.saturating_sub(*idle_from_ms));
+        let Some(next_ms) = chains.get(at + 1).map(|next| next[0].started_ms) else { return Some(0) };
+        // A stream stays open while the user thinks.
+        let end_ms = |entry: &Entry| if entry.is_stream() { entry.ended_ms.min(next_ms) } else { entry.ended_ms };
+        *idle_from_ms = chains[at].iter().map(end_ms).fold(*idle_from_ms, i64::max);
+        let pause_ms = next_ms.saturating_sub(*idle_from_ms);
         Some(((pause_ms.max(0) as u64 + 500) / 1000).min(MAX_THINK_S) * 1000)
     })
 }
@@ -188,11 +194,18 @@ fn origins(entries: &[Entry], options: &ImportOptions) -> Result<Vec<String>, Im
         !foreign.contains(&it.request.origin) && sender(it).is_none_or(|origin| !foreign.contains(&origin))
     });
     let any = by_frequency(requests.clone().map(|entry| entry.request.origin.clone()));
+    // An origin that has answered nothing would give no step.
+    let requests = requests.filter(|entry| entry.status != 0 && !entry.is_asset());
+    let answered = BTreeSet::from_iter(
+        requests.clone().filter(|it| it.responder != Responder::Browser).map(|it| &it.request.origin),
+    );
+    let requests = requests.filter(|entry| answered.contains(&entry.request.origin));
     let is_page = |entry: &&Entry| {
-        entry.is_html() && matches!(entry.status, 200 | 304) && matches!(&*entry.resource_type, "" | "document")
+        let is_document = matches!(&*entry.resource_type, "" | "document") && entry.request.method != "HEAD";
+        entry.is_html() && matches!(entry.status, 200 | 304) && is_document
     };
     let first_page = requests.clone().find(is_page).map(|entry| entry.request.origin.clone());
-    let others = by_frequency(requests.filter(|entry| !entry.is_asset()).map(|entry| entry.request.origin.clone()));
+    let others = by_frequency(requests.map(|entry| entry.request.origin.clone()));
     Ok(first_page.into_iter().chain(others).chain(any).take(1).collect())
 }
 
@@ -222,8 +235,6 @@ fn is_imported(entry: &Entry, origins: &[String], options: &ImportOptions, draft
         draft.notes.info(line, "left out: reads that were blocked, cancelled or not answered");
     } else if entry.status == 0 {
         draft.notes.not_translated(line, "a request that was blocked, cancelled or not answered");
-    } else if entry.content_type.contains("event-stream") {
-        draft.notes.not_translated(line, "a stream of server-sent events");
     } else {
         return true;
     }
@@ -358,7 +369,7 @@ fn follow_endpoint(request: &mut HttpRequest, draft: &mut Draft) {
         let url = split_url(value).filter(|_| is_origin || name.eq_ignore_ascii_case("referer"));
         if let Some((origin, target, _)) = url.filter(|(origin, ..)| Some(origin) == draft.main_origin.as_ref()) {
             let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-            let has_token = query.split(['&', '=']).any(correlate::is_token);
+            let has_token = query.split(['&', '=']).any(shape::is_token);
             let target = if has_token { path } else { &target };
             *value = format!("{{origin}}{}", if is_origin { "" } else { target });
             set_variable(draft, "origin", &origin);
@@ -383,19 +394,34 @@ fn after_request(chains: &[Chain], at: usize, takes: Settings, notes: &mut Notes
         notes.info(line, format!("the recording got status {status}; the step accepts it, and success too"));
         settings.set("check", Settings::of("status", Value::list([200, 201, 202, 204, 304, status])));
         settings.set("redirects", true);
+    } else if last.is_stream() {
+        let next_ms = chains.get(at + 1).map_or(i64::MAX, |next| next[0].started_ms);
+        settings.set("events", stream_limits(last, next_ms, notes));
     } else if let Some(title) = title_after_form(chains, at) {
         settings.set("check", Settings::of("text", literal(title)));
     }
     settings
 }
 
+/// The answer to a write ends by itself, like the tokens of a chat. A subscription does not.
+fn stream_limits(entry: &Entry, next_request_ms: i64, notes: &mut Notes) -> Settings {
+    if entry.request.method != "GET" {
+        return Settings::default();
+    }
+    let message = "a stream of events is closed before the next step; if it ends by itself, remove its `lasts`";
+    notes.approximate(entry.request.line, message);
+    let open_ms = next_request_ms.min(entry.ended_ms).saturating_sub(entry.started_ms).max(1) as u64;
+    Settings::of("lasts", Value::duration(open_ms.next_multiple_of(1000).min(MAX_THINK_S * 1000)))
+}
+
 /// The page title to check after a form. A rejected form often returns status 200, and only the
-/// title differs. `None` if the title equals the form page's or depends on the data.
+/// title differs. `None` if the title equals the form page's, depends on the data, or names a failure.
 fn title_after_form(chains: &[Chain], at: usize) -> Option<&str> {
     let request = Some(&chains[at][0].request).filter(|request| request.method == "POST")?;
     let values = request.body.texts();
     let title = page::title(&chains[at].last()?.content).filter(|title| !title.is_empty())?;
     let form_title = chains[..at].iter().rev().find_map(|chain| page::title(&chain.last()?.content));
     let has_data = title.contains(char::is_numeric) || values.iter().any(|it| it.len() > 5 && title.contains(it));
-    (form_title != Some(title) && !has_data).then_some(title)
+    let is_failure = ["error", "fail", "denied", "invalid"].iter().any(|word| title.to_lowercase().contains(word));
+    (form_title != Some(title) && !has_data && !is_failure).then_some(title)
 }

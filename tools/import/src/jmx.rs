@@ -11,6 +11,7 @@
 //! - `controller`: loops and conditions. `timer`: pauses. `load`: threads and schedules.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::draft::{Draft, Step};
 use crate::notes::{ImportError, LineIndex};
@@ -33,7 +34,6 @@ mod variables;
 use element::Element;
 use load::{GroupLoad, GroupOrder};
 use sampler::Sampler;
-use timer::merge_pauses;
 use variables::Variables;
 
 /// Module controllers can repeat a part of the tree without bound.
@@ -90,14 +90,20 @@ struct Survey {
     /// Those that get a value during the run, each with the line of its thread group.
     assigned: BTreeSet<(usize, String)>,
     used: BTreeSet<String>,
+    /// Those that each thread group uses, by its line.
+    used_by_group: BTreeSet<(usize, String)>,
 }
 
 /// The state of the walk over one thread group.
 #[derive(Default)]
 struct GroupState<'a> {
     line: usize,
+    /// The lines of its own elements, which no other group shares.
+    lines: Range<usize>,
     name: &'a str,
     is_setup: bool,
+    /// Whether a failed sample ends the iteration.
+    ends_on_error: bool,
     users: u64,
     /// The plan's number of its first user.
     first_user: u64,
@@ -114,8 +120,8 @@ struct GroupState<'a> {
     has_values: bool,
     /// Whether it has samples with a result of their own that are no request.
     has_silent_samples: bool,
-    /// The variables that were used so far, each with the number of the last step that did.
-    used: BTreeMap<String, usize>,
+    /// The variables that were used so far.
+    used: BTreeSet<String>,
     /// The counters that each iteration resets.
     resets: Settings,
     /// A cell of each data set of which a thread reads one row.
@@ -156,6 +162,8 @@ struct Translator<'a> {
     hidden_values: BTreeMap<String, String>,
     /// The data files in scope whose columns are not known. Any variable may be one.
     unread_data: Vec<String>,
+    /// For the placeholder of each column, its first cell, and whether all others are known to be equal.
+    first_cells: BTreeMap<String, (String, bool)>,
     /// The index of the data set for each of JMeter's positions in a file.
     file_positions: BTreeMap<String, usize>,
     vars: Settings,
@@ -173,6 +181,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions, first_line: FirstLine<'_
     // An XML declaration must come first, but people paste it after an empty line.
     let (blank, rest) = text.split_at(text.len() - text.trim_start().len());
     let text = &if rest.starts_with("<?xml") { rest.replacen("?>", &format!("?>{blank}"), 1) } else { text.into() };
+    let text = &element::without_control_characters(text);
     let file_lines = LineIndex::new(text);
     let document = element::parse(text, &file_lines)?;
     // Elements are told apart by their lines, also in a generated file that has only one.
@@ -198,6 +207,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions, first_line: FirstLine<'_
         plan_names: BTreeMap::new(),
         hidden_values: BTreeMap::new(),
         unread_data: Vec::new(),
+        first_cells: BTreeMap::new(),
         file_positions: BTreeMap::new(),
         vars: Settings::default(),
         results: Settings::default(),
@@ -297,6 +307,8 @@ impl<'a> Translator<'a> {
         }
         let GroupLoad { users, iterations, .. } = load;
         self.group = GroupState { line, name, is_setup, users, first_user, iterations, ..GroupState::default() };
+        self.group.lines = line..group.later_siblings().next().map_or(usize::MAX, Element::line);
+        self.group.ends_on_error = !matches!(&*self.setting(group, "ThreadGroup.on_sample_error"), "" | "continue");
         let has_result = |it: &Element<'_>| it.kind() == "DebugSampler" || it.flag("TransactionController.parent");
         self.group.has_silent_samples = group.descendants().iter().any(has_result);
         let before = (self.variables.clone(), self.unread_data.clone());
@@ -313,27 +325,37 @@ impl<'a> Translator<'a> {
         let [of_user, of_all] = self.group.row_limits;
         (load.iterations, load.count) = (load.iterations.into_iter().chain(of_user).min(), of_all);
         self.set_sessions(group, &load, &mut scenario);
+        self.set_error_handling(group, &load, &mut scenario);
         if is_setup {
-            scenario.settings.0.retain(|(key, _)| key == "cookies");
+            scenario.settings.0.retain(|(key, _)| key != "keep_cookies");
             self.draft.setup.push(scenario);
             return None;
-        }
-        match &*self.setting(group, "ThreadGroup.on_sample_error") {
-            "" | "continue" => scenario.settings.set("on_error", "continue"),
-            action => {
-                scenario.settings.set("on_failed_check", "end");
-                // A thread without a further iteration ends either way.
-                if action != "startnextloop" && !(action == "stopthread" && load.iterations == Some(1)) {
-                    let message = format!("{}: an error ends the iteration, not the thread or the test", group.label());
-                    self.draft.notes.approximate(line, message);
-                }
-            }
         }
         if self.group.has_values && load.iterations != Some(1) {
             scenario.settings.set("keep_values", true);
         }
         self.draft.scenarios.push(scenario);
         Some(load)
+    }
+
+    fn set_error_handling(&mut self, group: Element<'a>, load: &GroupLoad, scenario: &mut Step) {
+        fn runs_once(step: &Step) -> bool {
+            step.control.get("exactly_once").is_some() || step.steps.iter().any(runs_once)
+        }
+        if !self.group.ends_on_error {
+            return scenario.settings.set("on_error", "continue");
+        }
+        scenario.settings.set("on_failed_check", "end");
+        let difference = match &*self.setting(group, "ThreadGroup.on_sample_error") {
+            "stoptest" | "stoptestnow" if load.is_setup() => return,
+            _ if load.is_setup() => "an error ends the run",
+            // A thread without a further iteration ends either way.
+            "startnextloop" | "stopthread" if load.iterations == Some(1) => return,
+            "startnextloop" if runs_once(scenario) => "steps that run once are not tried again after an error",
+            "startnextloop" => return,
+            _ => "an error ends the iteration, not the thread or the test",
+        };
+        self.differs(group, difference);
     }
 
     /// The steps of a thread group. If it ends in an endless loop, each pass of that is an
@@ -347,7 +369,7 @@ impl<'a> Translator<'a> {
         self.define_loop_index(group, "{iteration}");
         outer.iter().rev().filter(|element| data::is_data(**element)).for_each(|element| self.data(*element));
         let (assignments, children) = self.children(group, outer);
-        let mut steps = merge_pauses(assignments.into_iter().chain(children.concat()).collect());
+        let mut steps = self.group.merge_pauses(assignments.into_iter().chain(children.concat()).collect());
         if let Some(repeated) = steps.pop_if(|_| self.group.endless_loop.is_some()) {
             let once =
                 (!steps.is_empty()).then(|| Step::group("before the loop", Settings::of("exactly_once", true), steps));
@@ -448,6 +470,7 @@ impl<'a> Translator<'a> {
         own.rev().filter(|it| it.is_enabled() && data::is_data(*it)).for_each(|element| self.data(element));
         let assignments = self.assignments();
         let is_choice = matches!(parent.kind(), "RandomController" | "InterleaveControl" | "SwitchController");
+        let children = self.fixed_case(parent).unwrap_or(children);
         self.group.depth += usize::from(is_choice);
         let steps = |child: Element<'a>| {
             self.steps += 1;
@@ -496,6 +519,9 @@ impl<'a> Translator<'a> {
     fn idle_sampler(&mut self, element: Element<'a>, outer: &[Element<'a>]) -> Vec<Step> {
         let (_, scope) = self.enter(element, outer);
         if element.kind() == "DebugSampler" {
+            for it in outer.iter().filter(|it| response::is_extractor(it.kind())) {
+                self.differs(*it, "it does not read debug samples");
+            }
             let own = scope[..scope.len() - outer.len()].iter();
             for it in own.filter(|it| response::is_extractor(it.kind()) || response::is_assertion(it.kind())) {
                 self.draft.notes.not_translated(it.line(), format!("{} is below a debug sampler", it.label()));

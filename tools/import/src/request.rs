@@ -4,6 +4,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use plan::escape::{BodyFormat, Escape};
 use plan::template::{DoubledBraces, Template};
 
 use crate::credentials::is_secret;
@@ -140,6 +141,22 @@ impl HttpRequest {
         }
     }
 
+    /// Lists an address or a body that no plan can have, and removes the headers that none can send.
+    pub(crate) fn validate(&mut self, notes: &mut Notes) {
+        let is_host = |host: &str| host.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c));
+        let is_valid = url::Url::parse(&self.origin).is_ok_and(|url| url.host_str().is_some_and(is_host));
+        if !has_placeholder(&self.origin) && (!is_valid || self.origin.ends_with(':')) {
+            notes.not_translated(self.line, format!("`{}` is no address; write yours in its place", self.origin));
+        }
+        let is_broken = matches!(&self.body, Body::Text(text) if bare_variables(text).any(|it| !it.trim_end().ends_with([':', '[', ','])));
+        if is_broken && self.header("content-type").is_some_and(|kind| kind.contains("json")) {
+            notes.approximate(self.line, "the body is no valid JSON, so the value of a variable in it gets quotes");
+        }
+        for (name, _) in self.headers.extract_if(.., |(name, _)| name.starts_with(':') || name.trim().is_empty()) {
+            notes.not_translated(self.line, format!("the header `{name}`, which HTTP/1.1 does not allow"));
+        }
+    }
+
     /// A table keeps the fields of one name together, so a form that mixes them becomes text.
     pub(crate) fn keep_field_order(&mut self, notes: &mut Notes) {
         const BOUNDARY: &str = "assize-4be07c19d2a8";
@@ -193,6 +210,13 @@ impl HttpRequest {
     }
 }
 
+/// The text before each variable that stands outside the strings of a longer JSON body.
+/// Each costs a scan of that text, so only the first hundred are looked at.
+pub(crate) fn bare_variables(json: &str) -> impl Iterator<Item = &str> {
+    let inside = plan::template::variables(json).filter(|(range, _)| range.len() < json.trim().len()).take(100);
+    inside.map(|(range, _)| &json[..range.start]).filter(|it| BodyFormat::Json.escape_after(it) == Escape::JsonValue)
+}
+
 /// Whether a name comes again after another.
 pub(crate) fn is_mixed<'a>(names: impl Iterator<Item = &'a String>) -> bool {
     let mut names = Vec::from_iter(names);
@@ -206,7 +230,7 @@ pub(crate) fn header_lines(headers: &Pairs) -> Value {
 }
 
 /// Escapes the spaces outside placeholders.
-fn escape_spaces(target: &str) -> String {
+pub(crate) fn escape_spaces(target: &str) -> String {
     outside_placeholders(target, |text| text.replace(' ', "%20"))
 }
 
@@ -232,6 +256,11 @@ pub(crate) fn literal(text: &str) -> String {
 pub(crate) fn has_placeholder(template: &str) -> bool {
     plan::template::placeholders(template)
         .any(|found| !(found.before().ends_with('{') && found.after().starts_with('}')))
+}
+
+/// The text of a template without placeholders.
+pub(crate) fn fixed_text(template: &str) -> Option<String> {
+    (!has_placeholder(template)).then(|| Template::parse(template, DoubledBraces::Escape, |_| None::<()>).sample())
 }
 
 /// Spells a call like `{fn.add({a}, 1)}` as one placeholder, so that no edit of the text around it

@@ -167,11 +167,11 @@ fn values_are_followed_through_their_encodings_or_listed() {
         # approximate: a script changed the cookie `sid`; the plan sends it as the server set it (entry 6)
         # approximate: the bytes of the upload `a.gif` were not recorded, so a short text is sent; write `file = "PATH"` in place of its `text` (entry 7)
         # approximate: ids and tokens may stay as they were recorded, because earlier responses lack their bodies (entry 7)
+        # note: the recording has requests without cookies; the plan sends those that it gets (entries 2, 3, 4, 5, 7)
         # note: left out: the cookies of analytics scripts (entry 6)
         [[workload.scenario.step]]
         request = "GET /"
-        take.sid = { regex = '(?im)^set-cookie: sid="([^;%"\s]+)"(?:[;\s]|$)', in = "headers" }
-        take.key = 'text data-key="*"'
+        take = { sid = { regex = '(?im)^set-cookie: sid="([^"]+)"', in = "headers" }, key = 'text data-key="*"' }
         [[workload.scenario.step]]
         request = "GET /a/{key}"
         take = { cursor = { regex = '(?im)cursor=([\w+/=.:-]+)', in = "headers" } }
@@ -256,7 +256,6 @@ fn an_endless_loop_becomes_the_iteration() {
         name = "before the loop"
         exactly_once = true
         [[workload.scenario.step.step]]
-        set = { id = "" }
         request = "GET /login"
         take = { id = { json = "/items/*/id", match = "random", default = "" } }
         [[workload.scenario.step]]
@@ -281,6 +280,7 @@ fn what_has_no_translation_is_listed_with_its_line() {
         # not translated: JSR223PostProcessor (line 6)
         # not translated: IfController: its steps run once in each iteration, in order (line 7)
         # not translated: JDBCSampler (line 8)
+        # approximate: the URL has a character for which JMeter fails the sample; the plan sends it (line 4)
         [[workload.scenario.step]]
         request = "GET /${__XPath(a.xml,a)}"
     "##]]
@@ -431,7 +431,7 @@ fn a_frame_of_another_site_is_not_the_endpoint() {
 
 #[test]
 fn the_sample_values_of_a_manual_change_nothing_silently() {
-    let plan = plan("t", r#"curl 'a.test/<USER ID>' --json '{"client_secret": "client_secret"}'"#);
+    let plan = plan("t", r#"curl 'a.test/<USER ID>/a b' --json '{"client_secret": "client_secret"}'"#);
     assert!(
         plan.contains(r#"{"client_secret": "{env.CLIENT_SECRET}"}"#) && plan.contains("a space in a URL"),
         "{plan}"
@@ -463,11 +463,14 @@ fn cookies_that_the_client_withheld_are_not_stored_or_listed() {
     let parallel = plan_of(&[sets.clone(), ("GET /b", 200, entry(across, ""))]);
     assert_eq!(parallel.matches("cookies = false").count(), 2, "{parallel}");
     let cleaned = plan_of(&[("GET /b", 200, entry("", ""))]);
-    assert!(!cleaned.contains("cookies"), "{cleaned}");
+    assert!(!cleaned.contains("cookies = false") && !cleaned.contains("approximate"), "{cleaned}");
     let mixed = plan_of(&[("GET /b", 200, entry("", "")), ("GET /c", 200, entry("Cookie: a=1", ""))]);
-    assert!(mixed.contains("a request without cookies") && !mixed.contains("cookies = false"), "{mixed}");
+    assert!(mixed.contains("a request without the cookie `a`") && !mixed.contains("cookies = false"), "{mixed}");
     let logout = ("GET /out", 200, entry("Cookie: a=1", "Set-Cookie: a=; Path=/"));
-    assert!(!plan_of(&[logout, ("GET /b", 200, entry("", ""))]).contains("cookies"));
+    assert!(!plan_of(&[logout, ("GET /b", 200, entry("", ""))]).contains("cookie"));
+    assert!(plan_of(&[("GET /b", 200, entry("Cookie: lang=de", ""))]).contains("cookies = false"));
+    let scoped = ("GET /c/d", 200, entry("Cookie: a=1", "Set-Cookie: c=2"));
+    assert!(plan_of(&[scoped, ("GET /b", 200, entry("Cookie: a=1; c=2", ""))]).contains("Cookie: c={c_value}"));
 }
 
 #[test]
@@ -583,7 +586,8 @@ fn a_numeric_id_is_taken_or_listed() {
         plan("t", &recording(&entries))
     };
     assert!(plan_of(r#"{"watchListID": "12254"}"#).contains("watchId={watchListID}"));
-    assert!(plan_of("{'watchId': '12254'}").contains("the URL has a value from an earlier response"));
+    assert!(plan_of("{'watchId': '12254'}").contains("watchId={watchId}"));
+    assert!(plan_of("1|12254").contains("the URL has a value from an earlier response"));
     assert!(!plan_of("{'watchId': '122540'}").contains("approximate"));
 }
 
@@ -591,4 +595,172 @@ fn a_numeric_id_is_taken_or_listed() {
 fn a_password_after_a_semicolon_is_replaced_as_a_whole() {
     let plan = plan("t", "curl a.test -H 'X-Db: Server=db;Password=ab1/cd2?ef'");
     assert!(plan.contains("X-Db: Server=db;Password={env.PASSWORD}\""), "{plan}");
+}
+
+#[test]
+fn an_id_is_taken_from_any_format_or_listed() {
+    const LISTED: &str = "has a value from an earlier response";
+    // The status, type and body of a response; the target and body of the next request; a part of the plan.
+    for (status, kind, answer, target, body, expected) in [
+        (
+            200,
+            "text/xml",
+            "<L><ID>1</ID><ID>1078006</ID></L>",
+            "/a?ids=1078006",
+            "",
+            r#"{ text = "<ID>*<", match = 2 }"#,
+        ),
+        (200, "text/html", r#"{"id": 48151}"#, "/a/48151", "", "/a/{id}"),
+        (200, "text/html", r#"<a href="/a?x=1&amp;id=7">"#, "/a?id=7", "", "/a?id={id}"),
+        (200, "", r#"[{"id": "R_a"}, {"id": "R_b"}]"#, "/a", r#"{"ids": ["R_a", "R_b"]}"#, r#"["{id}", "{id_2}"]"#),
+        (200, "", r#"{"code": "X7K2P9"}"#, "/a", r#"{"code": "X7K2P9"}"#, r#""{code}""#),
+        (200, "", r#"{"id": "a7c9e1f3b5"}"#, "/a", "open a7c9e1f3b5", "open {id}"),
+        (200, "", r#"{"day": "2026-01-02"}"#, "/a?day=2026-01-02", "", "day=2026-01-02"),
+        (200, "text/html", r#"<option value="13344">"#, "/a?account=13344", "", LISTED),
+        (200, "", r"a\u002Fk9Xa7Qp2Lm", "/a?b=%252Fk9Xa7Qp2Lm", "", LISTED),
+        (200, "text/html", r#"<a href="/news?id=7">"#, "/a?id=7", "", "/a?id=7"),
+        (200, "", r#"[{"id": 94107}]"#, "/a", r#"{"zip": 94107}"#, LISTED),
+        (401, "", r#"{"mfa_token": "a7c9e1f3b5"}"#, "/a?t=a7c9e1f3b5", "", "t={mfa_token}"),
+        (404, "", r#"{"id": "a7c9e1f3b5"}"#, "/a/a7c9e1f3b5", "", LISTED),
+        (200, "", r#"{"token": "[REDACTED]"}"#, "/a", r#"{"secret": "[REDACTED]"}"#, "the body is redacted"),
+    ] {
+        let first = ("POST /", status, json!({"content": {"mimeType": kind, "text": answer}}));
+        let plan = plan("t", &recording(&[first, (&format!("POST {target}"), 200, json!({"body": {"text": body}}))]));
+        assert!(plan.contains(expected) && plan.contains(LISTED) == (expected == LISTED), "{plan}");
+    }
+}
+
+#[test]
+fn headers_give_encoded_tokens_and_next_pages_and_other_origins_are_listed() {
+    let got = "Set-Cookie: XSRF=a7Bc%2Bf1Gh%2F9\nLink: </a?page=1>; rel=\"prev\", </a?after=x>; rel=\"next\"";
+    expect![[r##"
+        # approximate: the header `X-Proof` has a value from an earlier response, which stays as it was recorded (entry 4)
+        # note: left out: what the browser, its cache or a service worker answered (entry 2)
+        # note: left out: requests to https://other.example; `--origin` names the origins to import (entry 3)
+        # note: the recording has requests without cookies; the plan sends those that it gets (entry 4)
+        [[workload.scenario.step]]
+        request = "GET /a"
+        take = { next = { regex = '(?im)^link:.*<([^>]+)>; *rel="next"', in = "headers" }, XSRF = "cookie XSRF" }
+        [[workload.scenario.step]]
+        request = "GET {next}"
+        headers = ["X-XSRF: {fn.url_decode({XSRF})}", "X-Proof: f3a91c07be5d"]
+    "##]].assert_eq(&notes_and_steps(&recording(&[
+        ("GET /a", 200, json!({"got": got})),
+        ("POST /mocked", 200, json!({"_wasFulfilled": true})),
+        ("GET https://other.example/", 200, json!({"content": {"text": "f3a91c07be5d"}})),
+        ("GET /a?after=x", 200, json!({"sent": "X-XSRF: a7Bc+f1Gh/9\nX-Proof: f3a91c07be5d"})),
+    ])));
+}
+
+#[test]
+fn credentials_in_less_usual_places_are_found() {
+    for options in [
+        r#"-d '{"credentials": [{"type": "password", "value": "KEY"}]}'"#,
+        r#"-d '{"secret_key": ["KEY"]}'"#,
+        "-H 'X-Upstream: Basic KEY'",
+        "-H \"Authorization: Key $ID:KEY\"",
+        "-u KEY:X",
+        "-d key=KEY",
+        "-d 'password=a{b}KEY&again=a{b}KEY'",
+        "--url 'h.test/?token={KEY}'",
+        r#"-G --data-urlencode 'q={"password":"KEY"}'"#,
+    ] {
+        let plan = plan("t", &format!("curl h.test {}", options.replace("KEY", "abcdef0123456789abcdef")));
+        assert!(plan.contains("set the variable") && !plan.contains("0123456789"), "{plan}");
+    }
+}
+
+#[test]
+fn a_credential_changes_no_placeholder_and_no_name() {
+    assert!(plan("t", "curl h.test -d 'token=abc123&b={abc123}'").contains("TOKEN right inside braces"));
+    let plan = plan("t", "curl h.test/api_token -u me:api_token -H 'X-Api-Key: API_KEY' -d key2_secret=KEY2_SECRET");
+    assert!(
+        ["/api_token\"", ": {env.API_KEY}\"", "\"{env.KEY2_SECRET}\""].iter().all(|it| plan.contains(it)),
+        "{plan}"
+    );
+}
+
+#[test]
+fn an_address_that_cannot_be_used_is_listed() {
+    for (url, note) in [("h.test:PORT", "is no address"), ("POST h.test", "lacks `-X`"), ("h.test/[PATH]", "brackets")]
+    {
+        assert!(plan("t", &format!("curl {url}")).contains(note), "{url}");
+    }
+    assert!(plan("t", "curl 'http://[::1]:8080/a?b[]=1'").starts_with("# Imported from t.\n\n"));
+}
+
+#[test]
+fn the_gaps_in_a_url_become_variables() {
+    let commands =
+        "curl http://<host>:8080/{user}/<user>/{{id}}?a={id} -F u={user}\ncurl 'http://<host>:8080/?q=<b>x</b>'";
+    expect![[r##"
+        # approximate: `{user}` is a variable in the URL, and text here (line 1)
+        # set the variable URL_HOST: `<host>` of line 1
+        # set the variable URL_USER: `{user}` of line 1
+        # set the variable URL_ID: `{{id}}` of line 1
+        [[workload.scenario.step]]
+        name = "POST /{env.URL_USER}/{env.URL_USER}/{env.URL_ID}"
+        request = "POST /{env.URL_USER}/{env.URL_USER}/{env.URL_ID}?a={env.URL_ID}"
+        multipart = { u = "{{user}}" }
+        [[workload.scenario.step]]
+        name = "GET /"
+        request = "GET /?q=<b>x</b>"
+    "##]]
+    .assert_eq(&notes_and_steps(commands));
+}
+
+#[test]
+fn a_recorded_form_with_unusual_parts_stays_as_it_is() {
+    for head in ["name=\"a\"; filename=b", "name=\"a\"\\r\\nContent-Transfer-Encoding: base64"] {
+        let body = format!(r"--B\r\nContent-Disposition: form-data; {head}\r\n\r\nYQ==\r\n--B--\r\n");
+        let plan = plan("t", &format!("curl a.test -H 'Content-Type: multipart/form-data; boundary=B' -d $'{body}'"));
+        assert!(plan.contains("boundary=B") && plan.contains("--B--"), "{plan}");
+    }
+}
+
+#[test]
+fn a_variable_at_the_start_may_end_in_a_slash_and_one_in_broken_json_is_listed() {
+    let plan = plan("t", r#"curl ${BASE}items --json '{"a": 1", "password": "b"}'"#);
+    assert!([r#"["{env.BASE}"]"#, "POST /items", "no valid JSON"].iter().all(|it| plan.contains(it)), "{plan}");
+}
+
+#[test]
+fn a_session_from_before_the_recording_is_listed_if_it_changes() {
+    let notes_of = |cookies: [&str; 2]| {
+        let entries = cookies.map(|it| ("GET /", 200, json!({"sent": format!("Cookie: zone=Europe%2FBerlin; {it}")})));
+        let plan = import("t", &recording(&entries), &ImportOptions::default(), &|_| None).unwrap();
+        assert!(plan.text.contains("Cookie: {env.COOKIE}; zone={zone_value}"), "{}", plan.text);
+        String::from_iter(plan.notes.iter().map(|note| format!("{note}\n"))) + "--\n"
+    };
+    expect![[r#"
+        note: the recording began with a session, which all users share; the variable COOKIE must hold the cookies sid; better record the login too (entry 1)
+        --
+        approximate: COOKIE is sent as at first, although these cookies changed: sid (entry 2)
+        note: the recording began with a session, which all users share; the variable COOKIE must hold the cookies sid; better record the login too (entry 1)
+        --
+        approximate: a session appears that no step gets; the variable COOKIE must hold the cookies sid (entry 2)
+        --
+    "#]].assert_eq(&[["sid=1", "sid=1"], ["sid=1", "sid=2"], ["", "sid=1"]].map(notes_of).concat());
+}
+
+#[test]
+fn a_stream_of_events_is_read_to_its_end_or_to_the_next_request() {
+    let entry = |second: u8, ms: u64, kind: &str| json!({"startedDateTime": format!("2026-01-01T00:00:0{second}Z"), "time": ms, "content": {"mimeType": kind}});
+    expect![[r##"
+        # approximate: a stream of events is closed before the next step; if it ends by itself, remove its `lasts` (entry 1)
+        [[workload.scenario.step]]
+        request = "GET /updates"
+        events = { lasts = "2s" }
+        [[workload.scenario.step]]
+        request = "POST /chat"
+        events = {}
+        think = "4s"
+        [[workload.scenario.step]]
+        request = "GET /a"
+    "##]]
+    .assert_eq(&notes_and_steps(&recording(&[
+        ("GET /updates", 200, entry(0, 60_000, "text/event-stream")),
+        ("POST /chat", 200, entry(2, 3000, "text/event-stream")),
+        ("GET /a", 200, entry(9, 0, "")),
+    ])));
 }

@@ -8,7 +8,7 @@ use super::shell::Content;
 use super::words::Word;
 use crate::har::multipart;
 use crate::notes::Notes;
-use crate::request::{Body, FORM_TYPE, Part, encode, has_placeholder, outside_placeholders};
+use crate::request::{Body, FORM_TYPE, Part, bare_variables, encode, has_placeholder, outside_placeholders};
 
 /// The body options of one command.
 #[derive(Default)]
@@ -25,7 +25,9 @@ impl BodyOptions {
     /// Applies a body option. Returns false for other options, and for what has no translation.
     pub(super) fn apply(&mut self, name: &str, argument: &Word, input: Option<&Content>) -> bool {
         let text = argument.text.as_str();
-        let content = |file: &str| if file == "-" { input.cloned() } else { Some(Content::File(file.into())) };
+        let content = |file: &str| {
+            if matches!(file, "-" | "/dev/stdin") { input.cloned() } else { Some(Content::File(file.into())) }
+        };
         self.is_json |= name == "json";
         self.is_upload |= name == "upload-file";
         let content = match (name, text.strip_prefix('@')) {
@@ -58,13 +60,22 @@ impl BodyOptions {
         if [self.data.is_some(), self.file.is_some(), !self.parts.is_empty()].iter().filter(|it| **it).count() > 1 {
             notes.not_translated(line, "data beside a file or a form");
         }
+        let mut files = self.parts.iter().flat_map(|part| &part.file).chain(self.file.iter().map(|(file, _)| file));
+        if let Some(file) = files.find(|file| file.starts_with('~') || file.contains("{{")) {
+            notes.not_translated(line, format!("the path `{file}`; write it out"));
+        }
         if !self.parts.is_empty() {
-            if !content_type.is_empty() && !content_type.starts_with("multipart/form-data") {
+            if !matches!(content_type.split("; boundary=").next(), Some("" | "multipart/form-data")) {
                 notes.approximate(line, format!("`--form` is sent as `multipart/form-data`, not as `{content_type}`"));
             }
             let unnamed = self.parts.iter().filter(|part| part.filename.is_none());
             if unnamed.filter_map(|part| part.file.as_ref()?.rsplit('/').next()).any(has_placeholder) {
                 notes.approximate(line, "a variable names an upload; give the part its `filename` and `type`");
+            }
+            let lacks_type =
+                |part: &Part| part.content_type.is_none() && part.filename.as_ref().is_some_and(|it| !it.contains('.'));
+            if self.parts.iter().any(lacks_type) {
+                notes.approximate(line, "a part whose `filename` has no ending is sent as `application/octet-stream`");
             }
             return Body::Multipart(self.parts.clone());
         }
@@ -78,6 +89,12 @@ impl BodyOptions {
             return Body::File(file.clone());
         }
         let Some(text) = &self.data else { return Body::None };
+        if content_type.contains("json") && bare_variables(text).next().is_some() {
+            notes.approximate(
+                line,
+                "a variable outside the quotes of JSON is sent as a string, unless it is a number or a boolean",
+            );
+        }
         match multipart::parts(content_type, text) {
             Some(parts) => Body::Multipart(multipart::fill_empty_files(parts, line, notes)),
             None if content_type.starts_with(FORM_TYPE) => Body::from_encoded(text),
@@ -94,11 +111,18 @@ fn strips_line_ends(option: &str) -> bool {
 pub(super) fn urlencoded(text: &str, input: Option<&Content>) -> Option<String> {
     let (name, content) = match (text.split_once('='), text.split_once('@'), input) {
         (Some(pair), ..) => pair,
+        // The value of the variable decides whether it has a name.
+        (None, None, _) if has_placeholder(text) => return None,
         (None, None, _) => ("", text),
         (None, Some((name, "-")), Some(Content::Text(word))) => (name, &*word.text),
         _ => return None,
     };
-    Some(format!("{name}{}{}", if name.is_empty() { "" } else { "=" }, outside_placeholders(content, encode)))
+    Some(format!("{name}{}{}", if name.is_empty() { "" } else { "=" }, outside_placeholders(content, escape)))
+}
+
+/// Encodes as curl does, which differs from a browser in two characters.
+pub(super) fn escape(text: &str) -> String {
+    encode(text).replace('*', "%2A").replace("%7E", "~")
 }
 
 /// `name=text`, `name=@file` or `name=<-`, each perhaps with `;type=...` and `;filename=...`.
@@ -107,7 +131,7 @@ fn part(text: &str, has_syntax: bool, input: Option<&Content>) -> Option<Part> {
     static FIELD: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r#"(?s);[ \t]*(filename=)?(?:"((?:[^"\\]|\\.)*)"[^;]*|([^;]*))"#).expect("a valid pattern")
     });
-    let (name, content) = text.split_once('=')?;
+    let (name, content) = text.split_once('=').filter(|(name, _)| !has_placeholder(name))?;
     let mut part = Part::field(name.into(), content.into());
     if !has_syntax {
         return Some(part);

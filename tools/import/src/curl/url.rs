@@ -4,8 +4,10 @@ use std::sync::LazyLock;
 
 use regex_lite::{Captures, Regex};
 
-use super::words::Word;
+use super::words::{UNFILLED_GAP, Word};
+use crate::credentials::Credentials;
 use crate::notes::Notes;
+use crate::request::fixed_text;
 
 /// Each URL becomes a step, and a plan with more is no use.
 const MAX_URLS: usize = 100;
@@ -21,13 +23,50 @@ static PATH_VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"^(\w+://)?[^/?]*(\.\w+|:\d+|localhost|\})\{env\.\w+\}($|[/?])").expect("a valid pattern")
 });
 
-/// The URLs that a glob stands for, in curl's order.
-pub(super) fn expand(url: &Word, notes: &mut Notes) -> Vec<String> {
+/// Brackets around anything but a range or an IPv6 address.
+static BAD_RANGE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\[[^\]:]+\]").expect("a valid pattern"));
+
+/// `<name>`, `{name}` or `{{name}}` in a template, which has one more pair of braces. With more digits it is a value.
+static GAP: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"<[a-zA-Z][a-zA-Z_ .-]*\d?>|\{{2,3}[a-zA-Z_-]+\d?\}{2,3}").expect("a valid pattern"));
+
+/// Makes variables of the parts of a URL that a manual leaves to its reader, and returns those parts.
+pub(super) fn fill_gaps(url: &mut Word, credentials: &mut Credentials) -> Vec<String> {
+    let mut filled = Vec::new();
+    let variable = |found: &Captures<'_>| {
+        let gap = found.get(0).expect("the whole match");
+        let neighbours =
+            url.text[..gap.start()].chars().next_back().into_iter().chain(url.text[gap.end()..].chars().next());
+        match fixed_text(gap.as_str()).filter(|_| neighbours.into_iter().all(|c| "/?&=:.@".contains(c))) {
+            Some(written) => {
+                filled.push(written.clone());
+                credentials.gap(&written, url.line)
+            }
+            None => gap.as_str().into(),
+        }
+    };
+    url.text = GAP.replace_all(&url.text, variable).into_owned();
+    url.doubt = url.doubt.filter(|doubt| *doubt != UNFILLED_GAP || url.text.contains('<'));
+    filled
+}
+
+/// Lists what curl would read differently in a URL, or its author meant differently.
+pub(super) fn note_differences(url: &Word, notes: &mut Notes) {
+    if matches!(&*url.text, "GET" | "POST" | "PUT" | "PATCH" | "DELETE") {
+        notes.approximate(url.line, format!("`{}` lacks `-X`, so it is a host, as for curl", url.text));
+    }
     if url.doubt.is_none() && url.text.contains(' ') {
         notes.approximate(url.line, "a space in a URL; curl refuses it, and the plan sends `%20`");
     }
     if PATH_VARIABLE.is_match(&url.text) {
         notes.not_translated(url.line, "a variable right after the host; write its path into the request");
+    }
+}
+
+/// The URLs that a glob stands for, in curl's order.
+pub(super) fn expand(url: &Word, notes: &mut Notes) -> Vec<String> {
+    if BAD_RANGE.is_match(&GLOB.replace_all(&url.text, "")) {
+        notes.approximate(url.line, "brackets in a URL; curl refuses them without `-g`, and the plan sends them");
     }
     let (mut urls, mut copied) = (vec![String::new()], 0);
     for glob in GLOB.captures_iter(&url.text) {
@@ -69,6 +108,11 @@ fn choices(glob: &Captures<'_>) -> Vec<String> {
         let set = group(2).filter(|set| set.contains(',') && !set.contains('"'));
         group(1).into_iter().chain(set.into_iter().flat_map(|set| set.split(','))).map(String::from).collect()
     }
+}
+
+/// In `${BASE}items`, the variable is the endpoint with its last slash.
+pub(super) fn with_slash_after_base(url: &str) -> String {
+    Regex::new(r"^(\{env\.\w+\})(\w)").expect("a valid pattern").replace(url, "$1/$2").into_owned()
 }
 
 /// Resolves `.` and `..` in the path (RFC 3986 §5.2.4).

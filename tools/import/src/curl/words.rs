@@ -15,6 +15,8 @@ const CMD_VARIABLE: &str = r"%(?:[A-Z]+_|[G-Z][A-Z]|[A-F][G-Z])[A-Z0-9_]*%";
 /// The longest value of a variable that is filled in. Assignments could double it on every line.
 const MAX_VARIABLE_BYTES: usize = 1 << 12;
 
+pub(super) const UNFILLED_GAP: &str = "a `<name>` that is to be filled in; the plan has it as text";
+
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")
 }
@@ -124,7 +126,9 @@ impl<'a> Lexer<'a> {
     }
 
     pub(super) fn redirection(&mut self, pattern: &Regex) -> Option<&'a str> {
-        self.gap_length().is_none().then(|| self.eat_match(pattern))?.map(str::trim_end)
+        (self.gap_length().is_none() && !self.rest.starts_with("<("))
+            .then(|| self.eat_match(pattern))?
+            .map(str::trim_end)
     }
 
     /// The length of a `<name>` that a manual leaves to its reader.
@@ -137,9 +141,12 @@ impl<'a> Lexer<'a> {
     /// Whether an unquoted word ends here. Inside a URL, a manual means `&`, `;` and `<name>` as text.
     fn ends_word(&mut self) -> bool {
         while let Some(length) = self.gap_length() {
-            self.word.doubt = Some("a `<name>` that is to be filled in; the plan has it as text");
+            self.word.doubt.get_or_insert(UNFILLED_GAP);
             let gap = self.advance(length);
             self.text += gap;
+        }
+        if self.rest.starts_with("<(") {
+            return false;
         }
         let Some(after) = self.rest.strip_prefix(['&', ';']) else {
             return self.rest.chars().next().is_none_or(|c| c.is_whitespace() || "|<>".contains(c));
@@ -178,7 +185,7 @@ impl<'a> Lexer<'a> {
     }
 
     fn shell_word(&mut self) -> Result<(), ImportError> {
-        let is_bash = self.dialect == Dialect::Bash;
+        let (is_bash, mut is_in_braces) = (self.dialect == Dialect::Bash, false);
         while !self.ends_word() {
             if self.continuation() {
                 continue;
@@ -190,11 +197,17 @@ impl<'a> Lexer<'a> {
                 '"' => self.quoted("\"", Lexer::in_double_quotes)?,
                 '$' if is_bash && self.eat("'") => self.ansi_quotes()?,
                 '$' if self.rest.starts_with('"') => {}
+                '<' => self.command_output('<'),
+                ',' if is_bash && is_in_braces => {
+                    self.word.doubt = Some("bash makes several words of an unquoted `{a,b}`; the plan has one");
+                    self.text.push(',');
+                }
                 c if c == self.dialect.escape() => {
                     let escaped = self.next();
                     self.text.extend(escaped);
                 }
                 c => {
+                    is_in_braces = c == '{' || (is_in_braces && c != '}');
                     let length = self.word.text.len() + self.text.len();
                     self.expand(c);
                     if c == '$' && self.word.text.get(length..).is_some_and(|value| value.contains(' ')) {
@@ -329,19 +342,26 @@ impl<'a> Lexer<'a> {
             }
             return self.text += default;
         }
-        self.text.push(c);
         if c == '`' || (c == '$' && self.rest.starts_with('(')) {
-            self.word.doubt = Some("the output of another command; the plan has that command as text");
-            let mut depth = 0;
-            let end = self.rest.find(|next| {
-                depth += i32::from(next == '(') - i32::from(next == ')');
-                if c == '`' { next == c } else { depth == 0 }
-            });
-            let command = self.advance(end.map_or(self.rest.len(), |end| end + 1));
-            self.text += command;
-        } else if c == '$' && self.rest.starts_with(|next: char| next.is_ascii_digit() || "{@*#?$!".contains(next)) {
+            return self.command_output(c);
+        }
+        self.text.push(c);
+        if c == '$' && self.rest.starts_with(|next: char| next.is_ascii_digit() || "{@*#?$!".contains(next)) {
             self.word.doubt = Some("a parameter of the shell, like `$1` or `${a%b}`; the plan has it as text");
         }
+    }
+
+    /// Adds `$(...)`, `<(...)` or a command in backticks as text. Its `first` character is read.
+    fn command_output(&mut self, first: char) {
+        self.word.doubt = Some("the output of another command; the plan has that command as text");
+        let mut depth = 0;
+        let end = self.rest.find(|next| {
+            depth += i32::from(next == '(') - i32::from(next == ')');
+            if first == '`' { next == first } else { depth == 0 }
+        });
+        let command = self.advance(end.map_or(self.rest.len(), |end| end + 1));
+        self.text.push(first);
+        self.text += command;
     }
 
     fn push_variable(&mut self, name: &str) {

@@ -10,24 +10,22 @@ use std::sync::LazyLock;
 use regex_lite::{Captures, Regex};
 use serde_json::Value as Json;
 
+use super::body::{body_values, nth};
 use super::entry::Entry;
-use super::{headers, page};
+use super::headers;
+use super::shape::{is_code, is_correlated_header, is_id, is_redacted, is_route, is_token, kind_of};
 use crate::credentials::is_secret;
-use crate::request::{Body, FORM_TYPE, HttpRequest, decode, pack_call, placeholder_name, split_url};
+use crate::request::{Body, FORM_TYPE, HttpRequest, decode, pack_call, placeholder_name};
 use crate::toml::{Settings, Value};
 
 /// A JSON string or whole number, with its key if it has one.
 static JSON_VALUE: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r#"((?:"([^"\\]*)"\s*:\s*)?)(?:"((?:[^"\\]|\\.)*)"|(-?[\d.eE+]+))"#).expect("a valid pattern")
+    Regex::new(r#"((?:"([^"\\]*)"\s*:[\s\[]*)?)(?:"((?:[^"\\]|\\.)*)"|(-?[\d.eE+]+))"#).expect("a valid pattern")
 });
 
 /// An XML element that has only text.
 static XML_VALUE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(<(?:[\w.-]+:)?([\w.-]+)[^<>]*>)([^<>]+)").expect("a valid pattern"));
-
-/// An attribute with an entity in its value.
-static ESCAPED_ATTRIBUTE: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r#"\s(data-[\w-]+)="([^"&]*&[^"]*)""#).expect("a valid pattern"));
 
 /// An escape of a URL or of JSON, or a word that may end in an id.
 static WORD: LazyLock<Regex> =
@@ -47,13 +45,13 @@ pub(super) struct Source {
     pub name: String,
     /// The extractor, in the syntax of `take`.
     pub extractor: Value,
-    /// The end of the value, which the extractor leaves out.
-    pub suffix: String,
+    /// Whether the response has it percent-encoded.
+    pub is_encoded: bool,
 }
 
 impl Source {
     pub(super) fn new(step: usize, name: &str, extractor: Value) -> Source {
-        Source { step, name: name.into(), extractor, suffix: String::new() }
+        Source { step, name: name.into(), extractor, is_encoded: false }
     }
 
     /// In how many lists the value is. Its position in each may differ between runs.
@@ -123,6 +121,7 @@ impl<'a> Correlator<'a> {
             Body::Text(text) if text.trim_start().starts_with(['{', '[']) => *text = self.json(text),
             Body::Text(text) if text.trim_start().starts_with('<') => *text = self.xml(text),
             Body::Text(text) if is_form => *text = self.query(text),
+            Body::Text(text) => *text = self.embedded_ids(text),
             _ => {}
         }
     }
@@ -162,9 +161,24 @@ impl<'a> Correlator<'a> {
                 let value = decode(&segment.replace('+', "%2B"));
                 *segment =
                     taken.or_else(|| self.placeholder("id", &value)).unwrap_or_else(|| self.embedded_ids(segment));
+            } else {
+                *segment = self.embedded_ids(segment);
             }
         }
-        segments.join("/") + &query.map(|query| format!("?{}", self.query(query))).unwrap_or_default()
+        segments.join("/") + &query.map(|query| format!("?{}", self.query_of_link(path, query))).unwrap_or_default()
+    }
+
+    /// Like `query`. A value that has no better source may be in a link to the same path.
+    fn query_of_link(&mut self, path: &str, query: &str) -> String {
+        let parameter = |pair: &str| {
+            let (name, value) = pair.split_once('=').unwrap_or_default();
+            let is_unknown = !self.sources.contains_key(value) && !self.typed.contains(value);
+            match (is_unknown && (is_id(name) || is_code(value))).then(|| self.in_query(path, name, value)).flatten() {
+                Some(source) => format!("{name}={}", self.take(source)),
+                None => self.query(pair),
+            }
+        };
+        Vec::from_iter(query.split('&').map(parameter)).join("&")
     }
 
     fn query(&mut self, query: &str) -> String {
@@ -199,14 +213,19 @@ impl<'a> Correlator<'a> {
     fn xml(&mut self, text: &str) -> String {
         let replace = |found: &Captures<'_>| {
             let taken = self.placeholder(&found[2], &html_escape::decode_html_entities(&found[3]));
-            taken.map_or_else(|| found[0].to_string(), |taken| format!("{}{taken}", &found[1]))
+            format!("{}{}", &found[1], taken.unwrap_or_else(|| self.embedded_ids(&found[3])))
         };
         XML_VALUE.replace_all(text, replace).into_owned()
     }
 
     fn json(&mut self, text: &str) -> String {
+        let mut list_name = String::new();
         let replace = |found: &Captures<'_>| {
-            let name = found.get(2).map_or("", |name| name.as_str());
+            // The items of a list have its key.
+            let name = &found.get(2).map_or(list_name.clone(), |name| name.as_str().into());
+            if found.get(2).is_some() {
+                list_name = if found[1].contains('[') { name.clone() } else { String::new() };
+            }
             let (quote, value) = match found.get(3) {
                 Some(text) => ("\"", serde_json::from_str(&format!("\"{}\"", text.as_str())).unwrap_or_default()),
                 None => ("", found[4].to_string()),
@@ -233,18 +252,21 @@ impl<'a> Correlator<'a> {
 
     /// The placeholder for the value of the field `name`, if a response had it.
     pub(super) fn placeholder(&mut self, name: &str, value: &str) -> Option<String> {
-        if matches!(value, "" | "0" | "-1") || self.typed.contains(value) {
+        if matches!(value, "" | "0" | "-1") || is_redacted(value) || self.typed.contains(value) {
             return None;
         }
         let fits = |source: &Source| {
-            is_token(value) || (is_id(name) && is_id(&source.name)) || (is_secret(name) && is_secret(&source.name))
+            let is_alike = (is_id(name) && is_id(&source.name)) || (is_secret(name) && is_secret(&source.name));
+            is_token(value)
+                || is_alike
+                || (is_code(value) && (name == source.name || (is_id(&source.name) && value.parse::<u64>().is_err())))
         };
         let is_deeper = |named: &Source| is_token(value) && self.sources[value].lists() < named.lists();
         let named = self.named_sources.get(&(name.into(), value.into())).filter(|it| !is_deeper(it)).cloned();
         let source = named.or_else(|| self.id_of_kind(name, value)).or_else(|| self.sources.get(value).cloned());
         let source = source.filter(fits);
         let Some(source) = source.or_else(|| self.in_text(name, value)) else {
-            self.typed.extend(is_token(value).then(|| value.to_string()));
+            self.typed.extend((is_token(value) || is_code(value)).then(|| value.to_string()));
             return None;
         };
         Some(self.take(source))
@@ -254,7 +276,7 @@ impl<'a> Correlator<'a> {
     fn id_of_kind(&mut self, name: &str, value: &str) -> Option<Source> {
         let (kind, sources) = (kind_of(name).filter(|_| is_id(name))?, self.ids.get(value)?);
         let source = sources.get(&kind).or(sources.get("").filter(|_| sources.len() == 1)).cloned();
-        self.guessed_ids.extend(source.is_none().then_some(kind));
+        self.guessed_ids.extend((source.is_none() && !is_code(value) && value.parse::<u64>().is_ok()).then_some(kind));
         source
     }
 
@@ -267,13 +289,23 @@ impl<'a> Correlator<'a> {
         let numbered = (2..).map(|number| format!("{stem}_{number}"));
         let name = std::iter::once(stem.clone()).chain(numbered).find(is_free).expect("names never run out");
         self.takes.retain(|take| take.name != name || take.source != source);
-        let placeholder = format!("{{{name}}}{}", source.suffix);
+        let placeholder = if source.is_encoded {
+            pack_call(&format!("{{fn.url_decode({{{name}}})}}"))
+        } else {
+            format!("{{{name}}}")
+        };
         self.takes.push(Take { source, name, last_use: now });
         placeholder
     }
 
     fn latest_responses(&self) -> impl Iterator<Item = (usize, &'a Entry)> {
-        self.responses.iter().copied().enumerate().rev().take(SEARCHED_PAGES)
+        self.responses
+            .iter()
+            .copied()
+            .enumerate()
+            .rev()
+            .take(SEARCHED_PAGES)
+            .filter(|(_, page)| page.status < 400 && !page.is_stream())
     }
 
     /// The source of an id, if that is JSON.
@@ -303,10 +335,27 @@ impl<'a> Correlator<'a> {
         })
     }
 
-    /// Finds a long token by the text before it, as in a script of the page or in `Link`.
+    /// Finds a parameter in the first links of a page to this path.
+    fn in_query(&self, path: &str, name: &str, value: &str) -> Option<Source> {
+        const MAX_LINKS: usize = 100;
+        let (parameter, file) = (format!("{name}={value}"), path.split_inclusive('/').next_back()?);
+        let (step, page) = self.latest_responses().find(|(_, it)| it.is_html() && it.content.contains(&parameter))?;
+        let pattern =
+            format!(r#"{}\?(?:[^"\s]*[&;])?{}=([\w.~-]+)"#, regex_lite::escape(file), regex_lite::escape(name));
+        let number = Regex::new(&pattern)
+            .ok()?
+            .captures_iter(&page.content)
+            .take(MAX_LINKS)
+            .position(|found| &found[1] == value)?;
+        Some(Source::new(step, name, nth("regex", &pattern, number)))
+    }
+
+    /// Finds a token by the text before it, as in a script of the page or in `Link`.
     fn in_text(&self, name: &str, value: &str) -> Option<Source> {
         let is_part = |c: char| c.is_ascii_alphanumeric() || "_+/=.:-".contains(c);
-        if value.len() < 16 || value.starts_with('/') || !is_token(value) || !value.chars().all(is_part) {
+        let is_generated =
+            (value.len() >= 16 && is_token(value)) || (is_code(value) && (is_id(name) || is_secret(name)));
+        if !is_generated || value.starts_with('/') || !value.chars().all(is_part) {
             return None;
         }
         self.latest_responses().find_map(|(step, page)| {
@@ -329,49 +378,48 @@ impl<'a> Correlator<'a> {
     /// Learns the values of a step's responses: its redirects, and the final one.
     pub(super) fn add_responses(&mut self, chain: &'a [Entry]) {
         let Some(last) = chain.last() else { return };
-        let mut found: Vec<(String, String, Value)> = Vec::new();
-        if last.is_html() {
-            found.extend(escaped_attributes(&last.content));
-            found.extend(hidden_values(&last.content).into_iter().rev());
-        } else if let Ok(json) = serde_json::from_str::<Json>(&last.content) {
-            let mut leaves = Vec::new();
-            json_leaves(&json, "", "value", &mut leaves);
-            // A link with a query, such as that to the next page, is taken as a whole.
-            let link = |(value, name, pointer): &(String, String, String)| {
-                let (origin, target, _) = split_url(value)?;
-                (origin == last.request.origin && target.contains('?')).then(|| (target, name.clone(), pointer.clone()))
-            };
-            leaves.extend(Vec::from_iter(leaves.iter().filter_map(link)));
-            // Of equal values the last one counts: the least nested, and of those the first.
-            leaves.sort_by_key(|(_, _, pointer)| pointer.matches('/').count());
-            found.extend(leaves.into_iter().rev().map(|(value, name, pointer)| (value, name, pointer.into())));
-        }
         let step = self.responses.len();
-        let found = found.into_iter().map(|(value, name, extractor)| (value, Source::new(step, &name, extractor)));
-        for (value, source) in headers::values(chain, step).into_iter().chain(found) {
-            let Source { name, extractor, .. } = source.clone();
+        // A `take` from an error page would require that error. But a 401 or 409 may hand out a token.
+        let in_headers = if last.status < 500 { headers::values(chain, step) } else { Vec::new() };
+        let mut in_body = if last.status < 500 && !last.is_stream() { body_values(last) } else { Vec::new() };
+        in_body.retain(|(_, name, _)| last.status < 400 || is_secret(name));
+        let in_body = in_body.into_iter().map(|(value, name, extractor)| (value, Source::new(step, &name, extractor)));
+        for (value, source) in in_headers.into_iter().chain(in_body) {
             // A short value can only be correlated by its name.
-            if is_token(&value) || is_id(&name) || is_secret(&name) {
-                if let (Value::Text(pointer), false) = (&extractor, is_token(&value))
-                    && pointer.starts_with('/')
-                    && is_id(&name)
-                {
-                    let path = last.request.target.split('?').next().unwrap_or_default();
-                    let kind = pointer.rsplit('/').chain(path.rsplit('/')).find_map(kind_of).unwrap_or_default();
-                    let known = self.ids.entry(value.clone()).or_default();
-                    if known.get(&kind).is_none_or(|known| source.replaces(known)) {
-                        known.insert(kind, source.clone());
-                    }
-                }
-                // The request's own value under another name may be equal by chance, like a default display name.
-                let is_echo = |known: &Source| known.name != name && is_token(&value) && chain[0].url.contains(&value);
-                if self.sources.get(&value).is_none_or(|known| source.replaces(known) && !is_echo(known)) {
-                    self.sources.insert(value.clone(), source.clone());
-                    self.named_sources.extend((name != "id").then_some(((name, value), source)));
-                }
+            let is_named = is_id(&source.name) || is_secret(&source.name) || source.name == "next";
+            if is_token(&value) || is_code(&value) || is_named {
+                self.add_id(&value, &source, last);
+                self.add_source(value, source, &chain[0]);
             }
         }
         self.responses.push(last);
+    }
+
+    /// Remembers a short id of JSON with the kind of its object.
+    fn add_id(&mut self, value: &str, source: &Source, entry: &Entry) {
+        let Value::Text(pointer) = &source.extractor else { return };
+        if pointer.starts_with('/') && is_id(&source.name) && !is_token(value) {
+            let path = entry.request.target.split('?').next().unwrap_or_default();
+            let kind = pointer.rsplit('/').chain(path.rsplit('/')).find_map(kind_of).unwrap_or_default();
+            let known = self.ids.entry(value.into()).or_default();
+            if known.get(&kind).is_none_or(|known| source.replaces(known)) {
+                known.insert(kind, source.clone());
+            }
+        }
+    }
+
+    fn add_source(&mut self, value: String, source: Source, entry: &Entry) {
+        let name = source.name.clone();
+        // An id under another name may be equal by chance, like a default display name.
+        let is_echo = |known: &Source| {
+            let is_renamed =
+                known.name != name && (entry.url.contains(&value) || (is_id(&known.name) && !is_id(&name)));
+            (is_token(&value) || is_code(&value)) && (is_renamed || entry.status == 304)
+        };
+        if self.sources.get(&value).is_none_or(|known| source.replaces(known) && !is_echo(known)) {
+            self.sources.insert(value.clone(), source.clone());
+            self.named_sources.extend((name != "id").then_some(((name, value), source)));
+        }
     }
 
     /// The `take` of a step.
@@ -379,101 +427,4 @@ impl<'a> Correlator<'a> {
         let step_takes = self.takes.iter().filter(|take| take.source.step == step);
         Settings(step_takes.map(|take| (take.name.clone(), take.source.extractor.clone())).collect())
     }
-}
-
-/// An extractor for the match with this index.
-fn nth(kind: &str, pattern: &str, index: usize) -> Value {
-    match index {
-        0 => format!("{kind} {pattern}").into(),
-        _ => Settings::of(kind, pattern).with("match", index as u64 + 1).into(),
-    }
-}
-
-/// `(value, name, extractor)` of each hidden input and `meta` tag.
-fn hidden_values(html: &str) -> Vec<(String, String, Value)> {
-    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    let value = |tag: &page::Tag| {
-        let name = tag.get("name").filter(|name| !name.contains(['"', '\\']))?;
-        let is_word = name.chars().all(|c| c.is_ascii_alphabetic() || c == '_');
-        let selector = format!("{}[name={}]", tag.name, if is_word { name.into() } else { format!("\"{name}\"") });
-        let count = *counts.entry(selector.clone()).and_modify(|count| *count += 1).or_insert(1);
-        let attribute = if tag.name == "meta" { "content" } else { "value" };
-        let value = tag.get(attribute).filter(|_| tag.name == "meta" || tag.get("type") == Some("hidden"))?;
-        let extractor = match count {
-            1 => format!("css {selector} @{attribute}").into(),
-            _ => Settings::of("css", selector).with("attribute", attribute).with("match", count).into(),
-        };
-        Some((value.to_string(), name.to_string(), extractor))
-    };
-    page::tags(html).iter().filter_map(value).collect()
-}
-
-/// `(value, name, extractor)` of each `data-` attribute that a regular expression would not decode.
-fn escaped_attributes(html: &str) -> Vec<(String, String, Value)> {
-    let value = |found: Captures<'_>| {
-        let before = format!("{}=\"", &found[1]);
-        let index = html[..found.get(0).map_or(0, |whole| whole.start())].matches(&before).count();
-        let value = html_escape::decode_html_entities(&found[2]).into_owned();
-        (value, found[1]["data-".len()..].into(), nth("text", &format!("{before}*\""), index))
-    };
-    ESCAPED_ATTRIBUTE.captures_iter(html).take(100).map(value).collect()
-}
-
-/// Value, key and pointer of each string and number.
-fn json_leaves(json: &Json, pointer: &str, name: &str, out: &mut Vec<(String, String, String)>) {
-    match json {
-        Json::Object(fields) => {
-            for (key, value) in fields {
-                json_leaves(value, &format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1")), key, out);
-            }
-        }
-        Json::Array(items) => {
-            items.iter().enumerate().for_each(|(at, item)| json_leaves(item, &format!("{pointer}/{at}"), name, out));
-        }
-        _ if pointer.is_empty() => {}
-        Json::String(text) => out.push((text.clone(), name.into(), pointer.into())),
-        Json::Number(number) => out.push((number.to_string(), name.into(), pointer.into())),
-        _ => {}
-    }
-}
-
-/// Whether the value looks machine-generated.
-pub(super) fn is_token(value: &str) -> bool {
-    let has_digit = value.contains(|c: char| c.is_ascii_digit());
-    let has_mixed_case =
-        value.chars().filter(char::is_ascii_uppercase).count() >= 4 && value.contains(char::is_lowercase);
-    let is_text = value.contains(char::is_whitespace) || value.contains("://");
-    !is_text && ((value.len() >= 8 && has_digit) || (value.len() >= 16 && has_mixed_case))
-}
-
-/// Whether a segment of a path is a name in words, like `01_dashboard` or `oauth2-callback`.
-fn is_route(segment: &str) -> bool {
-    static WORDS: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"^([a-zA-Z][a-z]*|)\d{0,2}([_.-]([a-zA-Z][a-z]*|)\d{0,2})+$").expect("a valid pattern")
-    });
-    WORDS.is_match(segment)
-}
-
-/// Whether a request's header of this name may have a value from a response.
-pub(super) fn is_correlated_header(name: &str) -> bool {
-    let lower = name.to_ascii_lowercase();
-    !["accept", "content-", "cookie", "origin", "referer", "user-agent"].iter().any(|start| lower.starts_with(start))
-}
-
-fn is_id(name: &str) -> bool {
-    let name = name.trim_end_matches('s');
-    let lower = name.to_ascii_lowercase();
-    matches!(&*lower, "id" | "pk")
-        || ["_id", "-id"].iter().any(|end| lower.ends_with(end))
-        || ["Id", "ID"].iter().any(|end| name.ends_with(end))
-}
-
-/// The kind of object that a key or a segment of a path names: `product` for `productId` and `products`.
-fn kind_of(name: &str) -> Option<String> {
-    const WRAPPERS: [&str; 12] =
-        ["", "pk", "data", "result", "content", "row", "list", "all", "search", "create", "add", "new"];
-    let lower = name.to_ascii_lowercase().replace(['_', '-'], "");
-    let noun = if is_id(name) { lower.trim_end_matches('s').trim_end_matches("id") } else { &lower };
-    let singular = noun.strip_suffix("ies").map_or(noun.trim_end_matches('s').into(), |stem| format!("{stem}y"));
-    Some(singular).filter(|it| !WRAPPERS.contains(&&**it) && !it.contains(|c: char| c.is_ascii_digit()))
 }

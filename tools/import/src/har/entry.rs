@@ -55,7 +55,8 @@ impl Responder {
         let (response, fetch_type) = (&entry["response"], string(&entry["_fetchType"]));
         let is_internal = pairs(&response["headers"]).iter().any(|(name, _)| name == "Non-Authoritative-Reason");
         let is_cached = matches!(entry["_fromCache"].as_str(), Some("disk" | "memory")) || entry["_fromCache"] == true;
-        let is_cached = is_cached || fetch_type.ends_with("Cache");
+        // Playwright marks what a test's own route has answered.
+        let is_cached = is_cached || fetch_type.ends_with("Cache") || entry["_wasFulfilled"] == true;
         let is_read = entry["request"]["method"] == "GET" && response["status"] == 200;
         let seems_cached = has_traffic && is_read && shows_traffic(entry) == Some(false);
         if response["_fetchedViaServiceWorker"] == true || fetch_type == "Service Worker" {
@@ -169,13 +170,17 @@ impl Entry {
         let cookies = request.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("cookie"));
         let cookies = cookies.flat_map(|(_, line)| line.split(';')).filter_map(|cookie| cookie.trim().split_once('='));
         let cookies = Pairs::from_iter(cookies.map(|(name, value)| (name.into(), value.into())));
-        let content = content(&response["content"]);
+        // Polly keeps a compressed body as a list of its chunks.
+        let is_packed = response["content"]["_isBinary"] == true
+            || (response["content"]["encoding"].is_string() && string(&response["content"]["text"]).starts_with('['));
+        let content = if is_packed { String::new() } else { content(&response["content"]) };
         let started = string(&json["startedDateTime"]).parse::<jiff::Timestamp>();
         let started_ms = started.map_or(0, |time| time.as_millisecond());
         let mut headers = pairs(&response["headers"]);
         headers.push(("location".into(), string(&response["redirectURL"])));
-        headers
-            .extend(pairs(&response["cookies"]).iter().map(|it| ("set-cookie".into(), format!("{}={}", it.0, it.1))));
+        if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("set-cookie")) {
+            headers.extend(response["cookies"].as_array().into_iter().flatten().map(set_cookie_header));
+        }
         let sent_cookies = if cookies.is_empty() { pairs(&sent["cookies"]) } else { cookies };
         // Other tools count the size in other ways.
         let is_chromium = json["_resourceType"].is_string();
@@ -201,7 +206,7 @@ impl Entry {
             status: if response.is_null() { 200 } else { response["status"].as_u64().unwrap_or(0) },
             headers,
             content_type: string(&response["content"]["mimeType"]).to_ascii_lowercase(),
-            lacks_content: content.is_empty() && (has_size || is_unsized),
+            lacks_content: content.is_empty() && (has_size || is_unsized || is_packed),
             content,
         })
     }
@@ -235,6 +240,10 @@ impl Entry {
         Some(url.into())
     }
 
+    pub(super) fn is_stream(&self) -> bool {
+        self.content_type.contains("event-stream")
+    }
+
     pub(super) fn is_html(&self) -> bool {
         self.content_type.contains("html")
     }
@@ -248,12 +257,26 @@ impl Entry {
         let is_asset = match &*self.resource_type {
             "image" | "stylesheet" | "script" | "font" | "media" | "manifest" => true,
             "document" | "xhr" | "fetch" => false,
+            _ if self.content_type.contains("script")
+                && self.content.starts_with(['{', '['])
+                && !path.ends_with(".js") =>
+            {
+                false
+            }
             _ => {
                 TYPES.iter().any(|it| self.content_type.contains(it)) || ENDINGS.split(' ').any(|it| path.ends_with(it))
             }
         };
         is_asset && self.request.method == "GET"
     }
+}
+
+fn set_cookie_header(cookie: &Json) -> (String, String) {
+    let [name, value, path, domain] = ["name", "value", "path", "domain"].map(|key| string(&cookie[key]));
+    (
+        "set-cookie".into(),
+        format!("{name}={value}; Path={}; Domain={domain}", if path.is_empty() { "/" } else { &path }),
+    )
 }
 
 fn string(json: &Json) -> String {

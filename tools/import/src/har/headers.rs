@@ -1,10 +1,15 @@
 //! The values in a response's headers that a later request may send: cookies, the ids in
 //! `Location`, and the values of other headers.
 
-use super::correlate::{Source, is_token};
+use regex_lite::Regex;
+
+use super::correlate::Source;
 use super::entry::Entry;
-use crate::request::split_url;
+use super::shape::is_token;
+use crate::request::{decode, split_url};
 use crate::toml::{Settings, Value};
+
+const NEXT_PAGE: &str = r#"<([^>]+)>; *rel="next""#;
 
 /// An extractor that looks at the header lines.
 pub(super) fn in_headers(pattern: &str) -> Settings {
@@ -16,18 +21,16 @@ pub(super) fn values(chain: &[Entry], step: usize) -> Vec<(String, Source)> {
     let last = &chain[chain.len() - 1];
     let source = |name: &str, extractor: Value| Source::new(step, name, extractor);
     let mut found = Vec::new();
+    // Scripts decode a cookie before they send it elsewhere, or take its quotes off.
     for (name, value) in chain.iter().flat_map(Entry::set_cookies) {
-        found.push((value.into(), source(name, format!("cookie {name}").into())));
+        let cookie = source(name, format!("cookie {name}").into());
+        let is_encoded = value.contains('%') && !value.contains('+');
+        found.extend(is_encoded.then(|| (decode(value), Source { is_encoded, ..cookie.clone() })));
+        found.push((value.into(), cookie));
     }
-    // Scripts decode a cookie before they send it elsewhere. It loses its quotes, or gets Base64's padding.
-    for (name, value) in last.set_cookies() {
-        let (quote, unquoted) = (if value.starts_with('"') { "\"" } else { "" }, value.trim_matches('"'));
-        let (text, padding) = unquoted.split_at(unquoted.trim_end_matches("%3D").len());
-        let cookie = format!(r#"{}={quote}([^;%"\s]+){padding}{quote}"#, regex_lite::escape(name));
-        let extractor = in_headers(&format!(r"^set-cookie: {cookie}(?:[;\s]|$)")).into();
-        let suffix = "=".repeat(padding.len() / 3);
-        found
-            .extend((text != value).then(|| (format!("{text}{suffix}"), Source { suffix, ..source(name, extractor) })));
+    for (name, value) in last.set_cookies().filter(|(_, value)| value.starts_with('"')) {
+        let extractor = in_headers(&format!(r#"^set-cookie: {}="([^"]+)""#, regex_lite::escape(name)));
+        found.push((value.trim_matches('"').into(), source(name, extractor.into())));
     }
     for (name, value) in &last.headers {
         let lower = name.to_ascii_lowercase();
@@ -39,9 +42,20 @@ pub(super) fn values(chain: &[Entry], step: usize) -> Vec<(String, Source)> {
     let link = last.resolve(location).and_then(|url| Some(split_url(&url)?.1)).filter(|_| location.contains('?'));
     found.extend(link.map(|target| (target, source("location", "header Location".into()))));
     found.extend(location_values(last).into_iter().map(|(value, name, pattern)| {
-        (value.to_string(), source(&name, in_headers(&format!("^location: {pattern}")).into()))
+        let (source, is_encoded) =
+            (source(&name, in_headers(&format!("^location: {pattern}")).into()), value.contains('%'));
+        (if is_encoded { decode(value) } else { value.into() }, Source { is_encoded, ..source })
     }));
+    found.extend(
+        next_page(last).map(|target| (target, source("next", in_headers(&format!("^link:.*{NEXT_PAGE}")).into()))),
+    );
     found
+}
+
+/// The target of the next page, as `Link` names it.
+fn next_page(entry: &Entry) -> Option<String> {
+    let link = entry.header_values("link").find_map(|line| Regex::new(NEXT_PAGE).ok()?.captures(line))?;
+    Some(split_url(&entry.resolve(&link[1])?)?.1)
 }
 
 /// The ids and tokens in `Location`, each with a name and a pattern that finds it there.
@@ -62,7 +76,6 @@ pub(super) fn location_values(entry: &Entry) -> Vec<(&str, String, String)> {
             values.push((value, name.into(), format!(r".*[?&#]{}=([^&#\s]+)", regex_lite::escape(name))));
         }
     }
-    // A step would encode an encoded value again.
-    values.retain(|(value, ..)| !value.is_empty() && !value.contains('%'));
+    values.retain(|(value, ..)| !value.is_empty());
     values
 }

@@ -1,25 +1,18 @@
 //! Lists the tokens that a request still has after correlation, although the server gave them.
+//! It knows no format: it compares the odd words of each request with those of all earlier responses.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
+use base64::Engine;
 use plan::template::{DoubledBraces, Template};
-use regex_lite::Regex;
 
-use super::correlate::{is_correlated_header, is_token};
 use super::entry::Entry;
+use super::shape::{is_code, is_correlated_header, is_redacted, is_route, is_token};
 use crate::notes::Notes;
-use crate::request::HttpRequest;
+use crate::request::{Body, HttpRequest, decode};
 
-/// Tokens are compared by their last characters, so that escapes like `%2B` before them do not count.
+/// Tokens are compared by their last characters, so that a prefix does not count.
 const COMPARED_BYTES: usize = 12;
-
-/// A shorter number is in a response by chance.
-const MIN_ID_DIGITS: usize = 5;
-
-/// A number in a path, or in a field whose name ends in `id`.
-static NUMERIC_ID: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r#"(?i)(?:/|id["']?\s*[=:]\s*["']?)(\d+)(?:$|[^\w.-])"#).expect("a valid pattern"));
 
 #[derive(Default)]
 pub(super) struct LeftoverTokens {
@@ -27,26 +20,32 @@ pub(super) struct LeftoverTokens {
     /// Those that the browser sent before it had received them.
     own: BTreeSet<String>,
     lacks_bodies: bool,
+    /// Whether a recorder has replaced a value in a response's body.
+    has_redacted_body: bool,
 }
 
 impl LeftoverTokens {
     pub(super) fn add_response(&mut self, entry: &Entry) {
-        self.received.extend(tokens(&entry.content).chain(tokens(&entry.header_lines())));
-        let numbers = entry.content.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| is_long_number(word));
-        self.received.extend(numbers.map(String::from));
+        self.received.extend([&entry.content, &entry.header_lines()].into_iter().flat_map(|text| tokens(text)));
         self.lacks_bodies |= entry.lacks_content && !entry.is_asset() && matches!(entry.status, 200 | 201);
+        self.has_redacted_body |= entry.request.method == "POST" && is_redacted(&entry.content);
+    }
+
+    /// Adds an entry that is no step, such as a login at another origin.
+    pub(super) fn add_left_out(&mut self, entry: &Entry) {
+        let sent = places(&entry.request).into_iter().flat_map(|(_, text)| tokens(&text));
+        self.own.extend(sent.filter(|token| !self.received.contains(token)));
+        self.received.extend([&entry.content, &entry.header_lines()].into_iter().flat_map(|text| tokens(text)));
     }
 
     pub(super) fn check(&mut self, request: &HttpRequest, notes: &mut Notes) {
-        let headers = request.headers.iter().filter(|(name, _)| is_correlated_header(name));
-        let mut places = Vec::from_iter(headers.map(|(name, value)| (format!("the header `{name}`"), &**value)));
-        places.push(("the URL".into(), &request.target));
-        places.extend(request.body.texts().into_iter().map(|text| ("the body".into(), text)));
         let mut has_ids = request.target.split(['/', '?']).any(|segment| segment.parse::<u64>().is_ok());
-        for (place, template) in places {
-            let template = Template::parse(template, DoubledBraces::Escape, |_| Some(()));
-            let ids = template.texts().flat_map(|text| NUMERIC_ID.captures_iter(text)).map(|it| it[1].to_string());
-            for token in template.texts().flat_map(tokens).chain(ids.filter(|id| is_long_number(id))) {
+        for (place, text) in places(request) {
+            if self.has_redacted_body && is_redacted(&text) {
+                let message = format!("{place} is redacted; if its value is from an earlier response, `take` it there");
+                notes.approximate(request.line, message);
+            }
+            for token in tokens(&text) {
                 if !self.received.contains(&token) {
                     has_ids |= self.own.insert(token);
                 } else if !self.own.contains(&token) {
@@ -63,12 +62,33 @@ impl LeftoverTokens {
     }
 }
 
-fn is_long_number(word: &str) -> bool {
-    (MIN_ID_DIGITS..COMPARED_BYTES).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_digit())
+/// The parts of a request that may have a token, each with its text outside placeholders.
+fn places(request: &HttpRequest) -> Vec<(String, String)> {
+    let text = |template: &str| {
+        Vec::from_iter(Template::parse(template, DoubledBraces::Escape, |_| Some(())).texts()).join(" ")
+    };
+    let header = |(name, value): &(String, String)| {
+        let basic_auth =
+            value.strip_prefix("Basic ").and_then(|it| base64::engine::general_purpose::STANDARD.decode(it).ok());
+        (
+            format!("the header `{name}`"),
+            basic_auth.map_or_else(|| text(value), |it| String::from_utf8_lossy(&it).into()),
+        )
+    };
+    let headers =
+        request.headers.iter().filter(|(name, _)| is_correlated_header(name) || name.eq_ignore_ascii_case("referer"));
+    // Some forms have their token as the name of a field.
+    let names = if let Body::Form(fields) = &request.body { &fields[..] } else { &[] };
+    let body = request.body.texts().into_iter().chain(names.iter().map(|(name, _)| &**name).filter(|it| is_code(it)));
+    let body = body.map(|template| ("the body".into(), text(template)));
+    [("the URL".into(), text(&request.target))].into_iter().chain(headers.map(header)).chain(body).collect()
 }
 
-fn tokens(text: &str) -> impl Iterator<Item = String> {
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-    let tokens = words.filter(|word| word.len() >= COMPARED_BYTES && is_token(word));
-    tokens.map(|token| token[token.len() - COMPARED_BYTES..].into())
+/// The odd words of a text, whatever escapes of URLs and JSON stand around them.
+fn tokens(text: &str) -> Vec<String> {
+    let text = decode(&decode(&text.replace("\\u00", "%").replace("\\n", " ")));
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_'));
+    let whole = words.clone().filter(|word| word.len() >= 16 && is_token(word) && !is_route(word));
+    let tokens = words.flat_map(|word| word.split(['-', '_'])).filter(|part| is_code(part)).chain(whole);
+    tokens.map(|token| token[token.len().saturating_sub(COMPARED_BYTES)..].into()).collect()
 }

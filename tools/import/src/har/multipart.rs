@@ -11,7 +11,7 @@ pub(super) fn substitute_file(name: &str) -> Part {
     Part { filename: Some("upload.txt".into()), ..Part::field(name.into(), SUBSTITUTE_TEXT.into()) }
 }
 
-/// The parts, if the body is a multipart form.
+/// The parts, if the body is a multipart form that a plan can write part by part.
 pub(crate) fn parts(content_type: &str, body: &str) -> Option<Vec<Part>> {
     let boundary = content_type.strip_prefix("multipart/form-data")?.split_once("boundary=")?.1;
     let delimiter = format!("--{}", boundary.split(';').next()?.trim_matches('"'));
@@ -19,6 +19,12 @@ pub(crate) fn parts(content_type: &str, body: &str) -> Option<Vec<Part>> {
         let (head, content) = text.split_once("\r\n\r\n").or_else(|| text.split_once("\n\n"))?;
         let parameter = |name: &str| Some(head.split_once(&format!(" {name}=\""))?.1.split('"').next()?.to_string());
         let headers = head.lines().filter_map(|line| line.split_once(':'));
+        let is_known =
+            |name: &str| ["content-disposition", "content-type", "content-length"].contains(&&*name.to_lowercase());
+        let has_odd_filename = head.contains("filename=") && parameter("filename").is_none();
+        if has_odd_filename || !headers.clone().all(|(name, _)| is_known(name)) {
+            return None;
+        }
         let mut types = headers.filter(|(name, _)| name.eq_ignore_ascii_case("content-type"));
         Some(Part {
             name: parameter("name")?,

@@ -5,9 +5,8 @@ use regex_lite::Regex;
 use super::Translator;
 use super::element::Element;
 use super::functions::{arithmetic, plan_call};
-use super::timer::merge_pauses;
-use super::variables::fixed_text;
 use crate::draft::Step;
+use crate::request::fixed_text;
 use crate::toml::{Settings, Value};
 
 impl<'a> Translator<'a> {
@@ -39,19 +38,18 @@ impl<'a> Translator<'a> {
         let (assignments, children) = self.children(element, outer);
         (self.group.depth, self.group.is_once) = outside;
         let is_choice = control.get("choose").is_some();
-        if is_choice
-            && element.text("InterleaveControl.style") == "0"
-            && children.iter().any(|it| request_count(it) > 1)
-        {
-            let message = format!("{}: a controller in it runs as a whole, not one request at a time", element.label());
-            self.draft.notes.approximate(element.line(), message);
+        if is_choice {
+            self.note_choice_differences(element, &children);
         }
         if element.kind() == "TransactionController" {
             let message = "transactions are groups of steps; figures are by step and by scenario";
             self.draft.notes.info(element.line(), message);
         }
-        let inner =
-            if is_choice { children.into_iter().map(as_one_step).collect() } else { merge_pauses(children.concat()) };
+        let inner = if is_choice {
+            children.into_iter().map(|steps| as_one_step(self.group.merge_pauses(steps))).collect()
+        } else {
+            self.group.merge_pauses(children.concat())
+        };
         if inner.is_empty() || (control.is_empty() && !is_endless && element.kind() != "TransactionController") {
             steps.extend(assignments.into_iter().chain(inner));
         } else {
@@ -59,6 +57,19 @@ impl<'a> Translator<'a> {
             steps.push(Step::group(element.name(), control, inner));
         }
         steps
+    }
+
+    fn note_choice_differences(&mut self, element: Element<'a>, children: &[Vec<Step>]) {
+        let has = |keys: [&str; 3]| {
+            children.iter().flatten().any(|step| keys.iter().any(|key| step.control.get(key).is_some()))
+        };
+        let has_block = children.iter().any(|it| request_count(it) > 1) || has(["repeat", "while", "for_each"]);
+        if element.text("InterleaveControl.style") == "0" && has_block {
+            self.differs(element, "a controller in it runs as a whole, not one request at a time");
+        }
+        if has(["if", "chance", "exactly_once"]) || children.len() < cases(element).len() {
+            self.differs(element, "the turns differ where a child sends nothing");
+        }
     }
 
     /// When and how often the children of a controller run.
@@ -102,9 +113,9 @@ impl<'a> Translator<'a> {
                     _ => Settings::of("exactly_once", true),
                 })
             }
+            "SwitchController" if self.fixed_case(element).is_some() => Some(Settings::default()),
             "SwitchController" => {
-                let choices = element.children().into_iter().filter(|it| it.is_enabled() && super::is_ordered(*it));
-                let any = format!("{{random.0..{}}}", choices.count().saturating_sub(1));
+                let any = format!("{{random.0..{}}}", cases(element).len().saturating_sub(1));
                 (self.setting(element, "SwitchController.value") == any).then(|| Settings::of("choose", "random"))
             }
             "RandomController" => Some(Settings::of("choose", "random")),
@@ -115,6 +126,19 @@ impl<'a> Translator<'a> {
             "ThroughputController" => self.throughput(element),
             _ => None,
         }
+    }
+
+    /// The child that a switch controller runs, if any, where its value is known before the run.
+    pub(super) fn fixed_case(&mut self, element: Element<'a>) -> Option<Vec<Element<'a>>> {
+        let switch = Some(element).filter(|it| it.kind() == "SwitchController")?;
+        let value = fixed_text(&self.setting(switch, "SwitchController.value")).filter(|it| !it.contains("${"))?;
+        let cases = cases(switch);
+        let default = || cases.iter().rfind(|it| it.name().eq_ignore_ascii_case("default"));
+        let case = match value.bytes().all(|byte| byte.is_ascii_digit()) {
+            true => cases.get(value.parse().unwrap_or(0usize)).or(cases.first()),
+            false => cases.iter().find(|it| it.name() == value).or_else(default),
+        };
+        Some(Vec::from_iter(case.copied()))
     }
 
     fn passes(&mut self, element: Element<'a>) -> Option<Settings> {
@@ -220,10 +244,15 @@ impl<'a> Translator<'a> {
     }
 }
 
+/// The children among which a controller chooses.
+fn cases(element: Element<'_>) -> Vec<Element<'_>> {
+    element.children().into_iter().filter(|it| it.is_enabled() && super::is_ordered(*it)).collect()
+}
+
 fn request_count(steps: &[Step]) -> usize {
     steps.iter().map(|step| usize::from(step.request.is_some()) + request_count(&step.steps)).sum()
 }
 
 fn as_one_step(mut steps: Vec<Step>) -> Step {
-    if steps.len() == 1 { steps.remove(0) } else { Step::group("", Settings::default(), merge_pauses(steps)) }
+    if steps.len() == 1 { steps.remove(0) } else { Step::group("", Settings::default(), steps) }
 }

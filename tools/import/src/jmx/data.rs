@@ -1,11 +1,13 @@
 //! Translates the elements that give variables a value whenever their controller begins a pass: CSV
 //! data sets, random variables, counters and user parameters.
 
+use regex_lite::Regex;
+
 use super::Translator;
 use super::element::Element;
-use super::functions::arithmetic;
+use super::functions::{arithmetic, plan_call};
 use super::variables::Variable;
-use crate::request::placeholder_name;
+use crate::request::{literal, placeholder_name};
 use crate::toml::{Settings, Value};
 
 pub(super) fn is_data(element: Element<'_>) -> bool {
@@ -21,6 +23,7 @@ struct CsvUse<'a> {
     rows: Vec<&'a str>,
     /// Whether they are all.
     is_whole: bool,
+    has_empty_line: bool,
     shares_position: bool,
 }
 
@@ -48,7 +51,8 @@ impl Translator<'_> {
         };
         let delimiter = match (element.text("delimiter"), &*delimiter) {
             ("", _) => ",".into(),
-            ("\t", _) | (_, "\\t") => "\t".into(),
+            (_, "\\t") => "\t".into(),
+            (written, _) if !written.contains("${") => written.into(),
             _ => delimiter,
         };
         let text = (self.first_line)(&file);
@@ -63,8 +67,9 @@ impl Translator<'_> {
         let mut data = Settings::of("file", &*file)
             .with("order", if sharing == "shareMode.thread" { "per-user" } else { "in-turn" });
         // JMeter ignores names without a cell, and of two equal names the later wins.
-        let cells =
-            first_line.as_ref().filter(|it| !it.is_empty()).map_or(usize::MAX, |it| it.split(&*delimiter).count());
+        let filled_lines = text.iter().flat_map(|text| text.lines()).filter(|line| !line.is_empty());
+        let counted_lines = filled_lines.take(if element.flag("quotedData") { 1 } else { usize::MAX });
+        let cells = counted_lines.map(|line| line.split(&*delimiter).count()).max().unwrap_or(usize::MAX);
         let column_name = |(at, name): (usize, &&str)| {
             let is_usable =
                 !name.is_empty() && !name.contains(['"', ':', '{', '}', ',']) && !columns[at + 1..].contains(name);
@@ -76,22 +81,65 @@ impl Translator<'_> {
             if delimiter != "," {
                 data.set("separator", delimiter.replace('\t', "tab"));
             }
+            if !element.flag("quotedData") {
+                data.set("verbatim", true);
+            }
             if has_header {
                 data.set("skip_header", true);
             }
         }
         let (name, shares_position) = self.data_name(&file, sharing, data);
         let lines = text.iter().flat_map(|text| text.lines()).skip(usize::from(has_header));
-        let rows = lines.filter(|row| !row.trim().is_empty()).collect();
+        let has_empty_line = lines.clone().any(str::is_empty);
+        let rows = lines.filter(|row| !row.is_empty()).collect();
         let is_whole = text.as_ref().is_some_and(|text| text.ends_with('\n'));
-        let csv = CsvUse { sharing, delimiter: &delimiter, rows, is_whole, shares_position };
-        self.note_csv_differences(element, &columns, &csv);
-        if self.group.depth > 0 && !self.group.is_once {
+        let csv = CsvUse { sharing, delimiter: &delimiter, rows, is_whole, has_empty_line, shares_position };
+        self.note_csv_differences(element, &columns[..plan_columns.len()], &csv);
+        self.remember_first_cells(&name, &plan_columns, &csv);
+        if (self.group.depth > 0 || self.only_skips_rows(&columns, sharing)) && !self.group.is_once {
             self.next_rows.push(name.clone());
             self.group.has_values = true;
         }
         self.note_missing_file(&file, line);
         self.bind_columns(element, &name, &columns, &plan_columns);
+    }
+
+    /// Whether this thread group uses no column, but takes rows away from one that does.
+    fn only_skips_rows(&self, columns: &[&str], sharing: &str) -> bool {
+        let is_used_here = |name: &&str| self.survey.used_by_group.contains(&(self.group.line, name.to_string()));
+        let is_shared = sharing == "shareMode.all";
+        is_shared && !columns.iter().any(is_used_here) && columns.iter().any(|name| self.survey.used.contains(*name))
+    }
+
+    fn remember_first_cells(&mut self, name: &str, columns: &[String], csv: &CsvUse<'_>) {
+        let first_row = csv.rows.iter().take(1).flat_map(|row| row.split(csv.delimiter));
+        let mut cells = Vec::from_iter(first_row.map(|cell| (cell, csv.is_whole)));
+        for row in &csv.rows {
+            cells
+                .iter_mut()
+                .zip(row.split(csv.delimiter))
+                .for_each(|((first, is_constant), cell)| *is_constant &= *first == cell);
+        }
+        for (column, (first, is_constant)) in columns.iter().zip(cells) {
+            self.first_cells
+                .insert(format!("{{{name}.{column}}}"), (first.trim_matches(['"', ' ']).into(), is_constant));
+        }
+    }
+
+    /// A part of an address, with the cells of the first row: a plan names its servers before the run.
+    pub(super) fn with_first_row(&mut self, template: &str, line: usize) -> String {
+        let mut text = template.to_string();
+        for found in plan::template::placeholders(template) {
+            let Some((cell, is_constant)) = self.first_cells.get(found.as_str()) else { continue };
+            text = text.replace(found.as_str(), &literal(cell));
+            let message = format!("in the server's address, `{}` is that of the first row", found.name());
+            if *is_constant {
+                self.draft.notes.info(line, message)
+            } else {
+                self.draft.notes.approximate(line, message)
+            }
+        }
+        text
     }
 
     /// Whether the plan goes on where JMeter has no row left. If JMeter stops there, so does the load.
@@ -128,21 +176,28 @@ impl Translator<'_> {
         let CsvUse { delimiter, shares_position, ref rows, .. } = *csv;
         let may_end = self.passes_end_of_file(element, csv);
         let encoding = element.text("fileEncoding").trim().to_lowercase();
-        let has_quotes = !element.flag("quotedData") && rows.iter().any(|row| row.contains('"'));
-        let cells = || rows.iter().flat_map(|row| row.split(delimiter).take(columns.len()));
-        let is_padded = !rows.iter().any(|row| row.contains('"')) && cells().any(|cell| cell.trim() != cell);
+        let is_quoted = element.flag("quotedData") || columns.is_empty();
+        let mut cells =
+            rows.iter().filter(|row| !row.contains('"')).flat_map(|row| row.split(delimiter).take(columns.len()));
+        let is_padded = is_quoted && cells.any(|cell| cell.trim() != cell);
+        let has_short_row = rows.iter().any(|row| row.split(delimiter).count() < columns.len());
         for (applies, difference) in [
-            (!matches!(delimiter, "," | ";" | "\t" | "|"), "change its delimiter to `,`, `;`, `|` or tabs"),
+            (
+                is_quoted && !matches!(delimiter, "," | ";" | "\t" | "|"),
+                "change its delimiter to `,`, `;`, `|` or tabs",
+            ),
+            (has_short_row, "a row has too few cells, for which JMeter keeps those of an earlier row"),
+            (csv.has_empty_line, "an empty line is skipped; JMeter takes it for the end of the file"),
             (may_end, "the rows are used again at the end of the file; limit `load.count`"),
             (shares_position, "it reads the file from the start; in JMeter, it takes turns with another data set"),
             (
                 !matches!(&*encoding, "" | "utf-8" | "utf8" | "ascii" | "us-ascii"),
                 "its encoding is ignored; save it as UTF-8",
             ),
-            (has_quotes || is_padded, "quotes and spaces around a cell are dropped, and a cell in quotes is not split"),
+            (is_padded, "the spaces around a cell are dropped"),
             (
                 columns.iter().any(|it| {
-                    self.group.used.contains_key(*it)
+                    self.group.used.contains(*it)
                         && !self.is_assigned(it)
                         && !matches!(self.variables.get(*it), Some(Variable::Placeholder(_)))
                 }),
@@ -200,8 +255,8 @@ impl Translator<'_> {
     }
 
     fn random_variable(&mut self, element: Element<'_>) {
-        let min = self.number(element, "minimumValue").unwrap_or(0.0) as i64;
-        let max = self.number(element, "maximumValue").unwrap_or(0.0) as i64;
+        let min = self.integer(element, "minimumValue").unwrap_or(0);
+        let max = self.integer(element, "maximumValue").unwrap_or(0);
         if min > max {
             return self.draft.notes.not_translated(element.line(), format!("{}: its range is empty", element.label()));
         }
@@ -215,13 +270,14 @@ impl Translator<'_> {
 
     fn counter(&mut self, element: Element<'_>) {
         let [start, step, end] =
-            ["start", "incr", "end"].map(|it| self.number(element, &format!("CounterConfig.{it}")));
-        let (start, step, line) = (start.unwrap_or(0.0) as i64, step.unwrap_or(0.0) as i64, element.line());
+            ["start", "incr", "end"].map(|it| self.integer(element, &format!("CounterConfig.{it}")));
+        let (start, step, line) = (start.unwrap_or(0), step.unwrap_or(0), element.line());
         let per_user = element.flag("CounterConfig.per_user");
         let visits = self.visits(line, per_user).unwrap_or_else(|| {
-            self.draft
-                .notes
-                .approximate(line, format!("{} counts iterations, so its values repeat in a loop", element.label()));
+            self.draft.notes.approximate(
+                line,
+                format!("{} counts the iterations of the whole load, not its own passes", element.label()),
+            );
             "{iteration.all}".into()
         });
         let is_reset =
@@ -233,7 +289,7 @@ impl Translator<'_> {
         let value = match end.filter(|_| step > 0) {
             _ if step == 0 || (is_reset && self.group.depth == 0) => Some(start.to_string()),
             Some(end) => apply("add", &visits, -1)
-                .and_then(|it| apply("mod", &it, ((end as i64).saturating_sub(start).max(0) / step).saturating_add(1)))
+                .and_then(|it| apply("mod", &it, (end.saturating_sub(start).max(0) / step).saturating_add(1)))
                 .and_then(|it| apply("add", &apply("mul", &it, step)?, start)),
             None => apply("mul", &visits, step).and_then(|it| apply("add", &it, start.saturating_sub(step))),
         };
@@ -241,15 +297,16 @@ impl Translator<'_> {
         self.assign(element.text("CounterConfig.name"), &value);
     }
 
-    /// Applies a format of Java's `DecimalFormat`, if it only puts text around the number.
+    /// Applies a format of Java's `DecimalFormat`, if it has only text and leading zeros.
     fn formatted(&mut self, element: Element<'_>, property: &str, number: &str) -> String {
         let format = self.setting(element, property);
-        let (prefix, suffix) = format.split_once(['0', '#']).unwrap_or((&format, ""));
-        if [prefix, suffix].concat().contains(['0', '#', ',', '.', ';', '%', '\'', '{']) {
+        let pattern = Regex::new(r"^([^0#,.;%'{]*)#*(0{0,99})([^0#,.;%'{]*)$").expect("a valid pattern");
+        let Some((_, [prefix, zeros, suffix])) = pattern.captures(&format).map(|found| found.extract()) else {
             self.draft.notes.not_translated(element.line(), format!("the number format of {}", element.label()));
             return number.into();
-        }
-        format!("{prefix}{number}{suffix}")
+        };
+        let padded = plan_call("pad", &[number, &zeros.len().to_string()]).filter(|_| zeros.len() > 1);
+        format!("{prefix}{}{suffix}", padded.as_deref().unwrap_or(number))
     }
 
     pub(super) fn user_parameters(&mut self, element: Element<'_>) {

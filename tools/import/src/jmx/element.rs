@@ -10,6 +10,17 @@ pub(super) const MAX_XML_BYTES: usize = 64 << 20;
 /// The parser recurses. JMeter's own files nest about 15 deep.
 pub(super) const MAX_XML_DEPTH: usize = 100;
 
+/// JMeter writes the bytes of a recorded binary body as `&#x1f;`, which XML does not allow. They become U+FFFD.
+pub(super) fn without_control_characters(text: &str) -> String {
+    let is_forbidden = |code: u32| (code < 0x20 && !matches!(code, 9 | 10 | 13)) || matches!(code, 0xfffe | 0xffff);
+    let mut pieces = text.split("&#x");
+    let start = pieces.next().unwrap_or_default().to_string();
+    pieces.fold(start, |out, piece| match piece.split_once(';') {
+        Some((code, rest)) if u32::from_str_radix(code, 16).is_ok_and(is_forbidden) => out + "\u{fffd}" + rest,
+        _ => out + "&#x" + piece,
+    })
+}
+
 /// Parses XML without a DTD, so no entity is expanded or fetched.
 pub(super) fn parse<'a>(text: &'a str, lines: &LineIndex) -> Result<Document<'a>, ImportError> {
     if text.len() > MAX_XML_BYTES {

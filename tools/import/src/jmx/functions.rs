@@ -4,8 +4,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use super::Translator;
-use super::variables::{fixed_text, is_credential, unescaped_chars};
-use crate::request::{literal, pack_call};
+use super::variables::{Variable, is_credential, unescaped_chars};
+use crate::request::{fixed_text, literal, pack_call};
 use crate::toml::Value;
 
 /// The template that calls a function of the plan; `None` if an argument cannot be written.
@@ -122,12 +122,22 @@ impl Translator<'_> {
             },
             "__V" if arguments.len() == 1 => match (fixed_text(word(0)), word(0).split_once("_{")) {
                 (Some(name), _) => self.lookup(&name, line),
-                (None, Some((stem, number))) if number.ends_with('}') => {
-                    plan_call("item", &[&self.list(stem)?, &format!("{{{number}")])
-                }
+                (None, Some((stem, number))) if number.ends_with('}') => self.numbered(stem, &format!("{{{number}")),
                 _ => None,
             },
             _ => None,
+        }
+    }
+
+    /// The template for the variable `stem_NUMBER`. User-defined variables may be numbered from 0.
+    fn numbered(&mut self, stem: &str, number: &str) -> Option<String> {
+        let constant = |at| match self.variables.get(&format!("{stem}_{at}"))? {
+            Variable::Constant(value) => Some(value.clone()),
+            Variable::Placeholder(_) => None,
+        };
+        match &Vec::from_iter((0..).map_while(constant))[..] {
+            [] => plan_call("item", &[&self.list(stem)?, number]),
+            values => self.item(&format!("{stem} from 0"), values, &arithmetic("add", number, "1")?),
         }
     }
 
@@ -144,7 +154,10 @@ impl Translator<'_> {
 
     /// Each call in the file has a counter of its own.
     fn counter_call(&mut self, per_user: bool, line: usize) -> Option<String> {
-        if per_user || self.group.users == 1 {
+        if self.module_depth > 0 {
+            self.draft.notes.approximate(line, "all module controllers share one count of `__counter`");
+        }
+        if per_user || (self.group.users == 1 && !self.is_shared(line)) {
             return self.count_visits(line);
         }
         let is_repeated = self.group.counter_users.insert(line, self.steps).is_some_and(|step| step != self.steps);

@@ -47,7 +47,7 @@ pub(super) struct GroupLoad {
 impl GroupLoad {
     /// Whether its steps are the plan's setup, which one user goes through once.
     pub(super) fn is_setup(&self) -> bool {
-        self.order == GroupOrder::SetUp && self.users == 1 && self.iterations == Some(1)
+        self.order == GroupOrder::SetUp && self.users == 1 && self.iterations == Some(1) && self.start_ms == 0
     }
 
     /// The load that is the sum of these ramps, until the last has ended.
@@ -119,8 +119,20 @@ impl Translator<'_> {
                 .notes
                 .not_translated(group.line(), format!("the scheduler of {} has no duration", group.label()));
         }
-        let loops =
-            group.property("ThreadGroup.main_controller").and_then(|it| self.number(it, "LoopController.loops"));
+        let controller = group.property("ThreadGroup.main_controller").unwrap_or(group);
+        let loops = self.number(controller, "LoopController.loops");
+        for (owner, name) in [(group, "ThreadGroup.num_threads"), (controller, "LoopController.loops")] {
+            let is_saved = owner.property(name).is_some() || group.attribute("guiclass") == "ThreadGroupGui";
+            if is_saved && self.setting(owner, name).is_empty() {
+                self.draft
+                    .notes
+                    .approximate(group.line(), format!("{}: `{name}` is empty, and taken as 1", group.label()));
+            }
+        }
+        if controller.flag("LoopController.continue_forever") && loops > Some(0.0) {
+            let message = format!("{}: it ends after its loops, although `continue_forever` is set", group.label());
+            self.draft.notes.approximate(group.line(), message);
+        }
         let iterations = Some(loops.unwrap_or(1.0)).filter(|loops| *loops >= 0.0).map(|loops| loops.min(1e15) as u64);
         let users = self.count(group, "ThreadGroup.num_threads").unwrap_or(1);
         let stages = Vec::from_iter(ramp_ms.filter(|_| users > 1).map(|ms| (users, ms)));

@@ -4,8 +4,8 @@ use regex_lite::Regex;
 
 use super::Translator;
 use super::element::Element;
-use super::variables::{Variable, fixed_text};
-use crate::request::literal;
+use super::variables::Variable;
+use crate::request::{fixed_text, literal};
 use crate::toml::{Settings, Value};
 
 /// The bits of `Assertion.test_type`.
@@ -74,6 +74,7 @@ pub(super) fn is_extractor(kind: &str) -> bool {
         "RegexExtractor"
             | "BoundaryExtractor"
             | "HtmlExtractor"
+            | "XPathExtractor"
             | "JSONPostProcessor"
             | "JSONPathExtractor"
             | "JMESPathExtractor"
@@ -120,6 +121,7 @@ impl Translator<'_> {
         self.variables.extend(originals.into_iter().rev());
         if !expectations.take.is_empty() {
             settings.set("take", expectations.take.clone());
+            self.draft.workload.set("take_on_error", true);
         }
         // A step that checks the status follows no redirects by default.
         if expectations.has_status() || !follows_redirects {
@@ -131,7 +133,10 @@ impl Translator<'_> {
     /// Adds an extractor or an assertion.
     fn expect(&mut self, element: Element<'_>, expectations: &mut Expectations) {
         let scope = [element.text("Sample.scope"), element.text("Assertion.scope"), element.text("SUBJECT")];
-        if scope.contains(&"all") && expectations.follows_redirects {
+        // A redirect has no JSON, but the last response counts twice.
+        let is_one_json_value = element.kind() == "JSONPostProcessor"
+            && element.text("JSONPostProcessor.match_numbers").split(';').all(|it| matches!(it.trim(), "" | "0" | "1"));
+        if scope.contains(&"all") && expectations.follows_redirects && !is_one_json_value {
             self.differs(element, "it sees the last response, and not the redirects before it");
         }
         let result = match element.kind() {
@@ -150,6 +155,7 @@ impl Translator<'_> {
                 Ok(())
             }
             "RegexExtractor" | "BoundaryExtractor" | "HtmlExtractor" => self.text_extractor(element, expectations),
+            "XPathExtractor" => self.xpath_extractor(element, expectations),
             _ => self.json_extractor(element, expectations),
         };
         if let Err(reason) = result {
@@ -157,7 +163,7 @@ impl Translator<'_> {
         }
     }
 
-    fn differs(&mut self, element: Element<'_>, difference: &str) {
+    pub(super) fn differs(&mut self, element: Element<'_>, difference: &str) {
         self.draft.notes.approximate(element.line(), format!("{}: {difference}", element.label()));
     }
 
@@ -168,6 +174,10 @@ impl Translator<'_> {
         let [Some(selector), Some(attribute), Some(left), Some(right), Some(number), Some(default)] = settings else {
             return Err(HAS_VARIABLE);
         };
+        let selector = with_quoted_values(&selector);
+        if selector.contains("tbody") {
+            self.differs(element, "`tbody` matches only where the page spells it out");
+        }
         let mut extractor = match element.kind() {
             "HtmlExtractor" if !is_supported_selector(&selector) => {
                 return Err("its selector has `+`, `~` or a pseudo-class");
@@ -198,7 +208,7 @@ impl Translator<'_> {
                 return Err("it reads the status line");
             }
             "true" => extractor.set("in", "headers"),
-            "code" => return self.take_status(element, name, pattern.map(|it| (it, group)), expectations),
+            "code" => return self.take_status(name, pattern.map(|it| (it, group)), expectations),
             _ => return Err("it reads neither the body, the headers nor the status of the response"),
         }
         let with_group =
@@ -209,15 +219,33 @@ impl Translator<'_> {
         for group in (0..groups).filter(|_| element.kind() == "RegexExtractor" && !number.trim().starts_with('-')) {
             let name = format!("{name}_g{group}");
             if self.survey.used.contains(&name) {
-                self.take(element, &name, with_group(group), (&number, None), expectations);
+                // A miss removes the variables of the groups.
+                self.take(element, &name, with_group(group), (&number, Some(&format!("${{{name}}}"))), expectations);
             }
+        }
+        Ok(())
+    }
+
+    /// With the match number -1, its default, it also sets the variable itself, to the first match.
+    fn xpath_extractor(&mut self, element: Element<'_>, expectations: &mut Expectations) -> Result<(), Untranslated> {
+        let settings = ["xpathQuery", "matchNumber", "default"].map(|it| element.text(&format!("XPathExtractor.{it}")));
+        let [Some(query), Some(number), Some(default)] = settings.map(|it| self.fixed(it, element.line())) else {
+            return Err(HAS_VARIABLE);
+        };
+        let extractor = css_of_xpath(query.trim()).filter(|_| element.flag("XPathExtractor.tolerant"));
+        let extractor = extractor.ok_or("it is no query of HTML like `//input[@name='a']/@value`")?;
+        let name = extracted_names(element).next().unwrap_or_default();
+        if number.trim().parse::<u32>().is_ok() {
+            self.take(element, name, extractor, (&number, Some(&default)), expectations);
+        } else {
+            self.take(element, name, extractor.clone(), ("1", Some(&default)), expectations);
+            self.take(element, name, extractor, ("-1", None), expectations);
         }
         Ok(())
     }
 
     fn take_status(
         &mut self,
-        element: Element<'_>,
         name: &str,
         pattern: Option<(Regex, usize)>,
         expectations: &mut Expectations,
@@ -229,8 +257,8 @@ impl Translator<'_> {
         if !(200..600).map(|status| status.to_string()).all(is_whole) {
             return Err("it takes only a part of the status, or only some statuses");
         }
-        if !expectations.ignores_status {
-            self.differs(element, "after an error, such as a status of 400 or more, its value is empty");
+        // Without a response there is no status, and the last one must not stay.
+        if self.survey.used.contains(name) {
             self.assign(name, "");
         }
         expectations.take.set(&self.define(name, true), "status");
@@ -265,7 +293,11 @@ impl Translator<'_> {
             }
             // JMeter ignores the number if there is one match.
             let number = if is_single && !number.starts_with('-') { "1" } else { number };
-            self.take(element, name, Settings::of("json", pointer), (number, Some(default)), expectations);
+            let mut extractor = Settings::of("json", pointer);
+            if element.kind() != "JSONPathExtractor" && !default.is_empty() {
+                extractor.set("allow_null", false);
+            }
+            self.take(element, name, extractor, (number, Some(default)), expectations);
         }
         Ok(())
     }
@@ -279,14 +311,12 @@ impl Translator<'_> {
         (number, mut default): (&str, Option<&str>),
         expectations: &mut Expectations,
     ) {
-        let is_in_request = self.group.used.iter().any(|(used, step)| *step == self.steps && used.starts_with(name));
-        let is_needed = number.trim().starts_with('-') || self.survey.used.contains(name);
         let mut name = name.to_string();
         match number.trim().parse::<i64>().unwrap_or(0) {
             1 => {}
             0 => extractor.set("match", "random"),
             ..0 => {
-                if self.survey.used.contains(&name) {
+                if self.survey.used.contains(&name) && !expectations.variables.contains(&name) {
                     self.differs(element, "it sets its numbered variables, and never the one without a number");
                 }
                 // A loop over no matches has no pass.
@@ -302,20 +332,17 @@ impl Translator<'_> {
         if default.is_none() && expectations.variables.contains(&name) {
             self.differs(element, "it replaces the earlier extractor of its variable, also if it finds nothing");
         }
-        // After an error the plan takes nothing, and JMeter sets the default.
-        if let Some(default) = default.filter(|_| is_needed && !is_in_request) {
-            self.assign(&name, &literal(default));
-        }
         expectations.take.set(&self.define(&name, default.is_some()), extractor);
         expectations.variables.push(name);
     }
 
     fn regex(&mut self, pattern: &str, line: usize) -> Result<String, Untranslated> {
         let pattern = self.fixed(pattern, line).ok_or(HAS_VARIABLE)?;
-        // Java reads a brace that begins no repetition as text.
-        let braces = Regex::new(r"\\.|\{\d+,?\d*\}|\{").expect("a valid pattern");
+        // JMeter reads a brace that begins no repetition as text, and `$` also matches before a last line break.
+        let braces = Regex::new(r"\\.|\{\d+,?\d*\}|\{|\$$").expect("a valid pattern");
         let escape = |found: &regex_lite::Captures<'_>| match &found[0] {
             "{" => r"\{".to_string(),
+            "$" if !pattern.contains("(?m") => r"\n?$".to_string(),
             escaped @ (r"\<" | r"\>") => escaped[1..].to_string(),
             other => other.to_string(),
         };
@@ -473,7 +500,29 @@ impl Translator<'_> {
 fn is_supported_selector(selector: &str) -> bool {
     let known =
         Regex::new(r"\[[^\]]*\]|:(not|nth-child|nth-of-type|first-child|first-of-type)").expect("a valid pattern");
-    !known.replace_all(selector, "").contains([':', '+', '~'])
+    !known.replace_all(selector, "").contains([':', '+', '~']) && !selector.contains("~=")
+}
+
+/// JSoup needs no quotes in `[name=a.b]`.
+fn with_quoted_values(selector: &str) -> String {
+    let bare = Regex::new(r#"(\[[\w-]+[*^$]?=)([^\]"']*[^\]"'a-zA-Z_][^\]"']*)\]"#).expect("a valid pattern");
+    bare.replace_all(selector, "$1\"$2\"]").into_owned()
+}
+
+/// The extractor for an XPath of names and attributes that ends in an attribute.
+fn css_of_xpath(query: &str) -> Option<Settings> {
+    let step =
+        Regex::new(r#"^(//?)([a-z][a-z\d]*|\*)(?:\[@([a-z-]+) *= *['"]([^'"\\]*)['"]\])?"#).expect("a valid pattern");
+    let (mut rest, attribute) =
+        query.rsplit_once("/@").filter(|(path, _)| path.starts_with("//") && !path.contains("tbody"))?;
+    let mut selector = String::new();
+    while !rest.is_empty() {
+        let found = step.captures(rest)?;
+        selector.extend([if &found[1] == "/" { " > " } else { " " }, &found[2]]);
+        selector.extend(found.get(3).map(|name| format!("[{}=\"{}\"]", name.as_str(), &found[4])));
+        rest = &rest[found[0].len()..];
+    }
+    plan::template::is_name(attribute).then(|| Settings::of("css", selector.trim()).with("attribute", attribute))
 }
 
 /// Keeps the statuses that the patterns accept.

@@ -1,10 +1,12 @@
 //! Translates an HTTP sampler, with the defaults and managers in its scope, into a request.
 
+use plan::template::{DoubledBraces, Template, placeholders};
+
 use super::Translator;
 use super::element::Element;
-use super::functions::split_arguments;
-use super::variables::{fixed_text, next_reference};
-use crate::request::{Body, FORM_TYPE, HttpRequest, Pairs, Part, decode, encode, split_url};
+use super::functions::{plan_call, split_arguments};
+use super::variables::{Variable, next_reference};
+use crate::request::{Body, FORM_TYPE, HttpRequest, Pairs, Part, decode, encode, escape_spaces, fixed_text, split_url};
 
 pub(super) const NO_SERVER: &str = "has no protocol, server or method that is known before the run";
 
@@ -82,25 +84,35 @@ impl<'a> Translator<'a> {
         };
         let mut request = HttpRequest { line, method, origin, target, ..HttpRequest::default() };
         self.headers(sampler, &mut request);
+        self.cookies(sampler, &mut request);
         self.authorization(sampler, &mut request);
         self.body(sampler, is_whole, &mut request);
         request.target.truncate(request.target.find('#').unwrap_or(request.target.len()));
+        self.note_request_differences(sampler, &request);
+        let timeouts = ["HTTPSampler.response_timeout", "HTTPSampler.connect_timeout"];
+        let timeouts = timeouts.map(|name| self.count(sampler.owner(name), name).filter(|ms| *ms > 0));
+        self.timeouts.push((line, timeouts));
+        Some(request)
+    }
+
+    fn note_request_differences(&mut self, sampler: &Sampler<'a, '_>, request: &HttpRequest) {
         for (name, what) in UNSUPPORTED {
             let owner = sampler.with_defaults().find(|element| !matches!(element.text(name).trim(), "" | "false"));
             owner.into_iter().for_each(|owner| self.draft.notes.not_translated(owner.line(), what));
         }
         let encoding = self.inherited(sampler, "HTTPSampler.contentEncoding").to_lowercase();
-        let is_ascii = format!("{:?}", request.body).is_ascii()
+        let (line, notes, texts) = (request.line, &mut self.draft.notes, request.body.texts());
+        if texts.iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER)) {
+            notes.not_translated(line, "a binary body, which the file has only as text; use `body_file`");
+        }
+        let is_ascii = texts.iter().all(|text| text.is_ascii())
             && sampler.arguments().iter().all(|it| it.text("Argument.value").is_ascii());
         if !matches!(&*encoding, "" | "utf-8" | "utf8") && !is_ascii {
-            self.draft
-                .notes
-                .approximate(line, format!("the parameters and the body are sent in UTF-8, not in {encoding}"));
+            notes.approximate(line, format!("the parameters and the body are sent in UTF-8, not in {encoding}"));
         }
-        let timeouts = ["HTTPSampler.response_timeout", "HTTPSampler.connect_timeout"];
-        let timeouts = timeouts.map(|name| self.count(sampler.owner(name), name).filter(|ms| *ms > 0));
-        self.timeouts.push((line, timeouts));
-        Some(request)
+        if !sampler.uses_java() && is_rejected(&request.target) {
+            notes.approximate(line, "the URL has a character for which JMeter fails the sample; the plan sends it");
+        }
     }
 
     fn inherited(&mut self, sampler: &Sampler<'a, '_>, name: &str) -> String {
@@ -111,10 +123,17 @@ impl<'a> Translator<'a> {
     fn url(&mut self, sampler: &Sampler<'a, '_>) -> Option<(String, String, bool)> {
         let owner = sampler.owner("HTTPSampler.path");
         let written = owner.text("HTTPSampler.path").trim_matches(['\r', '\n', '\t']);
-        let path = self.constant(written, owner.line());
+        let (line, path) = (owner.line(), self.constant(written, owner.line()));
         if path.trim() != path {
-            self.draft.notes.info(owner.line(), "JMeter sends the spaces around a path as `%20`, and so does the plan");
+            self.draft.notes.info(line, "JMeter sends the spaces around a path as `%20`, and so does the plan");
         }
+        if let Some((origin, ..)) = self.url_of_first_row(&path).filter(|(_, target, _)| target != "/") {
+            self.draft
+                .notes
+                .approximate(line, "the URLs of a data set go to the endpoint, unless `hosts` has their server");
+            return Some((origin, path, true));
+        }
+        let path = self.with_known_origin(&path, line);
         let (origin, target) = match split_url(&path) {
             Some((origin, target, user)) => {
                 if user.is_some() {
@@ -123,29 +142,71 @@ impl<'a> Translator<'a> {
                 (origin, target)
             }
             None => {
-                let [protocol, domain] =
-                    ["HTTPSampler.protocol", "HTTPSampler.domain"].map(|it| self.inherited(sampler, it));
-                let port = sampler.owner("HTTPSampler.port");
-                let port = Some(self.numeral(port.text("HTTPSampler.port"), port.line()))
-                    .filter(|port| port != "0")
-                    .unwrap_or_default();
-                let protocol = if protocol.is_empty() { "http" } else { &protocol };
-                let colon = if port.is_empty() { "" } else { ":" };
-                let domain = Some(domain.trim_end_matches('/')).filter(|it| !it.is_empty() && !it.contains('/'))?;
-                let (origin, ..) = split_url(&format!("{protocol}://{domain}{colon}{port}"))?;
-                let path = self.template(written, owner.line());
-                // The value may begin with its own `/`.
-                let is_link = plan::template::placeholders(&path).next().is_some_and(|it| {
-                    let is_cell = self.draft.data.iter().any(|(data, _)| it.name().starts_with(&format!("{data}.")));
-                    it.before().is_empty() && (is_cell || it.after().is_empty() || it.after().starts_with('?'))
-                });
-                (origin, if path.starts_with('/') || is_link { path } else { format!("/{path}") })
+                let (origin, prefix) = self.server(sampler)?;
+                let path = self.template(written, line);
+                let slash =
+                    if path.starts_with('/') || (prefix.is_empty() && self.is_link(&path, line)) { "" } else { "/" };
+                (origin, format!("{prefix}{slash}{path}"))
             }
         };
-        let is_known = !origin.contains('$') && plan::template::placeholders(&origin).all(|it| it.variable().is_some());
-        let target = target.strip_suffix(' ').map_or(target.clone(), |start| format!("{start}%20"));
+        let is_known = !origin.contains('$') && placeholders(&origin).all(|it| it.variable().is_some());
+        let target = escape_spaces(&target);
         let target = if sampler.uses_java() { target } else { without_empty_segments(&target) };
         is_known.then_some((origin, target, split_url(&path).is_some()))
+    }
+
+    /// The parts of the first cell, if the path begins with a column of URLs.
+    fn url_of_first_row(&self, path: &str) -> Option<(String, String, Option<&str>)> {
+        split_url(&self.first_cells.get(path.split_inclusive('}').next()?)?.0)
+    }
+
+    /// Fills in the cells of a data set that stand in the origin of a whole URL.
+    fn with_known_origin(&mut self, path: &str, line: usize) -> String {
+        let end = match (
+            self.url_of_first_row(path),
+            path.split_once("://").filter(|(scheme, _)| !scheme.contains(['/', '?'])),
+        ) {
+            (Some(_), _) => path.find('}').map_or(0, |at| at + 1),
+            (_, Some((_, rest))) => path.len() - rest.trim_start_matches(|c| !matches!(c, '/' | '?')).len(),
+            _ => 0,
+        };
+        self.with_first_row(&path[..end], line) + &path[end..]
+    }
+
+    /// The origin of the protocol, server and port, and a path that stands after the server's name.
+    fn server(&mut self, sampler: &Sampler<'a, '_>) -> Option<(String, String)> {
+        let [protocol, domain, port] = ["HTTPSampler.protocol", "HTTPSampler.domain", "HTTPSampler.port"].map(|name| {
+            let owner = sampler.owner(name);
+            let text = self.numeral(owner.text(name), owner.line());
+            self.with_first_row(&text, owner.line())
+        });
+        let protocol = if protocol.is_empty() { "http" } else { &protocol };
+        let port = if matches!(&*port, "" | "0") { String::new() } else { format!(":{port}") };
+        let has_slash = domain.contains('/');
+        let domain = domain.trim_end_matches('/');
+        if domain.is_empty() || (domain.contains('/') && (domain.contains(':') || !port.is_empty())) {
+            return None;
+        }
+        let (origin, prefix, _) = split_url(&format!("{protocol}://{domain}{port}"))?;
+        if has_slash {
+            self.differs(
+                sampler.owner("HTTPSampler.domain"),
+                "JMeter fails a server name with a `/`; the plan sends the request",
+            );
+        }
+        Some((origin, prefix.trim_end_matches('/').into()))
+    }
+
+    /// Whether a path begins with a value that may bring its own `/`.
+    fn is_link(&mut self, path: &str, line: usize) -> bool {
+        let Some(first) = placeholders(path).next().filter(|it| it.before().is_empty()) else { return false };
+        let is_constant = matches!(self.variables.get(first.name()), Some(Variable::Constant(_)));
+        let is_cell = self.draft.data.iter().any(|(data, _)| first.name().starts_with(&format!("{data}.")));
+        let is_link = is_cell || first.after().is_empty() || first.after().starts_with('?');
+        if !is_link && !is_constant {
+            self.draft.notes.approximate(line, "a path gets a `/` before its first value, also if that has one");
+        }
+        is_link
     }
 
     /// Header managers are merged, and the nearest wins. Only that one can repeat a name.
@@ -155,7 +216,9 @@ impl<'a> Translator<'a> {
             for header in manager.items(&["HeaderManager.headers"]) {
                 let name = self.setting(header, "Header.name").trim_end_matches(':').to_string();
                 let is_repeated = at > 0 && manager_headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(&name));
-                if !name.is_empty() && !is_repeated && request.header(&name).is_none() {
+                if name.is_empty() {
+                    self.draft.notes.info(header.line(), "left out: a header without a name");
+                } else if !is_repeated && request.header(&name).is_none() {
                     manager_headers.push((name, self.template(header.text("Header.value").trim(), header.line())));
                 }
             }
@@ -169,13 +232,27 @@ impl<'a> Translator<'a> {
             let hosts = request.headers.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("Host"));
             hosts.filter(|(_, host)| !host.contains(':')).for_each(|(_, host)| *host += &format!(":{port}"));
         }
+    }
+
+    /// Adds the cookies that the cookie manager has from the start.
+    fn cookies(&mut self, sampler: &Sampler<'a, '_>, request: &mut HttpRequest) {
+        if sampler.cookie_manager().is_some() && request.header("Cookie").is_some() {
+            let message = "the header `Cookie` is always sent; JMeter drops it as soon as its manager has a cookie";
+            self.draft.notes.approximate(request.line, message);
+        }
+        if sampler.cookie_manager().is_some() && sampler.flag("HTTPSampler.auto_redirects") {
+            let message = "the plan stores the cookies of a redirect; with \"Redirect Automatically\", JMeter does not";
+            self.draft.notes.approximate(request.line, message);
+        }
         let host = request.origin.rsplit('/').next().unwrap_or_default().split(':').next().unwrap_or_default();
         let mut cookies = Vec::new();
         for cookie in sampler.cookie_manager().into_iter().flat_map(|it| it.items(&["CookieManager.cookies"])) {
             let [domain, path] = ["Cookie.domain", "Cookie.path"].map(|name| self.setting(cookie, name));
             let is_of_host = format!(".{host}").ends_with(&format!(".{}", domain.trim_start_matches('.')));
             let is_allowed = !cookie.flag("Cookie.secure") || request.origin.starts_with("https");
-            if is_of_host && is_allowed && request.target.starts_with(&path) {
+            if domain.is_empty() {
+                self.draft.notes.info(cookie.line(), "left out: a cookie without a domain");
+            } else if is_of_host && is_allowed && request.target.starts_with(&path) {
                 let value = self.template(cookie.text("Cookie.value"), cookie.line());
                 cookies.push(format!("{}={value}", cookie.attribute("name")));
                 let message = "a cookie of the manager keeps its value, also if the server sets it again";
@@ -189,7 +266,12 @@ impl<'a> Translator<'a> {
     }
 
     fn authorization(&mut self, sampler: &Sampler<'a, '_>, request: &mut HttpRequest) {
-        let url = format!("{}{}", request.origin, request.target);
+        let mut url = format!("{}{}", request.origin, request.target);
+        for found in placeholders(&request.target) {
+            if let Some(Variable::Constant(value)) = self.variables.get(found.name()) {
+                url = url.replace(found.as_str(), value);
+            }
+        }
         for entry in
             sampler.all("AuthManager").last().into_iter().flat_map(|manager| manager.items(&["AuthManager.auth_list"]))
         {
@@ -197,11 +279,25 @@ impl<'a> Translator<'a> {
             if !url.starts_with(&base)
                 && !split_url(&base).is_some_and(|(origin, target, _)| url.starts_with(&(origin + &target)))
             {
+                if url.split_once('{').is_some_and(|(start, _)| base.starts_with(start)) {
+                    self.differs(
+                        sampler.element,
+                        "a value of the run decides whether JMeter sends basic auth; the plan sends none",
+                    );
+                }
                 continue;
             }
             match entry.text("Authorization.mechanism") {
                 "" | "BASIC" | "BASIC_DIGEST" => {
                     let user = self.template(entry.text("Authorization.username"), entry.line());
+                    // Apache HttpClient writes a domain as Windows does.
+                    let user = match self.setting(entry, "Authorization.domain") {
+                        domain if domain.is_empty() || sampler.uses_java() => user,
+                        domain => match fixed_text(&domain) {
+                            Some(domain) => format!("{}\\{user}", domain.to_uppercase()),
+                            None => format!("{}\\{user}", plan_call("upper", &[&domain]).unwrap_or(domain)),
+                        },
+                    };
                     request.basic_auth = Some((user, self.setting(entry, "Authorization.password")));
                 }
                 other => self.draft.notes.not_translated(entry.line(), format!("authentication by {other}")),
@@ -253,7 +349,11 @@ impl<'a> Translator<'a> {
         } else if is_raw {
             request.body = self.raw_body(&arguments);
             let is_form = self.is_before_version_5 && method == "POST";
-            if !matches!(request.body, Body::None) {
+            if !matches!(request.body, Body::None) && request.header("Content-Type").is_none() {
+                if is_form {
+                    let message = "a body without `Content-Type` is sent as a form, as by the JMeter that saved the file; JMeter 5 sends `text/plain`";
+                    self.draft.notes.approximate(element.line(), message);
+                }
                 request.default_header("Content-Type", if is_form { FORM_TYPE } else { "text/plain" });
             }
         } else {
@@ -323,7 +423,7 @@ impl<'a> Translator<'a> {
 
     /// The path of an upload, if it is fixed or depends only on the row of one data set.
     fn file(&mut self, path: &str, line: usize) -> Option<String> {
-        let sources = plan::template::placeholders(path).map(|it| it.name().split('.').next());
+        let sources = placeholders(path).map(|it| it.name().split('.').next());
         match Vec::from_iter(std::collections::BTreeSet::from_iter(sources))[..] {
             _ if path.is_empty() => return None,
             [] => {
@@ -339,6 +439,15 @@ impl<'a> Translator<'a> {
         }
         Some(path.into())
     }
+}
+
+/// Whether `java.net.URI` rejects a target, whatever its placeholders are.
+fn is_rejected(target: &str) -> bool {
+    let text = Template::parse(target, DoubledBraces::Escape, |_| Some(())).sample();
+    let is_escape = |rest: &str| rest.get(..2).is_some_and(|code| code.bytes().all(|byte| byte.is_ascii_hexdigit()));
+    text.contains(|c: char| c.is_control() || " \"<>\\^`{|}".contains(c))
+        || text.split('?').next().is_some_and(|path| path.contains(['[', ']']))
+        || !text.split('%').skip(1).all(is_escape)
 }
 
 /// Apache HttpClient sends `//` in a path as `/`.

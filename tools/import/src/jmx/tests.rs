@@ -83,10 +83,11 @@ fn variables_stay_and_are_text_until_they_have_a_value() {
     ];
     expect![[r#"
         not translated: `${ids_ALL}`, which JMeter may set, is text (line 9)
-        [workload] kind = "scenario" escape = false vars = { cursor = "start", my_ = "${{名}}", g2 = "${{名_g2}}", left_brace = "{" }
+        approximate: the URL has a character for which JMeter fails the sample; the plan sends it (line 9)
+        [workload] kind = "scenario" take_on_error = true escape = false vars = { cursor = "start", my_ = "${{名}}", left_brace = "{" }
         [[setup]] set = { run = "{uuid}" }
         [[scenario]] cookies = false on_error = "continue" keep_values = true
-        [[scenario.step]] set = { ids_list = "" } request = "GET /a/{cursor}/{my_}/x/{run}" take.cursor = { json = "/**/next", default = "" } take.ids_list = { json = "/a/*", match = "all", default = "" } take.my_ = { regex = "(a)(b)", optional = true } take.g2 = { regex = "(a)(b)", group = 2, optional = true }
+        [[scenario.step]] request = "GET /a/{cursor}/{my_}/x/{run}" take.cursor = { json = "/**/next", default = "" } take.ids_list = { json = "/a/*", match = "all", default = "" } take.my_ = { regex = "(a)(b)", optional = true } take.g2 = { regex = "(a)(b)", group = 2, default = "${名_g2}" }
         [[scenario.step]] request = "GET /b/{fn.item({ids_list}, 2)}/{fn.count({ids_list})}/{g2}/${{ids_ALL}}/${{x}}/{left_brace}{cursor}}"
     "#]].assert_eq(&steps(&[
         variables(&[("cursor", "start"), ("run", "${__UUID}"), ("字", "x")]),
@@ -103,10 +104,10 @@ fn data_sets_share_their_position_or_are_listed() {
     expect![[r#"
         approximate: CSVDataSet: it reads the file from the start; in JMeter, it takes turns with another data set (line 4)
         [workload] kind = "scenario" escape = false
-        [data.rows] file = "rows.csv" order = "in-turn" columns = ["b"]
-        [data.rows-2] file = "rows.csv" order = "per-user" columns = ["a"]
-        [data.rows-3] file = "rows.csv" order = "in-turn" columns = ["id", "First name"] skip_header = true
-        [data.rows-4] file = "rows.csv" order = "in-turn" columns = ["login"]
+        [data.rows] file = "rows.csv" order = "in-turn" columns = ["b"] verbatim = true
+        [data.rows-2] file = "rows.csv" order = "per-user" columns = ["a"] verbatim = true
+        [data.rows-3] file = "rows.csv" order = "in-turn" columns = ["id", "First name"] verbatim = true skip_header = true
+        [data.rows-4] file = "rows.csv" order = "in-turn" columns = ["login"] verbatim = true
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] name = "keep the rows" once = true set = { rows_4_row = "{rows-4.login}" }
         [[scenario.step]] exactly_once = true
@@ -181,10 +182,9 @@ fn assertions_see_the_values_of_their_own_sampler() {
         regex_extractor("code", "(.+)", "code"),
     ];
     expect![[r#"
-        approximate: RegexExtractor: after an error, such as a status of 400 or more, its value is empty (line 12)
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" take_on_error = true escape = false
         [[scenario]] cookies = false on_error = "continue" keep_values = true
-        [[scenario.step]] set = { kind = "", code = "" } request = "GET /a" take = { kind = { json = "/kind", default = "" }, code = "status" } check = [   { includes = { "/kind" = "tea" }, json_regex = { "/id" = '^(?:\d+)$' }, absent = "/error", present = "/**/name", min_size = 10 },   { includes = { "/kind" = "{taken.kind}" } }, ]
+        [[scenario.step]] request = "GET /a" take = { kind = { json = "/kind", default = "" }, code = "status" } check = [   { includes = { "/kind" = "tea" }, json_regex = { "/id" = '^(?:\d+)$' }, absent = "/error", present = "/**/name", min_size = 10 },   { includes = { "/kind" = "{taken.kind}" } }, ]
         [[scenario.step]] request = "GET /{kind}"
     "#]].assert_eq(&steps(&[sampler("/a", &children.concat()), sampler("/${kind}", "")]));
 }
@@ -203,6 +203,7 @@ fn functions_become_those_of_the_plan() {
     expect![[r#"
         not translated: the function `__time`; the plan has its call as text (line 10)
         not translated: the function `__intSum`; the plan has its call as text (line 10)
+        approximate: the URL has a character for which JMeter fails the sample; the plan sends it (line 10)
         [workload] kind = "scenario" escape = false vars = { visits_of_line_9 = 0 }
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] set = { t = "{fn.date(%Y-%m-%dT%H:%M)}" } request = "GET /{t}"
@@ -280,7 +281,7 @@ fn a_file_may_be_chosen_by_a_row() {
     expect![[r#"
         not translated: an upload whose file is chosen by more than a row of data (line 6)
         [workload] kind = "scenario" escape = false
-        [data.rows] file = "rows.csv" order = "in-turn" columns = ["id"]
+        [data.rows] file = "rows.csv" order = "in-turn" columns = ["id"] verbatim = true
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] request = "POST /a" multipart = { f = { file = "pictures/{rows.id}.png" } }
         [[scenario.step]] name = "POST /a (2)" request = "POST /a" headers = ["Content-Type: application/x-www-form-urlencoded"]
@@ -367,7 +368,7 @@ fn a_loop_that_does_not_continue_runs_once() {
     let children = csv("id", "Current thread") + &element("LoopController", &properties, &sampler("/${id}", ""));
     expect![[r#"
         [workload] kind = "scenario" escape = false
-        [data.rows] file = "rows.csv" order = "per-user" columns = ["id"]
+        [data.rows] file = "rows.csv" order = "per-user" columns = ["id"] verbatim = true
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] repeat = 2 exactly_once = true
         [[scenario.step.step]] request = "GET /{rows.id}"
@@ -436,7 +437,7 @@ fn a_data_set_in_a_loop_gives_a_row_for_each_pass() {
     let looped = element("LoopController", &[("LoopController.loops", "2")], &(csv("id", "") + &sampler("/${id}", "")));
     expect![[r#"
         [workload] kind = "scenario" escape = false
-        [data.rows] file = "rows.csv" order = "in-turn" columns = ["id"]
+        [data.rows] file = "rows.csv" order = "in-turn" columns = ["id"] verbatim = true
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] repeat = 2 next_row = "rows"
         [[scenario.step.step]] request = "GET /{rows.id}"
@@ -458,7 +459,7 @@ fn the_end_of_a_data_file_ends_the_load_or_is_listed() {
     assert_eq!(import_with("true", "1\n2\n"), (true, false));
     assert_eq!(import_with("false", "1\n2\n"), (false, true));
     assert_eq!(import_with("false", "1\n2\n3\n"), (false, false));
-    assert_eq!(import_with("false", "1\n2\n 3\n"), (false, true), "JMeter keeps the space");
+    assert_eq!(import_with("true", "1\n\n2\n3\n"), (false, true), "JMeter stops at the empty line");
 }
 
 #[test]
@@ -548,4 +549,133 @@ fn a_value_at_the_start_of_a_path_may_have_its_own_slash() {
     for request in ["GET {link}?a=1", "GET /{link}/b", "GET {rows.page}/c"] {
         assert!(plan.contains(request), "{request}: {plan}");
     }
+}
+
+fn headers(name: &str, value: &str) -> String {
+    let header = format!(
+        r#"<stringProp name="Header.name">{name}</stringProp><stringProp name="Header.value">{value}</stringProp>"#
+    );
+    let list =
+        format!(r#"<collectionProp name="HeaderManager.headers"><elementProp>{header}</elementProp></collectionProp>"#);
+    with_xml(&element("HeaderManager", &[], ""), &list)
+}
+
+#[test]
+fn what_jmeter_would_send_differently_is_listed() {
+    let binary = r#"<elementProp name="HTTPsampler.Arguments"><collectionProp name="Arguments.arguments"><elementProp><stringProp name="Argument.value">&#x1f;&#x0;&#xa;</stringProp></elementProp></collectionProp></elementProp>"#;
+    let once = element("OnceOnlyController", &[], &sampler("/b", ""));
+    for (children, note) in [
+        (element("CookieManager", &[], "") + &sampler("/", &headers("Cookie", "sid=1")), "JMeter drops it"),
+        (sampler("/", &headers(":path", "/")), "the header `:path`"),
+        (sampler("/a?b=c|d", ""), "JMeter fails the sample"),
+        (sampler("/100%", ""), "JMeter fails the sample"),
+        (sampler("/", &headers("X", "${__time(yy)")), "without its `}`"),
+        (with_xml(&sampler("/", ""), binary), "a binary body"),
+        (element("InterleaveControl", &[], &(sampler("/a", "") + &once)), "the turns differ"),
+    ] {
+        let plan = steps(&[children]);
+        assert!(plan.contains(note), "{plan}");
+    }
+    assert!(steps(&[sampler("/a b?c[]=%20", &headers("Cookie", "sid=1"))]).starts_with("[workload]"));
+}
+
+#[test]
+fn an_error_that_starts_the_next_loop_skips_the_pause() {
+    let once = element("OnceOnlyController", &[], &sampler("/login", ""));
+    let children =
+        once + &sampler("/a", "") + &sampler("/b", &element("ConstantTimer", &[("ConstantTimer.delay", "1000")], ""));
+    expect![[r#"
+        approximate: ThreadGroup: steps that run once are not tried again after an error (line 3)
+        [load] profile = "closed" processes = 1 iterations = 3
+        [phases] warmup = "0s" load = "24h"
+        [workload] kind = "scenario" escape = false
+        [[scenario]] cookies = false on_failed_check = "end"
+        [[scenario.step]] exactly_once = true
+        [[scenario.step.step]] request = "GET /login"
+        [[scenario.step]] request = "GET /a"
+        [[scenario.step]] think = "1s"
+        [[scenario.step]] request = "GET /b"
+    "#]]
+    .assert_eq(&translated(&[group(&[("ThreadGroup.on_sample_error", "startnextloop")], &children)], &[]));
+}
+
+#[test]
+fn number_formats_simple_xpaths_and_fixed_switches_are_translated() {
+    let number = [
+        ("variableName", "n"),
+        ("minimumValue", "1234567890123456781"),
+        ("maximumValue", "1234567890123456789"),
+        ("outputFormat", "user_000"),
+    ];
+    let xpath = [
+        ("XPathExtractor.refname", "x"),
+        ("XPathExtractor.xpathQuery", "//form/input[@name='a.b']/@value"),
+        ("XPathExtractor.tolerant", "true"),
+    ];
+    let css =
+        [("HtmlExtractor.refname", "c"), ("HtmlExtractor.expr", "p[id=a.b]"), ("HtmlExtractor.match_number", "1")];
+    expect![[r#"
+        [workload] kind = "scenario" take_on_error = true escape = false
+        [[scenario]] cookies = false on_error = "continue" keep_values = true
+        [[scenario.step]] set = { n = "user_{fn.pad({random 1234567890123456781..1234567890123456789}, 3)}" }
+        [[scenario.step]] request = "GET /{n}" take.x = { css = 'form > input[name="a.b"]', attribute = "value", default = "" } take.x_list = { css = 'form > input[name="a.b"]', attribute = "value", match = "all", default = "" } take.c = { css = 'p[id="a.b"]', optional = true }
+        [[scenario.step]] request = "GET /{x}"
+    "#]].assert_eq(&steps(&[
+        element("RandomVariableConfig", &number, ""),
+        sampler("/${n}", &(element("XPathExtractor", &xpath, "") + &element("HtmlExtractor", &css, ""))),
+        element(
+            "SwitchController",
+            &[("SwitchController.value", "1")],
+            &(sampler("/never", "") + &sampler("/${x}", "")),
+        ),
+    ]));
+}
+
+#[test]
+fn a_server_from_a_data_set_is_that_of_its_first_row() {
+    let plan_of = |properties: &[(&str, &str)], rows: &str| {
+        let children = csv("a,b", "") + &element("HTTPSamplerProxy", properties, "");
+        let text = format!("<jmeterTestPlan><hashTree>{}</hashTree></jmeterTestPlan>", group(&[], &children));
+        let plan = import("t", &text, &ImportOptions::default(), &|_| Some(rows.into())).unwrap();
+        let request = plan.text.lines().find(|line| line.starts_with("request")).unwrap();
+        format!("{} {request} {:?}\n", plan.origins[0], plan.notes[0].kind)
+    };
+    let domain = [("HTTPSampler.domain", "${a}"), ("HTTPSampler.path", "/${b}")];
+    let plans = [
+        plan_of(&domain, "h.test,1\nh.test,2\n"),
+        plan_of(&domain, "h.test,1\nother.test,2\n"),
+        plan_of(&[("HTTPSampler.path", "${a}/${b}")], "https://h.test,1\n"),
+        plan_of(&[("HTTPSampler.path", "${a}")], "https://h.test/1\nhttps://h.test/2\n"),
+    ];
+    expect![[r#"
+        http://h.test request = "GET /{rows.b}" Info
+        http://h.test request = "GET /{rows.b}" Approximate
+        https://h.test request = "GET /{rows.b}" Info
+        https://h.test request = "GET {rows.a}" Approximate
+    "#]]
+    .assert_eq(&plans.concat());
+}
+
+#[test]
+fn a_group_that_uses_no_column_still_takes_rows() {
+    let plan = translated(&[csv("id", ""), group(&[], &sampler("/a", "")), group(&[], &sampler("/${id}", ""))], &[]);
+    assert_eq!(plan.matches("next_row = \"rows\"").count(), 1, "{plan}");
+}
+
+#[test]
+fn basic_auth_has_its_domain_and_variables_may_be_numbered_from_zero() {
+    let entry = [("url", "http://shop.test/priv"), ("username", "${__V(user_${__Random(0,1)})}"), ("domain", "corp")];
+    let entry =
+        entry.map(|(name, value)| format!(r#"<stringProp name="Authorization.{name}">{value}</stringProp>"#)).concat();
+    let list =
+        format!(r#"<collectionProp name="AuthManager.auth_list"><elementProp>{entry}</elementProp></collectionProp>"#);
+    expect![[r#"
+        [workload] kind = "scenario" escape = false vars = { area = "priv", user_from_0 = ["ann", "bob"] }
+        [[scenario]] cookies = false on_error = "continue"
+        [[scenario.step]] request = "GET /{area}/a" headers = ["Connection: close"] basic_auth = { user = 'CORP\{fn.item({user_from_0}, {fn.add({random 0..1}, 1)})}', password = "" } redirects = false
+    "#]].assert_eq(&steps(&[
+        variables(&[("user_0", "ann"), ("user_1", "bob"), ("area", "priv")]),
+        with_xml(&element("AuthManager", &[], ""), &list),
+        element("HTTPSamplerProxy", &[("HTTPSampler.domain", "shop.test"), ("HTTPSampler.path", "/${area}/a")], ""),
+    ]));
 }

@@ -1,7 +1,7 @@
 //! Translates timers into pauses, and throughput timers into pacing.
 
-use super::Translator;
 use super::element::Element;
+use super::{GroupState, Translator};
 use crate::draft::Step;
 use crate::toml::{Settings, Value, duration};
 
@@ -104,18 +104,23 @@ pub(super) fn pause((low, high, deviation): (f64, f64, f64)) -> Option<Step> {
     (high + deviation > 0).then(|| Step { settings, ..Step::default() })
 }
 
-/// Makes each pause the `think` of the request before it.
-pub(super) fn merge_pauses(steps: Vec<Step>) -> Vec<Step> {
-    let mut merged: Vec<Step> = Vec::new();
-    for mut step in steps {
-        let is_pause = step.request.is_none() && step.steps.is_empty() && step.control.is_empty();
-        match merged
-            .last_mut()
-            .filter(|last| is_pause && last.request.is_some() && last.settings.get("think").is_none())
-        {
-            Some(last) => last.settings.0.append(&mut step.settings.0),
-            None => merged.push(step),
+impl GroupState<'_> {
+    /// Makes each pause the `think` of the request before it, unless an error there must skip the pause.
+    pub(super) fn merge_pauses(&self, steps: Vec<Step>) -> Vec<Step> {
+        if self.ends_on_error {
+            return steps;
         }
+        let mut merged: Vec<Step> = Vec::new();
+        for mut step in steps {
+            let is_pause = step.request.is_none() && step.steps.is_empty() && step.control.is_empty();
+            match merged
+                .last_mut()
+                .filter(|last| is_pause && last.request.is_some() && last.settings.get("think").is_none())
+            {
+                Some(last) => last.settings.0.append(&mut step.settings.0),
+                None => merged.push(step),
+            }
+        }
+        merged
     }
-    merged
 }

@@ -11,7 +11,7 @@ use super::Translator;
 use super::element::Element;
 use super::functions::plan_call;
 use crate::credentials::is_secret;
-use crate::request::{has_placeholder, literal, placeholder_name};
+use crate::request::{fixed_text, has_placeholder, literal, placeholder_name};
 use crate::toml::Value;
 
 /// Variables that are defined by each other can double in size with each definition.
@@ -128,15 +128,22 @@ impl Translator<'_> {
 
     /// The template for how often the user, or any user, has come to this line, from 1.
     pub(super) fn visits(&mut self, line: usize, per_user: bool) -> Option<String> {
-        let is_alone = self.group.users == 1 && self.group_count == 1;
+        let is_only_load = self.group_count == 1 && !self.group.is_setup && !self.is_shared(line);
         // A count of all iterations stays right if the plan is given more users.
-        let per_user = per_user || (is_alone && (self.group.depth > 0 || self.group.is_setup));
+        let is_alone = self.group.users == 1 && !self.is_shared(line);
+        let per_user = per_user || (is_alone && (self.group.depth > 0 || !is_only_load));
         match (self.group.depth, per_user) {
             (0, true) => Some("{iteration}".into()),
-            (0, false) if self.group_count == 1 => Some("{iteration.all}".into()),
+            (0, false) if is_only_load => Some("{iteration.all}".into()),
             (_, true) => self.count_visits(line),
             _ => None,
         }
+    }
+
+    /// Whether other thread groups may come to this line too.
+    pub(super) fn is_shared(&self, line: usize) -> bool {
+        let has_setup = self.group.is_setup || self.draft.setup.iter().any(|step| !step.steps.is_empty());
+        !self.group.lines.contains(&line) && (self.group_count > 1 || has_setup)
     }
 
     /// Counts in a variable of the user.
@@ -217,6 +224,12 @@ impl Translator<'_> {
         number
     }
 
+    /// A whole number, with more digits than a float has.
+    pub(super) fn integer(&mut self, element: Element<'_>, name: &str) -> Option<i64> {
+        let exact = self.numeral(element.text(name), element.line()).parse().ok();
+        exact.or_else(|| Some(self.number(element, name)? as i64))
+    }
+
     /// A whole number from 0 to a billion.
     pub(super) fn count(&mut self, element: Element<'_>, name: &str) -> Option<u64> {
         self.number(element, name).filter(|number| *number >= 0.0).map(|number| number.min(1e9).round() as u64)
@@ -224,6 +237,9 @@ impl Translator<'_> {
 
     /// A backslash escapes `$`, `,` and itself, but only in a text that has a reference.
     fn pieces(&mut self, text: &str, line: usize, depth: usize) -> Vec<Piece> {
+        if text.rfind("${__").is_some_and(|at| !text[at..].contains('}')) {
+            self.draft.notes.not_translated(line, "a call without its `}`, for which JMeter refuses the file");
+        }
         if depth >= MAX_CALL_DEPTH || (depth == 0 && next_reference(text).is_none()) {
             return vec![Piece::Text(text.into())];
         }
@@ -246,7 +262,10 @@ impl Translator<'_> {
 
     fn reference(&mut self, inner: &str, line: usize, depth: usize) -> Option<Piece> {
         let name = inner.trim();
-        let is_call = name.starts_with("__") && !name.starts_with("__jm__") && !self.variables.contains_key(name);
+        let is_call = name.starts_with("__")
+            && !name.starts_with("__jm__")
+            && !self.variables.contains_key(name)
+            && !self.is_assigned(name);
         let value = if is_call { self.call(name, line, depth)? } else { self.lookup(name, line)? };
         Some(match self.variables.get(name) {
             Some(Variable::Constant(_)) if !value.contains('{') => Piece::Constant(name.into(), value),
@@ -257,7 +276,8 @@ impl Translator<'_> {
     /// The template for the value of a variable.
     pub(super) fn lookup(&mut self, name: &str, line: usize) -> Option<String> {
         self.survey.used.insert(name.into());
-        self.group.used.insert(name.into(), self.steps);
+        self.survey.used_by_group.insert((self.group.line, name.into()));
+        self.group.used.insert(name.into());
         if self.is_assigned(name) && !matches!(self.variables.get(name), Some(Variable::Placeholder(_))) {
             self.define(name, false);
         }
@@ -333,11 +353,6 @@ impl Translator<'_> {
         }
         template + &literal(&text)
     }
-}
-
-/// The text of a template without placeholders.
-pub(super) fn fixed_text(template: &str) -> Option<String> {
-    (!has_placeholder(template)).then(|| Template::parse(template, DoubledBraces::Escape, |_| None::<()>).sample())
 }
 
 /// Whether a template has other placeholders than `{env.NAME}`.
