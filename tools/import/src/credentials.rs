@@ -14,12 +14,13 @@ use crate::request::{
     Body, HttpRequest, decode, encode, fixed_text, has_placeholder, literal, outside_placeholders, split_user,
 };
 
-/// Values with their names, as JSON, XML and queries write them: (prefix, name, value, suffix).
-static NAMED_VALUES: LazyLock<[Regex; 5]> = LazyLock::new(|| {
+/// Values with their names, as JSON, XML and multipart forms write them: (prefix, name, value, suffix).
+static NAMED_VALUES: LazyLock<[Regex; 6]> = LazyLock::new(|| {
     [
         r#"("([^"\\]+)"\s*:[\s\[]*")((?:[^"\\]|\\.)+)(")"#,
         r#"("([^"\\]+)"\s*:[\s\[]*\{[^{}]*?"(?:value|first|new|plain)"\s*:\s*")((?:[^"\\]|\\.)+)(")"#,
         r#"(\b([\w-]+)(?:\\"|')?\s*:\s*(?:\\"|'))([^"'\\]+)(\\"|')"#,
+        r#"(form-data; name="([^"]+)"[^\n]*\n(?:[^\r\n]+\r?\n)*\r?\n)([^\r\n]+)(\r?\n--)"#,
         r"(<([\w:.-]+)(?:\s[^<>]*)?>)([^<]+)(</)",
         r#"("((?i:pin|otp|cvc|cvv|password|passcode))"\s*:\s*)(\d+)()"#,
     ]
@@ -245,7 +246,8 @@ fn variable_name(name: &str) -> String {
     if name.starts_with(char::is_alphabetic) && name != "PWD" { name } else { format!("SECRET_{name}") }
 }
 
-fn basic_auth(header: &str) -> Option<(String, String)> {
+/// The user and the password in the value of a header.
+pub(crate) fn basic_auth(header: &str) -> Option<(String, String)> {
     let (_, encoded) = header.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
     let decoded = String::from_utf8(base64::engine::general_purpose::STANDARD.decode(encoded.trim()).ok()?).ok()?;
     decoded.contains(':').then(|| split_user(&literal(&decoded)))

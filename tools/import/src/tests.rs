@@ -764,3 +764,22 @@ fn a_stream_of_events_is_read_to_its_end_or_to_the_next_request() {
         ("GET /a", 200, entry(9, 0, "")),
     ])));
 }
+
+#[test]
+fn a_multipart_form_loses_its_password_also_if_it_stays_text() {
+    for (header, setting) in [("Content-Transfer-Encoding: 8bit", "\nmultipart = "), ("Content-ID: 1", "\nbody = ")] {
+        let body =
+            format!(r#"--B\r\nContent-Disposition: form-data; name="password"\r\n{header}\r\n\r\nhunter2\r\n--B--"#);
+        let plan = plan("t", &format!("curl a.test -H 'Content-Type: multipart/form-data; boundary=B' -d $'{body}'"));
+        assert!(plan.contains(setting) && plan.contains("{env.PASSWORD}") && !plan.contains("hunter2"), "{plan}");
+    }
+}
+
+#[test]
+fn a_list_is_a_packed_body_only_in_place_of_base64() {
+    for (encoding, expected) in [("utf-8", "GET /{id}"), ("base64", "lack their bodies")] {
+        let list = ("GET /", 200, json!({"content": {"encoding": encoding, "text": r#"["48151"]"#}}));
+        let plan = plan("t", &recording(&[list, ("GET /48151", 200, json!({}))]));
+        assert!(plan.contains(expected), "{plan}");
+    }
+}

@@ -172,7 +172,8 @@ impl Entry {
         let cookies = Pairs::from_iter(cookies.map(|(name, value)| (name.into(), value.into())));
         // Polly keeps a compressed body as a list of its chunks.
         let is_packed = response["content"]["_isBinary"] == true
-            || (response["content"]["encoding"].is_string() && string(&response["content"]["text"]).starts_with('['));
+            || (response["content"]["encoding"] == "base64"
+                && response["content"]["text"].as_str().is_some_and(|text| text.starts_with('[')));
         let content = if is_packed { String::new() } else { content(&response["content"]) };
         let started = string(&json["startedDateTime"]).parse::<jiff::Timestamp>();
         let started_ms = started.map_or(0, |time| time.as_millisecond());

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use base64::Engine;
 use plan::template::{DoubledBraces, Template};
 
 use super::entry::Entry;
 use super::shape::{is_code, is_correlated_header, is_redacted, is_route, is_token};
+use crate::credentials::basic_auth;
 use crate::notes::Notes;
 use crate::request::{Body, HttpRequest, decode};
 
@@ -68,12 +68,8 @@ fn places(request: &HttpRequest) -> Vec<(String, String)> {
         Vec::from_iter(Template::parse(template, DoubledBraces::Escape, |_| Some(())).texts()).join(" ")
     };
     let header = |(name, value): &(String, String)| {
-        let basic_auth =
-            value.strip_prefix("Basic ").and_then(|it| base64::engine::general_purpose::STANDARD.decode(it).ok());
-        (
-            format!("the header `{name}`"),
-            basic_auth.map_or_else(|| text(value), |it| String::from_utf8_lossy(&it).into()),
-        )
+        let decoded = basic_auth(value).map(|(user, password)| format!("{user} {password}"));
+        (format!("the header `{name}`"), text(decoded.as_ref().unwrap_or(value)))
     };
     let headers =
         request.headers.iter().filter(|(name, _)| is_correlated_header(name) || name.eq_ignore_ascii_case("referer"));

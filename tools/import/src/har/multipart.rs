@@ -19,10 +19,13 @@ pub(crate) fn parts(content_type: &str, body: &str) -> Option<Vec<Part>> {
         let (head, content) = text.split_once("\r\n\r\n").or_else(|| text.split_once("\n\n"))?;
         let parameter = |name: &str| Some(head.split_once(&format!(" {name}=\""))?.1.split('"').next()?.to_string());
         let headers = head.lines().filter_map(|line| line.split_once(':'));
-        let is_known =
-            |name: &str| ["content-disposition", "content-type", "content-length"].contains(&&*name.to_lowercase());
+        let is_known = |(name, value): (&str, &str)| match &*name.to_lowercase() {
+            // Java's clients name an encoding that changes nothing.
+            "content-transfer-encoding" => matches!(value.trim(), "binary" | "8bit" | "7bit"),
+            name => matches!(name, "content-disposition" | "content-type" | "content-length"),
+        };
         let has_odd_filename = head.contains("filename=") && parameter("filename").is_none();
-        if has_odd_filename || !headers.clone().all(|(name, _)| is_known(name)) {
+        if has_odd_filename || !headers.clone().all(is_known) {
             return None;
         }
         let mut types = headers.filter(|(name, _)| name.eq_ignore_ascii_case("content-type"));
