@@ -19,7 +19,7 @@ mod rustdoc;
 mod tests;
 
 /// The commits whose API is released.
-const RELEASES: [&str; 2] = ["cc1f51a", "bb9a1ab"];
+const RELEASES: [&str; 3] = ["cc1f51a", "bb9a1ab", "16174ae"];
 
 /// Old paths are hidden re-exports, and they lead through private modules.
 const RUSTDOC_FLAGS: &str =
