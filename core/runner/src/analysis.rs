@@ -11,7 +11,7 @@ use check::{Model, Options};
 use history::event::Events;
 use history::{ErrorKind, History, OpenError, Phase, agent_times};
 use measure::{ClientStats, FaultSpan, LoopMode, Measurement, ObjectiveInputs, ResourceSample, Span, Trust};
-use report::{AgentsReport, Command, Fact, RunResults, Severity, Verdict};
+use report::{AgentsReport, Command, Fact, RunResults, Verdict};
 use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
 use self::lost_writes::LostWrites;
@@ -27,6 +27,7 @@ use crate::registry::Registry;
 
 mod context;
 mod cut_short;
+mod findings;
 mod lost_writes;
 mod servers;
 mod steps;
@@ -198,7 +199,7 @@ impl StoredRun {
                 results.notes.extend(evidence.notes);
                 (results.tables, results.trusted) = (self.review.tables.clone(), true);
                 results.nodes_over_time = report::growth::node_series(&self.footprints);
-                results.problems = self.problems(&results, &self.find_lost_writes(), evidence.problems);
+                self.add_findings(&mut results, &self.find_lost_writes(), evidence.findings);
             }
             self.conclude(&mut results, evidence.checks);
             self.add_timeline(&mut results, &[], None);
@@ -223,7 +224,7 @@ impl StoredRun {
         let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), is_valid(&it.report.verdict))).collect();
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
         results.objectives = self.objectives(&steps, &inputs);
-        results.problems = self.problems(&results, &lost, evidence.problems);
+        self.add_findings(&mut results, &lost, evidence.findings);
         results.reasons.extend(self.unexplained_stop(check));
         self.conclude(&mut results, evidence.checks);
         results.reasons.extend(self.allowed_losses(check, &lost));
@@ -342,7 +343,10 @@ impl StoredRun {
         });
         let oracles: OracleFindings = self.folder.read_json(OracleFindings::FILE).unwrap_or_default();
         evidence.checks.extend(oracles.checks);
-        evidence.problems.extend(oracles.problems);
+        if oracles.findings.is_empty() {
+            evidence.findings.extend(oracles.problems.iter().map(report::Finding::from_problem));
+        }
+        evidence.findings.extend(oracles.findings);
         evidence.notes.extend(oracles.notes);
         evidence
     }
@@ -628,66 +632,6 @@ impl StoredRun {
             ..report::Fault::default()
         }
     }
-
-    fn problems(
-        &self,
-        results: &RunResults,
-        lost: &LostWrites,
-        evidence_problems: Vec<report::Problem>,
-    ) -> Vec<report::Problem> {
-        let repeat = results.repeat.first().map(|command| command.command.clone()).unwrap_or_default();
-        let problem = |severity, title: String, evidence| report::Problem {
-            id: slug(&title),
-            severity,
-            title,
-            evidence,
-            repeat: repeat.clone(),
-        };
-        let mut problems: Vec<report::Problem> = Vec::new();
-        problems.extend(lost.title().map(|title| problem(Severity::Critical, title, lost.examples.clone())));
-        for (index, anomaly) in results.anomalies.iter().enumerate() {
-            let mut entry = problem(Severity::Critical, anomaly.title.clone(), anomaly.story.clone());
-            // Anomalies with the same title need different ids.
-            let before = results.anomalies[..index].iter().filter(|before| before.title == anomaly.title).count();
-            if before > 0 {
-                entry.id = format!("{}-{}", entry.id, before + 1);
-            }
-            problems.push(entry);
-        }
-        problems
-            .extend(evidence_problems.into_iter().map(|found| problem(found.severity, found.title, found.evidence)));
-        for node in self.metrics.iter().flat_map(|metrics| &metrics.problems) {
-            let severity = if node.survived { Severity::Minor } else { Severity::Critical };
-            problems.push(problem(severity, format!("{} {}", node.node, node.text), node.evidence.clone()));
-        }
-        for fault in &results.faults {
-            let lasting = |recovery: &report::Recovery| recovery.state == report::RecoveryState::NotRecovered;
-            // A run that was stopped early says nothing about recovery.
-            if self.record.complete && self.record.stopped_ns.is_none() && fault.recovery.as_ref().is_some_and(lasting)
-            {
-                let title =
-                    format!("no recovery from fault {}: {} of {}", fault.id, fault.kind, fault.nodes.join(", "));
-                let text = format!("watched from {:.1} s to the end of the load", fault.start);
-                problems.push(problem(Severity::Major, title, vec![text]));
-            }
-        }
-        if !self.plan.shows_logs {
-            problems.iter_mut().for_each(|problem| {
-                problem.evidence = problem.evidence.iter().filter_map(|line| without_log_text(line)).collect()
-            });
-        }
-        problems
-    }
-}
-
-/// A line of evidence without what it quotes. Of a panic a fingerprint stays, which tells it from others.
-fn without_log_text(line: &str) -> Option<String> {
-    if !report::Problem::quotes_log(line) {
-        return Some(line.into());
-    }
-    let (place, text) = line.split_once(": ").filter(|(place, _)| place.contains("nodes/") && !place.contains('|'))?;
-    let bytes = base::Fingerprint::of(&report::signature::without_numbers(text)).to_le_bytes();
-    Some(format!("{place}: left out ({})", String::from_iter(bytes.map(|byte| char::from(b'a' + byte % 26)))))
 }
 
 /// Whether a fault never began or had nothing to affect. A kill or a pause without evidence does
@@ -762,12 +706,6 @@ fn is_valid(verdict: &check::Verdict) -> Option<bool> {
 
 fn history_error(error: OpenError) -> RunError {
     if error.is_missing() { RunError::NotFound(error.to_string()) } else { RunError::History(error.to_string()) }
-}
-
-/// Turns a title into a stable id: its words, joined by hyphens.
-fn slug(title: &str) -> String {
-    let words = title.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
-    words.map(str::to_ascii_lowercase).collect::<Vec<_>>().join("-")
 }
 
 /// The names of a run's scenario steps, indexed by key, like `buy: pay`; empty without scenarios.

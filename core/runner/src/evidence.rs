@@ -17,7 +17,7 @@ use base::Time;
 use history::event::Events;
 use history::{History, Operation, Phase};
 use measure::Span;
-use report::{Check, Problem, Verdict};
+use report::{Check, EvidenceLine, Finding, Verdict};
 
 use crate::end_record::EndRecord;
 use crate::plan::RunPlan;
@@ -46,11 +46,11 @@ pub(crate) struct EvidenceSource<'a> {
     pub end: Option<&'a EndRecord>,
 }
 
-/// The checks, problems and notes that the rules have produced.
+/// The checks, findings and notes that the rules have produced.
 #[derive(Default)]
 pub(crate) struct Evidence {
     pub checks: Vec<Check>,
-    pub problems: Vec<Problem>,
+    pub findings: Vec<Finding>,
     pub notes: Vec<String>,
 }
 
@@ -62,6 +62,12 @@ impl Evidence {
             rule(run, &mut evidence);
         }
         evidence
+    }
+
+    /// Adds a check whose verdict and reason follow from its findings. It passes without any.
+    fn report(&mut self, name: &str, mut findings: Vec<Finding>) {
+        self.checks.push(Check::from_findings(name, &mut findings));
+        self.findings.extend(findings);
     }
 
     fn pass(&mut self, name: &str) {
@@ -83,9 +89,9 @@ impl EvidenceSource<'_> {
         self.faults.iter().map(|fault| Time(fault.start_ns)).min().unwrap_or(Time::MAX)
     }
 
-    /// The end of these nodes' logs, as lines of a problem.
-    fn log_lines(&self, wanted: impl Fn(&str) -> bool) -> Vec<String> {
+    /// The end of these nodes' logs, as evidence.
+    fn log_lines(&self, wanted: impl Fn(&str) -> bool) -> Vec<EvidenceLine> {
         let logs = self.end.iter().flat_map(|end| &end.logs).filter(|(node, _)| wanted(node));
-        logs.flat_map(|(node, lines)| lines.iter().map(move |line| format!("{node} | {line}"))).collect()
+        logs.flat_map(|(node, lines)| lines.iter().map(move |line| EvidenceLine::log(node, line))).collect()
     }
 }

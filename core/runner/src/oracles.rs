@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
-use report::{Check, Problem, Severity, Verdict};
+use report::{Check, Finding, Problem, Verdict};
 use serde::{Deserialize, Serialize};
 
 pub use self::assertions::{ASSERTION_VARIABLE, AssertionRecord, create_assertion_file};
@@ -28,7 +28,9 @@ pub(crate) mod test_runs;
 pub struct OracleFindings {
     /// One check for each oracle that applies to the run.
     pub checks: Vec<Check>,
-    /// The failures.
+    /// The failures, warnings and reasons for `unknown`.
+    pub findings: Vec<Finding>,
+    /// The findings that are problems, as text.
     pub problems: Vec<Problem>,
     /// Notes for the report.
     pub notes: Vec<String>,
@@ -41,10 +43,10 @@ impl OracleFindings {
     pub const FILE: &str = "oracles.json";
 }
 
-/// The result of one oracle: the titles of its failures, each with its evidence.
+/// The result of one oracle.
 struct OracleResult {
     name: &'static str,
-    failures: Vec<(String, Vec<String>)>,
+    failures: Vec<Finding>,
     /// Why it could not decide.
     undecided: Option<String>,
 }
@@ -81,18 +83,16 @@ pub(crate) fn run(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
     if findings.checks.is_empty() { Ok(()) } else { folder.write_json(OracleFindings::FILE, &findings) }
 }
 
-fn add(findings: &mut OracleFindings, OracleResult { name, failures, undecided }: OracleResult) {
-    let titles: Vec<String> = failures.iter().map(|(title, _)| excerpt(title)).collect();
-    let (verdict, reason) = match undecided {
-        _ if !failures.is_empty() => (Verdict::Invalid, titles.join("; ")),
-        Some(why) => (Verdict::Unknown, excerpt(&why)),
-        None => (Verdict::Valid, String::new()),
-    };
-    findings.checks.push(Check { model: name.into(), verdict, reason, ..Check::default() });
-    for (title, (_, evidence)) in titles.into_iter().zip(failures) {
-        let evidence = evidence.iter().map(|line| excerpt(line)).collect();
-        findings.problems.push(Problem { title, evidence, severity: Severity::Critical, ..Problem::default() });
+fn add(findings: &mut OracleFindings, OracleResult { name, mut failures, undecided }: OracleResult) {
+    failures.iter_mut().flat_map(Finding::texts_mut).for_each(|text| *text = excerpt(text));
+    let mut check = Check::from_findings(name, &mut failures);
+    if let (Verdict::Valid, Some(why)) = (check.verdict, undecided) {
+        check.verdict = Verdict::Unknown;
+        check.reason = excerpt(&why);
     }
+    findings.checks.push(check);
+    findings.problems.extend(failures.iter().filter(|it| it.is_problem()).map(Finding::to_problem));
+    findings.findings.extend(failures);
 }
 
 /// The start of a text from a node, without secrets and control characters.

@@ -12,6 +12,8 @@ pub use crate::{
     TimelineEventKind as MomentKind, TrendDirection as Course,
 };
 
+mod findings;
+
 pub mod left_out {
     pub use crate::skipped::{SkippedFault as LeftOut, describe as told, refusal_reasons as refused};
 }

@@ -5,6 +5,7 @@
 //! - Its renderers: [`to_terminal`](RunResults::to_terminal), [`to_html`](RunResults::to_html),
 //!   [`to_json`](RunResults::to_json), [`to_junit`](RunResults::to_junit) for CI servers and
 //!   [`to_openmetrics`](RunResults::to_openmetrics) for Prometheus.
+//! - [`Finding`]: a failure or a reason for `unknown`, with a stable [`FindingKind`] and fields.
 //! - [`junit`]: the writer of JUnit XML, which suites and audits use too.
 //! - [`compare`]: the results of several plans side by side.
 
@@ -16,6 +17,7 @@ mod client_stats;
 pub mod compare;
 mod compat;
 mod conclude;
+mod finding;
 pub mod growth;
 mod html;
 mod json;
@@ -37,6 +39,7 @@ pub use agents::{AgentLoss, AgentResults, AgentsReport, LoadPart};
 pub use client_stats::BestCase;
 #[doc(hidden)]
 pub use compat::*;
+pub use finding::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind};
 pub use growth::{NodeSeries, Trend, TrendDirection};
 pub use html::without_log_lines;
 pub use json::ParseError;

@@ -87,7 +87,9 @@ pub struct RunResults {
     /// Whether a signal or an error ended the run before its end; absent if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cut_short: bool,
-    /// The problems found, the most severe first.
+    /// The failures, warnings and reasons for `unknown`, as data.
+    pub findings: Vec<crate::Finding>,
+    /// The findings that are problems, as text, the most severe first.
     pub problems: Vec<Problem>,
     /// Counterexamples.
     pub anomalies: Vec<Anomaly>,
@@ -240,6 +242,7 @@ impl Default for RunResults {
             left_out: Vec::new(),
             dropped_faults: Vec::new(),
             cut_short: false,
+            findings: Vec::new(),
             problems: Vec::new(),
             anomalies: Vec::new(),
             timeline: Vec::new(),

@@ -105,6 +105,13 @@ pub fn frame(line: &str) -> Option<&str> {
 }
 
 pub(crate) fn of_problem(results: &RunResults, problem: &Problem) -> String {
+    let is_source = |finding: &&crate::Finding| {
+        let Problem { title, evidence, .. } = finding.to_problem();
+        title == problem.title && evidence == problem.evidence
+    };
+    if let Some(finding) = results.findings.iter().find(is_source) {
+        return shortened(&finding.signature_text());
+    }
     let is_anomaly = results.anomalies.iter().any(|anomaly| anomaly.title == problem.title);
     shortened(&if is_anomaly { of_anomaly(&problem.title) } else { problem_signature(problem) })
 }

@@ -7,7 +7,7 @@ use base::NodeId;
 use history::{AdminAction, Outcome, Phase};
 use load::TargetPolicy;
 use report::checks::FINAL_READS;
-use report::{Problem, Severity, Verdict};
+use report::{Finding, FindingKind, Verdict};
 
 use super::{Evidence, EvidenceSource};
 use crate::end_record::{FinalReadsRecord, NodeFailure};
@@ -40,9 +40,8 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         }
         let hint =
             "If it needs longer, raise `recovery.timeout`. If it need not serve reads, set `recovery.nodes = \"any\"`.";
-        let lines = [vec![hint.to_string()], run.log_lines(|name| name == node)].concat();
-        let title = format!("{node} does not serve reads at the end");
-        evidence.problems.push(Problem { title, severity: Severity::Major, evidence: lines, ..Problem::default() });
+        let finding = Finding::new(FindingKind::NodeServesNoReads).with("node", &node);
+        evidence.findings.push(finding.with_evidence([hint]).with_evidence(run.log_lines(|name| name == node)));
         reasons.push(text);
     }
     match reasons.is_empty() {

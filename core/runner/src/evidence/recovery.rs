@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::Time;
 use history::{Function, Operation, Outcome, Phase};
 use report::checks::RECOVERY;
-use report::{Problem, Severity, Verdict};
+use report::{EvidenceLine, Finding, FindingKind, Verdict};
 
 use super::{Evidence, EvidenceSource};
 use crate::end_record::{EndRecord, ProbeRecord};
@@ -44,26 +44,20 @@ fn check_probes(run: &EvidenceSource<'_>, end: &EndRecord, evidence: &mut Eviden
     }
     let healed = run.faults.iter().map(|fault| Time(fault.end_ns)).max();
     let healed = healed.map(|at| format!("the last fault was healed at {:.1} s; ", at.seconds())).unwrap_or_default();
-    let mut lines = vec![format!(
+    let mut lines = vec![EvidenceLine::from(format!(
         "{healed}the last attempt failed at {:.1} s. If the system needs longer, raise `recovery.timeout`.",
         Time(end.ended_ns).seconds()
-    )];
+    ))];
     let new_lines = new_log_lines(run, failed.iter().filter_map(|(_, since)| *since).min().unwrap_or(Time::ZERO));
     lines.extend(if new_lines.is_empty() { run.log_lines(|_| true) } else { new_lines });
     let stacks = std::fs::read_to_string(run.folder.file(crate::logs::STACKS_FILE)).unwrap_or_default();
-    lines.extend(stacks.lines().map(String::from));
-    let title = Problem::NO_RECOVERY;
-    evidence.fail(RECOVERY, Verdict::Invalid, format!("{title}: {failures}"));
-    evidence.problems.push(Problem {
-        title: title.into(),
-        severity: Severity::Critical,
-        evidence: lines,
-        ..Problem::default()
-    });
+    lines.extend(stacks.lines().map(EvidenceLine::from));
+    let finding = Finding::new(FindingKind::NoRecovery).with_detail(failures).with_time(Time(end.ended_ns).seconds());
+    evidence.report(RECOVERY, vec![finding.with_evidence(lines)]);
 }
 
 /// The last log lines of each node that, apart from their numbers, it had not written before this time.
-fn new_log_lines(run: &EvidenceSource<'_>, since: Time) -> Vec<String> {
+fn new_log_lines(run: &EvidenceSource<'_>, since: Time) -> Vec<EvidenceLine> {
     const MAX_LINES: usize = 8;
     let (mut seen, mut new) = (BTreeSet::new(), BTreeMap::<String, Vec<String>>::new());
     let mut all: Vec<OutputLine> = run.folder.read_lines(OutputLine::FILE);
@@ -81,7 +75,7 @@ fn new_log_lines(run: &EvidenceSource<'_>, since: Time) -> Vec<String> {
             texts.retain(|text| !is_frame(text));
         }
         let last = &texts[texts.len().saturating_sub(MAX_LINES)..];
-        lines.extend(last.iter().map(|text| format!("{node} | {}", crate::oracles::excerpt(text))));
+        lines.extend(last.iter().map(|text| EvidenceLine::log(&node, crate::oracles::excerpt(text))));
     }
     lines.splice(..0, (!lines.is_empty()).then(|| "log lines that are new since the last success:".into()));
     lines

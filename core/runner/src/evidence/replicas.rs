@@ -1,7 +1,7 @@
 //! Checks that the replicas have converged, if the system can list each node's own copy.
 
 use report::checks::REPLICAS;
-use report::{Problem, Severity, Verdict};
+use report::{Finding, FindingKind, Verdict};
 
 use super::{Evidence, EvidenceSource};
 
@@ -14,8 +14,8 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             evidence.fail(REPLICAS, Verdict::Invalid, format!("{title} in {count}; {example}"));
             let summary = format!("{count} have not converged. If the system needs longer, raise `recovery.timeout`.");
             let lines = [vec![summary], record.examples.clone()].concat();
-            let problem = Problem { title: title.into(), evidence: lines, ..Problem::default() };
-            evidence.problems.push(Problem { severity: Severity::Critical, ..problem });
+            let finding = Finding::new(FindingKind::ReplicasDiffer).with("count", record.differing);
+            evidence.findings.push(finding.with("keys", record.keys).with_evidence(lines));
         }
         (None, None) if record.keys == 0 => {
             evidence.fail(REPLICAS, Verdict::Unknown, "`system.replica` lists no key on any node".into());

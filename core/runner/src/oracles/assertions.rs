@@ -14,6 +14,7 @@ use std::sync::LazyLock;
 
 use base::NodeId;
 use regex_lite::Regex;
+use report::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -140,10 +141,14 @@ fn add_line(assertions: &mut BTreeMap<(String, String), AssertionRecord>, node: 
     }
 }
 
-/// The titles of the failed assertions, each with its evidence.
-pub(super) fn failures(assertions: &[AssertionRecord]) -> Vec<(String, Vec<String>)> {
+/// The failed assertions.
+pub(super) fn failures(assertions: &[AssertionRecord]) -> Vec<Finding> {
     let failed = assertions.iter().filter(|assertion| !assertion.failures.is_empty());
-    failed.map(|it| (format!("{}{}", report::Problem::FAILED_ASSERTION, it.message), it.failures.clone())).collect()
+    failed
+        .map(|it| {
+            Finding::new(FindingKind::FailedAssertion).with("message", &it.message).with_evidence(it.failures.clone())
+        })
+        .collect()
 }
 
 /// Lists the assertions that should pass at least once, and did not.
@@ -184,7 +189,8 @@ mod tests {
         }
         let assertions: Vec<_> = assertions.into_values().collect();
         let evidence = vec![r#"on n1, in raft.py at line 7, with {"term":2}"#.to_string()];
-        assert_eq!(failures(&assertions), ["a", "i"].map(|it| (format!("assertion failed: {it}"), evidence.clone())));
+        let failure = |message| Finding::new(FindingKind::FailedAssertion).with("message", message);
+        assert_eq!(failures(&assertions), ["a", "i"].map(|it| failure(it).with_evidence(evidence.clone())));
         assert!(unreached_note(&assertions).unwrap().ends_with(": Always `b`, Sometimes `d`, Reachable `f`"));
     }
 

@@ -6,6 +6,7 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use base::NodeId;
+use report::{EvidenceLine, Finding, FindingKind};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use sut::ProbeError;
 
@@ -15,12 +16,7 @@ use crate::folder::Folder;
 const MAX_OUTPUT_LINES: usize = 12;
 
 /// Runs the command. Returns its failure with evidence, if any, and a reason if it is undecided.
-pub(super) fn run(
-    line: &str,
-    limit: Duration,
-    nodes: usize,
-    folder: &Folder,
-) -> (Vec<(String, Vec<String>)>, Option<String>) {
+pub(super) fn run(line: &str, limit: Duration, nodes: usize, folder: &Folder) -> (Vec<Finding>, Option<String>) {
     let is_for_each_node = line.contains("{dir}") || line.contains("{node}");
     let (mut evidence, mut undecided) = (Vec::new(), None);
     for node in NodeId::all(if is_for_each_node { nodes } else { 1 }) {
@@ -36,14 +32,15 @@ pub(super) fn run(
                 undecided = Some("`check.command` takes longer than `check.command_timeout`".into());
             }
             Err(ProbeError::Exit { status, output, .. }) if is_verdict(status) => {
-                evidence.push(if is_for_each_node { format!("{node}: {status}") } else { status.to_string() });
+                let heading = if is_for_each_node { format!("{node}: {status}") } else { status.to_string() };
+                evidence.push(EvidenceLine::from(heading));
                 let skipped = output.lines().count().saturating_sub(MAX_OUTPUT_LINES);
-                evidence.extend(output.lines().skip(skipped).map(|line| format!("| {line}")));
+                evidence.extend(output.lines().skip(skipped).map(EvidenceLine::output));
             }
             Err(error) => undecided = Some(format!("`check.command` cannot be run: {error}")),
         }
     }
-    let failure = (!evidence.is_empty()).then(|| ("`check.command` rejects the data".to_string(), evidence));
+    let failure = (!evidence.is_empty()).then(|| Finding::new(FindingKind::DataRejected).with_evidence(evidence));
     (Vec::from_iter(failure), undecided)
 }
 

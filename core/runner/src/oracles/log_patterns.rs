@@ -2,6 +2,7 @@
 
 use base::NodeId;
 use regex_lite::Regex;
+use report::{EvidenceLine, Finding, FindingKind};
 
 use super::lines;
 use crate::folder::{Folder, node_logs, short_path};
@@ -10,11 +11,7 @@ use crate::folder::{Folder, node_logs, short_path};
 const MAX_MATCHES: usize = 5;
 
 /// Returns each matching pattern with its first lines, and a reason if the search is incomplete.
-pub(super) fn search(
-    patterns: &[Regex],
-    nodes: usize,
-    folder: &Folder,
-) -> (Vec<(String, Vec<String>)>, Option<String>) {
+pub(super) fn search(patterns: &[Regex], nodes: usize, folder: &Folder) -> (Vec<Finding>, Option<String>) {
     let (mut matches, mut undecided) = (vec![Vec::new(); patterns.len()], None);
     for node in NodeId::all(nodes) {
         for log in node_logs(&folder.node(node).join("log")) {
@@ -25,11 +22,12 @@ pub(super) fn search(
             for (number, line) in (1..).zip(lines) {
                 let unfilled = patterns.iter().zip(&mut matches).filter(|(_, hits)| hits.len() < MAX_MATCHES);
                 for (_, hits) in unfilled.filter(|(pattern, _)| pattern.is_match(&line)) {
-                    hits.push(format!("{}:{number}: {line}", short_path(&log)));
+                    hits.push(EvidenceLine::log(node, &line).with_location(&short_path(&log), number));
                 }
             }
         }
     }
     let matched = patterns.iter().zip(matches).filter(|(_, hits)| !hits.is_empty());
-    (matched.map(|(pattern, hits)| (format!("{}`{pattern}`", report::Problem::LOG_MATCH), hits)).collect(), undecided)
+    let finding = |(pattern, hits)| Finding::new(FindingKind::LogMatch).with("pattern", pattern).with_evidence(hits);
+    (matched.map(finding).collect(), undecided)
 }

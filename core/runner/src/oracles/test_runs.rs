@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use base::Time;
-use report::{MetricTable, Review};
+use report::{EvidenceLine, Finding, FindingKind, MetricTable, Review};
 use serde::{Deserialize, Serialize};
 
 use super::AssertionRecord;
@@ -82,22 +82,23 @@ impl TestResults {
         TestResults { commands, faults, settle: plan.phases.settle, has_load: plan.has_load }
     }
 
-    /// The title and the evidence for each command that has failed.
-    pub fn failures(&self) -> Vec<(String, Vec<String>)> {
+    /// A finding for each command that has failed.
+    pub fn failures(&self) -> Vec<Finding> {
         let describe = |(record, runs): &(TestRecord, Vec<TestRun>)| {
             let (name, failed) = (&record.name, self.counted_failures(record, runs));
             if !failed.is_empty() {
                 let count = format!("{} of {} runs failed; their output is in `tests/`", failed.len(), runs.len());
                 let quoted = failed.iter().take(MAX_QUOTED).flat_map(|run| self.quote(run));
-                return Some((format!("the test `{name}` failed"), quoted.chain([count]).collect()));
+                let finding = Finding::new(FindingKind::FailedTest).with("command", name);
+                let finding = finding.with_time(Time(failed[0].start_ns).seconds());
+                return Some(finding.with_evidence(quoted).with_evidence([count]));
             }
             let last =
                 runs.last().filter(|run| run.is_retry && run.outcome != TestOutcome::Passed && has_passed(runs))?;
             let hint = "If the system needs longer, raise `recovery.timeout`.".to_string();
-            Some((
-                format!("the test `{name}` does not pass again after the faults"),
-                self.quote(last).chain([hint]).collect(),
-            ))
+            let finding = Finding::new(FindingKind::NoRecovery).with("test", name);
+            let finding = finding.with_time(Time(last.start_ns).seconds());
+            Some(finding.with_evidence(self.quote(last)).with_evidence([hint]))
         };
         self.commands.iter().filter_map(describe).collect()
     }
@@ -194,14 +195,14 @@ impl TestResults {
         runs.iter().filter(has_failed).filter(|run| !is_excused(run)).collect()
     }
 
-    fn quote(&self, run: &TestRun) -> impl Iterator<Item = String> {
+    fn quote(&self, run: &TestRun) -> impl Iterator<Item = EvidenceLine> {
         let faults =
             self.faults.iter().filter(|fault| overlaps(fault, run)).map(|it| format!("#{} {}", it.id, it.text));
         let faults = Some(Vec::from_iter(faults).join(", ")).filter(|it| !it.is_empty());
         let during = faults.map_or("while no fault was in force".into(), |faults| format!("during {faults}"));
         let (start, end) = (Time(run.start_ns).seconds(), Time(run.end_ns).seconds());
         let heading = format!("From {start:.2} s to {end:.2} s, {during}: {}", run.reason);
-        std::iter::once(heading).chain(run.output.iter().map(|line| format!("| {line}")))
+        std::iter::once(heading.into()).chain(run.output.iter().map(EvidenceLine::output))
     }
 
     fn faults_without_tests(&self) -> impl Iterator<Item = &FaultRecord> {
@@ -245,7 +246,7 @@ mod tests {
         let faults = vec![FaultRecord { start_ns: 2 * SECOND, end_ns: 4 * SECOND, ..FaultRecord::default() }];
         let results =
             TestResults { commands: vec![(record, runs)], faults, settle: Duration::from_secs(1), has_load: false };
-        results.failures().pop().map(|(title, _)| title).or(results.missing_evidence()).unwrap_or("valid".into())
+        results.failures().pop().map(|finding| finding.title()).or(results.missing_evidence()).unwrap_or("valid".into())
     }
 
     #[test]
