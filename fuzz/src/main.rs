@@ -69,6 +69,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("argument", tools::ARGUMENT),
     ("log-text", tools::LOG_TEXT),
     ("line-coverage", tools::LINE_COVERAGE),
+    ("test-report", tools::TEST_REPORT),
     ("advisory", audit::ADVISORY),
     ("mutation", audit::MUTATION),
     ("elf", programs::ELF),

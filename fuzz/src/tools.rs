@@ -8,6 +8,12 @@ mod condition;
 #[allow(dead_code)]
 #[path = "../../crates/cli/src/over.rs"]
 mod over;
+#[allow(dead_code)]
+#[path = "../../core/runner/src/test_formats/junit.rs"]
+mod junit;
+#[allow(dead_code)]
+#[path = "../../core/runner/src/test_formats/summary.rs"]
+mod summary;
 
 /// The output of `docker compose config`, from which a plan is drafted.
 pub const COMPOSE: Target = (
@@ -69,6 +75,24 @@ pub const LINE_COVERAGE: Target = (
     |bytes| with_text(bytes, line_coverage),
     || texts(&["SF:/a/b.rs\nDA:1,2\nDA:3,0,x\nend_of_record\n", "mode: set\na/b.go:1.2,3.4 2 1\n"]),
 );
+
+/// The JUnit files and the output of test runners.
+pub const TEST_REPORT: Target = (
+    |bytes| with_text(bytes, test_report),
+    || {
+        texts(&[
+            "<?xml version='1.0'?><testsuite><testcase name='a' time='1'><error>b</error></testcase></testsuite>",
+            "FAILED a.py::b[c] - d\n1 failed, 2 skipped in 0.1s\nFAIL: test (a.B)\nRan 1 test in 0s\nOK (skipped=1)",
+            "--- PASS: A (0s)\n--- SKIP: A/b (0s)\nok a 0.1s\ntest a ... FAILED\ntest result: ok. 1 passed; 0 failed",
+            "checks...: 50% 1 out of 2\niterations...: 1\nrunning (1s), 0 complete and 1 interrupted",
+        ])
+    },
+);
+
+fn test_report(text: &str) {
+    summary::TestSummary::from_lines(text.lines().map(String::from));
+    junit::spans(&junit::parse(text).unwrap_or_default(), std::time::Duration::from_secs(2));
+}
 
 fn argument(text: &str) {
     let _ = (url_load::LoadTarget::parse(text), url_load::basic_authorization(text), url_load::redacted(text));

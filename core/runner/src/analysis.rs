@@ -195,7 +195,7 @@ impl StoredRun {
         let mut results = self.base_results();
         if !self.plan.has_load || (!self.record.complete && self.history.is_empty()) {
             let evidence = self.evidence();
-            if self.record.complete {
+            if self.record.complete || !self.plan.has_load || !evidence.findings.is_empty() {
                 results.notes.extend(evidence.notes);
                 (results.tables, results.trusted) = (self.review.tables.clone(), true);
                 results.nodes_over_time = report::growth::node_series(&self.footprints);
@@ -313,6 +313,7 @@ impl StoredRun {
             results.checks.extend(self.review.checks.iter().cloned().chain(evidence_checks));
         } else {
             results.checks.push(self.unfinished_check());
+            results.checks.extend(evidence_checks);
             results.checks.extend(self.agents_check());
         }
         if self.record.stopped_ns.is_some() && results.anomalies.is_empty() && results.reasons.is_empty() {
@@ -323,12 +324,12 @@ impl StoredRun {
         results.conclude();
     }
 
-    /// Empty for a run that was cut short or stopped at its first violation, since it cannot pass
-    /// anyway.
+    /// Only failures for a run that was cut short or stopped at its first violation, since it cannot
+    /// pass anyway.
     fn evidence(&self) -> Evidence {
         let Some(metrics) = self.metrics.as_ref().filter(|_| self.record.complete && self.record.stopped_ns.is_none())
         else {
-            return Evidence::default();
+            return self.proven_failures();
         };
         let mut evidence = Evidence::collect(&evidence::EvidenceSource {
             plan: &self.plan,
@@ -600,6 +601,7 @@ impl StoredRun {
         results.elections = self.elections(&metrics);
         results.faults = self.faults.iter().map(StoredRun::fault).collect();
         (results.left_out, results.dropped_faults) = (record.left_out.clone(), self.dropped_faults.clone());
+        results.tests = self.review.tests.clone();
         results.cut_short = !record.complete;
         results.leaders = metrics.leaders.iter().map(StoredRun::leader).collect();
         (results.notes, results.repeat) = (notes, repeat);

@@ -109,6 +109,7 @@ pub(crate) fn run_backend<'a>(
     if let Some(snapshot) = &plan.system.fixture.restore {
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
+    let _lock = crate::test_commands::lock_shared_files(&plan, stop, &mut journal)?;
     let outcome = backend.run(&mut plan, stop, &mut journal).map_err(|error| with_client_log(error, journal.folder()));
     let outcome = match outcome {
         // Ctrl-C also reaches commands that the run has started, and they fail.
@@ -119,6 +120,10 @@ pub(crate) fn run_backend<'a>(
         outcome => outcome,
     };
     crate::test_commands::remove_temporary_files(journal.folder());
+    if outcome.is_err() {
+        // The error that ended the run takes precedence.
+        let _ = crate::oracles::run_cut_short(&plan, journal.folder());
+    }
     let outcome = outcome.and_then(|()| Ok(review(&plan, journal.folder())?));
     Ok((journal, outcome))
 }

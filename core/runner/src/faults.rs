@@ -212,6 +212,7 @@ impl FaultScheduler {
 
     fn poll_commands(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
         let now = cluster.now();
+        let outages = self.current_outages();
         let Some(host) = cluster.as_command_host() else {
             return self
                 .tests
@@ -220,10 +221,14 @@ impl FaultScheduler {
         };
         self.hooks.poll(now, host, journal)?;
         let Some(tests) = &mut self.tests else { return Ok(()) };
-        let mut outages = self.outages.clone();
-        self.open.values().for_each(|open| outages.add(taken_down(&open.fault.actions), Time::MAX));
         tests.poll(now, &outages, host, journal.folder())?;
         tests.take_progress(now).into_iter().try_for_each(|text| journal.emit(Event::Note { text }))
+    }
+
+    fn current_outages(&self) -> Outages {
+        let mut outages = self.outages.clone();
+        self.open.values().for_each(|open| outages.add(taken_down(&open.fault.actions), Time::MAX));
+        outages
     }
 
     /// Heals the active faults and drops the rest of the schedule.
@@ -235,12 +240,16 @@ impl FaultScheduler {
         self.transitions.clear();
         self.admin.clear();
         self.pending_admin = None;
-        if let Some((tests, host)) = self.tests.as_mut().zip(cluster.as_command_host()) {
-            tests.cancel(host);
-        }
+        let now = cluster.now();
+        let outages = self.current_outages();
+        let recorded = match self.tests.as_mut().zip(cluster.as_command_host()) {
+            Some((tests, host)) => tests.cancel(now, &outages, host, journal.folder()),
+            None => Ok(()),
+        };
         let active_ids: Vec<u32> =
             self.open.keys().copied().chain(self.events.waiting().iter().map(|it| it.id)).collect();
-        active_ids.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))
+        active_ids.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
+        Ok(recorded?)
     }
 
     /// As [`cancel`](Self::cancel), for a run that is interrupted. Call [`run_due`](Self::run_due)

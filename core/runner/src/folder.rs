@@ -112,6 +112,7 @@ impl Folder {
         review.notes.extend(added.notes);
         review.tasks.extend(added.tasks);
         review.tables.extend(added.tables);
+        review.tests.extend(added.tests);
         self.write_json(Review::FILE, &review)
     }
 

@@ -59,6 +59,7 @@ pub mod startup;
 mod stop;
 mod tap;
 mod test_commands;
+mod test_formats;
 pub mod threads;
 mod timeline;
 pub mod tls;

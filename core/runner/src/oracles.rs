@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+use report::checks::{ASSERTIONS, DATA, LOG_PATTERNS, TESTS};
 use report::{Check, Finding, Problem, Verdict};
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,8 @@ use crate::plan::RunPlan;
 mod assertions;
 mod command;
 mod log_patterns;
+pub(crate) mod test_cases;
+mod test_results;
 pub(crate) mod test_runs;
 
 /// The findings of all oracles.
@@ -41,6 +44,10 @@ pub struct OracleFindings {
 impl OracleFindings {
     /// Its file in the run folder. A run to which no oracle applies has none.
     pub const FILE: &str = "oracles.json";
+
+    fn store(&self, folder: &Folder) -> io::Result<()> {
+        if self.checks.is_empty() { Ok(()) } else { folder.write_json(OracleFindings::FILE, self) }
+    }
 }
 
 /// The result of one oracle.
@@ -53,7 +60,29 @@ struct OracleResult {
 
 /// Runs the oracles, and stores their findings.
 pub(crate) fn run(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
-    use report::checks::{ASSERTIONS, DATA, LOG_PATTERNS, TESTS};
+    let mut findings = read_records(plan, folder)?;
+    if let Some(line) = &plan.oracles.command {
+        let (failures, undecided) = command::run(line, plan.oracles.command_timeout, plan.system.nodes(), folder);
+        add(&mut findings, OracleResult { name: DATA, failures, undecided });
+    }
+    findings.store(folder)
+}
+
+/// Like [`run`], for a run that was cut short. Its data may be in any state, and is not checked.
+pub(crate) fn run_cut_short(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
+    read_records(plan, folder)?.store(folder)
+}
+
+/// The findings of the test commands in a run that was killed. Their records have no secrets.
+pub(crate) fn read_test_records(plan: &RunPlan, folder: &Folder) -> OracleFindings {
+    let mut findings = OracleFindings::default();
+    let failures = test_results::TestResults::read(plan, folder).findings();
+    add(&mut findings, OracleResult { name: TESTS, failures, undecided: None });
+    findings
+}
+
+/// The oracles that only read what the run has recorded.
+fn read_records(plan: &RunPlan, folder: &Folder) -> io::Result<OracleFindings> {
     let (settings, nodes) = (&plan.oracles, plan.system.nodes());
     let (assertions, undecided) = assertions::read(folder, plan.virtual_time);
     let mut findings = OracleFindings { assertions, ..OracleFindings::default() };
@@ -63,24 +92,17 @@ pub(crate) fn run(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
         add(&mut findings, OracleResult { name: ASSERTIONS, failures, undecided });
     }
     if !plan.tests.is_empty() {
-        let tests = test_runs::TestResults::read(plan, folder);
-        add(
-            &mut findings,
-            OracleResult { name: TESTS, failures: tests.failures(), undecided: tests.missing_evidence() },
-        );
+        let tests = test_results::TestResults::read(plan, folder);
+        add(&mut findings, OracleResult { name: TESTS, failures: tests.findings(), undecided: None });
         findings.notes.extend(tests.notes());
         findings.assertions.extend(tests.as_assertions());
-        folder.add_review(tests.review())?;
+        folder.add_review(tests.review(folder))?;
     }
     if !settings.log_patterns.is_empty() {
         let (failures, undecided) = log_patterns::search(&settings.log_patterns, nodes, folder);
         add(&mut findings, OracleResult { name: LOG_PATTERNS, failures, undecided });
     }
-    if let Some(line) = &settings.command {
-        let (failures, undecided) = command::run(line, settings.command_timeout, nodes, folder);
-        add(&mut findings, OracleResult { name: DATA, failures, undecided });
-    }
-    if findings.checks.is_empty() { Ok(()) } else { folder.write_json(OracleFindings::FILE, &findings) }
+    Ok(findings)
 }
 
 fn add(findings: &mut OracleFindings, OracleResult { name, mut failures, undecided }: OracleResult) {

@@ -163,6 +163,11 @@ impl RunPlan {
         let (settings, mut servers) = (&self.client, self.system.servers(site));
         servers.transcript = self.tap.as_ref().map(|tap| tap.transcript());
         servers.start_date = self.start_date;
+        if servers.endpoints.is_empty() && !self.has_load {
+            // The engine only keeps the time, but it needs an endpoint. Nothing can listen on port 0.
+            servers.endpoints.push(([127, 0, 0, 1], 0).into());
+            servers.hosts.push(String::new());
+        }
         // Built in advance, because the engine's factory may not borrow the system.
         let groups = settings.connections.unwrap_or(settings.processes).min(settings.processes) as u32;
         let tapped = |client| if let Some(tap) = &self.tap { tap.wrap(client) } else { client };

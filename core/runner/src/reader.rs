@@ -277,6 +277,7 @@ impl Registry {
         let tests = PlannedTest::all_from_plan(&root, system.as_ref(), !backend.simulates_nodes);
 
         let (mut system, (workload, generator)) = (system?, load.workload?);
+        crate::plan::test_commands::check_endpoints(&root, &system, load.is_sent);
         init_output::read(document, &system);
         match load.is_sent {
             true => check_functions(&root, &mut system, workload, &*generator),

@@ -1,41 +1,43 @@
 //! Runs the plan's `[tests]` on a [`CommandHost`], and records each run for the oracle.
 //!
 //! - `lanes`: which commands there are, and which may start next.
+//! - `running`: one process, and its time limits.
+//! - `outcome`: what a run has shown, by its exit code, its output and its JUnit file.
+//! - `junit_file`, `log`: the files of a run.
 //! - `sdk`: the files through which programs report to the Antithesis SDKs.
 //!
 //! Lanes of the stage `During` run side by side. Those of other stages run one after another.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, BufWriter, Write};
-use std::path::PathBuf;
+use std::io;
 use std::time::Duration;
 
-use base::units::show_duration;
 use base::{NodeId, Seed, Time};
-use plan::secret::redact;
 use sut::RunError;
 
+pub(crate) use self::junit_file::lock_shared_files;
 use self::lanes::{Lane, LaneKind, TestCommand, TestProgram};
+pub(crate) use self::log::remove_temporary_files;
+use self::outcome::{CommandEnd, CommandReport};
+use self::running::RunningTest;
 pub use self::sdk::SdkMount;
 use self::sdk::SdkOutput;
 use crate::command_host::{CommandHost, HostCommand, in_shell};
-use crate::folder::{Folder, log_tail};
+use crate::folder::Folder;
+use crate::oracles::test_cases;
 use crate::oracles::test_runs::{TestOutcome, TestRecord, TestRun};
 use crate::plan::test_commands::{PlannedTest, TestProgress, TestSource, TestStage};
 use crate::plan::{RecoverySettings, RunPlan};
 
+mod junit_file;
 mod lanes;
+mod log;
+mod outcome;
+mod running;
 mod sdk;
 
-/// How often a command is killed again if it does not end, and when it is given up.
-const KILL_INTERVAL: Duration = Duration::from_secs(3);
-const KILL_TIMEOUT: Duration = Duration::from_secs(15);
 const SDK_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The log of a command ends here, so that the run folder stays small.
-const MAX_LOG_BYTES: u64 = 16 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-const QUOTED_LINES: usize = 12;
 
 /// When faults have ended. [`Time::MAX`] stands for one that is in force.
 #[derive(Clone, Debug, Default)]
@@ -61,6 +63,7 @@ pub(crate) struct TestScheduler {
     progress: TestProgress,
     seed: Seed,
     recovery: RecoverySettings,
+    settle: Duration,
     /// The stage at the last poll, and when it began.
     stage: (TestStage, Time),
     is_cancelled: bool,
@@ -74,24 +77,6 @@ pub(crate) struct TestScheduler {
     passed: u64,
     /// When progress is shown next. A load shows its own.
     next_progress: Time,
-}
-
-struct RunningTest {
-    id: Result<usize, String>,
-    lane: usize,
-    command: usize,
-    start: Time,
-    deadline: Time,
-    output: PathBuf,
-    sdk: SdkOutput,
-    kill: Option<PendingKill>,
-}
-
-struct PendingKill {
-    outcome: TestOutcome,
-    reason: String,
-    since: Time,
-    next_attempt: Time,
 }
 
 /// What one poll works with.
@@ -111,6 +96,7 @@ impl TestScheduler {
             progress: plan.test_progress.clone(),
             seed: plan.seed.derive("tests"),
             recovery: plan.recovery,
+            settle: plan.phases.settle,
             stage: (TestStage::Idle, Time::ZERO),
             is_cancelled: false,
             commands: Vec::new(),
@@ -166,16 +152,31 @@ impl TestScheduler {
         })
     }
 
-    /// Kills the commands, and starts no more.
-    pub fn cancel(&mut self, host: &mut dyn CommandHost) {
+    /// Kills the commands, records what they have reported so far, and starts no more.
+    pub fn cancel(
+        &mut self,
+        now: Time,
+        outages: &Outages,
+        host: &mut dyn CommandHost,
+        folder: &Folder,
+    ) -> io::Result<()> {
         self.is_cancelled = true;
-        // Containers are removed soon, and a kill in one takes long.
-        let on_this_machine = self.running.drain(..).filter(|test| self.commands[test.command].service.is_none());
-        on_this_machine.flat_map(|test| test.id).for_each(|id| host.kill_command(id));
+        let context = &mut PollContext { now, outages, host, folder };
+        for test in std::mem::take(&mut self.running) {
+            let command = &self.commands[test.command];
+            // Containers are removed soon, and a kill in one takes long.
+            if let (Ok(id), None) = (&test.id, &command.service) {
+                context.host.kill_command(*id);
+            }
+            let end = test.early_end(outages.of_service(command));
+            self.record(test, &end, context)?;
+        }
+        self.services.iter_mut().try_for_each(|service| service.collect(folder))
     }
 
     fn enter(&mut self, stage: TestStage, context: &mut PollContext<'_>) -> Result<(), RunError> {
         self.stage = (stage, context.now);
+        let recovers_from = if self.recovery.required { context.outages.last_fault } else { None };
         match stage {
             TestStage::Before => self.services = SdkOutput::of_services(context.folder),
             TestStage::Drain => {
@@ -183,15 +184,22 @@ impl TestScheduler {
                     |test: usize| self.lanes.iter().any(|it| it.test == test && it.kind == LaneKind::Eventually);
                 for test in self.running.iter_mut().filter(|it| ends_early(self.commands[it.command].test)) {
                     let reason = "it was still running when the `eventually_` command began; raise `phases.load`";
-                    test.kill(TestOutcome::Interrupted, reason.into(), context.now);
+                    test.kill(CommandEnd::Interrupted(reason.into()), context.now);
+                }
+                if recovers_from.is_some() {
+                    let recovered = context.now + self.settle + self.recovery.timeout;
+                    for test in &mut self.running {
+                        test.recovery_deadline = self.commands[test.command].latest_end(recovered);
+                    }
                 }
             }
             TestStage::After => {
                 lanes::skip_finally(&mut self.lanes, &mut self.commands);
-                let last_fault = context.outages.last_fault.filter(|_| self.recovery.required);
-                let deadline = context.now + self.recovery.timeout;
-                let retries = lanes::retries(&self.lanes, &self.commands, &self.tests, last_fault, deadline);
-                self.lanes.splice(..0, retries);
+                if let Some(healed) = recovers_from {
+                    let deadline = context.now + self.recovery.timeout;
+                    let retries = lanes::retries(&self.lanes, &self.commands, &self.tests, healed, deadline);
+                    self.lanes.splice(..0, retries);
+                }
                 self.write_records(context.folder)?;
             }
             TestStage::Idle | TestStage::During => {}
@@ -222,6 +230,7 @@ impl TestScheduler {
             name: command.name.clone(),
             is_chosen: command.is_chosen,
             may_fail: self.tests[command.test].may_fail,
+            repeats: lanes::is_repeated(&self.lanes, index),
             meets_faults: self
                 .lanes
                 .iter()
@@ -251,24 +260,35 @@ impl TestScheduler {
 
     fn start(&mut self, lane: usize, index: usize, context: &mut PollContext<'_>) -> io::Result<RunningTest> {
         self.started += 1;
-        let (command, (system, site)) = (&self.commands[index], context.host.deployed());
+        let command = &self.commands[index];
+        let planned = &self.tests[command.test];
+        let (system, site) = context.host.deployed();
+        let (sdk, own_folder) = SdkOutput::for_command(context.folder, site, command, self.started)?;
         let words = match &command.program {
-            TestProgram::Shell(line) => in_shell(crate::fixture::command(line, system, site)),
+            TestProgram::Shell(line) => {
+                let line = crate::fixture::command(line, system, site);
+                match &planned.junit {
+                    Some(source) => in_shell(junit_file::wrap_command(&line, source, &own_folder)),
+                    None => in_shell(line),
+                }
+            }
             TestProgram::File(path) => vec![path.clone()],
         };
-        let mut start = HostCommand::new(words, context.folder.file(&format!("tests/{}.out", self.started)))?;
-        let (sdk, variables) = SdkOutput::for_command(context.folder, site, command, self.started)?;
-        start.env.extend(
-            variables.into_iter().chain([("ASSIZE_SEED".into(), (self.seed.nth(self.started).0 >> 33).to_string())]),
-        );
+        let mut start = HostCommand::new(words, log::output_file(context.folder, command, self.started))?;
+        start.env.extend(sdk::variables(&own_folder));
+        start.env.push(("ASSIZE_SEED".into(), (self.seed.nth(self.started).0 >> 33).to_string()));
         start.service.clone_from(&command.service);
-        let (id, deadline) = (context.host.start_command(&start), context.now + self.tests[command.test].timeout);
         Ok(RunningTest {
-            id,
+            id: context.host.start_command(&start),
             lane,
             command: index,
             start: context.now,
-            deadline,
+            timeout: planned.timeout,
+            deadline: context.now + planned.timeout,
+            recovery_deadline: match self.lanes[lane].kind {
+                LaneKind::Retry { .. } => command.latest_end(context.now + self.recovery.timeout),
+                _ => Time::MAX,
+            },
             output: start.output,
             sdk,
             kill: None,
@@ -277,129 +297,57 @@ impl TestScheduler {
 
     fn reap(&mut self, context: &mut PollContext<'_>) -> io::Result<()> {
         for mut test in std::mem::take(&mut self.running) {
-            let command = &self.commands[test.command];
-            match test.poll(command, &self.tests[command.test], context) {
-                Some((outcome, reason)) => self.record(test, outcome, reason, context)?,
+            let outage = context.outages.of_service(&self.commands[test.command]);
+            match test.poll(context.now, outage, context.host) {
+                Some(end) => self.record(test, &end, context)?,
                 None => self.running.push(test),
             }
         }
         Ok(())
     }
 
-    fn record(
-        &mut self,
-        mut test: RunningTest,
-        outcome: TestOutcome,
-        reason: String,
-        context: &PollContext<'_>,
-    ) -> io::Result<()> {
-        let (command, lane, folder) = (&mut self.commands[test.command], &mut self.lanes[test.lane], context.folder);
+    fn record(&mut self, mut test: RunningTest, end: &CommandEnd, context: &PollContext<'_>) -> io::Result<()> {
+        let command = &mut self.commands[test.command];
+        let lane = &mut self.lanes[test.lane];
         let planned = &self.tests[command.test];
         let mut run = TestRun {
             command: command.name.clone(),
             start_ns: test.start.nanos(),
             end_ns: context.now.nanos(),
-            outcome,
-            reason,
-            output: Vec::new(),
+            output: log::tail(&test.output),
             is_retry: matches!(lane.kind, LaneKind::Retry { .. }),
+            ..TestRun::default()
         };
-        let is_forbidden = |line: &String| planned.log_patterns.iter().any(|pattern| pattern.is_match(line));
-        if outcome == TestOutcome::Passed
-            && let Some(line) = crate::oracles::lines(&test.output)?.find(is_forbidden)
-        {
-            (run.outcome, run.reason) =
-                (TestOutcome::Failed, format!("it printed `{}`", crate::oracles::excerpt(&line)));
+        let mut report = CommandReport::read(&test.output, planned)?;
+        if planned.junit.is_some() {
+            let cases = junit_file::read(&test.sdk);
+            report.add_junit(&cases);
+            test_cases::record(context.folder, &run, &cases.unwrap_or_default())?;
         }
-        match run.outcome {
-            TestOutcome::Passed => command.last_pass = command.last_pass.max(Some(test.start)),
-            _ => run.output = log_tail(&test.output, 0, QUOTED_LINES),
-        }
-        self.passed += u64::from(run.outcome == TestOutcome::Passed);
+        let has_had_faults = context.outages.last_fault.is_some();
+        report.decide(&mut run, end, if has_had_faults { command.baseline } else { None });
+
+        lane.pause_until(context.now + planned.pause);
         command.was_interrupted |= run.outcome == TestOutcome::Interrupted;
-        lane.note_end(run.outcome == TestOutcome::Passed, context.now + planned.pause);
-        append_log(&folder.file(&format!("tests/{}.log", command.file_name())), &run, &test.output)?;
-        fs::remove_file(&test.output)?;
-        test.sdk.collect(folder)?;
+        if run.outcome == TestOutcome::Passed {
+            self.passed += 1;
+            command.note_pass(test.start, context.now);
+            if !has_had_faults {
+                command.baseline = Some(report.omissions());
+            }
+        } else if run.is_retry && !self.is_cancelled {
+            // A long run may have failed in its first moment, but one that hangs still does so.
+            let failed_at = if matches!(end, CommandEnd::TimedOut(_)) { context.now } else { test.start };
+            run.has_given_up = !lane.retry(failed_at);
+        }
+
+        let how = if run.reason.is_empty() { "passed" } else { &run.reason };
+        log::move_to_log(
+            &test.output,
+            &format!("{:.3} s to {:.3} s: {how}", test.start.seconds(), context.now.seconds()),
+        )?;
+        test.sdk.collect(context.folder)?;
         test.sdk.remove();
-        folder.append(TestRun::FILE)?.push(&run)
+        context.folder.append(TestRun::FILE)?.push(&run)
     }
-}
-
-impl RunningTest {
-    /// The outcome and its reason, once it has ended.
-    fn poll(
-        &mut self,
-        command: &TestCommand,
-        planned: &PlannedTest,
-        context: &mut PollContext<'_>,
-    ) -> Option<(TestOutcome, String)> {
-        let (id, now) = match &self.id {
-            Ok(id) => (*id, context.now),
-            Err(why) => return Some((TestOutcome::NotRun, format!("it cannot be started: {why}"))),
-        };
-        let (code, outage) =
-            (context.host.exit_code(id), context.outages.of_service(command).filter(|end| *end >= self.start));
-        if let Some(kill) = self.kill.as_mut().filter(|_| code != Some(0)) {
-            if code.is_none() && now >= kill.next_attempt {
-                kill.next_attempt = now + KILL_INTERVAL;
-                context.host.kill_command(id);
-            }
-            return (code.is_some() || now >= kill.since + KILL_TIMEOUT).then(|| (kill.outcome, kill.reason.clone()));
-        }
-        match code {
-            None if outage == Some(Time::MAX) => self.deadline = now + planned.timeout,
-            None if now >= self.deadline => {
-                self.kill(
-                    TestOutcome::Failed,
-                    format!("it took longer than its `timeout` of {}", show_duration(planned.timeout)),
-                    now,
-                );
-            }
-            None => {}
-            Some(0) => {
-                return Some(
-                    self.kill
-                        .take()
-                        .filter(|it| it.outcome == TestOutcome::Failed)
-                        .map_or((TestOutcome::Passed, String::new()), |it| (it.outcome, it.reason)),
-                );
-            }
-            Some(_) if outage.is_some() => {
-                return Some((TestOutcome::Interrupted, "a fault took its service down".into()));
-            }
-            Some(code @ (126 | 127)) => {
-                return Some((TestOutcome::NotRun, format!("exit code {code}, as of a program that is missing")));
-            }
-            Some(code) => return Some((TestOutcome::Failed, format!("exit code {code}"))),
-        }
-        None
-    }
-
-    fn kill(&mut self, outcome: TestOutcome, reason: String, now: Time) {
-        self.kill.get_or_insert(PendingKill { outcome, reason, since: now, next_attempt: now });
-    }
-}
-
-/// Removes the raw output that commands and services have left.
-pub(crate) fn remove_temporary_files(folder: &Folder) {
-    let files = fs::read_dir(folder.file("tests")).into_iter().flatten().flatten().map(|file| file.path());
-    files.filter(|file| file.extension().is_some_and(|it| it == "out")).for_each(|file| _ = fs::remove_file(file));
-    let _ = fs::remove_dir_all(folder.file(sdk::FOLDER));
-}
-
-/// Appends the output of a run to the log of its command, without secrets.
-fn append_log(log: &std::path::Path, run: &TestRun, output: &std::path::Path) -> io::Result<()> {
-    let file = File::options().create(true).append(true).open(log)?;
-    let mut room = MAX_LOG_BYTES.saturating_sub(file.metadata()?.len());
-    let (start, end) = (Time(run.start_ns).seconds(), Time(run.end_ns).seconds());
-    let heading =
-        format!("--- {start:.3} s to {end:.3} s: {}", if run.reason.is_empty() { "passed" } else { &run.reason });
-    let mut out = BufWriter::new(file);
-    for line in std::iter::once(heading).chain(crate::oracles::lines(output)?) {
-        let Some(left) = room.checked_sub(line.len() as u64 + 1) else { break };
-        room = left;
-        writeln!(out, "{}", redact(&line))?;
-    }
-    out.flush()
 }

@@ -33,6 +33,7 @@ pub mod signature;
 pub mod skipped;
 pub mod stress;
 mod terminal;
+mod test_results;
 mod timeline;
 
 pub use agents::{AgentLoss, AgentResults, AgentsReport, LoadPart};
@@ -55,4 +56,5 @@ pub use show::show_rate;
 pub use skipped::SkippedFault;
 pub use stress::{Overload, Stress};
 pub use terminal::Colour;
+pub use test_results::TestResult;
 pub use timeline::{FailureCause, RowKind, Timeline, TimelineRow};

@@ -141,6 +141,9 @@ pub struct RunResults {
     /// Measurements that only this system or workload has; absent for most.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<crate::MetricTable>,
+    /// The single tests from the JUnit files of test commands, the failed ones first; absent for most.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<crate::TestResult>,
     /// The load by agent and by region; absent without load agents.
     #[serde(skip_serializing_if = "crate::AgentsReport::is_empty")]
     pub load_agents: crate::AgentsReport,
@@ -263,6 +266,7 @@ impl Default for RunResults {
             nodes_over_time: Vec::new(),
             tasks: Vec::new(),
             tables: Vec::new(),
+            tests: Vec::new(),
             incidents: Vec::new(),
             best_case: None,
             load_agents: crate::AgentsReport::default(),

@@ -18,6 +18,9 @@ pub struct Review {
     pub tasks: Vec<TaskAttempt>,
     /// Measurements that only this system or workload has.
     pub tables: Vec<MetricTable>,
+    /// The single tests of the test commands.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<crate::TestResult>,
 }
 
 impl Review {

@@ -32,6 +32,7 @@ impl RunResults {
         steps::steps(&mut page, self);
         steps::servers(&mut page, self);
         steps::tables(&mut page, self);
+        steps::tests(&mut page, self);
         steps::agents(&mut page, self);
         faults(&mut page, self);
         problems(&mut page, self);

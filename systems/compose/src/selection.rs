@@ -21,7 +21,7 @@ pub struct ServiceSelection {
     pub nodes: Vec<String>,
     /// The endpoints that `services` leaves out. A fault hits them only by name.
     pub(crate) spared: Vec<String>,
-    /// Where clients connect.
+    /// Where clients connect. A plan that has only tests needs none.
     pub endpoints: Vec<ServiceEndpoint>,
     /// The services that must exit with 0 before the load begins.
     pub jobs: Vec<String>,
@@ -104,13 +104,18 @@ impl ServiceSelection {
             system.error(key, message, help);
             false
         };
-        if self.endpoints.is_empty() {
-            if system.get::<Vec<String>>("endpoints").is_some_and(|written| !written.is_empty()) {
-                // Each invalid endpoint was already reported.
-                return false;
-            }
-            let help = "name the services and their container ports: `endpoints = [\"db1:5432\", \"db2:5432\"]`";
-            return refuse("endpoints", "there is no port for clients to connect to".into(), help);
+        if self.endpoints.is_empty()
+            && system.get::<Vec<String>>("endpoints").is_some_and(|written| !written.is_empty())
+        {
+            // Each invalid endpoint was already reported.
+            return false;
+        }
+        if self.nodes.is_empty() {
+            return refuse(
+                "services",
+                "no service keeps running".into(),
+                "name those that do: `services = [\"worker\"]`",
+            );
         }
         if let Some(job) = self.jobs.iter().find(|job| self.nodes.contains(job)) {
             return refuse("jobs", format!("`{job}` is a job and a node"), "a job exits, and a node keeps running");

@@ -193,7 +193,10 @@ impl Deployment for ComposeSystem {
 
     fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
         let fill = |command: &str| self.fill(command, node, site);
-        self.probes.readiness(&Servers::new(self, site), node, &fill).filter(|_| self.serves_clients(node))
+        if !self.serves_clients(node) && !self.selection.endpoints.is_empty() {
+            return None;
+        }
+        self.probes.readiness(&Servers::new(self, site), node, &fill)
     }
 
     /// A node without an endpoint has no probe. The backend looks at its healthcheck.

@@ -1,5 +1,5 @@
-//! The rules for a run that was cut short by a signal, `kill -9` or an error. Only its history can
-//! make it `invalid`, and nothing makes it `valid`.
+//! The rules for a run that was cut short by a signal, `kill -9` or an error. Only its history
+//! and what the oracles have proven can make it `invalid`, and nothing makes it `valid`.
 
 use history::Phase;
 use measure::{ObjectiveResult, ObjectiveStatus};
@@ -7,6 +7,8 @@ use report::{Check, Problem, Verdict};
 
 use super::StoredRun;
 use crate::event::Event;
+use crate::evidence::Evidence;
+use crate::oracles::{self, OracleFindings};
 use crate::record::CAUSE_FILE;
 
 const REASON: &str = "the run did not finish";
@@ -32,6 +34,15 @@ impl StoredRun {
                 self.record.notes.push(format!("fault #{id} began at {at:.1} s and was still in force: {fault}"));
             }
         }
+    }
+
+    /// The failures that the rest of the run could not have undone: of tests, assertions and log patterns.
+    pub(super) fn proven_failures(&self) -> Evidence {
+        let stored = self.folder.read_json(OracleFindings::FILE);
+        let mut oracles = stored.unwrap_or_else(|| oracles::read_test_records(&self.plan, &self.folder));
+        oracles.checks.retain(|check| check.verdict == Verdict::Invalid);
+        oracles.findings.retain(|finding| finding.kind.category().verdict() != Verdict::Unknown);
+        Evidence { checks: oracles.checks, findings: oracles.findings, ..Evidence::default() }
     }
 
     /// The `unknown` check that replaces all checks that need a finished run.

@@ -61,6 +61,12 @@ pub(crate) const SECTION: Section = Section {
         ),
         field("log_patterns", "list of regular expressions", "none", "a line of its output that matches one fails it"),
         field(
+            "junit",
+            "text",
+            "none",
+            "the JUnit XML file that the `command` writes, which is emptied before each start; not needed if the command writes to `{junit}`",
+        ),
+        field(
             "setup_complete",
             "true or false",
             "`true`",
@@ -84,6 +90,18 @@ pub(crate) struct PlannedTest {
     pub timeout: Duration,
     pub may_fail: bool,
     pub log_patterns: Vec<Regex>,
+    pub junit: Option<JunitSource>,
+}
+
+pub(crate) const JUNIT_PLACEHOLDER: &str = "{junit}";
+
+/// Where a command writes its JUnit file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum JunitSource {
+    /// To [`JUNIT_PLACEHOLDER`], which is a new file for each start.
+    Placeholder,
+    /// Always to this path.
+    Path(String),
 }
 
 #[derive(Clone, Debug)]
@@ -139,7 +157,13 @@ impl PlannedTest {
         if !has_commands || system.is_some_and(|system| system.transport() == Transport::Stdio) {
             tests.error("", "no command can reach these nodes", "take `[tests]` out, or choose another `testbed`");
         }
-        tests.keys().into_iter().filter_map(|name| PlannedTest::from_plan(name, &tests.section(name), system)).collect()
+        let read = |name| PlannedTest::from_plan(name, &tests.section(name), system);
+        let all = Vec::from_iter(tests.keys().into_iter().filter_map(read));
+        for test in all.iter().filter(|test| all.iter().any(|other| test.shares_junit_file(other))) {
+            let help = "take it out, and let the command write to `{junit}`, which is a new file for each start";
+            tests.section(&test.name).error("junit", "several commands would write this file at once", help);
+        }
+        all
     }
 
     fn from_plan(name: &str, table: &Table<'_>, system: Option<&System>) -> Option<PlannedTest> {
@@ -166,8 +190,38 @@ impl PlannedTest {
             timeout: table.or_declared(SECTION.fields, "timeout"),
             may_fail: table.or_declared(SECTION.fields, "may_fail"),
             log_patterns: read_log_patterns(table),
+            junit: JunitSource::from_plan(table, source.as_ref()?),
             source: source?,
         })
+    }
+
+    /// Whether both may write to one JUnit file at the same time.
+    fn shares_junit_file(&self, other: &PlannedTest) -> bool {
+        let is_during = |test: &PlannedTest| matches!(test.source, TestSource::Command { when: TestStage::During, .. });
+        let overlaps = if self.name == other.name { self.copies > 1 } else { is_during(self) && is_during(other) };
+        let is_same_path = matches!(self.junit, Some(JunitSource::Path(_))) && self.junit == other.junit;
+        overlaps && is_same_path && self.services.iter().any(|service| other.services.contains(service))
+    }
+}
+
+impl JunitSource {
+    fn from_plan(table: &Table<'_>, source: &TestSource) -> Option<JunitSource> {
+        let has_placeholder = match source {
+            TestSource::Command { line, .. } => line.replace("${", "").contains(JUNIT_PLACEHOLDER),
+            TestSource::Templates { .. } => false,
+        };
+        let Some(path) = table.unexpanded().get::<String>("junit") else {
+            return has_placeholder.then_some(JunitSource::Placeholder);
+        };
+        if matches!(source, TestSource::Templates { .. }) {
+            table.error("junit", "a template has no JUnit file", "take it out");
+        } else if has_placeholder {
+            table.error("junit", "the command already writes to `{junit}`", "take it out");
+        } else if path.is_empty() || path.ends_with('/') || path.contains(['*', '{', '$']) {
+            let help = "take it out, and end the command like `cat reports/*.xml >{junit}`";
+            table.error("junit", format!("`{path}` is not the plain path of one file"), help);
+        }
+        Some(JunitSource::Path(path))
     }
 }
 
@@ -201,6 +255,17 @@ impl TestSource {
                 None
             }
         }
+    }
+}
+
+/// Reports a system without endpoints, unless the plan has only tests that name no port of it.
+pub(crate) fn check_endpoints(root: &Table<'_>, system: &System, has_load: bool) {
+    let is_port = |name: &str| matches!(name.rsplit('.').next(), Some("addr" | "port" | "peers"));
+    let names_port =
+        |text: &str| plan::template::placeholders(text).any(|it| is_port(it.name()) && !it.before().ends_with('$'));
+    if system.info().serving_nodes() == 0 && (has_load || root.texts().into_iter().any(names_port)) {
+        let help = "name the services and their container ports: `endpoints = [\"db1:5432\", \"db2:5432\"]`";
+        root.section("system").error("endpoints", "there is no port for clients to connect to", help);
     }
 }
 

@@ -11,10 +11,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::time::Duration;
 
 use base::{NodeId, Rng, Seed, Time};
 use sut::RunError;
 
+use super::outcome::Omissions;
 use crate::command_host::CommandHost;
 use crate::folder::Folder;
 use crate::plan::test_commands::{PlannedTest, TestSource, TestStage};
@@ -56,7 +58,10 @@ pub(super) struct TestCommand {
     kind: CommandKind,
     pub is_chosen: bool,
     /// The latest start of a run that has passed.
-    pub last_pass: Option<Time>,
+    last_pass: Option<Time>,
+    longest_pass: Option<Duration>,
+    /// Of its last pass before the faults.
+    pub baseline: Option<Omissions>,
     pub was_interrupted: bool,
 }
 
@@ -67,6 +72,17 @@ pub(super) enum TestProgram {
 }
 
 impl TestCommand {
+    pub fn note_pass(&mut self, start: Time, end: Time) {
+        self.last_pass = self.last_pass.max(Some(start));
+        self.longest_pass = self.longest_pass.max(Some(end.since(start)));
+    }
+
+    /// When a run must be over if the system works from `recovered` on. Runs vary, so it gets twice
+    /// the time that it has ever needed.
+    pub fn latest_end(&self, recovered: Time) -> Time {
+        self.longest_pass.map_or(Time::MAX, |longest| recovered + 2 * longest)
+    }
+
     pub fn file_name(&self) -> String {
         self.name.replace(|c: char| !c.is_alphanumeric() && !"._@-".contains(c), "-")
     }
@@ -135,11 +151,16 @@ impl Lane {
         Some(next)
     }
 
-    pub fn note_end(&mut self, has_passed: bool, next_start: Time) {
+    pub fn pause_until(&mut self, next_start: Time) {
         self.pauses.push(next_start);
-        if matches!(self.kind, LaneKind::Retry { deadline } if !has_passed && next_start < deadline) {
+    }
+
+    /// Schedules another attempt if the last one has failed before the deadline, and says so.
+    pub fn retry(&mut self, failed_at: Time) -> bool {
+        if matches!(self.kind, LaneKind::Retry { deadline } if failed_at < deadline) {
             self.round.clone_from(&self.commands);
         }
+        self.has_next()
     }
 }
 
@@ -165,6 +186,8 @@ pub(super) fn from_tests(
             kind,
             is_chosen: false,
             last_pass: None,
+            longest_pass: None,
+            baseline: None,
             was_interrupted: false,
         };
         match &test.source {
@@ -287,21 +310,22 @@ pub(super) fn skip_finally(lanes: &mut Vec<Lane>, commands: &mut [TestCommand]) 
     skipped.into_iter().flat_map(|lane| lane.commands).for_each(|index| commands[index].is_chosen = false);
 }
 
-/// A lane for each repeated command that has not passed since the last fault. An `eventually_`
-/// command stands in for the drivers that it has killed.
+pub(super) fn is_repeated(lanes: &[Lane], command: usize) -> bool {
+    lanes.iter().any(|lane| lane.kind == LaneKind::Repeated && lane.commands.contains(&command))
+}
+
+/// A lane for each repeated command that must show that it works again: it has not passed since the
+/// last heal, or a failure after that pass may have been excused.
 pub(super) fn retries(
     lanes: &[Lane],
     commands: &[TestCommand],
     tests: &[PlannedTest],
-    last_fault: Option<Time>,
+    healed: Time,
     deadline: Time,
 ) -> Vec<Lane> {
-    let repeats =
-        |index: &usize| lanes.iter().any(|lane| lane.kind == LaneKind::Repeated && lane.commands.contains(index));
-    let has_eventually = |test| lanes.iter().any(|lane| lane.test == test && lane.kind == LaneKind::Eventually);
     let is_needed = |index: &usize| {
         let TestCommand { test, last_pass, .. } = commands[*index];
-        last_pass < last_fault && (tests[test].may_fail || !has_eventually(test))
+        is_repeated(lanes, *index) && (last_pass < Some(healed) || tests[test].may_fail)
     };
     let lane = |index: usize| {
         Lane::new(
@@ -313,5 +337,5 @@ pub(super) fn retries(
             &mut Seed(0).rng(),
         )
     };
-    (0..commands.len()).filter(repeats).filter(is_needed).map(lane).collect()
+    (0..commands.len()).filter(is_needed).map(lane).collect()
 }

@@ -75,19 +75,19 @@ impl SdkOutput {
             .collect()
     }
 
-    /// A new folder for one run of a command, and the variables that name it.
+    /// A new folder for one run of a command, and its path as the command sees it.
     pub fn for_command(
         folder: &Folder,
         site: &Site,
         command: &TestCommand,
         number: u64,
-    ) -> io::Result<(SdkOutput, Vec<(String, String)>)> {
+    ) -> io::Result<(SdkOutput, PathBuf)> {
         let name = format!(".{number}");
         let path = Path::new(FOLDER).join(command.service.as_deref().unwrap_or_default()).join(&name);
         create_files(&folder.path().join(&path), folder)?;
         let seen_as =
             if command.service.is_some() { Path::new(SdkMount::TARGET).join(name) } else { site.folder.join(&path) };
-        Ok((SdkOutput::new(folder.path().join(path), command.file_name()), variables(&std::path::absolute(seen_as)?)))
+        Ok((SdkOutput::new(folder.path().join(path), command.file_name()), std::path::absolute(seen_as)?))
     }
 
     /// Copies the new lines.
@@ -125,6 +125,11 @@ impl SdkOutput {
         File::options().create(true).append(true).mode(0o600).open(copy)?.write_all(&lines)
     }
 
+    /// Opens another file that a program has left in the folder.
+    pub fn open(&self, name: &str) -> io::Result<File> {
+        Ok(open_file(&self.folder, name)?.0)
+    }
+
     pub fn remove(self) {
         let _ = fs::remove_dir_all(self.folder);
     }
@@ -148,7 +153,8 @@ fn open_folder(folder: &Path) -> io::Result<File> {
     Ok(rustix::fs::open(folder, OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?.into())
 }
 
-fn variables(folder: &Path) -> Vec<(String, String)> {
+/// The environment variables that name a folder to the SDKs.
+pub(super) fn variables(folder: &Path) -> Vec<(String, String)> {
     let paths = [(ASSERTION_VARIABLE, folder.join(FILES[0])), ("ANTITHESIS_OUTPUT_DIR", folder.into())];
     paths.map(|(name, path)| (name.into(), path.display().to_string())).into()
 }

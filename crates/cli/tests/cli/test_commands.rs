@@ -2,6 +2,9 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
+use rustix::process::Signal;
+use serde_json::json;
+
 use crate::bench::{Bench, CommandOutput, with_settings};
 use crate::compose::TestImage;
 
@@ -10,6 +13,9 @@ const SERVER: &str = "seed = 1\ntestbed = 'virtual'\nphases = { load = '3s', set
     system = { kind = 'command', start = 'redis-server --bind {ip} --port {port} --protected-mode no --dir {dir}' }\n";
 const PING: &str = "tests.ping.command=redis-cli -h {ip} -p {port} ping";
 const FAILED_ASSERTION: &str = r#"{"antithesis_assert": {"message": "sums agree", "display_type": "Always", "assert_type": "always", "hit": true, "condition": false}}"#;
+const PASSED_XML: &str = "<testsuite name='shop'><testcase name='login'/></testsuite>";
+const FAILED_XML: &str = "<testsuite name='shop'><testcase name='login' time='0.5'/>\
+    <testcase name='refund' time='1.4'><failure message='paid twice'/></testcase></testsuite>";
 
 fn run(bench: &Bench, set: &[&str]) -> CommandOutput {
     bench.assize(&with_settings(&["run", "plan.toml"], set))
@@ -53,6 +59,121 @@ fn a_command_passes_only_with_evidence() {
     ];
     run(&bench, &forgotten).expect(1).says(&["`read` does not pass again after the faults"]);
     with(&["objectives.p99=1s"]).refuses(65, &["rate"]);
+}
+
+#[test]
+fn a_command_must_work_again_after_the_faults() {
+    testkit::require!(&["redis-server", "redis-cli"]);
+    let bench = Bench::new();
+    bench.write("plan.toml", SERVER);
+    // The server forgets the key when it is killed.
+    let then = |command: &str, more: &[&str]| {
+        let fill = "tests.fill={ command = 'redis-cli -h {ip} -p {port} set a 1', when = 'before' }";
+        let read = format!("tests.read.command=redis-cli -h {{ip}} -p {{port}} get a | grep 1 || {command}");
+        run(&bench, &[&[fill, &read, "tests.read.may_fail=true", "tests.read.pause=300ms"], more].concat())
+    };
+    then("sleep 1000", &[]).expect(1).says(&["`read` does not pass again", "still hung"]);
+    assert!(test_runs(&bench).iter().all(|(_, _, end)| *end < 10_000_000_000));
+    then("echo 1 passed, 1 skipped in 0.1s", &[]).expect(2).says(&["`read` has shown nothing since the faults"]);
+    then("false", &["recovery.required=false"]).expect(0);
+    let once = "tests.once={ command = 'sleep 1.2', repeat = false }";
+    run(&bench, &[once]).expect(2).says(&["no test has passed since the faults"]);
+    run(&bench, &[once, PING, "tests.ping.when=after"]).expect(0).says(&["not tried again after the faults: `once`"]);
+}
+
+#[test]
+fn the_output_of_a_runner_counts() {
+    testkit::require!(&["redis-server"]);
+    let bench = Bench::new();
+    bench.write("plan.toml", &format!("{SERVER}tests.api = {{ command = 'sh suite', pause = '400ms' }}\n"));
+    let printing = |output: &str, code: i32| {
+        bench.write("suite", &format!("echo '{output}'; exit {code}"));
+        run(&bench, &[])
+    };
+    printing("\x1b[33m== \x1b[1m2 skipped\x1b(B\x1b[m in 0.01s ==", 0).expect(2).says(&["it ran no test"]);
+    printing("no tests ran in 0.01s", 5).expect(2);
+    printing("checks_failed...: 50.00% 1 out of 2\niterations...: 1", 0).expect(0).says(&["checks of k6 failed"]);
+    printing("FAILED a.py::pay[7] - twice\nFAILED a.py::pay[8]\nFAILED a.py::login\n3 failed in 0.1s", 0).expect(1);
+    let results = bench.results();
+    let tests = results["findings"].as_array().expect("findings").iter().map(|it| &it["fields"]["test"]);
+    assert_eq!(Vec::from_iter(tests), ["a.py::pay[N]", "a.py::login"]);
+}
+
+#[test]
+fn a_junit_file_shows_each_test_with_its_faults() {
+    testkit::require!(&["redis-server"]);
+    let bench = Bench::new();
+    bench.write("plan.toml", SERVER);
+    bench.write("passed.xml", PASSED_XML);
+    bench.write("failed.xml", FAILED_XML);
+    let copies = ["tests.api={ command = 'sleep 2; cat failed.xml >{junit}', copies = 2, repeat = false }"];
+    run(&bench, &copies).expect(1).says(&["the test `api` failed: shop::refund", "paid twice", "api: shop::login"]);
+    let tests = bench.results()["tests"].clone();
+    let row = |test: &serde_json::Value| json!([test["name"], test["passed"], test["failed"], test["faults"]]);
+    assert_eq!(
+        [row(&tests[0]), row(&tests[1])],
+        [json!(["shop::refund", 0, 2, [1]]), json!(["shop::login", 2, 0, []])]
+    );
+
+    let named = ["tests.api.junit=the report.xml", "tests.api.pause=400ms"];
+    let with = |command: &str| run(&bench, &[named[0], named[1], &format!("tests.api.command={command}")]);
+    with("cp passed.xml 'the report.xml' # a comment").expect(0);
+    with("echo stale").expect(2).says(&["it wrote no JUnit file"]);
+    with("head -c 20 passed.xml >'the report.xml'").expect(2).says(&["not well-formed"]);
+    with("cp passed.xml 'the report.xml'; exit 3").expect(1).says(&["exit code 3"]);
+    run(&bench, &[named[0], "tests.api.command=ls", "tests.api.copies=2"]).refuses(65, &["{junit}"]);
+}
+
+#[test]
+fn a_signal_keeps_the_failures_and_the_output() {
+    testkit::require!(&["redis-server"]);
+    let assertion = format!("echo '{FAILED_ASSERTION}' >$ANTITHESIS_SDK_LOCAL_OUTPUT");
+    let fails_once = "[ -e failed ] || { touch failed; exit 1; }";
+    for (script, signal, verdict) in [
+        ("true", Signal::INT, "unknown"),
+        (fails_once, Signal::INT, "invalid"),
+        (fails_once, Signal::KILL, "invalid"),
+        ("echo '--- FAIL: TestPay (0.01s)'", Signal::HUP, "invalid"),
+        (&assertion, Signal::TERM, "invalid"),
+    ] {
+        let bench = Bench::new();
+        bench.write("plan.toml", &format!("{SERVER}tests.api.command = 'sh suite {{env.SHOP_TOKEN}}'\n"));
+        bench.write("suite", &format!("echo waiting with $1; {script}; touch hangs; exec sleep 30"));
+        let arguments = with_settings(&["plan.toml"], &["testbed=loopback", "faults.at=[]", "phases.load=30s"]);
+        let mut running = bench.start(&arguments, &[("SHOP_TOKEN", "made-up-4k2x9")]);
+        running.wait_for("the test hangs", |_| bench.path("hangs").exists());
+        if signal == Signal::KILL {
+            running.kill_minus_nine();
+            bench.assize(&["clean"]).expect(0);
+            bench.assize(&["check", "runs/latest"]).expect(1);
+        } else {
+            running.signal(signal);
+            running.exit_code();
+            assert_eq!(bench.results()["verdict"], verdict, "{script}");
+        }
+        let log = std::fs::read_to_string(running.folder.join("tests/api.log")).expect("a log");
+        assert!(log.contains("waiting with") && !log.contains("made-up"), "{log}");
+    }
+}
+
+#[test]
+fn a_test_in_a_service_needs_no_port() {
+    let Some(image) = TestImage::with("needs_no_port", &["sh", "sleep", "cat"]) else { return };
+    let bench = Bench::exclusive();
+    bench.write("passed.xml", PASSED_XML);
+    std::fs::copy("/bin/sh", bench.path("sh")).expect("a shell");
+    let worker =
+        "command: sleep 1000, stop_signal: SIGKILL, volumes: ['./passed.xml:/passed.xml:ro', './sh:/bin/sh:ro']";
+    bench.write("compose.yaml", &format!("services:\n  worker: {{ image: {}, {worker} }}\n", image.name()));
+    bench.write(
+        "plan.toml",
+        "system = { kind = 'compose', file = 'compose.yaml', settle = '0s' }\nphases = { load = '500ms', settle = '0s' }\n\
+         tests.api = { command = 'cat /passed.xml >/out.xml', junit = '/out.xml', service = 'worker' }\n",
+    );
+    run(&bench, &[]).expect(0).says(&["api: shop::login"]);
+    run(&bench, &["testbed=virtual"]).expect(0).says(&["api: shop::login"]);
+    run(&bench, &["tests.api.command=echo {addr}"]).refuses(65, &["no port for clients"]);
+    run(&bench, &["load.rate=5/s"]).refuses(65, &["no port for clients"]);
 }
 
 #[test]

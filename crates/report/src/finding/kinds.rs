@@ -151,6 +151,32 @@ finding_kinds! {
             "the test `{command}` failed",
         ],
     }
+    /// A test command was never started.
+    TestNotRun = "test-not-run", Undecided {
+        fields: [command],
+        title: ["the test `{command}` never ran", "no test ran"],
+    }
+    /// No run of a test command passed, and none failed without an excuse. Its program or its JUnit
+    /// file may be missing, or it skipped all its tests.
+    TestNotPassed = "test-not-passed", Undecided {
+        fields: [command],
+        title: ["the test `{command}` never passed"],
+    }
+    /// The plan has no load, and no test command was running during any fault.
+    TestsMetNoFault = "tests-met-no-fault", Undecided {
+        fields: [],
+        title: ["no test ran during a fault"],
+    }
+    /// The test commands show neither that the system works after the faults nor that it does not.
+    TestsShowNoRecovery = "tests-show-no-recovery", Undecided {
+        fields: [command],
+        title: ["the test `{command}` has shown nothing since the faults", "no test has passed since the faults"],
+    }
+    /// k6 reported failed checks or an exception, neither of which changes its exit code.
+    FailedChecks = "failed-checks", Warning {
+        fields: [command],
+        title: ["warning: checks of k6 failed in the test `{command}`"],
+    }
 
     // The other oracles.
 

@@ -33,6 +33,7 @@ impl RunResults {
             timeline::timeline,
             tasks::tasks,
             sections::tables,
+            sections::tests,
             sections::agents,
             time_series::charts,
             availability::availability,

@@ -8,7 +8,7 @@ use crate::results::{
     Command, ErrorCount, Fact, Function, LatencyUs, Micros, ObjectiveStatus, Operations, RunResults, Scenario, Step,
 };
 use crate::servers::ServerResults;
-use crate::show;
+use crate::{TestResult, show};
 
 pub(super) fn key_metrics(results: &RunResults) -> Markup {
     if results.operations.total() == 0 {
@@ -90,6 +90,21 @@ pub(super) fn tables(results: &RunResults) -> Markup {
         html::section(&format!("table-{index}"), &capitalize(&table.title), content)
     };
     results.tables.iter().enumerate().map(section).collect()
+}
+
+pub(super) fn tests(results: &RunResults) -> Markup {
+    const MAX_ROWS: usize = 5_000;
+    if results.tests.is_empty() {
+        return Markup::default();
+    }
+    let rows = results.tests.iter().take(MAX_ROWS).map(TestResult::row).map(|row| html::number_row(&row[0], &row[1..]));
+    let mut content = html::table("numbers", &TestResult::HEADINGS, rows.collect());
+    if results.tests.len() > MAX_ROWS {
+        content += html::paragraph("muted", &format!("{} more are in results.json.", results.tests.len() - MAX_ROWS));
+    }
+    let fault = |fault: &crate::Fault| format!("#{} {}", fault.id, show::fault(fault));
+    content += html::paragraph("muted", &Vec::from_iter(results.faults.iter().map(fault)).join(" · "));
+    html::section("tests", "Single tests", content)
 }
 
 pub(super) fn agents(results: &RunResults) -> Markup {

@@ -1,12 +1,12 @@
-//! The JUnit tests of a run: one for each check, objective and fault.
+//! The JUnit tests of a run: one for each check, objective, single test and fault.
 //!
 //! An invalid check or a missed objective is a `failure`, and an unknown one an `error`. A fault that
 //! could not be injected is `skipped`.
 
 use super::{TestCase, TestStatus, TestSuite};
 use crate::results::{Check, Fault, LatencyUs, Objective, ObjectiveStatus, Operations, RunResults, Verdict};
-use crate::show;
 use crate::skipped::SkippedFault;
+use crate::{TestResult, show};
 
 impl RunResults {
     /// The results as a JUnit XML document.
@@ -14,6 +14,7 @@ impl RunResults {
         let mut groups = [
             ("check", self.checks.iter().map(check_case).collect::<Vec<TestCase>>()),
             ("objectives", self.objectives.iter().map(objective_case).collect()),
+            ("tests", self.tests.iter().map(test_case).collect()),
             ("faults", self.faults.iter().map(fault_case).chain(self.left_out.iter().map(skipped_case)).collect()),
         ];
         let verdict = self.verdict_case(groups.iter().flat_map(|(_, tests)| tests));
@@ -72,6 +73,16 @@ fn objective_case(objective: &Objective) -> TestCase {
         ObjectiveStatus::Missed => TestStatus::Failure,
     };
     TestCase::new(&objective.name, status, text)
+}
+
+fn test_case(test: &TestResult) -> TestCase {
+    let status = match test {
+        TestResult { failed: 1.., .. } => TestStatus::Failure,
+        TestResult { passed: 1.., .. } => TestStatus::Passed,
+        _ => TestStatus::Skipped,
+    };
+    let cells = TestResult::HEADINGS.iter().zip(test.row()).skip(1).map(|(name, cell)| format!("{name}: {cell}"));
+    TestCase::new(test.full_name(), status, Vec::from_iter(cells).join(", "))
 }
 
 fn fault_case(fault: &Fault) -> TestCase {

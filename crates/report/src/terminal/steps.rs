@@ -6,7 +6,7 @@ use super::{BOLD, DIM, Page, RED, Table, YELLOW};
 use crate::agents::AgentsReport;
 use crate::results::RunResults;
 use crate::servers::ServerResults;
-use crate::show;
+use crate::{TestResult, show};
 
 pub(super) fn steps(page: &mut Page, results: &RunResults) {
     if results.steps.is_empty() {
@@ -63,6 +63,15 @@ fn numbers(page: &mut Page, title: &str, headings: &[&str], rows: Vec<Vec<String
         table.row_from(row.iter().map(|text| (text.as_str(), "")));
     }
     page.table(table);
+}
+
+pub(super) fn tests(page: &mut Page, results: &RunResults) {
+    const MAX_ROWS: usize = 10;
+    let title = match results.tests.len() {
+        ..=MAX_ROWS => "single tests".into(),
+        all => format!("single tests ({MAX_ROWS} of {all}; the report has all)"),
+    };
+    numbers(page, &title, &TestResult::HEADINGS, results.tests.iter().take(MAX_ROWS).map(TestResult::row).collect());
 }
 
 pub(super) fn tables(page: &mut Page, results: &RunResults) {
