@@ -4,6 +4,7 @@
 
 use std::time::SystemTime;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use plan::Table;
 use rusty_s3::Method;
 use sut::InitOutput;
@@ -56,7 +57,8 @@ impl S3Signer {
         headers.retain(|(name, _)| name == "host" || name.starts_with("x-amz-"));
         headers.sort();
         // The header `host` is signed instead of this host.
-        let url = Url::parse(&format!("http://store{}{target}", init_output.fill(&self.path_prefix))).ok()?;
+        let mut url = Url::parse(&format!("http://store{}{target}", init_output.fill(&self.path_prefix))).ok()?;
+        url.set_path(&canonical_path(url.path()));
         let mut query = Vec::from_iter(url.query_pairs().into_owned());
         query.sort();
         let [access_key, secret_key, token] = self.keys.each_ref().map(|key| init_output.fill(key));
@@ -78,9 +80,20 @@ impl S3Signer {
     }
 }
 
+/// A store checks the signature against this spelling of the path, however the request spells it.
+fn canonical_path(path: &str) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+    percent_encode(&Vec::from_iter(percent_decode_str(path)), ESCAPED).to_string()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_is_escaped_exactly_once() {
+        assert_eq!(canonical_path("/b/day=1/12:30+a%20%c3%a4%2F%7E-_.%"), "/b/day%3D1/12%3A30%2Ba%20%C3%A4/~-_.%25");
+    }
 
     #[test]
     fn the_bucket_the_query_and_the_signed_headers_are_in_the_target() {
