@@ -145,19 +145,25 @@ pub(super) fn decode_one(method: &MethodDescriptor, bytes: &[u8], text_bytes: bo
     let output = method.output();
     let invalid = |error: &dyn std::fmt::Display| format!("the response is no `{}`: {error}", output.full_name());
     let mut message = DynamicMessage::decode(output.clone(), bytes).map_err(|error| invalid(&error))?;
-    let to_json =
-        |message: &DynamicMessage| message.serialize_with_options(serde_json::value::Serializer, &JSON_OPTIONS);
-    let json = to_json(&message).or_else(|_| {
+    let text = json_text(&message).or_else(|_| {
         wrap_unknown_types(&mut message, 0);
-        serde_json::from_str(&to_json(&message)?.to_string().replace(&format!("{WRAPPED}\""), "\""))
+        json_text(&message).map(|text| text.replace(&format!("{WRAPPED}\""), "\""))
     });
-    let mut json: Json = json.map_err(|error| invalid(&error))?;
+    let mut json: Json = text.and_then(|text| serde_json::from_str(&text)).map_err(|error| invalid(&error))?;
     if text_bytes {
         let to_text = |text: &str| String::from_utf8_lossy(&BASE64.decode(text).unwrap_or_default()).into();
         convert_bytes(&output, &mut json, &to_text);
     }
     json.sort_all_objects();
     Ok(json)
+}
+
+/// Only as text does a `float` get its shortest digits. A [`Json`] value widens 0.1 to the double
+/// 0.10000000149011612.
+fn json_text(message: &DynamicMessage) -> serde_json::Result<String> {
+    let mut text = Vec::new();
+    message.serialize_with_options(&mut serde_json::Serializer::new(&mut text), &JSON_OPTIONS)?;
+    Ok(String::from_utf8(text).expect("JSON is UTF-8"))
 }
 
 /// Appended to the type of an `Any` that the schema lacks.

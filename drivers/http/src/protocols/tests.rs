@@ -200,3 +200,14 @@ fn a_websocket_message_is_in_doubt_only_after_the_handshake() {
     assert_eq!(opened().bytes(b"\x01\x01a\x89\x00\x80\x01b"), "0: status 200", "two fragments around a ping");
     assert_eq!(opened().bytes(b"\x81\x7f\0\0\0\0\x10\0\0\0"), "close, 0: info malformed", "256 MiB are refused");
 }
+
+#[test]
+fn floats_and_doubles_keep_their_shortest_digits() {
+    let proto = r#"syntax = "proto3"; import "google/protobuf/wrappers.proto";
+        message M { repeated double d = 1; repeated float f = 2; map<string, google.protobuf.FloatValue> m = 3; }
+        service S { rpc Echo(M) returns (M); }"#;
+    let method = Schema::from_sources(&[("t.proto", proto)]).unwrap().method("/S/Echo").unwrap();
+    let json = r#"{"d":[0.10000000149011612,0.9856906946328695],"f":[0.1,-19.99,"NaN","-Infinity"],"m":{"a":0.3}}"#;
+    let messages = schema::encode(&method, json.as_bytes(), false).unwrap();
+    assert_eq!(String::from_utf8(schema::decode(&method, &messages, false).unwrap()).unwrap(), json);
+}
