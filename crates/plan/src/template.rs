@@ -61,8 +61,18 @@ pub fn placeholders(text: &str) -> impl Iterator<Item = Placeholder<'_>> {
         let (word, field) = name.split_once('.').unwrap_or((name, ""));
         let is_field = !field.contains(|c: char| c.is_control() || matches!(c, '"' | ':'));
         let is_closed = rest[name.len()..].starts_with('}');
-        (is_name(word) && is_field && is_closed).then_some(Placeholder { text, start, end: start + name.len() + 2 })
+        let is_known = (is_name(word) && is_field) || is_scenario_expression(name);
+        (is_known && is_closed).then_some(Placeholder { text, start, end: start + name.len() + 2 })
     })
+}
+
+/// Whether it is `random 1..9` or a call like `fn.date("%H:%M")`. Scenarios evaluate these, so
+/// doubled braces must be able to escape them.
+fn is_scenario_expression(name: &str) -> bool {
+    let is_range =
+        |range: &str| range.contains("..") && range.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | '-'));
+    let is_call = |call: &str| call.ends_with(')') && call.split_once('(').is_some_and(|(name, _)| is_name(name));
+    name.strip_prefix("random ").is_some_and(is_range) || name.strip_prefix("fn.").is_some_and(is_call)
 }
 
 /// The placeholders `{env.NAME}` in a text: the position and the name of each.

@@ -27,6 +27,9 @@ const SAME: &[&str] = &[
     "curl HOST/a --url-query 'b=c d' --url-query +e=%20",
     "curl -G HOST/a --data-urlencode 'q=~'",
     "curl HOST/a --data-binary @/dev/stdin <<< '{random.x}'",
+    r#"curl HOST/a --json '["{random 1..9}", "{{random 1..9}}"]' -H 'X-A: {random -5..5}'"#,
+    "curl HOST/a -d 'a=%7Brandom%201..9%7D' -H 'X-A: {fn.date(%H:%M)}'",
+    "curl HOST/a -F 'a={random 1..9}'",
     // Uploads.
     "curl -T lines.txt HOST/files/",
     "curl -T lines.txt HOST/files/b -X POST",

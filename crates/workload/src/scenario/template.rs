@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use history::Datum;
 use plan::escape::{BodyFormat, Escape, is_json_literal};
-use plan::template::{DoubledBraces, Placeholder, Template};
+use plan::template::{DoubledBraces, Placeholder, Template, placeholders};
 
 use super::functions::{Call, pack_calls};
 
@@ -66,11 +66,10 @@ fn parse(text: &str, style: impl Fn(Placeholder<'_>) -> PlaceholderStyle) -> Tem
 pub(super) fn normalized(text: &str) -> String {
     let text = &pack_calls(text);
     let mut normalized = text.to_string();
-    for (at, word) in text.match_indices("{random ") {
-        let (range, after) = text[at + word.len()..].split_once('}').unwrap_or_default();
-        let is_range = range.contains("..") && range.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | '-'));
-        if is_range && !(text[..at].ends_with('{') && after.starts_with('}')) {
-            normalized.replace_range(at..at + word.len(), "{random.");
+    for found in placeholders(text).filter(|found| found.name().starts_with("random ")) {
+        if !(found.before().ends_with('{') && found.after().starts_with('}')) {
+            let space = found.before().len() + "{random".len();
+            normalized.replace_range(space..=space, ".");
         }
     }
     normalized
