@@ -87,7 +87,10 @@ class Client:
         """Creates tables or queues, once before the load. It is retried if it raises."""
 
     def invoke(self, operation: Operation) -> Any:
-        """Performs an operation and returns its value. A `cas` returns whether it has swapped."""
+        """Performs an operation and returns its value. A `cas` returns whether it has swapped.
+
+        Return a stored value as it is, as text or bytes: assize parses and verifies it.
+        """
         raise NotImplementedError(f"{type(self).__name__} does not define `invoke`")
 
     def is_definite(self, error: Exception) -> bool:
@@ -109,7 +112,7 @@ def serve(client_class: type[Client]) -> None:
     for line in sys.stdin:
         fields = json.loads(line)
         operation = Operation(fields["f"], fields.get("key", 0), fields.get("value"), fields.get("expected"))
-        print(json.dumps(session.complete(operation)), file=outcomes, flush=True)
+        print(json.dumps(session.complete(operation), default=_bytes_as_text), file=outcomes, flush=True)
 
 
 class _Session:
@@ -183,6 +186,13 @@ def _success(operation: Operation, value: Any) -> dict[str, Any]:
     if not isinstance(value, bool):
         raise TypeError(f"a `cas` must return True or False, not {value!r}")
     return {"outcome": "ok"} if value else {"outcome": "fail", "error": "precondition-failed"}
+
+
+def _bytes_as_text(value: object) -> str:
+    """JSON has no bytes. Latin-1 keeps each of them, so assize can show a damaged value as it is."""
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value).decode("latin-1")
+    raise TypeError(f"`invoke` returned a {type(value).__name__}, which JSON cannot hold")
 
 
 def _only_reads(operation: Operation) -> bool:

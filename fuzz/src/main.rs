@@ -17,6 +17,7 @@ mod images;
 mod input;
 mod local;
 mod mutator;
+mod padding;
 mod plans;
 mod programs;
 mod protocols;
@@ -47,6 +48,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("websocket-client", clients::WEBSOCKET),
     ("events", clients::EVENTS),
     ("proto", clients::PROTO),
+    ("padded-value", padding::VALUE),
     ("resp", clients::RESP),
     ("postgres", clients::POSTGRES),
     ("stdio", clients::STDIO),

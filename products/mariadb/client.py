@@ -53,7 +53,7 @@ class MariaDB(Client):
             raise Fail(ROLLED_BACK[error.args[0]]) from error
         return steps
 
-    def step(self, f: str, key: int, value: int | None) -> int | list[int] | None:
+    def step(self, f: str, key: int, value: int | None) -> int | str | list[str] | None:
         """A list is stored as `,1,2`, and a register as `1`."""
         if f == "r":
             self.cursor.execute(f"select v from {self.table} where k = %s", (key,))
@@ -61,7 +61,7 @@ class MariaDB(Client):
             if row is None:
                 return None
             first, *elements = row[0].split(",")
-            return [int(element) for element in elements] or int(first)
+            return list(elements) or str(first)
         text, update = (f",{value}", "concat(v, values(v))") if f == "append" else (str(value), "values(v)")
         upsert = f"insert into {self.table} values (%s, %s) on duplicate key update v = {update}"
         self.cursor.execute(upsert, (key, text))

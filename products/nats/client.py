@@ -36,12 +36,12 @@ class JetStream(Client):
         self.loop.run_until_complete(self.js.publish(subject, str(operation.value).encode()))
         return None
 
-    async def read(self, subject: str) -> list[int]:
+    async def read(self, subject: str) -> list[bytes]:
         """A node that believes to lead answers, or any node if the read is direct. A `quorum` read
         first publishes an empty message, and must get as far as that."""
         is_quorum = self.settings.options["read"] == "quorum"
         marker = (await self.js.publish(subject, b"")).seq if is_quorum else math.inf
-        elements: list[int] = []
+        elements: list[bytes] = []
         sequence = 0
         while sequence < marker:
             try:
@@ -52,7 +52,7 @@ class JetStream(Client):
                     return elements
                 raise
             if message.data:
-                elements.append(int(message.data))
+                elements.append(message.data)
             sequence = message.seq
         return elements
 

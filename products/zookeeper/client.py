@@ -28,12 +28,13 @@ class ZooKeeper(Client):
         if operation.f != "cas":
             raise NotImplementedError("the workload must be `register` or `cas-register`")
         value, version = self.read(path)
-        if value != operation.expected:
+        expected = None if operation.expected is None else str(operation.expected).encode()
+        if value != expected:
             return False
         self.write(path, data, version)
         return True
 
-    def read(self, path: str) -> tuple[int | None, int | None]:
+    def read(self, path: str) -> tuple[bytes | None, int | None]:
         """The value and its version. The option `read` says how the server catches up first."""
         mode = self.settings.options["read"]
         if mode == "quorum":
@@ -46,7 +47,7 @@ class ZooKeeper(Client):
             data, stat = self.zk.get(path)
         except NoNodeError:
             return None, None
-        return int(data), stat.version
+        return data, stat.version
 
     def write(self, path: str, data: bytes, version: int | None) -> None:
         """Without a version it only creates. A lost connection or session leaves the outcome open."""

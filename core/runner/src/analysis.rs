@@ -373,7 +373,14 @@ impl StoredRun {
     /// expects.
     fn has_reasons(&self, results: &RunResults) -> bool {
         let unexpected = |error: &ErrorKind| {
-            matches!(error, ErrorKind::Other | ErrorKind::Malformed | ErrorKind::Unavailable | ErrorKind::Overloaded)
+            matches!(
+                error,
+                ErrorKind::Other
+                    | ErrorKind::Malformed
+                    | ErrorKind::ForeignValue
+                    | ErrorKind::Unavailable
+                    | ErrorKind::Overloaded
+            )
         };
         match self.steps.is_empty() {
             true if !self.plan.system.driver_properties().keeps_error_texts => {

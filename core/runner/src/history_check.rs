@@ -2,7 +2,7 @@
 //! `unknown` where a mistake in a user-defined client could explain an anomaly.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use check::{CheckError, CheckRequest, Model, Options, Report, Verdict};
 use history::event::{EventKind, Events, Value};
@@ -15,6 +15,7 @@ use crate::plan::RunPlan;
 use crate::record::RunRecord;
 use crate::registry::Registry;
 
+pub(crate) mod corrupt_values;
 mod request;
 
 /// The hint for when values are not read back as they were written.
@@ -36,6 +37,8 @@ pub struct HistoryChecker {
     pub model: Option<String>,
     /// Whether the run was cut short before the end of its final reads.
     lacks_end: bool,
+    /// The run folder, which has the bytes of damaged values.
+    folder: Option<PathBuf>,
 }
 
 /// Anomalies that, under a model with lagging replicas, assume that the last read is a final read.
@@ -63,14 +66,20 @@ impl HistoryChecker {
     ) -> HistoryChecker {
         let model = Some(crate::plan::model(objectives).to_string());
         let workload = check::Workload::find(workload.checked_as()).filter(|_| !workload.is_of_registers());
-        HistoryChecker { initial: initial.map(|value| value.to_string()), described, workload, model, lacks_end: false }
+        HistoryChecker {
+            initial: initial.map(|value| value.to_string()),
+            described,
+            workload,
+            model,
+            ..HistoryChecker::default()
+        }
     }
 
     /// Adapts the checker to the run in this folder, which may have been cut short.
     pub(crate) fn for_run(self, folder: &Path) -> HistoryChecker {
         let record = Folder::open(folder).ok().and_then(|folder| folder.read_json::<RunRecord>("run.json"));
         let lacks_end = record.is_some_and(|record| !record.complete) && !folder.join(end_record::FILE).exists();
-        HistoryChecker { lacks_end, ..self }
+        HistoryChecker { lacks_end, folder: Some(folder.into()), ..self }
     }
 
     /// Drops the anomalies that the missing end of a run could explain. `is_final` says whether an
@@ -117,7 +126,7 @@ impl HistoryChecker {
         if let Some(reason) = answers::malformed_objects(events).or_else(|| never_ok(events)) {
             report.verdict = report.verdict.merge(Verdict::unknown(reason));
         }
-        Ok(report)
+        Ok(corrupt_values::add_objects(report, events))
     }
 
     /// The checker for a run folder; the default if the folder has no plan.
@@ -131,6 +140,10 @@ impl HistoryChecker {
 
     /// Checks a history of registers.
     pub fn check(&self, history: &History, model: &Model, options: &Options) -> Report {
+        corrupt_values::add_registers(self.check_model(history, model, options), history, self.folder.as_deref())
+    }
+
+    fn check_model(&self, history: &History, model: &Model, options: &Options) -> Report {
         let initial = options.initial.clone().or_else(|| self.initial.clone());
         let report = check::check(history, model, &Options { own_run: true, initial, ..options.clone() });
         let mut report =
@@ -200,7 +213,6 @@ fn nothing_removed(events: &Events) -> Option<String> {
     let ok = || events.iter().filter(|event| event.kind() == EventKind::Ok);
     let check_pair = |(put, take): &(&str, &str)| {
         let added_count = ok().filter(|event| event.function() == *put).count();
-        let is_nothing = |value: Value<'_>| value.is_nil() || (value.is_sequence() && value.items().next().is_none());
         let mut takes = ok().filter(|event| [*take, "drain"].contains(&event.function())).peekable();
         let nothing = takes.peek().is_some() && takes.all(|event| is_nothing(event.value()));
         (added_count > 0 && nothing).then(|| {
@@ -211,6 +223,10 @@ fn nothing_removed(events: &Events) -> Option<String> {
         })
     };
     [("enqueue", "dequeue"), ("add", "read")].iter().find_map(check_pair)
+}
+
+fn is_nothing(value: Value<'_>) -> bool {
+    value.is_nil() || (value.is_sequence() && value.items().next().is_none())
 }
 
 /// The function, error kind and error text of each operation that has an error text.

@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use base::Time;
 use check::stream::{Alarm, OnlineChecker, Ticket};
-use history::{Datum, Function, InitialValue, TailEvent};
+use history::{Datum, ErrorKind, InitialValue, Request, TailEvent};
+
+use crate::history_check::corrupt_values;
 
 mod tails;
 
@@ -67,7 +69,7 @@ pub fn watch(
     stop: &AtomicBool,
     report: &mut dyn FnMut(OnlineFinding),
 ) {
-    let mut checker = CheckerFeed { initial, object, tickets: BTreeMap::new() };
+    let mut checker = CheckerFeed { initial, object, tickets: BTreeMap::new(), has_seen_corrupt_value: false };
     while !stop.load(Ordering::Relaxed) {
         let poll = AssertUnwindSafe(|| tails.poll_bodies(&mut |event, body| checker.take(event, &body, report)));
         let reason = match catch_unwind(poll) {
@@ -90,21 +92,29 @@ struct CheckerFeed {
     initial: Option<InitialValue>,
     object: OnlineChecker,
     /// The pending operations, by slot.
-    tickets: BTreeMap<u32, (Function, Ticket)>,
+    tickets: BTreeMap<u32, (Request, Ticket)>,
+    /// Only the first is reported.
+    has_seen_corrupt_value: bool,
 }
 
 impl CheckerFeed {
     fn take(&mut self, event: TailEvent, body: &Datum, report: &mut dyn FnMut(OnlineFinding)) {
         match event {
             TailEvent::Invoked { slot, process, request, .. } => {
-                let function = request.function;
                 let request = self.initial.map_or(request, |initial| initial.of_request(&request));
-                self.tickets.insert(slot, (function, self.object.invoke(process.0, &request, body)));
+                self.tickets.insert(slot, (request, self.object.invoke(process.0, &request, body)));
             }
             TailEvent::Ended { slot, completion, at } => {
                 let ticket = self.tickets.remove(&slot);
-                let alarm = ticket.and_then(|(function, ticket)| {
-                    let adjusted = self.initial.map(|initial| initial.of_completion(function, &completion));
+                if let Some((Request { key, .. }, _)) = ticket
+                    && completion.error == ErrorKind::CorruptValue
+                    && !std::mem::replace(&mut self.has_seen_corrupt_value, true)
+                {
+                    let because = body.text().unwrap_or("the value is not whole").to_string();
+                    report(OnlineFinding::Violation(Violation { at, key, title: corrupt_values::TITLE, because }));
+                }
+                let alarm = ticket.and_then(|(request, ticket)| {
+                    let adjusted = self.initial.map(|initial| initial.of_completion(request.function, &completion));
                     self.object.complete(ticket, &adjusted.unwrap_or(completion), body, at.nanos())
                 });
                 if let Some(Alarm { at, key, title, because }) = alarm {

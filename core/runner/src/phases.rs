@@ -256,7 +256,7 @@ impl<'a> PhaseRunner<'a> {
                 record.succeeded |= answer.is_ok();
                 if !answer.is_ok() {
                     record.error = describe_error(&answer);
-                    record.malformed = answer.completion.error == ErrorKind::Malformed;
+                    record.malformed = answer.completion.error.is_bad_response();
                 }
             }
             if record.succeeded || stages.now() >= deadline || stages.is_stopped() {

@@ -30,6 +30,7 @@ mod fixture;
 mod generated;
 mod init_output;
 mod oracles;
+mod padding;
 mod paths;
 mod reference;
 mod workload_override;
@@ -283,6 +284,8 @@ impl Registry {
             true => check_functions(&root, &mut system, workload, &*generator),
             false => check_without_load(&root, &system),
         }
+        system.padding = padding::read(&root.section("workload"), &system, &*generator, backend);
+        system.padding.initial = load.initial;
         check_faults(&root.section("faults"), &system, &schedule.faults);
         load.phases.final_reads &=
             load.is_sent && (!workload.is_of_registers() || can_read(&root, &system, &*generator));

@@ -11,6 +11,7 @@ use history::{Function, Invocation};
 use plan::Table;
 use proto::Target;
 use proto::client::Client;
+use proto::padding::Padding;
 
 use crate::deployment::{CLIENT_PORT, Deployment, DeploymentInfo, MissingDependency, Site};
 use crate::further_host::FurtherHost;
@@ -126,6 +127,10 @@ pub struct DriverProperties {
     pub default_target: Option<&'static str>,
     /// The default of `client.timeout`, if its operations take longer than requests do.
     pub default_timeout: Option<Duration>,
+    /// Whether it pads values of every size, and never sends a bare number.
+    pub pads_small_values: bool,
+    /// Set if it sends bare numbers whatever `workload.value_size` is: what the user can do.
+    pub bare_values_hint: Option<&'static str>,
 }
 
 /// The capability of a [`Driver`] whose clients can use TLS.
@@ -197,6 +202,8 @@ pub struct Servers<'a> {
     pub transcript: Option<Transcript>,
     /// In virtual time, what the nodes' clocks show at the start of the run.
     pub start_date: Option<std::time::SystemTime>,
+    /// How clients pad and verify values.
+    pub padding: Padding,
 }
 
 /// A callback that receives a node, whether the message is a request, and the message as text.
@@ -214,6 +221,7 @@ impl<'a> Servers<'a> {
             further_hosts: &[],
             transcript: None,
             start_date: None,
+            padding: Padding::default(),
         }
     }
 

@@ -8,6 +8,7 @@ use base::{NodeId, NodeNames};
 use plan::reference::{Section, field};
 use plan::{Document, Table};
 use proto::client::Client;
+use proto::padding::Padding;
 
 use crate::deployment::{Deployment, DeploymentInfo, Instrumentation, Lifecycle, MissingDependency, Site};
 use crate::driver::{ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, Servers};
@@ -28,12 +29,20 @@ pub struct System {
     pub fixture: Fixture,
     /// The other servers that scenarios may contact.
     pub further_hosts: Vec<FurtherHost>,
+    /// How its clients pad and verify values.
+    pub padding: Padding,
 }
 
 impl System {
     /// Joins the two halves.
     pub fn new(deployment: Arc<dyn Deployment>, driver: Arc<dyn Driver>) -> System {
-        System { deployment, driver, further_hosts: Vec::new(), fixture: Fixture::default() }
+        System {
+            deployment,
+            driver,
+            further_hosts: Vec::new(),
+            fixture: Fixture::default(),
+            padding: Padding::default(),
+        }
     }
 
     /// The properties of its deployment.
@@ -100,7 +109,11 @@ impl System {
 
     /// The driver's view of the nodes.
     pub fn servers<'a>(&'a self, site: &'a Site) -> Servers<'a> {
-        Servers { further_hosts: &self.further_hosts, ..Servers::new(&*self.deployment, site) }
+        Servers {
+            further_hosts: &self.further_hosts,
+            padding: self.padding.clone(),
+            ..Servers::new(&*self.deployment, site)
+        }
     }
 
     /// How to prepare a node's empty data folder: as its deployment says, or from a snapshot.

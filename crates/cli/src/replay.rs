@@ -57,6 +57,7 @@ pub fn command(options: &ReplayOptions) -> CliResult {
     let (name, text) = crate::run::plan_text(&short_path(&original.file("plan.toml")))?;
     let mut set =
         Vec::from_iter(options.until.map(|until| ("virtual.stop_at".into(), plan::FromValue::literal(&until))));
+    set.extend(run::REGISTRY.replay_settings(&text));
     set.extend(options.core.then(|| ("virtual.core_files".into(), "true".into())));
     let plan =
         run::read_plan(&PlanSource { name: &name, text: &text, set: &set, seed: None }).map_err(RunError::Plan)?;

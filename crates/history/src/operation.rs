@@ -161,11 +161,21 @@ base::named_enum! {
         Conflict = 13 => "conflict",
         /// It took effect, but the response is not what the plan expects. The outcome is `ok`.
         Unexpected = 14 => "unexpected-answer",
+        /// A read returned a written value that is cut off or torn.
+        CorruptValue = 15 => "corrupt-value",
+        /// The response has something else where a value belongs. Either the system has damaged
+        /// the value, or the plan looks in the wrong place.
+        ForeignValue = 16 => "foreign-value",
     }
     with all, find, display
 }
 
 impl ErrorKind {
+    /// Whether a response came, and had no usable result.
+    pub fn is_bad_response(self) -> bool {
+        matches!(self, ErrorKind::Malformed | ErrorKind::CorruptValue | ErrorKind::ForeignValue)
+    }
+
     /// The kind with this code.
     pub fn from_code(code: u16) -> Option<ErrorKind> {
         Self::ALL.get(usize::from(code)).copied()

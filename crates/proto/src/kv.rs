@@ -16,6 +16,7 @@ use base::{Bytes, Fingerprint};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Request};
 
 use crate::actor::DecodeError;
+use crate::padding::binary;
 use crate::state_machine::{Access, Service, StateMachine};
 use cells::{CellAccess, Cells};
 use objects::{Call, Rejection};
@@ -198,8 +199,7 @@ impl Service for Kv {
             bytes.extend_from_slice(&request.expected.to_le_bytes());
         }
         if request.function.is_mutation() {
-            bytes.extend_from_slice(&request.argument.to_le_bytes());
-            bytes.resize(bytes.len() + padding, b'.');
+            binary::write(&mut bytes, request);
             Access::Command(bytes.into())
         } else {
             Access::Query(bytes.into())
@@ -209,7 +209,7 @@ impl Service for Kv {
     fn completion(_request: &Request, reply: &Bytes) -> Completion {
         match reply.first() {
             Some(&(DONE | MISSING)) => Completion::ok(NIL),
-            Some(&VALUE) if reply.len() >= 9 => Completion::ok(number(&reply[1..])),
+            Some(&VALUE) if reply.len() >= 9 => binary::read(&reply[1..]).completion,
             Some(&CONFLICT) => Completion::fail(ErrorKind::Precondition),
             _ => Completion::info(ErrorKind::Malformed),
         }
@@ -231,6 +231,7 @@ impl Service for Kv {
             Some((&ANSWER, text)) => {
                 read(text).map_or_else(|| Completion::info(ErrorKind::Malformed).into(), Answer::ok)
             }
+            Some((&VALUE, value)) if value.len() >= 8 => binary::read(value),
             _ => Self::completion(&invocation.request, reply).into(),
         }
     }

@@ -21,6 +21,7 @@
 //! - [`client`]: the interface between the load engine and the clients of a system.
 //! - [`codec`]: varints and shared payloads, for message encodings. [`impl_message!`] and
 //!   [`impl_codec!`] derive an encoding from a table of fields.
+//! - [`padding`]: fills values up to their size, and verifies them when they are read.
 //! - [`retry`]: the pending operations of a client that retries at the next server.
 //! - [`values`]: the fields of an operation for a request, and the value of a response for the
 //!   history.
@@ -40,6 +41,7 @@ pub mod kv;
 mod log_position;
 mod marks;
 mod out;
+pub mod padding;
 mod protocol;
 mod records;
 mod reference_protocol;

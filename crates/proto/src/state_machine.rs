@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use base::{Bytes, Time};
-use history::{Answer, Completion, Invocation, Request};
+use history::{Answer, Completion, ErrorKind, Invocation, Request};
 
 /// The state that a consensus protocol replicates: a deterministic function from commands to
 /// replies.
@@ -103,6 +103,14 @@ pub trait Service: StateMachine {
 
     /// Interprets the reply to `request`.
     fn completion(request: &Request, reply: &Bytes) -> Completion;
+
+    /// Like `completion`, with the bytes of a value that is corrupt.
+    fn register_answer(request: &Request, reply: &Bytes) -> Answer {
+        match Self::completion(request, reply) {
+            Completion { error: ErrorKind::CorruptValue, .. } => Self::answer(&(*request).into(), reply),
+            completion => completion.into(),
+        }
+    }
 
     /// Like `access`, for an operation on any object. `None` if the service does not support it.
     fn access_to(invocation: &Invocation) -> Option<Access> {

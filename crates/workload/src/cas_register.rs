@@ -160,6 +160,10 @@ impl Generator for CasRegister {
         Request { size: self.value_size, ..request }
     }
 
+    fn value_sizes(&self) -> Vec<u32> {
+        vec![self.value_size]
+    }
+
     fn asks(&self, function: Function) -> bool {
         self.mix.asks(function)
     }

@@ -46,6 +46,12 @@ pub trait Generator: Send {
         self.invocation(index, 0).request
     }
 
+    /// The sizes of the values that it writes to registers, so that reads can verify them: the value
+    /// `n` has `sizes[(n - 1) % sizes.len()]` bytes. Empty if values have no size.
+    fn value_sizes(&self) -> Vec<u32> {
+        Vec::new()
+    }
+
     /// Whether the workload invokes this function, which the client must then support.
     fn asks(&self, _function: Function) -> bool {
         true
@@ -168,6 +174,10 @@ pub trait Generator: Send {
 impl<G: Generator + ?Sized> Generator for Box<G> {
     fn request(&mut self, index: u64) -> Request {
         (**self).request(index)
+    }
+
+    fn value_sizes(&self) -> Vec<u32> {
+        (**self).value_sizes()
     }
 
     fn asks(&self, function: Function) -> bool {

@@ -51,7 +51,7 @@ pub(crate) const OPTIONS: &[Field] = &[
         "value_size",
         "a size",
         "\"16B\"",
-        "Bytes of a written value on the wire, at least 8: a number, filled up with dots. Your own system gets the number alone up to 16B.",
+        "Bytes of a written value on the wire, at least 8: a number and its padding, which [each read verifies](../guides/values.md). Your own system gets the number alone up to 16B.",
     ),
     field(
         "vary_length",

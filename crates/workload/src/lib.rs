@@ -56,5 +56,5 @@ pub use load_shape::{LoadShape, UserStage};
 pub use mix::Mix;
 pub use probe::{Access, PROBE_SPACING};
 pub use profile::{LOAD, Profile};
-pub use registry::{INITIAL, KIND, WORKLOADS, Workload, find, sections};
+pub use registry::{INITIAL, KIND, PADDING, WORKLOADS, Workload, find, sections};
 pub use shards::Shards;

@@ -93,6 +93,10 @@ impl Generator for Register {
         }
     }
 
+    fn value_sizes(&self) -> Vec<u32> {
+        vec![self.value_size]
+    }
+
     fn asks(&self, function: Function) -> bool {
         self.mix.asks(function)
     }

@@ -120,7 +120,7 @@ pub fn find(name: &str) -> Option<&'static Workload> {
 /// The documentation of all workloads, for the reference pages.
 pub fn sections() -> Vec<Section> {
     let about = "What clients do.";
-    let mut sections = vec![Section { path: "workload", when: None, about, fields: &[KIND, INITIAL] }];
+    let mut sections = vec![Section { path: "workload", when: None, about, fields: &[KIND, INITIAL, PADDING] }];
     sections.extend(WORKLOADS.iter().map(|workload| workload.section()));
     sections.extend(scenario::SECTIONS);
     sections.push(MIX);
@@ -162,6 +162,15 @@ pub const INITIAL: Field = field(
     "a number",
     "nothing",
     "What every key holds before the run writes to it, where the plan describes the client (`command`, `endpoints`).",
+);
+
+/// The setting for what fills a value up to its size.
+pub const PADDING: Field = field(
+    "padding",
+    "`letters` or `dots`",
+    "\"letters\"",
+    "What fills a register's value up to its size: `42.kTzRb` or `42......`. `dots` is for a store that parses values, \
+     and lets it return the bare number. The reference protocols have binary values, and ignore it.",
 );
 
 /// The setting that every workload has.

@@ -33,6 +33,10 @@ impl Generator for Shards {
         self.all[0].request(index)
     }
 
+    fn value_sizes(&self) -> Vec<u32> {
+        self.all[0].value_sizes()
+    }
+
     fn asks(&self, function: Function) -> bool {
         self.all[0].asks(function)
     }

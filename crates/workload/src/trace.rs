@@ -99,6 +99,10 @@ impl Generator for Trace {
         Request { argument: index + 1, ..request }
     }
 
+    fn value_sizes(&self) -> Vec<u32> {
+        self.requests.iter().map(|request| request.size).collect()
+    }
+
     fn asks(&self, function: Function) -> bool {
         self.requests.iter().any(|request| request.function == function)
     }

@@ -156,6 +156,10 @@ impl Generator for Ycsb {
         }
     }
 
+    fn value_sizes(&self) -> Vec<u32> {
+        vec![self.value_size]
+    }
+
     fn asks(&self, function: Function) -> bool {
         function == Function::Read || self.preload_count > 0 || self.mix != YcsbMix::Updates(0.0)
     }

@@ -49,7 +49,7 @@ impl Driver for HttpDriver {
             servers.hosts.len(),
             self.protocols.for_servers(servers),
             RoutingExchange {
-                templates: templates.of_process(group),
+                templates: templates.of_process(group).with_padding(servers.padding.clone()),
                 steps,
                 headers: self.headers.for_client(servers, group),
                 nodes: servers.hosts.len(),
@@ -82,6 +82,9 @@ impl Driver for HttpDriver {
         let mut properties = DriverProperties::default();
         properties.is_user_defined = true;
         properties.default_target = Some("any");
+        if self.templates.never_pads() {
+            properties.bare_values_hint = Some("put `{value}` in quotes in the body of `client.put`");
+        }
         properties
     }
 

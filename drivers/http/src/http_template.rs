@@ -34,6 +34,7 @@ use base::NodeId;
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Outcome, Request};
 use plan::Table;
 use proto::client::fail_or_info;
+use proto::padding::{self, BadValue, Padding};
 use proto::values::{self, OperationFields};
 
 use crate::http::{self, Response};
@@ -106,6 +107,19 @@ impl Templates {
         self.call(function).or_else(|| self.call(instead?))
     }
 
+    /// Whether `put` sends its value, and nowhere with padding.
+    pub(crate) fn never_pads(&self) -> bool {
+        let is_bare = |put: &RequestTemplate| put.names(OperationField::Value) && !put.padded_values().any(|it| it);
+        self.call(Function::Write).is_some_and(is_bare)
+    }
+
+    /// Whether a write of a register has its value anywhere without padding.
+    fn may_write_bare_numbers(&self) -> bool {
+        let create = self.versions.as_ref().and_then(|versions| versions.create.as_ref());
+        let writes = [self.call(Function::Write), self.call(Function::Cas), create];
+        writes.into_iter().flatten().flat_map(RequestTemplate::padded_values).any(|is_padded| !is_padded)
+    }
+
     /// Whether a template is a gRPC call.
     pub(crate) fn has_grpc(&self) -> bool {
         self.calls.values().any(|call| call.protocol() == Protocol::Grpc)
@@ -165,6 +179,7 @@ pub struct TemplateExchange {
     /// The version in the headers of the last response.
     version: Option<String>,
     cas: VersionedCas,
+    padding: Padding,
 }
 
 /// The texts of a request; reused, so that the next one allocates little.
@@ -191,12 +206,19 @@ impl TemplateExchange {
             location,
             version,
             cas,
+            padding: Padding::default(),
         }
     }
 
     /// Sets the process, for `{process}`.
     pub fn of_process(self, process: u32) -> Self {
         TemplateExchange { process, ..self }
+    }
+
+    /// Sets how values are padded and verified.
+    pub(crate) fn with_padding(self, mut padding: Padding) -> Self {
+        padding.allows_bare_numbers = self.templates.may_write_bare_numbers();
+        TemplateExchange { padding, ..self }
     }
 
     /// The template of the next request for a function.
@@ -252,6 +274,14 @@ impl TemplateExchange {
         let one_log = call.names(OperationField::Key) || call.names(OperationField::Offset);
         match extracted.and_then(|extracted| values::answer(&parts, one_log, &extracted)) {
             Ok(value) => Answer::ok(value),
+            Err(_) if padding::is_binary(&response.body) => {
+                let name = invocation.request.function.name();
+                let body = format!("`client.{name}`: the answer is no text: {}", padding::show(&response.body));
+                Answer {
+                    completion: fail_or_info(&invocation.request, ErrorKind::ForeignValue),
+                    body: Datum::from(&*body),
+                }
+            }
             Err(reason) => {
                 let name = invocation.request.function.name();
                 let body = format!("`client.{name}`: {reason}{}", call.hint(response));
@@ -268,14 +298,10 @@ impl TemplateExchange {
         let Some(call) = self.next_call(request.function) else { return Datum::Nil };
         let name = Templates::name(request.function);
         let text = match error {
-            ErrorKind::Malformed => {
-                let not_a_number = |found| format!("expected a whole number, not {}", values::quoted(&found));
-                format!(
-                    "`client.{name}`: {}{}",
-                    call.find(response).map_or_else(|why| why, not_a_number),
-                    call.hint(response)
-                )
-            }
+            ErrorKind::CorruptValue | ErrorKind::ForeignValue => match call.number(response, &self.padding) {
+                Err(BadValue::Corrupt(description)) => description,
+                _ => format!("`client.{name}`: {}", not_a_value(call, response)),
+            },
             ErrorKind::Other | ErrorKind::Unavailable | ErrorKind::Overloaded | ErrorKind::Timeout
                 if !call.fail.contains(&response.status) =>
             {
@@ -293,6 +319,19 @@ impl TemplateExchange {
         (fields.process, fields.token, fields.turn) = (process, token, turn);
         fields
     }
+}
+
+/// Quotes what a response has where a number belongs.
+fn not_a_value(call: &RequestTemplate, response: &Response) -> String {
+    let body = response.body.trim_ascii();
+    let found = match call.find(response) {
+        _ if padding::is_binary(body) => padding::show(body),
+        // What is wrong with a padded value may be at its end.
+        Ok(Datum::Text(text)) if text.starts_with(|c: char| c.is_ascii_digit()) => padding::show(text.as_bytes()),
+        Ok(found) => values::quoted(&found),
+        Err(reason) => return reason + call.hint(response),
+    };
+    format!("expected a whole number, not {found}{}", call.hint(response))
 }
 
 fn not_ok(call: &RequestTemplate, name: &str, response: &Response) -> String {
@@ -316,9 +355,9 @@ impl Exchange for TemplateExchange {
         // The plan's reader has made sure that every function of the workload has a template.
         let Some(call) = self.next_call(invocation.request.function) else { return };
         let parts = self.parts(invocation);
-        call.path.fill(&parts, &mut path);
-        call.headers.fill(&parts, &mut headers);
-        call.body.fill(&parts, &mut body);
+        call.path.fill(&parts, &self.padding, &mut path);
+        call.headers.fill(&parts, &self.padding, &mut headers);
+        call.body.fill(&parts, &self.padding, &mut body);
         if call.announces_json && !invocation.is_plain() && body.starts_with(['{', '[']) {
             headers.push_str("Content-Type: application/json\r\n");
         }
@@ -366,9 +405,11 @@ impl Exchange for TemplateExchange {
     fn completion(&self, request: &Request, response: &Response) -> Completion {
         let Some(call) = self.next_call(request.function) else { return Completion::fail(ErrorKind::Other) };
         match call.classify(request.function, response) {
-            ResponseClass::Ok if request.function == Function::Read => {
-                call.number(response).map_or_else(|| fail_or_info(request, ErrorKind::Malformed), Completion::ok)
-            }
+            ResponseClass::Ok if request.function == Function::Read => match call.number(response, &self.padding) {
+                Ok(number) => Completion::ok(number),
+                Err(BadValue::Corrupt(_)) => Completion::fail(ErrorKind::CorruptValue),
+                Err(_) => Completion::fail(ErrorKind::ForeignValue),
+            },
             ResponseClass::Ok | ResponseClass::Missing => Completion::ok(NIL),
             ResponseClass::Fail(error) => Completion::fail(error),
             ResponseClass::Unknown(error) => fail_or_info(request, error),

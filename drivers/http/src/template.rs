@@ -7,9 +7,8 @@ use history::Datum;
 use plan::Table;
 use plan::escape::{BodyFormat, Escape};
 use plan::template::{self, DoubledBraces, Placeholder, Template};
+use proto::padding::Padding;
 use proto::values::OperationFields;
-
-use crate::text;
 
 /// The path, the header lines or the body of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -145,6 +144,14 @@ impl TextTemplate {
         self.0.placeholders().any(|slot| matches!(slot, Slot::Field(found, _) if *found == field))
     }
 
+    /// For each `{value}`, whether it gets padding.
+    pub fn padded_values(&self) -> impl Iterator<Item = bool> {
+        self.0.placeholders().filter_map(|slot| match slot {
+            Slot::Field(field @ OperationField::Value, escape) => Some(is_padded(*field, *escape)),
+            _ => None,
+        })
+    }
+
     /// The text, if it has no placeholder.
     pub fn constant(&self) -> Option<String> {
         self.0.placeholders().next().is_none().then(|| self.0.texts().collect())
@@ -163,7 +170,7 @@ impl TextTemplate {
     }
 
     /// Writes the text for one operation into `out`, replacing what is there.
-    pub fn fill(&self, operation: &OperationFields<'_>, out: &mut String) {
+    pub fn fill(&self, operation: &OperationFields<'_>, padding: &Padding, out: &mut String) {
         out.clear();
         self.0.render(out, |out, slot| match slot {
             Slot::Variable(text) => out.push_str(text),
@@ -172,21 +179,26 @@ impl TextTemplate {
             }
             Slot::Field(OperationField::Key, _) => _ = write!(out, "{}{}", operation.prefix, operation.key()),
             Slot::Field(OperationField::Version, _) if operation.token.is_nil() => out.push_str("{version}"),
-            Slot::Field(OperationField::Version, escape) => put(out, &operation.token, 0, *escape),
-            Slot::Field(field, escape) => put(out, &field.value_in(operation), operation.size(), *escape),
+            Slot::Field(OperationField::Version, escape) => put(out, &operation.token, *escape),
+            Slot::Field(field, escape) => match field.value_in(operation) {
+                Datum::Integer(number @ 0..) if is_padded(*field, *escape) => {
+                    padding.write(out, number as u64, operation.size())
+                }
+                value => put(out, &value, *escape),
+            },
         });
     }
 }
 
-/// Up to this size a value is written as a plain number, without padding. It is the default of
-/// `workload.value_size`.
-const MAX_UNPADDED_BYTES: u32 = 16;
+/// Outside the quotes of JSON, a value stays a number.
+fn is_padded(field: OperationField, escape: Escape) -> bool {
+    matches!(field, OperationField::Value | OperationField::Expected) && escape != Escape::JsonValue
+}
 
-fn put(out: &mut String, value: &Datum, size: u32, escape: Escape) {
+fn put(out: &mut String, value: &Datum, escape: Escape) {
     match value {
         value if escape == Escape::JsonValue => _ = write!(out, "{value}"),
         Datum::Nil => {}
-        Datum::Integer(number) if size > MAX_UNPADDED_BYTES => out.push_str(&text::value(*number as u64, size)),
         Datum::Integer(number) => _ = write!(out, "{number}"),
         Datum::Text(text) | Datum::Word(text) => escape.write(out, text),
         value => escape.write(out, &value.to_string()),
@@ -206,7 +218,7 @@ mod tests {
     #[track_caller]
     fn check(body: &str, request: Request, expected: &str) {
         let mut out = "old".to_string();
-        parse(body).template.fill(&OperationFields::new(&request.into(), "r-"), &mut out);
+        parse(body).template.fill(&OperationFields::new(&request.into(), "r-"), &Padding::default(), &mut out);
         assert_eq!(out, expected, "{body}");
     }
 

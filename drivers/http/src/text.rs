@@ -3,6 +3,7 @@
 
 use history::Datum;
 use history::NIL;
+use proto::padding::{BadValue, Filler, Padding};
 use serde_json::Value;
 
 /// The key's name: the run's prefix and the number.
@@ -12,10 +13,8 @@ pub fn key(prefix: &str, key: u32) -> String {
 
 /// The value as decimal digits, padded with dots to `size` bytes.
 pub fn value(number: u64, size: u32) -> String {
-    let mut text = number.to_string();
-    while text.len() < size as usize {
-        text.push('.');
-    }
+    let mut text = String::new();
+    Filler::Dots.write(&mut text, number, size as usize);
     text
 }
 
@@ -39,6 +38,17 @@ pub fn json_number(value: &Value) -> Option<u64> {
             number.as_u64().or(float.map(|float| float as u64))
         }
         Value::Bool(_) | Value::Array(_) | Value::Object(_) => None,
+    }
+}
+
+/// Like [`json_number`], but verifies the padding.
+pub(crate) fn verified_json_number(value: &Value, padding: &Padding) -> Result<u64, BadValue> {
+    match value {
+        Value::String(text) if !text.trim().is_empty() => padding.read(text.trim().as_bytes()),
+        _ => match json_number(value).ok_or(BadValue::Foreign)? {
+            NIL => Ok(NIL),
+            number => padding.read_number(number),
+        },
     }
 }
 

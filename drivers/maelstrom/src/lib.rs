@@ -221,6 +221,7 @@ impl Driver for MaelstromDriver {
     fn properties(&self) -> DriverProperties {
         let mut properties = DriverProperties::default();
         properties.only_workload = Some((self.network.dialect.workload(), self.network.dialect.name()));
+        properties.bare_values_hint = Some("take it out: the values of Maelstrom's workloads are numbers");
         // As in Maelstrom, a client stays with its node.
         properties.default_target = Some("fixed");
         properties

@@ -7,6 +7,7 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use history::{Answer, Completion, ErrorKind, Invocation, Request};
 use proto::client::{Client, ConnectionEnd, Effects};
+use proto::padding::Padding;
 use proto::{Target, TimerId, Token};
 
 use crate::operation::Operation;
@@ -67,6 +68,12 @@ impl<P: Protocol> RoutingClient<P> {
             operation: Operation::new(data),
             attempt: None,
         }
+    }
+
+    /// Sets how the values of registers are padded and verified.
+    pub fn with_padding(mut self, padding: Padding) -> Self {
+        self.operation.padding = padding;
+        self
     }
 
     fn presumed_primary(&self) -> NodeId {

@@ -2,6 +2,7 @@
 
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL};
 use proto::client::SETUP;
+use proto::padding::{self, BadValue, Padding};
 
 use crate::protocol::error_answer;
 use crate::step::{Action, Parameter, Step};
@@ -14,6 +15,7 @@ const OPENING_BALANCE: i64 = 100;
 #[derive(Debug, Default)]
 pub struct Operation {
     data: DataType,
+    pub(crate) padding: Padding,
     steps: Vec<Step>,
     is_setup: bool,
     /// The micro-operations, if it is a transaction.
@@ -38,7 +40,7 @@ impl Operation {
         self.body = Datum::Nil;
         match (self.is_setup, self.data) {
             (true, DataType::Bank(accounts)) => {
-                let open = Step::new(Action::Open, 0, 0).with(Parameter::Amount, OPENING_BALANCE);
+                let open = Step::new(Action::Open, 0).with(Parameter::Amount, OPENING_BALANCE);
                 self.steps.extend((0..accounts as i64).map(|account| open.with(Parameter::To, account)));
             }
             (true, _) => {}
@@ -46,7 +48,7 @@ impl Operation {
                 self.body = invocation.body.clone();
                 self.steps.extend(self.body.items().iter().filter_map(micro_operation));
             }
-            _ => self.steps.extend(single_step(invocation)),
+            _ => self.steps.extend(single_step(invocation, &self.padding)),
         }
         self.is_setup || !self.steps.is_empty()
     }
@@ -85,20 +87,43 @@ impl Operation {
 
     /// Adds a number of the reply to the current step.
     pub fn push_number(&mut self, number: i64) {
-        self.numbers.push(number);
+        match self.reads_register() {
+            true => self.push_register(itoa::Buffer::new().format(number).as_bytes()),
+            false => self.numbers.push(number),
+        }
     }
 
-    /// Adds a number that the reply has as text, perhaps padded with dots.
+    /// Adds a number that the reply has as text. The padding of a register's value is verified.
     pub fn push_text(&mut self, text: &[u8]) {
-        let digits = std::str::from_utf8(text).ok().map(|text| text.trim_end_matches('.'));
-        match digits.and_then(|digits| digits.parse().ok()) {
-            Some(number) => self.numbers.push(number),
-            None if self.current_step().is_some_and(|step| returns_values(step.action)) => {
-                let shown = String::from_utf8_lossy(&text[..text.len().min(80)]);
-                self.reject(&format!("expected a whole number, not `{shown}`"));
-            }
-            None => {}
+        if self.reads_register() {
+            return self.push_register(text);
         }
+        match str::from_utf8(text).ok().and_then(|digits| digits.parse().ok()) {
+            Some(number) => self.numbers.push(number),
+            None => self.reject_foreign(text),
+        }
+    }
+
+    fn reads_register(&self) -> bool {
+        self.data == DataType::Register && self.current_step().is_some_and(|step| step.action == Action::Read)
+    }
+
+    fn push_register(&mut self, text: &[u8]) {
+        match self.padding.read(text) {
+            Ok(number) => self.numbers.push(number as i64),
+            Err(BadValue::Foreign) => self.reject_foreign(text),
+            Err(corrupt) => self.error = Some(corrupt.into_answer(text)),
+        }
+    }
+
+    /// Notes that the reply has this text instead of a number, if the current step returns any.
+    fn reject_foreign(&mut self, text: &[u8]) {
+        let Some(step) = self.current_step().filter(|step| returns_values(step.action)) else { return };
+        let reason = format!("`{}`: expected a whole number, not {}", step.action, padding::show(text));
+        // For other objects, a text may be the right value in a format that is not understood.
+        let is_foreign = self.reads_register() || padding::is_binary(text);
+        let answer = self.indefinite(if is_foreign { ErrorKind::ForeignValue } else { ErrorKind::Malformed }, &reason);
+        self.error.get_or_insert(answer);
     }
 
     /// Notes that the reply to the current step was not understood.
@@ -111,7 +136,9 @@ impl Operation {
     pub fn end_step(&mut self, applied: bool) {
         let Some(action) = self.current_step().map(|step| step.action) else { return };
         let result = if returns_values(action) { self.result(action) } else { Ok(Datum::Nil) };
-        if let Err(expected) = result {
+        if let Err(expected) = result
+            && self.error.is_none()
+        {
             self.reject(&format!("expected {expected}, not {:?}", &self.numbers[..self.numbers.len().min(8)]));
         }
         if action.is_conditional() && !applied {
@@ -173,10 +200,10 @@ fn micro_operation(item: &Datum) -> Option<Step> {
         "append" => Action::Append,
         _ => return None,
     };
-    Some(Step::new(action, key.integer()?, 0).with(Parameter::Value, value.integer().unwrap_or_default()))
+    Some(Step::new(action, key.integer()?).with(Parameter::Value, value.integer().unwrap_or_default()))
 }
 
-fn single_step(invocation: &Invocation) -> Option<Step> {
+fn single_step(invocation: &Invocation, padding: &Padding) -> Option<Step> {
     let Invocation { request, body, .. } = invocation;
     let action = match request.function {
         Function::Read => Action::Read,
@@ -191,7 +218,7 @@ fn single_step(invocation: &Invocation) -> Option<Step> {
         Function::Transfer => Action::Transfer,
         _ => return None,
     };
-    let step = Step::new(action, request.key.into(), request.size);
+    let step = Step::new(action, request.key.into());
     if action == Action::Transfer {
         let fill =
             |step: Step, parameter: Parameter| Some(step.with(parameter, body.get(parameter.name())?.integer()?));
@@ -199,5 +226,9 @@ fn single_step(invocation: &Invocation) -> Option<Step> {
     }
     // A negative amount is in the body.
     let value = body.integer().unwrap_or(request.argument as i64);
-    Some(step.with(Parameter::Value, value).with(Parameter::Expected, request.expected as i64))
+    Some(
+        step.with(Parameter::Value, value)
+            .with(Parameter::Expected, request.expected as i64)
+            .padded(padding, request.size),
+    )
 }

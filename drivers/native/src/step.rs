@@ -1,5 +1,7 @@
 //! A [`Step`] is one command or statement: the template to use, and the values to bind.
 
+use proto::padding::{Filler, Padding};
+
 base::named_enum! {
     /// The name of a template.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,17 +70,22 @@ pub struct Step {
     pub action: Action,
     /// By [`Parameter`].
     values: [i64; Parameter::ALL.len()],
-    /// The length to which a register's value is padded.
-    size: usize,
+    /// By [`Parameter`]: the length to which it is padded, or 0.
+    lengths: [u32; Parameter::ALL.len()],
+    filler: Filler,
 }
 
-/// Values up to this size are bare numbers, as in the HTTP driver.
-const MAX_UNPADDED_BYTES: u32 = 16;
-
 impl Step {
-    pub(crate) fn new(action: Action, key: i64, size: u32) -> Step {
-        let size = if size > MAX_UNPADDED_BYTES { size as usize } else { 0 };
-        Step { action, values: [0; _], size }.with(Parameter::Key, key)
+    pub(crate) fn new(action: Action, key: i64) -> Step {
+        Step { action, values: [0; _], lengths: [0; _], filler: Filler::default() }.with(Parameter::Key, key)
+    }
+
+    /// Pads the values of a register, for a request of this size.
+    pub(crate) fn padded(mut self, padding: &Padding, size: u32) -> Step {
+        for index in [Parameter::Value as usize, Parameter::Expected as usize] {
+            self.lengths[index] = padding.length(self.values[index] as u64, size) as u32;
+        }
+        Step { filler: padding.filler, ..self }
     }
 
     pub(crate) fn with(mut self, parameter: Parameter, value: i64) -> Step {
@@ -88,11 +95,10 @@ impl Step {
 
     /// Appends a value as decimal text.
     pub fn put(&self, parameter: Parameter, out: &mut String) {
-        let mut digits = itoa::Buffer::new();
-        let digits = digits.format(self.values[parameter as usize]);
-        out.push_str(digits);
-        if matches!(parameter, Parameter::Value | Parameter::Expected) {
-            out.extend(std::iter::repeat_n('.', self.size.saturating_sub(digits.len())));
+        let value = self.values[parameter as usize];
+        match self.lengths[parameter as usize] {
+            0 => out.push_str(itoa::Buffer::new().format(value)),
+            length => self.filler.write(out, value as u64, length as usize),
         }
     }
 }

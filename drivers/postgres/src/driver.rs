@@ -90,7 +90,8 @@ impl PostgresSettings {
 impl Driver for PostgresDriver {
     fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
         let protocol = Postgres::new(Arc::clone(&self.0), servers);
-        Box::new(RoutingClient::new(protocol, self.0.data, servers.endpoints.len(), 0))
+        let client = RoutingClient::new(protocol, self.0.data, servers.endpoints.len(), 0);
+        Box::new(client.with_padding(servers.padding.clone()))
     }
 
     fn for_workload(&self, client: &Table<'_>, needs: &WorkloadNeeds<'_>) -> Option<Arc<dyn Driver>> {

@@ -74,7 +74,8 @@ impl RespDriver {
 impl Driver for RespDriver {
     fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
         let (nodes, sentinels) = (servers.endpoints.len(), self.sentinels(servers).len());
-        Box::new(RoutingClient::new(Resp::new(Arc::clone(&self.0), servers, sentinels), self.0.data, nodes, sentinels))
+        let protocol = Resp::new(Arc::clone(&self.0), servers, sentinels);
+        Box::new(RoutingClient::new(protocol, self.0.data, nodes, sentinels).with_padding(servers.padding.clone()))
     }
 
     fn for_workload(&self, client: &Table<'_>, needs: &WorkloadNeeds<'_>) -> Option<Arc<dyn Driver>> {

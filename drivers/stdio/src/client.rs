@@ -13,6 +13,7 @@
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Request};
 use proto::client::{Client, Effect, Effects, fail_or_info};
+use proto::padding::{self, BadValue, Padding};
 use proto::values::history_value;
 use proto::{Target, Token};
 
@@ -21,6 +22,8 @@ pub struct StdioClient {
     process: u32,
     nodes: usize,
     open: Option<PendingOperation>,
+    /// Set if the program takes padded values.
+    padding: Option<Padding>,
 }
 
 struct PendingOperation {
@@ -32,7 +35,12 @@ struct PendingOperation {
 impl StdioClient {
     /// The client of this process.
     pub fn new(process: u32, nodes: usize) -> StdioClient {
-        StdioClient { process, nodes, open: None }
+        StdioClient { process, nodes, open: None, padding: None }
+    }
+
+    /// Makes it send the values of registers with their padding, and verify those that are read.
+    pub(crate) fn with_padding(self, padding: Padding) -> StdioClient {
+        StdioClient { padding: Some(padding), ..self }
     }
 
     fn end(&mut self, answer: Answer, effects: &mut Effects) {
@@ -42,7 +50,7 @@ impl StdioClient {
     }
 
     fn line(&self, invocation: &Invocation) -> String {
-        let Request { function, key, expected, .. } = invocation.request;
+        let Request { function, key, expected, size, .. } = invocation.request;
         let mut fields = vec![("process", self.process.into()), ("f", function.name().into())];
         // Transactions, transfers and logs name their keys in the value, and ids have none.
         if !matches!(invocation.object, "txn" | "bank" | "log" | "ids") || key > 0 {
@@ -52,14 +60,50 @@ impl StdioClient {
             (Function::Cas, pair) => {
                 let [old, new] = [0, 1].map(|index| pair.items().get(index).cloned().unwrap_or_default());
                 debug_assert_eq!(old.is_nil(), expected == history::NIL);
-                fields.extend([("value", new), ("expected", old)]);
+                fields.extend([("value", self.padded(new, size)), ("expected", self.padded(old, size))]);
             }
-            (_, value) => fields.push(("value", value)),
+            (_, value) => fields.push(("value", self.padded(value, size))),
         }
         Datum::map(fields).to_string()
     }
 
-    fn read(invocation: &Invocation, reply: &Datum, line: &str) -> Answer {
+    fn padded(&self, value: Datum, size: u32) -> Datum {
+        match (&self.padding, value) {
+            (Some(padding), Datum::Integer(number)) if padding.length(number as u64, size) > 0 => {
+                let mut text = String::new();
+                padding.write(&mut text, number as u64, size);
+                Datum::from(&*text)
+            }
+            (_, value) => value,
+        }
+    }
+
+    /// The answer to an operation that the program reports as `ok` with this value.
+    fn read_value(&self, invocation: &Invocation, value: &Datum) -> Answer {
+        let function = invocation.request.function;
+        let reads_register = invocation.is_plain() && function == Function::Read;
+        let result = history_value(invocation, value);
+        if reads_register
+            && let Some(padding) = &self.padding
+            && !value.is_nil()
+        {
+            let bytes = bytes_of(result.as_ref().unwrap_or(value));
+            return padding.read(&bytes).map_or_else(|bad| bad.into_answer(&bytes), |it| Completion::ok(it).into());
+        }
+        let expected = match result {
+            Ok(value) => return Answer::ok(value),
+            Err(expected) => expected,
+        };
+        let is_binary = has_binary_text(value);
+        if reads_register && is_binary {
+            return BadValue::Foreign.into_answer(&bytes_of(value));
+        }
+        let error = if reads_register || is_binary { ErrorKind::ForeignValue } else { ErrorKind::Malformed };
+        let reason = format!("`{function}`: {expected}");
+        Answer { completion: fail_or_info(&invocation.request, error), body: Datum::from(&*reason) }
+    }
+
+    fn read(&self, invocation: &Invocation, reply: &Datum, line: &str) -> Answer {
         let reason = reply.get("error").and_then(Datum::text);
         let error = reason.and_then(ErrorKind::find);
         // Keeps an error text that is not one of our error kinds.
@@ -72,16 +116,7 @@ impl StdioClient {
             Some("ok") if matches!(invocation.object, "files" | "job") => {
                 Answer::ok(reply.get("value").cloned().unwrap_or_default())
             }
-            Some("ok") => match history_value(invocation, reply.get("value").unwrap_or(&Datum::Nil)) {
-                Ok(value) => Answer::ok(value),
-                Err(expected) => {
-                    let reason = format!("`{}`: {expected}", invocation.request.function);
-                    Answer {
-                        completion: fail_or_info(&invocation.request, ErrorKind::Malformed),
-                        body: Datum::from(&*reason),
-                    }
-                }
-            },
+            Some("ok") => self.read_value(invocation, reply.get("value").unwrap_or(&Datum::Nil)),
             // With any other error, a failed compare-and-set says nothing about the value.
             Some("fail")
                 if invocation.request.function == Function::Cas && reply.get("error").is_none_or(Datum::is_nil) =>
@@ -97,6 +132,16 @@ impl StdioClient {
             }
         }
     }
+}
+
+/// JSON has no bytes, so programs pass each as the character of the same number (Latin-1).
+fn bytes_of(value: &Datum) -> Vec<u8> {
+    let Some(text) = value.text() else { return value.to_string().into_bytes() };
+    text.chars().map(u8::try_from).collect::<Result<_, _>>().unwrap_or_else(|_| text.into())
+}
+
+fn has_binary_text(value: &Datum) -> bool {
+    value.text().is_some_and(|text| padding::is_binary(text.as_bytes())) || value.items().iter().any(has_binary_text)
 }
 
 impl Client for StdioClient {
@@ -129,7 +174,7 @@ impl Client for StdioClient {
             consumed += length + 1;
             if let Some(open) = self.open.as_ref().filter(|open| open.node == node && !line.trim().is_empty()) {
                 let reply = Datum::parse(&line).unwrap_or_default();
-                let answer = Self::read(&open.invocation, &reply, &line);
+                let answer = self.read(&open.invocation, &reply, &line);
                 self.end(answer, effects);
                 let peer = reply.get("peer").and_then(Datum::integer).and_then(|index| u16::try_from(index).ok());
                 effects.effects.extend(peer.map(|index| Effect::AnsweredBy(NodeId(index))));

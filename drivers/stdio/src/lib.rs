@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use base::NodeId;
 use history::Function;
-use plan::reference::{Section, field};
+use plan::Table;
+use plan::reference::{Field, Section, field};
 use proto::client::Client;
 use sut::{ClientPrograms, Driver, DriverKind, DriverProperties, MissingDependency, NodeTemplates, Servers, shell};
 
@@ -25,30 +26,41 @@ pub use client::StdioClient;
 pub const DRIVER: DriverKind = DriverKind::new(
     "stdio",
     || vec![STDIO],
-    |client, _| Some(Arc::new(StdioDriver::Command(client.unexpanded().need("command")?))),
+    |client, _| StdioDriver::from_plan(client, client.unexpanded().need("command").map(StdioProgram::Command)),
 );
 
 /// The registry entry of clients that use the Python library.
 pub const PYTHON: DriverKind = DriverKind::new(
     "python",
     || python::SECTIONS.to_vec(),
-    |client, _| Some(Arc::new(StdioDriver::Python(PythonClient::from_plan(client)?))),
+    |client, _| StdioDriver::from_plan(client, PythonClient::from_plan(client).map(StdioProgram::Python)),
 );
 
-enum StdioDriver {
+struct StdioDriver {
+    program: StdioProgram,
+    takes_padding: bool,
+}
+
+enum StdioProgram {
     Command(String),
     Python(PythonClient),
 }
 
 impl StdioDriver {
+    fn from_plan(client: &Table<'_>, program: Option<StdioProgram>) -> Option<Arc<dyn Driver>> {
+        let takes_padding = client.get_or_declared(&[PADDED], PADDED.key);
+        Some(Arc::new(StdioDriver { program: program?, takes_padding }))
+    }
+
     fn python(&self) -> Option<&PythonClient> {
-        if let StdioDriver::Python(client) = self { Some(client) } else { None }
+        if let StdioProgram::Python(client) = &self.program { Some(client) } else { None }
     }
 }
 
 impl Driver for StdioDriver {
     fn client(&self, group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
-        Box::new(StdioClient::new(group, servers.endpoints.len()))
+        let client = StdioClient::new(group, servers.endpoints.len());
+        Box::new(if self.takes_padding { client.with_padding(servers.padding.clone()) } else { client })
     }
 
     /// The program reports what it cannot do.
@@ -61,6 +73,9 @@ impl Driver for StdioDriver {
         properties.is_user_defined = true;
         // Each further node would cost each process another program.
         properties.default_target = Some("fixed");
+        if !self.takes_padding {
+            properties.bare_values_hint = Some("set `client.padded = true` if the program can store values as text");
+        }
         properties
     }
 
@@ -72,9 +87,9 @@ impl Driver for StdioDriver {
 impl ClientPrograms for StdioDriver {
     fn command(&self, process: u32, node: NodeId, servers: &Servers<'_>) -> Option<String> {
         let templates = NodeTemplates::new(servers, node).with("{process}", process.to_string());
-        Some(shell::with_exec(&match self {
-            StdioDriver::Command(command) => templates.command(command),
-            StdioDriver::Python(client) => client.command(templates, servers),
+        Some(shell::with_exec(&match &self.program {
+            StdioProgram::Command(command) => templates.command(command),
+            StdioProgram::Python(client) => client.command(templates, servers),
         }))
     }
 
@@ -92,6 +107,14 @@ impl ClientPrograms for StdioDriver {
     }
 }
 
+const PADDED: Field = field(
+    "padded",
+    "`true` or `false`",
+    "false",
+    "whether the program takes a register's value as [padded text](../guides/values.md#client-programs) if \
+        `workload.value_size` is more than 16B",
+);
+
 const STDIO: Section = Section {
     path: "client",
     when: Some(("kind", "stdio")),
@@ -105,5 +128,6 @@ const STDIO: Section = Section {
             "required",
             "starts the program; a [template](../guides/clusters.md#templates) that also has `{process}`",
         ),
+        PADDED,
     ],
 };

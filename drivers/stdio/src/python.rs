@@ -140,6 +140,7 @@ pub(crate) const SECTIONS: [Section; 2] = [
                 "none",
                 "what the script gets as `settings.options`; texts are templates",
             ),
+            crate::PADDED,
             field("requires", "list of tables", "none", "the modules that the script needs"),
             field(
                 "python",

@@ -4,9 +4,10 @@
 
 use base::Bytes;
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Request};
+use proto::padding::binary;
 use proto::{Access, Service};
 
-use crate::command::{Command, Condition, Query, Reply, number};
+use crate::command::{Command, Condition, Query, Reply};
 use crate::service::LockService;
 
 impl Service for LockService {
@@ -15,19 +16,17 @@ impl Service for LockService {
         if !request.function.is_mutation() {
             return Access::Query(Query::Read(path).encode());
         }
-        let mut content = request.argument.to_le_bytes().to_vec();
-        content.resize(content.len().max(request.size as usize), b'.');
         let condition = match request.function {
             Function::Cas => Condition::Holds(request.expected),
             _ => Condition::None,
         };
-        write(path, content.into(), condition)
+        write(path, binary::value(request).into(), condition)
     }
 
     fn completion(_request: &Request, reply: &Bytes) -> Completion {
         match Reply::decode(reply) {
             Ok(Reply::Done | Reply::Missing) => Completion::ok(NIL),
-            Ok(Reply::Content(content)) => Completion::ok(number(&content)),
+            Ok(Reply::Content(content)) => binary::read(&content).completion,
             Ok(Reply::Refused) => Completion::fail(ErrorKind::Precondition),
             _ => Completion::info(ErrorKind::Malformed),
         }
@@ -50,7 +49,10 @@ impl Service for LockService {
 
     fn answer(invocation: &Invocation, reply: &Bytes) -> Answer {
         if invocation.is_plain() {
-            return Self::completion(&invocation.request, reply).into();
+            return match Reply::decode(reply) {
+                Ok(Reply::Content(content)) => binary::read(&content),
+                _ => Self::completion(&invocation.request, reply).into(),
+            };
         }
         match (invocation.request.function, Reply::decode(reply)) {
             (Function::Contains, Ok(Reply::Content(_))) => Answer::ok(1i64),

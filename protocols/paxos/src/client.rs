@@ -13,10 +13,10 @@ use std::hash::{Hash, Hasher};
 
 use base::NodeId;
 use history::{Completion, ErrorKind, NIL, Request};
+use proto::padding::binary;
 use proto::retry::{PendingOperations, Retryable};
 use proto::{Actor, Address, Context, Input};
 
-use crate::ballot::Value;
 use crate::message::{Answer, Message};
 use crate::server::Ctx;
 use crate::settings::Settings;
@@ -91,7 +91,7 @@ impl Client {
         let Some((token, _)) = self.pending.waiting_for(id).filter(|(_, pending)| pending.node == from) else { return };
         let completion = match answer {
             Answer::Done => Completion::ok(NIL),
-            Answer::Holds(payload) => Completion::ok(Value { payload, ..Value::default() }.number()),
+            Answer::Holds(payload) => return self.pending.complete(ctx, token, binary::read(&payload)),
             Answer::Precondition => Completion::fail(ErrorKind::Precondition),
             Answer::Overloaded => Completion::fail(ErrorKind::Overloaded),
             Answer::Unknown => Completion::info(ErrorKind::Unavailable),

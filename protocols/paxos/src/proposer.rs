@@ -13,8 +13,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use base::{Bytes, NodeId, NodeSet, Time};
+use base::{NodeId, NodeSet, Time};
 use history::{Function, Request};
+use proto::padding::binary;
 use proto::{Address, TimerId};
 
 use crate::acceptor::Register;
@@ -461,15 +462,9 @@ fn own_value(
         Function::Cas if register.value.number() != operation.request.expected => return Err(Answer::Precondition),
         _ => {}
     }
-    let value = Value::after(&register.value, ballot, payload(&operation.request));
+    let value = Value::after(&register.value, ballot, binary::value(&operation.request).into());
     operation.proposed = Some((version, value.clone()));
     Ok(value)
-}
-
-fn payload(request: &Request) -> Bytes {
-    let mut bytes = request.argument.to_le_bytes().to_vec();
-    bytes.resize(bytes.len().max(request.size as usize), b'.');
-    bytes.into()
 }
 
 /// Replies without waiting for the disk, because a chosen value is durable at a quorum.

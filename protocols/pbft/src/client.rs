@@ -152,7 +152,7 @@ impl<S: Service> Client<S> {
             (Some(Some(theirs)), _) if theirs != agreed && matches!(pending.request.access, Access::Query(_)) => {
                 Completion::fail(ErrorKind::Other).into()
             }
-            (_, OperationKind::Register(request)) => S::completion(request, agreed).into(),
+            (_, OperationKind::Register(request)) => S::register_answer(request, agreed),
             (_, OperationKind::Other(invocation)) => S::answer(invocation, agreed),
         };
         if let Some(pending) = self.release(ctx, slot) {

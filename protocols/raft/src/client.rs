@@ -203,7 +203,7 @@ impl<S: Service> Client<S> {
             }
             Answer::Done(reply) => {
                 let outcome: Outcome = match &pending.kind {
-                    OperationKind::Request(request) => S::completion(request, &reply).into(),
+                    OperationKind::Request(request) => S::register_answer(request, &reply),
                     OperationKind::Invocation(invocation) => S::answer(invocation, &reply),
                     OperationKind::Action(_) | OperationKind::Access(_) => Completion::ok(NIL).into(),
                 };

@@ -13,13 +13,13 @@ use std::sync::Arc;
 
 use base::NodeId;
 use history::{Completion, ErrorKind, NIL, Request};
+use proto::padding::binary;
 use proto::retry::{PendingOperations, Retryable};
 use proto::{Actor, Address, Context, Input, Target, Token};
 
 use crate::message::{Answer, Message};
 use crate::server::Ctx;
 use crate::settings::Settings;
-use crate::version_vector::number;
 
 /// A client of a cluster. Any number of operations can be in flight.
 #[derive(Clone, Debug)]
@@ -105,7 +105,7 @@ impl Client {
         };
         let completion = match answer {
             Answer::Done => Completion::ok(NIL),
-            Answer::Holds(value) => Completion::ok(number(&value)),
+            Answer::Holds(value) => return self.pending.complete(ctx, token, binary::read(&value)),
             Answer::Unknown => Completion::info(ErrorKind::Unavailable),
             Answer::Strange => Completion::fail(ErrorKind::Other),
             Answer::Unavailable => {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::{Bytes, NodeId, Time};
 use history::{Function, Request};
 use proto::Address;
+use proto::padding::binary;
 
 use crate::bugs::PlantedBug;
 use crate::circle::Circle;
@@ -263,7 +264,5 @@ impl Server {
 
 /// The written number, padded to the request's size.
 fn value_of(request: &Request) -> Bytes {
-    let mut value = request.argument.to_le_bytes().to_vec();
-    value.resize((request.size as usize).max(8), b'.');
-    value.into()
+    binary::value(request).into()
 }

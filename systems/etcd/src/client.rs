@@ -30,6 +30,7 @@ use http_driver::http::{self, Response};
 use http_driver::http_client::Exchange;
 use http_driver::text;
 use proto::client::fail_or_info;
+use proto::padding::Padding;
 use serde_json::Value;
 
 /// Translates operations to requests of the gateway and back.
@@ -44,6 +45,7 @@ pub struct Gateway {
     is_grpc: bool,
     body: String,
     login: Option<Login>,
+    padding: Padding,
 }
 
 /// A client logs in before its first request, and again when a member no longer knows its token.
@@ -70,7 +72,15 @@ const UNAUTHENTICATED: u64 = 16;
 impl Gateway {
     /// A gateway client of the nodes at `hosts` (`host:port`).
     pub fn new(hosts: Vec<String>, prefix: String, serializable: bool) -> Self {
-        Gateway { hosts, prefix, serializable, is_grpc: false, body: String::new(), login: None }
+        Gateway {
+            hosts,
+            prefix,
+            serializable,
+            is_grpc: false,
+            body: String::new(),
+            login: None,
+            padding: Padding::default(),
+        }
     }
 
     /// Switches to gRPC calls, which need a `ProtocolClient`.
@@ -93,6 +103,40 @@ impl Gateway {
         Gateway { login: request.map(|it| Login { request: it.to_string(), token: None, is_fresh: false }), ..self }
     }
 
+    /// Sets how values are padded and verified.
+    pub(crate) fn with_padding(self, padding: Padding) -> Self {
+        Gateway { padding, ..self }
+    }
+
+    fn interpret(&self, request: &Request, response: &Response) -> Answer {
+        let Ok(answer) = serde_json::from_slice::<Value>(&response.body) else {
+            return fail_or_info(request, ErrorKind::Malformed).into();
+        };
+        if !self.is_ok(response) || answer.get("header").is_none() {
+            return refusal(request, &answer).into();
+        }
+        match request.function {
+            Function::Read => self.read_value(&answer),
+            Function::Write => Completion::ok(NIL).into(),
+            // JSON leaves out what is false.
+            Function::Cas if answer["succeeded"] == true => Completion::ok(NIL).into(),
+            _ => Completion::fail(ErrorKind::Precondition).into(),
+        }
+    }
+
+    /// The value in the only pair of a range response; [`NIL`] if there is no pair.
+    fn read_value(&self, answer: &Value) -> Answer {
+        let Some(pair) = answer["kvs"].get(0) else { return Completion::ok(NIL).into() };
+        // JSON leaves out an empty value.
+        let Ok(value) = BASE64.decode(pair["value"].as_str().unwrap_or_default()) else {
+            return Completion::fail(ErrorKind::Malformed).into();
+        };
+        match self.padding.read(&value) {
+            Ok(number) => Completion::ok(number).into(),
+            Err(bad) => bad.into_answer(&value),
+        }
+    }
+
     fn key(&self, key: u32) -> String {
         BASE64.encode(text::key(&self.prefix, key))
     }
@@ -112,7 +156,12 @@ impl Exchange for Gateway {
         let key = self.key(request.key);
         self.body.clear();
         let body = &mut self.body;
-        let value = || BASE64.encode(text::value(request.argument, request.size));
+        let encode = |number| {
+            let mut text = String::new();
+            self.padding.filler.write(&mut text, number, request.size as usize);
+            BASE64.encode(text)
+        };
+        let value = || encode(request.argument);
         let paths = match request.function {
             Function::Read => {
                 let _ = write!(body, r#"{{"key":"{key}","serializable":{}}}"#, self.serializable);
@@ -126,7 +175,7 @@ impl Exchange for Gateway {
                 let compare = if request.expected == NIL {
                     format!(r#"{{"key":"{key}","target":"VERSION","result":"EQUAL","version":"0"}}"#)
                 } else {
-                    let expected = BASE64.encode(text::value(request.expected, request.size));
+                    let expected = encode(request.expected);
                     format!(r#"{{"key":"{key}","target":"VALUE","result":"EQUAL","value":"{expected}"}}"#)
                 };
                 let put = format!(r#"{{"requestPut":{{"key":"{key}","value":"{}"}}}}"#, value());
@@ -145,7 +194,7 @@ impl Exchange for Gateway {
     fn answer(&mut self, invocation: &Invocation, _before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
         let (request, is_ok) = (&invocation.request, self.is_ok(response));
         let Some(login) = self.login.as_mut().filter(|login| login.token.is_none() || !is_ok) else {
-            return Some(self.completion(request, response).into());
+            return Some(self.interpret(request, response));
         };
         let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         if login.token.is_none() {
@@ -158,34 +207,12 @@ impl Exchange for Gateway {
             login.token = None;
             return login.is_fresh.then(|| Completion::fail(ErrorKind::Unavailable).into());
         }
-        Some(self.completion(request, response).into())
+        Some(self.interpret(request, response))
     }
 
     fn completion(&self, request: &Request, response: &Response) -> Completion {
-        let Ok(answer) = serde_json::from_slice::<Value>(&response.body) else {
-            return fail_or_info(request, ErrorKind::Malformed);
-        };
-        if !self.is_ok(response) || answer.get("header").is_none() {
-            return refusal(request, &answer);
-        }
-        match request.function {
-            Function::Read => {
-                read_value(&answer).map_or_else(|| fail_or_info(request, ErrorKind::Malformed), Completion::ok)
-            }
-            Function::Write => Completion::ok(NIL),
-            // JSON leaves out what is false.
-            Function::Cas if answer.get("succeeded").and_then(Value::as_bool) == Some(true) => Completion::ok(NIL),
-            _ => Completion::fail(ErrorKind::Precondition),
-        }
+        self.interpret(request, response).completion
     }
-}
-
-/// The number in the only pair of a range response; [`NIL`] if there is no pair; `None` if the
-/// value is not a number.
-fn read_value(answer: &Value) -> Option<u64> {
-    let Some(pair) = answer.get("kvs").and_then(|pairs| pairs.get(0)) else { return Some(NIL) };
-    let value = BASE64.decode(pair.get("value")?.as_str()?).ok()?;
-    text::number(&value)
 }
 
 fn refusal(request: &Request, answer: &Value) -> Completion {
@@ -241,6 +268,17 @@ mod tests {
         let response = Response { status, body: body.into(), close: false };
         let completion = gateway().completion(&request, &response);
         format!("{} {} {}", completion.outcome, completion.error, completion.result as i64)
+    }
+
+    #[test]
+    fn a_value_that_is_cut_off_is_corrupt() {
+        let mut padding = Padding::default();
+        padding.sizes = [64].into();
+        let response =
+            Response { status: 200, body: r#"{"header":{},"kvs":[{"value":"NDIuLg=="}]}"#.into(), close: false };
+        let answer = gateway().with_padding(padding).interpret(&Request::read(0), &response);
+        assert_eq!(answer.completion, Completion::fail(ErrorKind::CorruptValue));
+        assert_eq!(answer.body.text(), Some("value 42 is cut off after 4 of 64 bytes: `42..`"));
     }
 
     #[test]

@@ -252,12 +252,19 @@ fn read_grpc(table: &Table<'_>, tls: bool) -> Option<ProtocolSettings> {
 
 impl Driver for EtcdDriver {
     fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
-        let gateway = Gateway::new(servers.hosts.clone(), servers.site.prefix.clone(), self.serializable);
+        let gateway = Gateway::new(servers.hosts.clone(), servers.site.prefix.clone(), self.serializable)
+            .with_padding(servers.padding.clone());
         let (nodes, gateway) = (servers.hosts.len(), gateway.with_login(self.login.as_ref()));
         let Some(settings) = self.grpc.as_ref().map(|it| it.for_servers(servers)) else {
             return Box::new(HttpClient::new(nodes, gateway));
         };
         Box::new(ProtocolClient::multiplexed(nodes, settings, MAX_STREAMS, move || gateway.clone().over_grpc()))
+    }
+
+    fn properties(&self) -> sut::DriverProperties {
+        let mut properties = sut::DriverProperties::default();
+        properties.pads_small_values = true;
+        properties
     }
 
     fn uses_tls(&self) -> bool {

@@ -147,7 +147,7 @@ impl Reply {
 
     /// Whether the node has sent a page in the place of data, such as a login form.
     pub fn is_other_page(&self) -> bool {
-        self.http_status().is_some_and(|status| status < 300) && self.answer.completion.error == ErrorKind::Malformed
+        self.http_status().is_some_and(|status| status < 300) && self.answer.completion.error.is_bad_response()
     }
 
     /// The reply as one line.

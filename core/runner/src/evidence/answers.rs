@@ -9,7 +9,7 @@ use history::{Columns, ErrorKind, Function};
 
 /// Which nodes gave malformed answers about registers, if any did.
 pub(crate) fn malformed_registers(columns: &Columns) -> Option<String> {
-    let malformed: Vec<usize> = (0..columns.len()).filter(|at| columns.error[*at] == ErrorKind::Malformed).collect();
+    let malformed: Vec<usize> = (0..columns.len()).filter(|at| columns.error[*at].is_bad_response()).collect();
     let nodes: BTreeSet<NodeId> = malformed.iter().map(|at| NodeId(columns.node[*at])).collect();
     let nodes = nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     let are_reads = malformed.iter().all(|at| columns.function[*at] == Function::Read);
@@ -24,13 +24,14 @@ pub(crate) fn malformed_registers(columns: &Columns) -> Option<String> {
 /// Which nodes gave malformed answers about other objects, followed by the first such answer.
 pub(crate) fn malformed_objects(events: &Events) -> Option<String> {
     fn detail<'e>(operation: &EventPair<'e>) -> Option<&'e str> {
-        operation.error().word()?.strip_prefix(ErrorKind::Malformed.name())
+        [ErrorKind::Malformed, ErrorKind::ForeignValue].into_iter().find_map(|kind| error_text(operation.error(), kind))
     }
     let malformed: Vec<EventPair<'_>> =
         events.operations().ok()?.iter().filter(|operation| detail(operation).is_some()).collect();
     let first = detail(malformed.first()?)?;
     let nodes: BTreeSet<&str> = malformed.iter().filter_map(node).collect();
-    Some(not_understood(malformed.len(), &Vec::from_iter(nodes).join(", ")) + first)
+    let start = not_understood(malformed.len(), &Vec::from_iter(nodes).join(", "));
+    Some(if first.is_empty() { start } else { format!("{start}: {first}") })
 }
 
 /// Reads in transactions that returned a list where the workload has registers, or the reverse. A
@@ -51,7 +52,14 @@ pub(crate) fn malformed_transactions(events: &Events, workload: &str) -> Option<
     })
 }
 
-fn node<'e>(operation: &EventPair<'e>) -> Option<&'e str> {
+/// The text of an event's error, if the error is of this kind. Events spell it `KIND: TEXT`.
+pub(crate) fn error_text(error: Value<'_>, kind: ErrorKind) -> Option<&str> {
+    let rest = error.word()?.strip_prefix(kind.name())?;
+    Some(rest.strip_prefix(": ").unwrap_or(rest))
+}
+
+/// The node that got the operation.
+pub(crate) fn node<'e>(operation: &EventPair<'e>) -> Option<&'e str> {
     operation.invoke.extra().get("node")?.word()
 }
 

@@ -6,7 +6,7 @@ use check::{CheckError, CheckRequest, LINEARIZABLE, Model, Options, Report};
 use history::import::Import;
 use history::{History, Origin};
 
-use super::HistoryChecker;
+use super::{HistoryChecker, corrupt_values};
 
 impl HistoryChecker {
     /// The model to check a register history against.
@@ -48,9 +48,12 @@ impl HistoryChecker {
         let options = Options { staleness, initial: request.settings.get(INITIAL).cloned(), ..request.options.clone() };
         Ok(match history.origin {
             Origin::Records(_) => self.check(history, model, &options),
-            _ => check::check(history, model, &options).unless_unobserved(|| {
-                observed::registers(&history.operations).or_else(|| unread::registers(&history.operations))
-            }),
+            _ => {
+                let report = check::check(history, model, &options).unless_unobserved(|| {
+                    observed::registers(&history.operations).or_else(|| unread::registers(&history.operations))
+                });
+                corrupt_values::add_registers(report, history, None)
+            }
         })
     }
 

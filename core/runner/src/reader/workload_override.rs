@@ -5,7 +5,7 @@ use plan::Document;
 use workload::Workload;
 
 /// The settings of `[workload]` that all workloads share.
-const SHARED_KEYS: [&str; 3] = [workload::KIND.key, workload::INITIAL.key, "mix"];
+const SHARED_KEYS: [&str; 4] = [workload::KIND.key, workload::INITIAL.key, workload::PADDING.key, "mix"];
 
 /// Removes the settings that the workload `kind` would reject, and returns a warning for each.
 pub(crate) fn drop_foreign_settings(document: &mut Document, kind: &str) -> Vec<String> {

@@ -38,6 +38,7 @@ fn filled(template: &str) -> (String, String) {
             further_hosts: Default::default(),
             transcript: Default::default(),
             start_date: None,
+            padding: Default::default(),
         },
         NodeId(1),
     );

@@ -72,6 +72,7 @@ mod suite;
 mod test_commands;
 mod trial;
 mod unsupported_faults;
+mod values;
 mod virtual_limits;
 mod virtual_surroundings;
 mod virtual_time;

@@ -132,7 +132,7 @@ const TEMPLATE_ABOUT: &str = "The request template of `get`; every other functio
     | `{offset}` | from where on a log is polled, or how far a consumer has come. Logs are polled in turn |\n\
     | `{token}` | what the process was answered when it last acquired a lock |\n\
     | `{process}` | the process. A process that holds a lock and gets no answer goes on under another name |\n\n\
-    In a JSON body, a placeholder outside quotes takes a whole value: `{\"value\": {value}}`. In text, a number is followed by dots up to \
+    In a JSON body, a placeholder outside quotes takes a whole value: `{\"value\": {value}}`. In text, a number is [padded](../guides/values.md) to \
     `workload.value_size` if that is more than 16 bytes.\n\n\
     Answers may hold a value as a number or as text, alone or in JSON:\n\n\
     | function | answer | an empty answer, `null`, or a status in `missing` |\n| --- | --- | --- |\n\

@@ -4,6 +4,7 @@
 use history::{Datum, ErrorKind, Function};
 use plan::Table;
 use plan::escape::Escape;
+use proto::padding::{BadValue, Padding};
 use proto::values::quoted;
 use serde_json::Value as Json;
 
@@ -190,17 +191,24 @@ impl RequestTemplate {
     }
 
     /// The number in a register's answer, which may be a number or a text, alone or in JSON.
-    /// [`NIL`](history::NIL) if it holds nothing, `None` if it holds something else.
-    pub(super) fn number(&self, response: &Response) -> Option<u64> {
+    /// [`NIL`](history::NIL) if it holds nothing.
+    pub(super) fn number(&self, response: &Response, padding: &Padding) -> Result<u64, BadValue> {
         let body = response.body.trim_ascii();
         if !self.json.is_empty() {
-            let answer: Json = serde_json::from_slice(body).ok()?;
-            return answer.pointer(&self.json).map_or(Some(history::NIL), text::json_number);
+            let answer: Json = serde_json::from_slice(body).map_err(|_| BadValue::Foreign)?;
+            return answer.pointer(&self.json).map_or(Ok(history::NIL), |it| text::verified_json_number(it, padding));
         }
         if body.is_empty() {
-            return Some(history::NIL);
+            return Ok(history::NIL);
         }
-        text::number(body).or_else(|| text::json_number(&serde_json::from_slice(body).ok()?))
+        padding
+            .read(body)
+            .or_else(|bad| text::verified_json_number(&serde_json::from_slice(body).or(Err(bad))?, padding))
+    }
+
+    /// For each `{value}` of the request, whether it gets padding.
+    pub(super) fn padded_values(&self) -> impl Iterator<Item = bool> {
+        [&self.path, &self.headers, &self.body].into_iter().flat_map(TextTemplate::padded_values)
     }
 
     /// Extracts the value from a response.

@@ -136,7 +136,7 @@ fn expect_refusal(target: &Target<'_>, rule: &str, title: &str, call: Call<'_>) 
     for node in target.servers() {
         let (reply, control) = (call(&keys, node, &read), target.call(&plan_client, &keys, node, &read));
         let access = witness.as_ref().map_or(Access::from_reply(&reply), |witness| witness.access(&reply, &control));
-        let is_garbled = reply.answer.completion.error == history::ErrorKind::Malformed;
+        let is_garbled = reply.answer.completion.error.is_bad_response();
         if access == Access::Proven {
             served.push(format!("{node} answers a read: {}", reply.describe()));
         } else if control.hangup.is_some()
