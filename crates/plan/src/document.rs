@@ -5,6 +5,7 @@ use crate::cascade::{self, ErrorSubject, PendingDiagnostic, SectionRelations};
 use crate::diagnostic::{Diagnostic, Diagnostics, Location, Severity};
 use crate::effective::EffectivePlan;
 use crate::environment::Environment;
+use crate::inherit::KIND_KEYS;
 use crate::secret::Secrets;
 use crate::suggest::{listed, nearest};
 use crate::table::Table;
@@ -200,6 +201,16 @@ impl Document {
     pub(crate) fn from_tree(root: TableNode) -> Document {
         let sources = vec![SourceText { name: "plan.toml".into(), text: String::new() }];
         Document { sources, files: 1, root, ..Document::default() }
+    }
+
+    pub(crate) fn text_at(&self, span: Span) -> &str {
+        self.sources[span.source].text.get(span.start..span.end).unwrap_or_default()
+    }
+
+    /// Where a span begins: `plan.toml:2`.
+    pub(crate) fn file_and_line(&self, span: Span) -> String {
+        let SourceText { name, text } = &self.sources[span.source];
+        format!("{name}:{}", Location::new(name, text, span.start, span.end).line)
     }
 
     pub(crate) fn declare(
@@ -464,6 +475,11 @@ fn insert(node: &mut TableNode, path: &[&str], key_span: Span, item: Item) -> Re
     let [key, rest @ ..] = path else { return Err("`--set` names no setting".to_owned()) };
     if key.is_empty() {
         return Err("`--set` names no setting".to_owned());
+    }
+    let old_text = node.get(key).and_then(|entry| entry.item.as_str());
+    if rest.is_empty() && KIND_KEYS.contains(key) && old_text != item.as_str() {
+        // As if the plan's own file had changed it.
+        node.kind_changed_in = Some(0);
     }
     if node.get(key).is_none() {
         let value = Value::Table(TableNode::default());

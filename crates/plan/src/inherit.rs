@@ -9,7 +9,7 @@ use crate::tree::{Entry, Item, TableNode, Value};
 use crate::value::FromValue;
 
 /// Keys whose value selects the other valid settings of their section.
-const KIND_KEYS: [&str; 3] = ["kind", "profile", "distribution"];
+pub(crate) const KIND_KEYS: [&str; 3] = ["kind", "profile", "distribution"];
 
 impl Document {
     /// The paths of inherited settings that are invalid because an extending plan changed the kind
@@ -85,7 +85,7 @@ impl Document {
     }
 
     /// Merges `overrides` into `base`, the table at `path`. Tables are merged key by key; other
-    /// values are replaced.
+    /// values are replaced, and so is a table by `{}`.
     pub(crate) fn overlay(&self, base: &mut TableNode, overrides: TableNode, path: &str) {
         for entry in overrides.entries {
             let inherited = base.get(&entry.key).and_then(|base_entry| base_entry.item.as_str());
@@ -96,11 +96,14 @@ impl Document {
                 base.entries.push(entry);
                 continue;
             };
+            let is_inline = self.text_at(entry.item.span).starts_with('{');
             match (&mut base_entry.item.value, entry.item.value) {
+                (value, Value::Table(table)) if is_inline && table.entries.is_empty() => *value = Value::Table(table),
                 (Value::Table(inherited), Value::Table(table)) => {
                     let path = join(path, &entry.key);
                     if table.entries.is_empty() && !inherited.entries.is_empty() {
-                        let message = format!("the empty table `{path}` keeps all that it inherits");
+                        let line = self.file_and_line(entry.key_span);
+                        let message = format!("the empty section `[{path}]` at {line} keeps all that it inherits");
                         let help = format!("to take that out, write `remove = ['{path}']` beside `extends`");
                         self.report(Severity::Warning, ErrorSubject::Text, entry.key_span, message, help);
                     }

@@ -810,11 +810,27 @@ fn a_plan_removes_what_it_inherits() {
 }
 
 #[test]
-fn an_empty_table_keeps_what_it_inherits_and_gets_a_warning() {
-    let document = extended("faults = {}\nworkload = {}").unwrap();
+fn a_setting_means_the_same_in_an_extending_plan_and_as_an_override() {
+    for (key, value) in
+        [("faults", "{}"), ("faults.at", "[]"), ("system.environment", "{ }"), ("system.kind", "'raft-kv'")]
+    {
+        let written = extended(&format!("{key} = {value}")).unwrap();
+        let mut overridden = extended("").unwrap();
+        overridden.set(key, value).unwrap();
+        assert_eq!(read(&written), read(&overridden), "{key}");
+        assert_ne!(read(&written), read(&extended("").unwrap()), "{key}");
+        assert_eq!(written.settings_of_other_kinds(&[]), overridden.settings_of_other_kinds(&[]), "{key}");
+        assert!(written.warnings().is_empty(), "{key}");
+    }
+}
+
+#[test]
+fn an_empty_section_keeps_what_it_inherits_and_gets_a_warning() {
+    let document = extended("[faults]\n[workload]").unwrap();
     assert!(read(&document).contains("kill"));
     let warnings = document.warnings().list;
     assert!(matches!(&warnings[..], [only] if only.help.contains("remove = ['faults']")), "{warnings:?}");
+    assert!(warnings[0].message.contains("plan.toml:2"), "{warnings:?}");
 }
 
 #[test]
