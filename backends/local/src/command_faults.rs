@@ -2,6 +2,7 @@
 //! may take many seconds and the fault scheduler must not wait for it.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -10,7 +11,7 @@ use base::NodeId;
 use base::units::show_duration;
 use fault::CommandFault;
 use runner::{FaultEvidence, FaultMechanism, HealResult, ResolvedFault};
-use sut::{NodeTemplates, RunError, System};
+use sut::{NodeTemplates, RunError, Servers, System};
 
 use crate::cluster::LocalCluster;
 use crate::nodes::LocalNodes;
@@ -46,9 +47,13 @@ impl ActiveCommandFault {
     fn inject(fault: &CommandFault, nodes: &[NodeId], system: &System, deployed: &dyn LocalNodes) -> Self {
         let servers = system.servers(deployed.site());
         let start = |node: &NodeId| {
-            let address = &servers.hosts[node.index()];
-            let host = address.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(&**address, |it| it.0);
-            let templates = NodeTemplates::new(&servers, *node).with("{host}", host.trim_matches(['[', ']']).into());
+            let address = address_of(*node, &servers);
+            let host = address.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(&*address, |it| it.0);
+            let mut templates =
+                NodeTemplates::new(&servers, *node).with("{host}", host.trim_matches(['[', ']']).into());
+            if system.deployment.containers().is_some() {
+                templates = templates.with("{container}", format!("{}{node}", servers.site.prefix));
+            }
             let command = HealCommand {
                 format: 1,
                 run: std::path::absolute(&servers.site.folder).unwrap_or_default(),
@@ -87,6 +92,15 @@ impl Drop for ActiveCommandFault {
         // A failed heal stays stored, and the command line reports that.
         self.threads.drain(..).for_each(|thread| drop(thread.join()));
     }
+}
+
+/// The `host:port` of an endpoint, and only the host of any other node.
+fn address_of(node: NodeId, servers: &Servers<'_>) -> String {
+    let host = || match servers.site.layout.nodes[node.index()].ip {
+        IpAddr::V4(ip) => ip.to_string(),
+        IpAddr::V6(ip) => format!("[{ip}]"),
+    };
+    servers.hosts.get(node.index()).cloned().unwrap_or_else(host)
 }
 
 /// Injects the fault, proves it, and heals it when the `fault_end` channel closes.
