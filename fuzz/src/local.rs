@@ -39,6 +39,8 @@ fn frames(input: &[u8]) {
     parts(input).for_each(|frame| switch.accept(Time::ZERO, frame.into()));
     while switch.take_due(Time::MAX).is_some() {}
     packet::to_reset(input);
+    packet::segments(input);
+    packet::fragments(input);
     packet::set_checksums(&mut input.to_vec());
 }
 

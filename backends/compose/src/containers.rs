@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use base::NodeId;
 use base::thread::{in_parallel, lock};
 use compose_system::{ComposeProject, ComposeSystem};
-use fault::{FaultAction, Flow, Requirement};
+use fault::{FaultAction, Flow, Injection, Requirement};
 use local_backend::{LocalNodes, Services};
 use runner::folder::short_path;
 use runner::startup::{NotReady, start_cluster};
@@ -20,7 +20,6 @@ use testbed::{Footprint, Guard, ProcessTreeMeter, RunTag};
 
 use crate::engine::{self, ContainerState};
 use crate::filter::NodeFilter;
-use crate::flows::needs_helper;
 use crate::launcher::ComposeLauncher;
 use crate::networks::ProjectNetworks;
 use crate::restarts::RestartLog;
@@ -85,7 +84,8 @@ impl<'a> ComposeNodes<'a> {
         let tracked = Mutex::new(services.iter().map(|_| TrackedNode::default()).collect());
         let site = Site { layout, folder: folder.path().to_path_buf(), prefix, seed: plan.seed };
         let has_link_faults = plan.faults.iter().any(|it| it.spec().kind.needs.contains(&Requirement::LinkRules));
-        let needs_helper = plan.faults.iter().any(|it| it.spec().flows().is_some_and(|it| needs_helper(it.effect)));
+        let resets_on_heal = |it: &Injection| it.link_faults(services.len()).messages.reset_on_heal;
+        let needs_helper = plan.faults.iter().any(|it| it.spec().flows().is_some() || resets_on_heal(it));
         let gateways = networks.gateways.iter().map(|address| IpAddr::V4(*address)).collect();
         notes.extend(crate::restarts::note(system, project));
         let nodes = ComposeNodes {
@@ -247,13 +247,23 @@ impl<'a> ComposeNodes<'a> {
 
     fn set_links(&self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
         let (mut tracked, mut receivers) = (lock(&self.tracked), BTreeSet::new());
+        let mut links_to_reset = Vec::new();
         for action in actions {
             if let FaultAction::Link { from, to, rule } = *action {
-                tracked[to.index()].filter.set(from, rule);
+                let before = tracked[to.index()].filter.set(from, rule);
+                if before.reset_on_heal && !rule.reset_on_heal {
+                    links_to_reset.push((from, to));
+                }
                 receivers.insert(to);
             }
         }
-        install_filters(&mut tracked, &receivers).into_iter().map(failed).collect()
+        let mut failures = install_filters(&mut tracked, &receivers);
+        // Only now can a reset reach the other end.
+        for (from, to) in links_to_reset {
+            let peers = tracked[from.index()].addresses.clone();
+            failures.extend(tracked[to.index()].filter.reset(&peers, None).err());
+        }
+        failures.into_iter().map(failed).collect()
     }
 }
 

@@ -12,7 +12,7 @@ use sut::LinkCounters;
 use testbed::nftables::{self, Ruleset};
 
 use crate::engine::ContainerState;
-use crate::flows::{self, CHAINS};
+use crate::flows::{self, INCOMING};
 use crate::shell::NetworkShell;
 use crate::tools::HostTools;
 
@@ -39,18 +39,24 @@ pub(crate) struct NodeFilter {
 }
 
 impl NodeFilter {
-    /// Changes a rule. It takes effect with [`install`](Self::install).
-    pub fn set(&mut self, from: NodeId, rule: LinkRule) {
-        self.rules.insert(from, rule);
+    /// Changes a rule, and returns the old one. It takes effect with [`install`](Self::install).
+    pub fn set(&mut self, from: NodeId, rule: LinkRule) -> LinkRule {
+        let before = self.rules.insert(from, rule);
         self.rules.retain(|_, rule| !rule.is_clear());
+        before.unwrap_or_default()
+    }
+
+    /// Resets the connections with these peers, on one port or on all. Returns their number.
+    pub fn reset(&mut self, peers: &[IpAddr], port: Option<u16>) -> Result<u64, String> {
+        let request = peers.iter().fold(port.unwrap_or(0).to_string(), |line, peer| format!("{line} {peer}"));
+        let answer = self.helper.as_mut().ok_or(NOT_ENTERED)?.ask(&request);
+        answer.parse().map_err(|_| answer)
     }
 
     /// Adds a flow. A reset takes effect at once, and the others with [`install`](Self::install).
     pub fn begin_flow(&mut self, fault: u32, flow: &Flow, peers: Vec<IpAddr>) -> Result<(), String> {
         if flow.effect == FlowEffect::Reset {
-            let request = peers.iter().fold(flow.port.unwrap_or(0).to_string(), |line, peer| format!("{line} {peer}"));
-            let answer = self.helper.as_mut().ok_or(NOT_ENTERED)?.ask(&request);
-            self.earlier.entry(flows::counter(fault)).or_default().dropped = answer.parse().map_err(|_| answer)?;
+            self.earlier.entry(flows::counter(fault)).or_default().dropped = self.reset(&peers, flow.port)?;
         }
         self.flows.insert(fault, (flow.clone(), peers));
         Ok(())
@@ -100,13 +106,10 @@ impl NodeFilter {
     /// Replaces all rules in the namespace in one transaction. `addresses` are by node.
     pub fn install(&mut self, addresses: &[Vec<IpAddr>]) -> Result<(), String> {
         let mut ruleset = ruleset(&self.rules, addresses);
-        // A delayed packet passes no further rule, so the faults that need the helper come last.
-        let (with_helper, plain): (Vec<_>, Vec<_>) =
-            self.flows.iter().partition(|(_, (flow, _))| flows::needs_helper(flow.effect));
-        if !with_helper.is_empty() && self.helper.is_none() {
+        if !self.flows.is_empty() && self.helper.is_none() {
             return Err("the helper in its network has not started".into());
         }
-        for (fault, (flow, peers)) in plain.into_iter().chain(with_helper) {
+        for (fault, (flow, peers)) in &self.flows {
             peers.iter().for_each(|peer| flows::add_rules(&mut ruleset, *fault, flow, *peer));
         }
         self.shell.as_mut().ok_or(NOT_ENTERED)?.nft(&ruleset.to_string())?;
@@ -146,13 +149,13 @@ pub(crate) fn unavailable(tools: &HostTools<'_>) -> Option<Unsupported> {
 /// Packets are dropped on arrival, because a drop on output would return an error to the sender.
 fn ruleset(rules: &BTreeMap<NodeId, LinkRule>, addresses: &[Vec<IpAddr>]) -> Ruleset {
     let mut ruleset = Ruleset::new(TABLE);
-    ruleset.chain(CHAINS[0], "prerouting", -300);
-    ruleset.chain(CHAINS[1], "output", 0);
+    flows::add_chains(&mut ruleset);
     for (from, rule) in rules {
         let (share, counter) = (if rule.cut { 1.0 } else { rule.loss }, format!("from_{}", from.index()));
         for address in &addresses[from.index()] {
             let family = if address.is_ipv4() { "ip" } else { "ip6" };
-            ruleset.drop(CHAINS[0], &format!("{family} saddr {address}"), share, &counter);
+            // The packets that the helper has queued come back through `lo`.
+            ruleset.drop(INCOMING, &format!("iifname != lo {family} saddr {address}"), share, &counter);
         }
     }
     ruleset

@@ -1,63 +1,105 @@
 //! Writes the nftables rules of a flow's fault for the network namespace of its node. What they log,
-//! the helper in `testbed::flows` delays or turns into a reset.
+//! the helper in `testbed::flows` queues or turns into a reset.
+//!
+//! The rules are in the order of the faults' ids. The helper sends a packet again with the mark of
+//! its fault, so that it meets only the later faults.
 
 use std::net::IpAddr;
 
 use fault::{Flow, FlowEffect, LinkFaults};
-use testbed::flows::LOG_GROUP;
+use testbed::flows::{DISCARD_MARK, LOG_GROUP, queue_prefix};
 use testbed::nftables::Ruleset;
 
-/// The chains of packets for the node, and from it.
-pub(crate) const CHAINS: [&str; 2] = ["in", "out"];
+/// The chain of packets for the node.
+pub(crate) const INCOMING: &str = "in";
+const OUTGOING: &str = "out";
+const LEAVING: &str = "leaving";
+
+/// The marks of the faults lie between [`DISCARD_MARK`] and this one.
+const LAST_MARK: u32 = DISCARD_MARK + 0xff_ffff;
 
 /// The name of a fault's counter.
 pub(crate) fn counter(fault: u32) -> String {
     format!("flow_{fault}")
 }
 
-/// Whether nftables alone cannot inject it.
-pub(crate) fn needs_helper(effect: FlowEffect) -> bool {
-    !matches!(effect, FlowEffect::Rules(rules) if delay_prefix(rules).is_none())
+/// Creates the chains, with the rules that drop discarded packets.
+pub(crate) fn add_chains(ruleset: &mut Ruleset) {
+    ruleset.chain(INCOMING, "prerouting", -300);
+    ruleset.rule(INCOMING, &format!("meta mark {DISCARD_MARK} drop"));
+    ruleset.route_chain(OUTGOING, 0);
+    // A socket that is bound to an interface ignores the route to `lo`.
+    ruleset.chain(LEAVING, "postrouting", 0);
+    ruleset.rule(LEAVING, &format!("meta mark {DISCARD_MARK} oifname != lo drop"));
 }
 
 /// Adds the rules for the traffic with one peer.
 pub(crate) fn add_rules(ruleset: &mut Ruleset, fault: u32, flow: &Flow, peer: IpAddr) {
-    let (family, counter) = (if peer.is_ipv4() { "ip" } else { "ip6" }, counter(fault));
-    let port =
-        |field| flow.port.map_or(String::new(), |port| format!(" meta l4proto {{ tcp, udp }} th {field} {port}"));
-    // Delayed packets come back through `lo`.
-    let packets = [
-        format!("iifname != lo {family} saddr {peer}{}", port("dport")),
-        format!("{family} daddr {peer}{}", port("sport")),
-    ];
-    let log = |prefix: &str| format!("log group {LOG_GROUP} prefix \"{prefix}\"");
+    let [incoming, outgoing] = FlowDirection::both(fault, flow, peer);
     match flow.effect {
-        FlowEffect::Rules(rules) => {
-            for ((chain, packets), rule) in CHAINS.iter().zip(&packets).zip(rules) {
-                let loss = if rule.messages.cut { 1.0 } else { rule.messages.loss };
-                if loss > 0.0 {
-                    ruleset.drop(chain, packets, loss, &counter);
-                }
-                if let Some(rate) = rule.packets.bandwidth.map(|bandwidth| bandwidth.bytes_per_second()) {
-                    ruleset.apply(chain, packets, 1.0, &counter, &format!("limit rate over {rate} bytes/second drop"));
-                }
-            }
-            if let Some(prefix) = delay_prefix(rules).filter(|_| peer.is_ipv4()) {
-                ruleset.apply(CHAINS[0], &packets[0], 1.0, &counter, &format!("{} drop", log(&prefix)));
-            }
+        FlowEffect::Rules([to_node, from_node]) => {
+            incoming.add_rules(ruleset, to_node);
+            outgoing.add_rules(ruleset, from_node);
         }
         // The kernel resets the node's end, and the helper the other.
         FlowEffect::LostReply(share) if peer.is_ipv4() => {
-            let replies = format!("{} tcp flags & psh == psh", packets[1]);
-            ruleset.apply(CHAINS[1], &replies, share, &counter, &format!("{} reject with tcp reset", log("reset")));
+            let replies = format!("{} tcp flags & psh == psh", outgoing.packets);
+            let reset = format!("{} reject with tcp reset", log("reset"));
+            ruleset.apply(OUTGOING, &replies, share, &outgoing.counter, &reset);
         }
         _ => {}
     }
 }
 
-/// Incoming packets wait for both directions: TCP takes an outgoing packet that is dropped for unsent.
-fn delay_prefix([to, from]: [LinkFaults; 2]) -> Option<String> {
-    let LinkFaults { messages: both, .. } = to.and(from);
-    let (delay, jitter) = (both.delay.as_nanos(), both.jitter.as_nanos());
-    (delay + jitter > 0).then(|| format!("delay {delay} {jitter}"))
+/// The packets of a fault from one peer, or to it.
+struct FlowDirection {
+    chain: &'static str,
+    /// The match expression.
+    packets: String,
+    /// The statements that drop a packet without an error for its sender.
+    discard: String,
+    counter: String,
+    mark: u32,
+    is_ipv4: bool,
+}
+
+impl FlowDirection {
+    fn both(fault: u32, flow: &Flow, peer: IpAddr) -> [FlowDirection; 2] {
+        let family = if peer.is_ipv4() { "ip" } else { "ip6" };
+        let transport = match flow.effect {
+            FlowEffect::LostReply(_) => "tcp",
+            _ => "meta l4proto { tcp, udp } th",
+        };
+        let direction = |chain, [address_field, port_field]: [&str; 2], mark, discard| {
+            let port = flow.port.map_or(String::new(), |port| format!(" {transport} {port_field} {port}"));
+            let packets = format!("meta mark != {mark}-{LAST_MARK} {family} {address_field} {peer}{port}");
+            FlowDirection { chain, packets, discard, counter: counter(fault), mark, is_ipv4: peer.is_ipv4() }
+        };
+        let mark = DISCARD_MARK + 1 + 2 * fault;
+        [
+            direction(INCOMING, ["saddr", "dport"], mark, "drop".to_string()),
+            direction(OUTGOING, ["daddr", "sport"], mark + 1, format!("meta mark set {DISCARD_MARK} accept")),
+        ]
+    }
+
+    fn add_rules(&self, ruleset: &mut Ruleset, rules: LinkFaults) {
+        let mut discard = |share: f64, statement: &str| {
+            ruleset.apply(self.chain, &self.packets, share, &self.counter, &format!("{statement} {}", self.discard));
+        };
+        let loss = if rules.messages.cut { 1.0 } else { rules.messages.loss };
+        if loss > 0.0 {
+            discard(loss, "");
+        }
+        let is_delayed = !rules.messages.delay.is_zero() || !rules.messages.jitter.is_zero();
+        if self.is_ipv4 && (is_delayed || rules.packets.bandwidth.is_some()) {
+            discard(1.0, &log(&queue_prefix(rules, self.mark)));
+        } else if let Some(bandwidth) = rules.packets.bandwidth {
+            // The helper knows only IPv4.
+            discard(1.0, &format!("limit rate over {} bytes/second", bandwidth.bytes_per_second()));
+        }
+    }
+}
+
+fn log(prefix: &str) -> String {
+    format!("log group {LOG_GROUP} prefix \"{prefix}\"")
 }

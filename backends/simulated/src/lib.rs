@@ -146,6 +146,9 @@ fn unsupported(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
     }
     let reason = "simulated disks can be slow or full, but do not fail";
     let hint = "run it in virtual time: `--set testbed=virtual`";
+    if injection.spec().effect.damages_file().is_some() {
+        return Some(Unsupported::new("simulated nodes have no files", hint));
+    }
     injection.spec().effect.fails_disks().then(|| Unsupported::new(reason, hint))
 }
 

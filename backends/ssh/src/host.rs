@@ -116,6 +116,9 @@ impl HostSession {
             Request::SetLinks(changes) => {
                 reply(lock(&self.links).as_mut().ok_or("no link can be broken")?.set(changes))
             }
+            Request::ResetHealedLinks => {
+                reply(lock(&self.links).as_mut().ok_or("no link can be broken")?.reset_healed(processes()?))
+            }
             Request::CountLinks => reply(lock(&self.links).as_ref().map_or(Ok(Vec::new()), HostLinks::count)),
             Request::SetUp { node, folders, files, command } => {
                 reply(processes()?.set_up(node, &folders, &files, command))

@@ -154,7 +154,13 @@ impl LocalNodes for RemoteNodes {
             match *action {
                 FaultAction::Link { from, to, rule } => {
                     let loss = if rule.cut { 1.0 } else { rule.loss };
-                    links.push(LinkSetting { link: (from.0, to.0), loss, delay: rule.delay, jitter: rule.jitter });
+                    links.push(LinkSetting {
+                        link: (from.0, to.0),
+                        loss,
+                        delay: rule.delay,
+                        jitter: rule.jitter,
+                        reset_on_heal: rule.reset_on_heal,
+                    });
                 }
                 FaultAction::Start(node)
                 | FaultAction::Kill(node)
@@ -164,7 +170,10 @@ impl LocalNodes for RemoteNodes {
             }
         }
         if !links.is_empty() {
-            failures.extend(self.call_all::<()>(&Request::SetLinks(links)).into_iter().filter_map(Result::err));
+            // A reset reaches the other end only when all hosts have their new rules.
+            for request in [Request::SetLinks(links), Request::ResetHealedLinks] {
+                failures.extend(self.call_all::<()>(&request).into_iter().filter_map(Result::err));
+            }
         }
         let evidence = in_parallel(nodes, |node| self.apply_to_node(node, actions)).into_iter().flatten();
         evidence.chain(failures.into_iter().map(|text| FaultEvidence::new(false, text))).collect()

@@ -33,6 +33,8 @@ pub(crate) enum Request {
     PrepareLinks { places: Vec<NodePlace>, has_delay: bool },
     /// Replaces the rules of these links.
     SetLinks(Vec<LinkSetting>),
+    /// Resets the connections of the links whose rules with `reset_on_heal` have ended.
+    ResetHealedLinks,
     /// Reads the link counters. Replies with a list of [`LinkCount`].
     CountLinks,
     /// Creates a node's folders and files, and starts its setup command.
@@ -120,13 +122,14 @@ pub(crate) struct NodePlace {
 }
 
 /// A [`fault::LinkRule`] and its link.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct LinkSetting {
     pub link: (NodeIndex, NodeIndex),
     /// 1 for a cut.
     pub loss: f64,
     pub delay: Duration,
     pub jitter: Duration,
+    pub reset_on_heal: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]

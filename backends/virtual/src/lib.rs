@@ -327,9 +327,6 @@ fn supported_ports(plan: &RunPlan) -> Result<Vec<PortSpec>, RunError> {
     let (what, hint) = match &plan.system.info().launch {
         Launch::Attached(_) => ("a system that runs already", "let the run start it (`kind = \"command\"`)"),
         _ if plan.check.stop => ("`check.stop`: it checks when the load is over, which is soon", "take it out"),
-        _ if plan.faults.iter().any(|injection| !injection.spec().effect.lies().is_empty()) => {
-            ("`lie`", "choose `simulated` or `loopback`")
-        }
         _ if plan.regions.is_some() && plan.system.transport() == Transport::Stdio => {
             ("regions for nodes without sockets", "take `[regions]` out")
         }

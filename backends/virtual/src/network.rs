@@ -8,6 +8,9 @@ use tracer::World;
 
 /// Why a fault is unsupported in virtual time; `None` if it is supported.
 pub(crate) fn unsupported(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
+    if !injection.spec().effect.lies().is_empty() {
+        return Some(Unsupported::new("traced programs cannot be made Byzantine", "choose `simulated` or `loopback`"));
+    }
     let rule = injection.link_faults(plan.system.nodes()).packets;
     if plan.system.transport() == Transport::Stdio && (!rule.is_clear() || injection.spec().flows().is_some()) {
         let hint = "use `delay`, `loss` or `partition`, without `from` and `port`";

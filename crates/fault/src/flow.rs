@@ -201,6 +201,8 @@ pub struct FlowPacket {
     pub bytes: usize,
     /// Whether it has TCP data, and is the last of a write.
     pub ends_write: bool,
+    /// Whether it waits for the bandwidth even if the queue is full.
+    pub never_overflows: bool,
 }
 
 /// What happens to one packet.
@@ -257,7 +259,10 @@ impl FlowFilter {
                 (FlowEffect::Rules(rules), Some(direction)) => {
                     let departure = match rules[direction].messages.fate(rng) {
                         Delivery::Deliver { after } => {
-                            active.shapers[direction].departure(leaves + after, packet.bytes)
+                            let shaper = &mut active.shapers[direction];
+                            shaper.rule.queue =
+                                if packet.never_overflows { Duration::MAX } else { rules[direction].packets.queue };
+                            shaper.departure(leaves + after, packet.bytes)
                         }
                         Delivery::Drop => None,
                     };
@@ -310,7 +315,8 @@ mod tests {
         let (n1, n2) = (Some(NodeId(0)), Some(NodeId(1)));
         [([n1, n2], [9, 80]), ([n2, n1], [80, 9]), ([n1, n2], [9, 81]), ([n2, n1], [9, 80]), ([None, n2], [9, 80])].map(
             |(hosts, ports)| {
-                let packet = FlowPacket { hosts, ports: Some(ports), bytes: 1000, ends_write: true };
+                let packet =
+                    FlowPacket { hosts, ports: Some(ports), bytes: 1000, ends_write: true, never_overflows: false };
                 filter.judge(Time::ZERO, &packet, &mut Seed(1).rng())
             },
         )

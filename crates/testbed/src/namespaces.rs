@@ -147,6 +147,12 @@ impl Namespaces {
         Ok(switch)
     }
 
+    /// Resets a node's connections with these peers, and returns their number.
+    fn reset_connections(&self, node: NodeId, peers: &[IpAddr], port: Option<u16>) -> Result<u64> {
+        let Some(network) = self.nodes.network(node) else { return Ok(0) };
+        network.run_inside(|| connections::reset(peers, port)).context(|| "reset connections".into())
+    }
+
     /// Sets a rule, and returns the evidence for the old and the new one.
     fn set_rule(&mut self, LinkChange { from, to, rule }: LinkChange) -> Result<Vec<Evidence>> {
         let counted = self.change_link(from, to, |link| {
@@ -223,7 +229,15 @@ impl Testbed for Namespaces {
 
     fn set_links(&mut self, changes: &[LinkChange]) -> Result<Vec<Evidence>> {
         changes.iter().try_for_each(|change| self.switch_for(change.from, change.to).map(drop))?;
-        Ok(changes.iter().map(|change| self.set_rule(*change)).collect::<Result<Vec<_>>>()?.concat())
+        let was_to_reset =
+            |it: &LinkChange| self.rules.get(&(it.from, it.to)).is_some_and(|(rule, _)| rule.reset_on_heal);
+        let healed = Vec::from_iter(changes.iter().filter(|it| was_to_reset(it) && !it.rule.reset_on_heal));
+        let evidence = changes.iter().map(|change| self.set_rule(*change)).collect::<Result<Vec<_>>>()?;
+        // Only now can a reset reach the other end.
+        for link in healed {
+            self.reset_connections(link.to, &[Host::of_node(link.from).ip().into()], None)?;
+        }
+        Ok(evidence.concat())
     }
 
     fn set_packet_rule(&mut self, from: NodeId, to: NodeId, rule: PacketRule) -> Result<()> {
@@ -233,11 +247,10 @@ impl Testbed for Namespaces {
     fn begin_flow(&mut self, fault: u32, flow: &Flow) -> Result<()> {
         let switch = self.count_flow(flow, |flows| flows + 1)?;
         let peers = Vec::from_iter(peers(flow).map(|host| IpAddr::V4(host.ip())));
-        let reset = match self.nodes.network(flow.to).filter(|_| flow.effect == FlowEffect::Reset) {
-            Some(network) => network.run_inside(|| connections::reset(&peers, flow.port)),
-            None => Ok(0),
+        let reset = match flow.effect {
+            FlowEffect::Reset => self.reset_connections(flow.to, &peers, flow.port)?,
+            _ => 0,
         };
-        let reset = reset.context(|| "reset connections".into())?;
         switch.flows(|flows| flows.begin(fault, flow.clone(), reset));
         Ok(())
     }

@@ -21,8 +21,17 @@ impl Ruleset {
 
     /// Creates a chain, or empties it.
     pub fn chain(&mut self, name: &str, hook: &str, priority: i32) {
+        self.add_chain(name, &format!("filter hook {hook}"), priority);
+    }
+
+    /// The same for outgoing packets, which are routed again if a rule changes their mark or address.
+    pub fn route_chain(&mut self, name: &str, priority: i32) {
+        self.add_chain(name, "route hook output", priority);
+    }
+
+    fn add_chain(&mut self, name: &str, kind: &str, priority: i32) {
         let table = &self.table;
-        self.script += &format!("add chain {table} {name} {{ type filter hook {hook} priority {priority}; }}\n");
+        self.script += &format!("add chain {table} {name} {{ type {kind} priority {priority}; }}\n");
         self.script += &format!("flush chain {table} {name}\n");
     }
 

@@ -5,17 +5,21 @@
 //!
 //! - **Requests** go to a port of B. If A has its host to itself, its address identifies it, and B's
 //!   host drops them on arrival. Otherwise only A's host knows whose they are. It recognizes A's
-//!   sockets by their group id, and drops them as they leave.
+//!   sockets by their group id. Dropping them as they leave would return an error to a
+//!   sender of UDP, so they are readdressed to A's own host, and dropped when they arrive.
 //! - **Replies** come from a port of A, on a connection that B has opened. B's host drops them on
 //!   arrival. If B shares that host, its connections are marked as they are opened.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
 
+use testbed::flows::{DISCARD_MARK, reset_opened_by};
 use testbed::nftables::{Ruleset, parse_counters};
 
 use super::command::run_tool;
 use super::delay::DelayQueues;
+use super::processes::HostProcesses;
 use super::watchdog::Watchdog;
 use crate::protocol::{LinkCount, LinkSetting, NodeIndex, NodePlace};
 
@@ -28,6 +32,7 @@ pub(super) fn owner_id(node: NodeIndex) -> u32 {
     60_800 + u32::from(node)
 }
 
+#[derive(Default)]
 pub(super) struct HostLinks {
     table: String,
     /// By node.
@@ -36,6 +41,9 @@ pub(super) struct HostLinks {
     local_nodes: Vec<NodeIndex>,
     rules: BTreeMap<(NodeIndex, NodeIndex), LinkSetting>,
     queues: DelayQueues,
+    /// The connections that a heal has yet to reset: who has opened them, and to whom.
+    to_reset: BTreeSet<(NodeIndex, NodeIndex)>,
+    can_readdress: bool,
 }
 
 impl HostLinks {
@@ -50,7 +58,14 @@ impl HostLinks {
         watchdog.on_exit("nft", &["delete", "table", "inet", table])?;
         let peers = (0..).zip(&places).filter(|(node, _)| has_delay && !local_nodes.contains(node));
         let queues = DelayQueues::create(peers.map(|(node, place)| (node, place.address)).collect(), watchdog)?;
-        let mut links = HostLinks { table: table.to_string(), places, local_nodes, rules: BTreeMap::new(), queues };
+        let mut links = HostLinks {
+            table: table.to_string(),
+            places,
+            local_nodes,
+            queues,
+            can_readdress: can_readdress(table),
+            ..HostLinks::default()
+        };
         links.set(Vec::new())?;
         Ok(links)
     }
@@ -59,8 +74,26 @@ impl HostLinks {
     pub fn set(&mut self, changes: Vec<LinkSetting>) -> Result<(), String> {
         let mut outgoing = changes.iter().filter(|change| self.local_nodes.contains(&change.link.0) && delays(change));
         outgoing.try_for_each(|change| self.queues.set(change.link.1, change.delay, change.jitter))?;
-        self.rules.extend(changes.into_iter().map(|change| (change.link, change)));
+        for change in changes {
+            let (from, to) = change.link;
+            if self.rules.get(&change.link).is_some_and(|before| before.reset_on_heal) && !change.reset_on_heal {
+                self.to_reset.extend([(from, to), (to, from)]);
+            }
+            self.rules.insert(change.link, change);
+        }
         run_tool("nft", &["-f", "-"], &self.ruleset().to_string()).map(drop)
+    }
+
+    /// Resets the connections that this host's nodes have opened over links with `reset_on_heal`.
+    pub fn reset_healed(&mut self, processes: &HostProcesses) -> io::Result<()> {
+        for (from, to) in std::mem::take(&mut self.to_reset) {
+            if self.local_nodes.contains(&from) {
+                let NodePlace { address, ports, .. } = self.place(to);
+                let servers = Vec::from_iter(ports.iter().map(|port| SocketAddr::new(*address, *port)));
+                reset_opened_by(&processes.process_ids(from), &servers)?;
+            }
+        }
+        Ok(())
     }
 
     /// The counts of packets that this host has dropped and delayed.
@@ -80,7 +113,12 @@ impl HostLinks {
     fn ruleset(&self) -> Ruleset {
         let mut ruleset = Ruleset::new(&self.table);
         ruleset.chain("in", "input", PRIORITY);
-        ruleset.chain("out", "output", PRIORITY);
+        if self.can_readdress {
+            ruleset.route_chain("out", PRIORITY);
+            ruleset.rule("in", &format!("meta mark {DISCARD_MARK} iifname lo drop"));
+        } else {
+            ruleset.chain("out", "output", PRIORITY);
+        }
         for node in self.local_nodes.iter().filter(|node| self.place(**node).is_shared) {
             let id = owner_id(*node);
             for peer in &self.places {
@@ -91,7 +129,12 @@ impl HostLinks {
         for rule in self.rules.values() {
             let (from, to) = rule.link;
             for (chain, packets) in self.packets_to_drop(from, to).into_iter().filter(|_| rule.loss > 0.0) {
-                ruleset.drop(chain, &packets, rule.loss, &format!("link_{from}_{to}"));
+                let counter = format!("link_{from}_{to}");
+                if chain == "out" && self.can_readdress {
+                    ruleset.apply(chain, &packets, rule.loss, &counter, &readdress(self.place(to).address));
+                } else {
+                    ruleset.drop(chain, &packets, rule.loss, &counter);
+                }
             }
             if let Some(class) = self.queues.class(to).filter(|_| delays(rule) && self.local_nodes.contains(&from)) {
                 for packets in [to_ports(self.place(to)), self.replies(from, to)] {
@@ -148,6 +191,20 @@ pub(super) fn unavailable(table: &str) -> Option<(String, String)> {
     Some((format!("cannot filter packets: {error}"), "use a kernel with nf_tables, and grant CAP_NET_ADMIN".into()))
 }
 
+/// Newer kernels let no rule change an address inside a user namespace.
+fn can_readdress(table: &str) -> bool {
+    let mut ruleset = Ruleset::new(table);
+    ruleset.route_chain("out", PRIORITY);
+    ruleset.rule("out", &readdress(IpAddr::from([127, 0, 0, 1])));
+    run_tool("nft", &["--check", "-f", "-"], &ruleset.to_string()).is_ok()
+}
+
+/// The statements that send a packet for `receiver` back to its own host, to be dropped there.
+fn readdress(receiver: IpAddr) -> String {
+    let family = if receiver.is_ipv4() { "ip" } else { "ip6" };
+    format!("meta mark set {DISCARD_MARK} {family} daddr set {family} saddr accept")
+}
+
 fn delays(rule: &LinkSetting) -> bool {
     !rule.delay.is_zero() || !rule.jitter.is_zero()
 }
@@ -166,8 +223,6 @@ fn set<T: ToString>(elements: impl IntoIterator<Item = T>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
@@ -176,13 +231,13 @@ mod tests {
             let address = IpAddr::from([10, 0, 0, host]);
             NodePlace { address, sources: vec![address], ports: vec![port], is_shared }
         };
-        let cut = |link| (link, LinkSetting { link, loss: 1.0, delay: Duration::ZERO, jitter: Duration::ZERO });
+        let cut = |link| (link, LinkSetting { link, loss: 1.0, ..LinkSetting::default() });
         let links = HostLinks {
             table: "t".into(),
             places: vec![place(1, 7001, true), place(2, 7002, false), place(1, 7003, true)],
             local_nodes: vec![0, 2],
             rules: BTreeMap::from([cut((0, 1)), cut((1, 0))]),
-            queues: DelayQueues::default(),
+            ..HostLinks::default()
         };
         let text = links.ruleset().to_string().replace(TRANSPORTS, "*");
         let drops: String = text.split_inclusive('\n').filter(|line| line.ends_with("drop\n")).collect();

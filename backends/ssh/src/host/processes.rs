@@ -125,6 +125,10 @@ impl HostProcesses {
         }
     }
 
+    pub fn process_ids(&self, node: NodeIndex) -> Vec<u32> {
+        lock(&self.testbed).nodes().process_ids(NodeId(node))
+    }
+
     pub fn measure(&self) -> Vec<NodeUsage> {
         let footprints = lock(&self.testbed).footprints();
         let usage = |Footprint { node, starts, memory, files, threads, cpu }| {

@@ -1,7 +1,9 @@
 //! Resets the TCP connections of this thread's network namespace, through sock_diag(7).
 
-use std::io;
-use std::net::{IpAddr, Ipv6Addr};
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+use std::{fs, io};
 
 use rustix::net::netlink::SOCK_DIAG;
 
@@ -13,9 +15,31 @@ const SOCK_DESTROY: u16 = 21;
 const ESTABLISHED: u32 = 1 << 1;
 /// The size of `struct inet_diag_sockid`.
 const ID_BYTES: usize = 48;
+/// Where `struct inet_diag_msg` has the socket's inode.
+const INODE_OFFSET: usize = 68;
+
+struct OpenConnection {
+    local_port: u16,
+    peer: SocketAddr,
+    inode: u32,
+}
 
 /// Resets the connections with these peers, on one local port or on all. Returns their number.
 pub(crate) fn reset(peers: &[IpAddr], port: Option<u16>) -> io::Result<u64> {
+    reset_matching(|it| peers.contains(&it.peer.ip()) && port.is_none_or(|port| port == it.local_port))
+}
+
+/// Resets the TCP connections that these processes have to these servers. Returns their number.
+///
+/// # Errors
+/// If the kernel does not permit or support that.
+pub fn reset_opened_by(processes: &[u32], servers: &[SocketAddr]) -> io::Result<u64> {
+    let descriptors = processes.iter().flat_map(|pid| fs::read_dir(format!("/proc/{pid}/fd"))).flatten().flatten();
+    let files = BTreeSet::from_iter(descriptors.flat_map(|descriptor| fs::read_link(descriptor.path())));
+    reset_matching(|it| servers.contains(&it.peer) && files.contains(Path::new(&format!("socket:[{}]", it.inode))))
+}
+
+fn reset_matching(is_chosen: impl Fn(&OpenConnection) -> bool) -> io::Result<u64> {
     let (netlink, mut count) = (Netlink::open_for(SOCK_DIAG)?, 0);
     for family in [libc::AF_INET, libc::AF_INET6] {
         // struct inet_diag_req_v2
@@ -26,13 +50,20 @@ pub(crate) fn reset(peers: &[IpAddr], port: Option<u16>) -> io::Result<u64> {
             Err(_) if family == libc::AF_INET6 => continue,
             sockets => sockets?,
         };
-        for id in sockets.iter().filter_map(|socket| socket.get(4..4 + ID_BYTES)) {
+        for socket in &sockets {
+            let Some(inode) = socket.get(INODE_OFFSET..).and_then(<[u8]>::first_chunk) else { continue };
+            let id = &socket[4..4 + ID_BYTES];
             let remote: [u8; 16] = id[20..36].try_into().unwrap_or_default();
             let peer = match (family, remote) {
                 (libc::AF_INET, [a, b, c, d, ..]) => IpAddr::from([a, b, c, d]),
                 _ => Ipv6Addr::from(remote).to_canonical(),
             };
-            if !peers.contains(&peer) || port.is_some_and(|port| port.to_be_bytes() != id[..2]) {
+            let connection = OpenConnection {
+                local_port: u16::from_be_bytes([id[0], id[1]]),
+                peer: SocketAddr::new(peer, u16::from_be_bytes([id[2], id[3]])),
+                inode: u32::from_ne_bytes(*inode),
+            };
+            if !is_chosen(&connection) {
                 continue;
             }
             match netlink.request(SOCK_DESTROY, 0, &[request(id)]) {

@@ -1,24 +1,30 @@
 //! The program that does in a container's network namespace what nftables cannot.
 //!
-//! A rule drops a packet and logs it to [`LOG_GROUP`]. With the prefix `delay NANOS JITTER` the helper
-//! sends it again later, and with `reset` it sends a reset in its place. For each line
-//! `PORT PEER...` of its input it resets connections, and prints their number. Port 0 means all.
+//! A rule drops a packet and logs it to [`LOG_GROUP`]. With a [`queue_prefix`](super::queue_prefix)
+//! the helper sends it again later, and with the prefix `reset` it sends a reset in its place. For
+//! each line `PORT PEER...` of its input it resets connections, and prints their number. Port 0
+//! means all.
 
-use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
 use std::net::{IpAddr, SocketAddrV4};
-use std::os::fd::OwnedFd;
-use std::sync::{Arc, mpsc};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::time::{Duration, Instant};
 
-use base::Seed;
+use base::{Seed, Time};
+use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SendFlags, SocketType, ipproto};
 
+use super::queue::PacketQueues;
 use super::{connections, packet};
 use crate::namespaces::netlink::{Netlink, attribute, attributes};
 
 /// The NFLOG group on which the helper listens.
 pub const LOG_GROUP: u16 = 0xa551;
+
+/// The helper routes packets with this mark to `lo`, where a rule can drop them on arrival. A drop
+/// on output would return an error to a sender of UDP, and TCP would take the packet for unsent.
+pub const DISCARD_MARK: u32 = 0xa500_0000;
 
 // From linux/netfilter/nfnetlink_log.h.
 const NFULNL_MSG_CONFIG: u16 = 4 << 8 | 1;
@@ -28,8 +34,13 @@ const NFULA_CFG_QTHRESH: u16 = 5;
 const NFULA_PAYLOAD: u16 = 9;
 const NFULA_PREFIX: u16 = 10;
 
-/// For each delay. Further packets are dropped.
-const MAX_WAITING_PACKETS: usize = 16_384;
+/// Further packets wait in the socket's buffer.
+const MAX_UNREAD_PACKETS: usize = 1024;
+
+struct LoggedPacket {
+    prefix: String,
+    bytes: Vec<u8>,
+}
 
 /// Prints `ready`, and then serves until the input ends.
 ///
@@ -38,7 +49,10 @@ const MAX_WAITING_PACKETS: usize = 16_384;
 pub fn serve(_arguments: &[String], input: &mut dyn BufRead, output: &mut dyn Write) -> io::Result<()> {
     let log = open_log().map_err(|error| io::Error::other(format!("NFLOG cannot be read: {error}")))?;
     let raw = net::socket(AddressFamily::INET, SocketType::RAW, Some(ipproto::RAW))?;
-    base::thread::spawn(move || relay(&log, &Arc::new(raw)));
+    add_discard_routes().map_err(|error| io::Error::other(format!("packets cannot be routed by mark: {error}")))?;
+    let (sender, logged) = mpsc::sync_channel(MAX_UNREAD_PACKETS);
+    base::thread::spawn(move || read_log(&log, &sender));
+    base::thread::spawn(move || relay(&logged, &raw));
     writeln!(output, "ready")?;
     for line in input.lines() {
         let line = line?;
@@ -62,41 +76,61 @@ fn open_log() -> io::Result<Netlink> {
     Ok(log)
 }
 
-fn relay(log: &Netlink, raw: &Arc<OwnedFd>) {
-    let (mut queues, mut rng, mut buffer) = (BTreeMap::new(), Seed(0).rng(), Vec::new());
+fn add_discard_routes() -> io::Result<()> {
+    let routes = Netlink::open()?;
+    // The container may have no IPv6.
+    let _ = routes.route_mark_to_loopback(libc::AF_INET6, DISCARD_MARK);
+    routes.route_mark_to_loopback(libc::AF_INET, DISCARD_MARK)
+}
+
+fn read_log(log: &Netlink, logged: &SyncSender<LoggedPacket>) {
+    let mut buffer = Vec::new();
     loop {
         // After an overrun some packets are lost, and TCP sends them again.
         for (_, message) in log.receive(&mut buffer).unwrap_or_default() {
             let find = |wanted| attributes(message.get(4..)?).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
             let (Some(prefix), Some(payload)) = (find(NFULA_PREFIX), find(NFULA_PAYLOAD)) else { continue };
-            let words = String::from_utf8_lossy(prefix);
-            let mut spans = words.split([' ', '\0']).filter_map(|word| word.parse().ok()).map(Duration::from_nanos);
-            let Some((delay, jitter)) = spans.next().zip(spans.next()) else {
-                packet::to_reset(payload).iter().for_each(|reset| send(raw, reset));
-                continue;
-            };
-            let due = Instant::now() + rng.duration(delay.saturating_sub(jitter)..=delay + jitter);
-            let _ = queues.entry(delay).or_insert_with(|| queue(Arc::clone(raw))).try_send((due, payload.to_vec()));
+            let prefix = String::from_utf8_lossy(prefix).trim_end_matches('\0').to_string();
+            if logged.send(LoggedPacket { prefix, bytes: payload.to_vec() }).is_err() {
+                return;
+            }
         }
     }
 }
 
-/// Starts a thread that sends packets in order, each when it is due.
-fn queue(raw: Arc<OwnedFd>) -> mpsc::SyncSender<(Instant, Vec<u8>)> {
-    let (sender, waiting) = mpsc::sync_channel::<(Instant, Vec<u8>)>(MAX_WAITING_PACKETS);
-    base::thread::spawn(move || {
-        for (due, mut bytes) in waiting {
-            std::thread::sleep(due.saturating_duration_since(Instant::now()));
-            packet::set_checksums(&mut bytes);
-            send(&raw, &bytes);
+/// Sends each logged packet when it is due, or its reset at once.
+fn relay(logged: &Receiver<LoggedPacket>, raw: &OwnedFd) {
+    let epoch = Instant::now();
+    let now = || Time::ZERO + epoch.elapsed();
+    let mut queues = PacketQueues::default();
+    let mut rng = Seed(0).rng();
+    loop {
+        match logged.recv_timeout(queues.next_due().map_or(Duration::MAX, |due| due.since(now()))) {
+            Ok(LoggedPacket { prefix, bytes }) if prefix == "reset" => {
+                packet::to_reset(&bytes).iter().for_each(|reset| send(raw, 0, reset));
+            }
+            Ok(LoggedPacket { prefix, bytes }) => queues.accept(now(), &prefix, &bytes, &mut rng),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
         }
-    });
-    sender
+        while let Some((mark, mut bytes)) = queues.take_due(now()) {
+            packet::set_checksums(&mut bytes);
+            send(raw, mark, &bytes);
+        }
+    }
 }
 
-fn send(raw: &OwnedFd, packet: &[u8]) {
-    if let Some(&[a, b, c, d]) = packet.get(16..20) {
-        // A packet that cannot be sent is lost, as on any network.
-        let _ = net::sendto(raw, packet, SendFlags::empty(), &SocketAddrV4::new([a, b, c, d].into(), 0));
+/// A packet that cannot be sent is lost, as on any network.
+fn send(raw: &OwnedFd, mark: u32, packet: &[u8]) {
+    let Some(&[a, b, c, d]) = packet.get(16..20) else { return };
+    // SAFETY: the call reads the four bytes of `mark`.
+    if unsafe { libc::setsockopt(raw.as_raw_fd(), libc::SOL_SOCKET, libc::SO_MARK, (&raw const mark).cast(), 4) } < 0 {
+        return;
+    }
+    let receiver = SocketAddrV4::new([a, b, c, d].into(), 0);
+    let send_whole = |bytes: &[u8]| net::sendto(raw, bytes, SendFlags::DONTWAIT, &receiver);
+    // The kernel fragments nothing that a raw socket sends.
+    if send_whole(packet) == Err(Errno::MSGSIZE) {
+        let _ = packet::fragments(packet).iter().try_for_each(|fragment| send_whole(fragment).map(drop));
     }
 }

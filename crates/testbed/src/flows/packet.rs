@@ -2,8 +2,14 @@
 
 const TCP: u8 = libc::IPPROTO_TCP as u8;
 const UDP: u8 = libc::IPPROTO_UDP as u8;
+const FINISH: u8 = 0x01;
 const PUSH: u8 = 0x08;
 const RESET_AND_ACK: u8 = 0x14;
+const MORE_FRAGMENTS: u16 = 0x2000;
+/// The MTU of Ethernet.
+const MAX_SEGMENT_BYTES: usize = 1500;
+/// A multiple of 8 that also fits through tunnels.
+const FRAGMENT_DATA_BYTES: usize = 1200;
 
 /// The protocol and the start of its header, if that is a whole header of TCP or UDP.
 fn transport(packet: &[u8]) -> Option<(u8, usize)> {
@@ -39,6 +45,49 @@ pub(crate) fn to_reset(packet: &[u8]) -> Option<Vec<u8>> {
     Some(reset)
 }
 
+/// Splits a TCP packet as a network card does: inside the kernel it can have 64 KB. Other packets
+/// stay whole. The caller sets the checksums.
+pub(crate) fn segments(packet: &[u8]) -> Vec<Vec<u8>> {
+    let start = match transport(packet) {
+        Some((TCP, start)) if packet.len() > MAX_SEGMENT_BYTES => start,
+        _ => return vec![packet.to_vec()],
+    };
+    let header_words = usize::from(packet[start + 12] >> 4).max(5);
+    let (headers, data) = packet.split_at(start + 4 * header_words);
+    let first_sequence = u32::from_be_bytes([4, 5, 6, 7].map(|at| packet[start + at]));
+    split(headers, data, MAX_SEGMENT_BYTES - headers.len(), |segment, offset, is_last| {
+        segment[start + 4..start + 8].copy_from_slice(&first_sequence.wrapping_add(offset as u32).to_be_bytes());
+        if !is_last {
+            segment[start + 13] &= !(PUSH | FINISH);
+        }
+    })
+}
+
+/// Splits a packet into IP fragments. The kernel sets their checksums when they are sent.
+pub(crate) fn fragments(packet: &[u8]) -> Vec<Vec<u8>> {
+    let header_words = packet.first().map_or(0, |byte| usize::from(byte & 0xf)).max(5);
+    let Some((header, data)) = packet.split_at_checked(4 * header_words) else { return Vec::new() };
+    // The kernel would replace the id 0 by another one in each fragment.
+    let id = u16::from_be_bytes([header[4], header[5]]).max(1);
+    split(header, data, FRAGMENT_DATA_BYTES, |fragment, offset, is_last| {
+        let flags = if is_last { 0 } else { MORE_FRAGMENTS };
+        fragment[4..6].copy_from_slice(&id.to_be_bytes());
+        fragment[6..8].copy_from_slice(&(flags | (offset / 8) as u16).to_be_bytes());
+    })
+}
+
+/// Makes a packet of each `size` bytes of data. `adjust` gets it, its offset, and whether it is last.
+fn split(headers: &[u8], data: &[u8], size: usize, adjust: impl Fn(&mut [u8], usize, bool)) -> Vec<Vec<u8>> {
+    let part = |(index, chunk): (usize, &[u8])| {
+        let mut part = [headers, chunk].concat();
+        let length = part.len() as u16;
+        part[2..4].copy_from_slice(&length.to_be_bytes());
+        adjust(&mut part, index * size, (index + 1) * size >= data.len());
+        part
+    };
+    data.chunks(size).enumerate().map(part).collect()
+}
+
 /// Computes the checksums. The kernel leaves that out for packets that stay on this machine.
 pub(crate) fn set_checksums(packet: &mut [u8]) {
     let Some((protocol, start)) = transport(packet) else { return };
@@ -68,6 +117,29 @@ fn checksum(bytes: &[u8]) -> [u8; 2] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_packet_is_split_with_the_offset_of_each_part() {
+        let mut headers = [0; 40];
+        headers[0] = 0x45;
+        headers[9] = TCP;
+        headers[32..34].copy_from_slice(&[5 << 4, PUSH]);
+        let data = Vec::from_iter((0..3000).map(|index| index as u8));
+        let packet = [&headers[..], &data].concat();
+        let field = |parts: &[Vec<u8>], at: usize| {
+            Vec::from_iter(parts.iter().map(|part| u16::from_be_bytes([part[at], part[at + 1]])))
+        };
+
+        let segments = segments(&packet);
+        assert_eq!(field(&segments, 2), [1500, 1500, 120]);
+        assert_eq!(field(&segments, 26), [0, 1460, 2920]);
+        assert!(segments.iter().map(|it| ends_write(it)).eq([false, false, true]));
+        assert!(segments.iter().flat_map(|it| &it[40..]).eq(&data));
+
+        let fragments = fragments(&packet);
+        assert_eq!(field(&fragments, 6), [MORE_FRAGMENTS, MORE_FRAGMENTS + 150, 300]);
+        assert!(fragments.iter().flat_map(|it| &it[20..]).eq(&packet[20..]));
+    }
 
     #[test]
     fn any_bytes_are_survived_and_a_reset_has_valid_checksums() {

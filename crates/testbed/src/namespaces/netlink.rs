@@ -14,6 +14,12 @@ const VETH_INFO_PEER: u16 = 1;
 const IFLA_BRPORT_LEARNING: u16 = 8;
 /// `IFLA_BRPORT_UNICAST_FLOOD`, `IFLA_BRPORT_MCAST_FLOOD` and `IFLA_BRPORT_BCAST_FLOOD`.
 const IFLA_BRPORT_FLOODS: [u16; 3] = [9, 27, 30];
+// From linux/fib_rules.h.
+const FR_ACT_TO_TBL: u8 = 1;
+const FRA_FWMARK: u16 = 10;
+const FRA_TABLE: u16 = 15;
+/// The index of `lo` in every network namespace.
+const LOOPBACK: u32 = 1;
 
 const CREATE: i32 = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
 const REPLACE: i32 = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
@@ -99,6 +105,19 @@ impl Netlink {
         let entry = neighbour(libc::AF_INET, interface, libc::NUD_PERMANENT, 0);
         let parts = [entry, attribute(libc::NDA_DST, &ip.octets()), attribute(libc::NDA_LLADDR, &mac)];
         self.request(libc::RTM_NEWNEIGH, REPLACE, &parts)
+    }
+
+    /// Routes all packets with this mark to `lo`, by a routing table with the mark's number.
+    pub fn route_mark_to_loopback(&self, family: i32, mark: u32) -> io::Result<()> {
+        let mark = mark.to_ne_bytes();
+        // struct rtmsg
+        let route = [[family as u8, 0, 0, 0], [0, libc::RTPROT_STATIC, libc::RT_SCOPE_HOST, libc::RTN_LOCAL], [0; 4]];
+        let interface = attribute(libc::RTA_OIF, &LOOPBACK.to_ne_bytes());
+        self.request(libc::RTM_NEWROUTE, REPLACE, &[route.concat(), attribute(libc::RTA_TABLE, &mark), interface])?;
+        // struct fib_rule_hdr
+        let rule = [[family as u8, 0, 0, 0], [0, 0, 0, FR_ACT_TO_TBL], [0; 4]];
+        let parts = [rule.concat(), attribute(FRA_FWMARK, &mark), attribute(FRA_TABLE, &mark)];
+        self.request(libc::RTM_NEWRULE, libc::NLM_F_CREATE, &parts)
     }
 
     /// Sends a request and reads its acknowledgement.

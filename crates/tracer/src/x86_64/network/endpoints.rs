@@ -174,6 +174,8 @@ impl World {
         let (ends, data_bytes) = ([source, destination], segment.data_bytes());
         let mut packet = self.flow_packet(ends.map(node_at), Some(ends.map(|it| it.port())), HEADER_BYTES + data_bytes);
         packet.ends_write = data_bytes > 0;
+        // Without congestion control, TCP would overflow a bounded queue again and again.
+        packet.never_overflows = true;
         let held = match self.judge(&packet) {
             FlowVerdict::Pass(held) => held,
             FlowVerdict::Reset => return self.abort(receiver.peer()),

@@ -1,7 +1,5 @@
 //! Applies the faults of flows to the virtual network.
 
-use std::time::Duration;
-
 use base::{NodeId, Time};
 use fault::{Flow, FlowEffect, FlowPacket, FlowVerdict};
 
@@ -12,11 +10,7 @@ use crate::x86_64::world::World;
 
 impl World {
     /// Applies the effect of a fault to a flow.
-    pub fn begin_flow(&mut self, fault: u32, mut flow: Flow) {
-        // Without congestion control, TCP would overflow a bounded queue again and again.
-        if let FlowEffect::Rules(rules) = &mut flow.effect {
-            rules.iter_mut().for_each(|rule| rule.packets.queue = Duration::MAX);
-        }
+    pub fn begin_flow(&mut self, fault: u32, flow: Flow) {
         let is_reset = |it: &Endpoint| {
             let packet = self.flow_packet([it.node, node_at(it.remote)], Some([it.local.port(), it.remote.port()]), 0);
             flow.effect == FlowEffect::Reset

@@ -119,7 +119,7 @@ impl World {
         Ok(())
     }
 
-    /// Sends UDP to a port, or else ICMP. Only jitter and the packet rule reorder packets.
+    /// Sends UDP to a port, or else ICMP. Only the packet rule reorders packets.
     fn send_ip(&mut self, [from, to]: [usize; 2], port: Option<u16>, body: &[u8]) {
         let protocol = if port.is_some() { libc::IPPROTO_UDP } else { libc::IPPROTO_ICMP } as u8;
         let [high, low] = (20 + body.len() as u16).to_be_bytes();
@@ -132,8 +132,7 @@ impl World {
         let FlowVerdict::Pass(held) = self.judge(&self.flow_packet([from, to], ports, packet.len())) else { return };
         let transit = self.transit(from, to);
         let link = self.link(from, to);
-        let arrival =
-            if link.rule.jitter.is_zero() { transit.arrival.max(link.last_datagram) } else { transit.arrival };
+        let arrival = transit.arrival.max(link.last_datagram);
         link.last_datagram = arrival;
         let (arrival, is_duplicated) = self.shape(transit, arrival + held.as_nanos() as i64);
         if is_duplicated {
