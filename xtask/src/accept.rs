@@ -64,6 +64,12 @@ const STEPS: &[Step] = &[
         run: |acceptance| ignored_tests("interrupts", acceptance),
     },
     Step {
+        name: "faults",
+        promise: "probes inside the nodes observe the same for a fault on each testbed, with each form of target",
+        runs: 1,
+        run: |acceptance| ignored_tests("fault_table", acceptance),
+    },
+    Step {
         name: "truth",
         promise: "recorder, checker and load engine agree with the truth at full length",
         runs: DEFAULT_RUNS,

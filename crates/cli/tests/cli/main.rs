@@ -22,6 +22,7 @@ mod compose;
 mod compose_virtual;
 mod exhaustive;
 mod explore;
+mod fault_table;
 mod fixtures;
 mod hosts;
 mod http_stores;
