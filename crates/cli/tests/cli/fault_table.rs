@@ -15,6 +15,8 @@ mod runs;
 
 use std::collections::BTreeSet;
 
+use base::thread::in_parallel;
+
 use crate::bench::{exclusive, root};
 use cases::Case;
 use rows::{ROWS, Row, Support, TESTBEDS, Testbed};
@@ -24,6 +26,7 @@ const SAMPLE: &[&str] = &[
     "loopback command target='n2'",
     "loopback delay",
     "namespaces reset_on_heal",
+    "namespaces lost-reply",
     "namespaces flaky from='clients'",
     "ssh reset_on_heal",
     "compose loss from='n1'",
@@ -58,7 +61,7 @@ fn every_kind_has_a_row_and_every_testbed_a_column() {
 
 #[test]
 fn what_the_table_does_not_offer_is_refused() {
-    TESTBEDS.into_iter().filter(|testbed| runs::is_available(*testbed)).for_each(runs::check_refusals);
+    in_parallel(available_testbeds(), runs::check_refusals);
 }
 
 #[test]
@@ -91,14 +94,18 @@ fn describe_support(row: &Row, testbed: Testbed) -> &'static str {
     }
 }
 
-/// The testbeds run side by side, since most of them wait for the wall clock.
+fn available_testbeds() -> impl Iterator<Item = Testbed> {
+    TESTBEDS.into_iter().filter(|testbed| runs::is_available(*testbed))
+}
+
+/// The testbeds that wait for the wall clock run side by side. Virtual time would disturb them.
 fn check(cases: &[Case]) {
     assert!(!cases.is_empty(), "no case has these words");
     let _turn = exclusive();
-    let testbeds = TESTBEDS.into_iter().filter(|testbed| runs::is_available(*testbed));
-    let failures = base::thread::in_parallel(testbeds, |testbed| {
-        runs::check_cases(cases.iter().copied().filter(|case| case.testbed == testbed).collect())
-    });
-    let failures = failures.concat();
+    let batches = |testbed| runs::batches(cases.iter().copied().filter(|case| case.testbed == testbed).collect());
+    let (virtual_time, wall_clock): (Vec<_>, Vec<_>) = available_testbeds().partition(|it| it.has_virtual_time());
+    let in_turn = |testbed| Vec::from_iter(batches(testbed).into_iter().flat_map(runs::check_batch));
+    let mut failures = in_parallel(wall_clock, in_turn).concat();
+    failures.extend(in_parallel(virtual_time.into_iter().flat_map(batches), runs::check_batch).concat());
     assert!(failures.is_empty(), "{} of {} cases differ:\n{}", failures.len(), cases.len(), failures.join("\n"));
 }

@@ -45,6 +45,17 @@ pub(crate) fn to_reset(packet: &[u8]) -> Option<Vec<u8>> {
     Some(reset)
 }
 
+/// The reset for the sender of a TCP packet, with the sequence number that the packet acknowledges.
+pub(crate) fn reset_for_sender(packet: &[u8]) -> Option<Vec<u8>> {
+    let mut reset = to_reset(packet)?;
+    let start = reset.len() - 20;
+    // Swapping the addresses, the ports and the sequence numbers changes no checksum.
+    reset[12..20].rotate_left(4);
+    reset[start..start + 4].rotate_left(2);
+    reset[start + 4..start + 12].rotate_left(4);
+    Some(reset)
+}
+
 /// Splits a TCP packet as a network card does: inside the kernel it can have 64 KB. Other packets
 /// stay whole. The caller sets the checksums.
 pub(crate) fn segments(packet: &[u8]) -> Vec<Vec<u8>> {

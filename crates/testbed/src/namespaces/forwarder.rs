@@ -128,10 +128,11 @@ impl Forwarder {
                 let mut seen = FlowPacket::default();
                 (seen.hosts, seen.bytes) = ([id.0.node(), id.1.node()], bytes.len());
                 (seen.ports, seen.ends_write) = (packet::ports(bytes), packet::ends_write(bytes));
+                let mut reset_for_sender = None;
                 let held = match self.flows.judge(now, &seen, &mut self.rng) {
                     FlowVerdict::Pass(held) => held,
-                    // The sender learns of it when it sends the packet again.
                     FlowVerdict::Reset => {
+                        reset_for_sender = packet::reset_for_sender(bytes);
                         frame = [header, &packet::to_reset(bytes).unwrap_or_default()].concat();
                         Duration::ZERO
                     }
@@ -142,6 +143,10 @@ impl Forwarder {
                     self.enqueue(arrival, id, frame.clone());
                 }
                 self.enqueue(arrival, id, frame);
+                if let Some(reset) = reset_for_sender {
+                    let (sender, receiver) = id;
+                    self.enqueue(now, (receiver, sender), [&sender.mac()[..], &receiver.mac(), &IPV4, &reset].concat());
+                }
             }
             // ARP is needed only for an address that a node added itself. The reply routes its
             // traffic through the switch. Faults never apply to ARP, or they would outlast their

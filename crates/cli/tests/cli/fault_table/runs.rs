@@ -31,25 +31,28 @@ pub fn is_available(testbed: Testbed) -> bool {
         }
 }
 
-/// Runs the cases of one testbed, and returns a text for each that differs from its row.
-pub fn check_cases(mut cases: Vec<Case>) -> Vec<String> {
-    let system = |case: &Case| (case.support().max(Support::OneLink), tick(case));
+/// Divides the cases of one testbed among runs.
+pub fn batches(mut cases: Vec<Case>) -> Vec<Vec<Case>> {
+    let system = |case: &Case| (case.support().max(Support::OneLink), tick(case), case.row.kind == "rolling-restart");
     cases.sort_by_key(system);
     let groups = cases.chunk_by(|a, b| system(a) == system(b) && a.support() != Support::BuiltIn);
+    groups.flat_map(|group| group.chunks(CASES_PER_RUN)).map(<[Case]>::to_vec).collect()
+}
+
+/// Runs a batch, and returns a text for each case that differs from its row.
+pub fn check_batch(batch: Vec<Case>) -> Vec<String> {
     let mut failures = Vec::new();
-    for batch in groups.flat_map(|group| group.chunks(CASES_PER_RUN)) {
-        for (case, mut differences) in batch.iter().zip(inject(batch, 1.0)) {
-            // A busy machine may take longer to inject or heal than the periods allow.
-            if !differences.is_empty() && !case.testbed.has_virtual_time() {
-                println!("again, more slowly: {case}: {}", differences[0]);
-                differences = inject(&[*case], 3.0).concat();
-            }
-            match differences.first() {
-                None => println!("ok {case}"),
-                Some(first) => {
-                    println!("DIFFERS {case}: {first}");
-                    failures.push(format!("{case}\n    {}", differences.join("\n    ")));
-                }
+    for (case, mut differences) in batch.iter().zip(inject(&batch, 1.0)) {
+        // A busy machine may take longer to inject or heal than the periods allow.
+        if !differences.is_empty() && !case.testbed.has_virtual_time() {
+            println!("again, more slowly: {case}: {}", differences[0]);
+            differences = inject(&[*case], 3.0).concat();
+        }
+        match differences.first() {
+            None => println!("ok {case}"),
+            Some(first) => {
+                println!("DIFFERS {case}: {first}");
+                failures.push(format!("{case}\n    {}", differences.join("\n    ")));
             }
         }
     }
@@ -60,7 +63,7 @@ pub fn check_cases(mut cases: Vec<Case>) -> Vec<String> {
 pub fn check_refusals(testbed: Testbed) {
     let systems: &[Support] = match testbed {
         Testbed::Simulated => &[Support::BuiltIn],
-        Testbed::Compose => &[Support::AnyProgram],
+        Testbed::Compose | Testbed::Ssh => &[Support::AnyProgram],
         _ => &[Support::AnyProgram, Support::BuiltIn],
     };
     for &system in systems {
@@ -101,7 +104,9 @@ impl Timing {
             _ => 1.0,
         };
         let factor = effort * slowdown;
-        Timing { onset: 0.4 * factor, lasts: 1.8 * factor, total: 3.0 * factor }
+        // A heal in containers runs `nft` twice for each target.
+        let extra = if case.testbed == Testbed::Compose { 1.0 } else { 0.0 };
+        Timing { onset: 0.4 * factor, lasts: 1.8 * factor, total: 3.0 * factor + extra }
     }
 
     fn periods(&self, start: f64, next_start: Option<f64>) -> Periods {
