@@ -19,7 +19,7 @@ use check::stream::OnlineChecker;
 use history::{ClockDomain, InitialValue, Recorder};
 use load::{Control, EngineOptions, EngineTeam, StageReport};
 use runner::online::{self, MergedTails, OnlineFinding, OnlineProgress, Violation};
-use runner::record::{NodeProblem, Usage};
+use runner::record::Usage;
 use runner::{
     Cluster as _, EndRecord, Event, FaultScheduler, Folder, Journal, LeaderTracker, LogFollower, OnlineCheck,
     PhaseRunner, RunPlan, Stop, fixture,
@@ -118,7 +118,7 @@ pub fn run_nodes(
     let outcome = shared.run_phases(options, agents, phases, scheduler, online_checker, journal);
     deployed.finish();
     journal.metrics.gauges = leaders.gauges();
-    journal.metrics.problems = shared.problems();
+    journal.nodes_ended(shared.findings());
     let site = deployed.site();
     let failures = deployed.clients().run_inside(|| fixture::tear_down(system, site, &mut fixture::run_here));
     outcome.and(failures.into_iter().try_for_each(|failure| journal.note(failure)))
@@ -455,12 +455,12 @@ impl LocalRun<'_> {
     }
 
     /// Finds exits that no fault caused, and panics in the logs.
-    fn problems(&self) -> Vec<NodeProblem> {
-        let problem = |node: NodeId| {
+    fn findings(&self) -> Vec<report::Finding> {
+        let finding = |node: NodeId| {
             let log = self.deployed.site().node_folder(node).join("log");
-            runner::logs::problem(node, &log, self.deployed.unexpected_exit(node), |_| false)
+            runner::logs::node_finding(node, &log, self.deployed.unexpected_exit(node), |_, _| false)
         };
-        NodeId::all(self.system.nodes()).filter_map(problem).collect()
+        NodeId::all(self.system.nodes()).filter_map(finding).collect()
     }
 }
 

@@ -7,7 +7,8 @@ use base::{ByzantineModes, NodeId, Time};
 use fault::{FaultAction, MachineRule};
 use history::{AdminAction, AdminOperation};
 use proto::Target;
-use runner::record::{LeaderRecord, NodeProblem};
+use report::{Finding, FindingKind};
+use runner::record::LeaderRecord;
 use runner::{
     ByzantineFaults, ByzantineNodes, Cluster, FaultEvidence, FaultMechanisms, HealResult, ResolvedFault, Traffic,
     describe_byzantine,
@@ -67,14 +68,9 @@ impl SimulatedCluster {
     }
 
     /// The nodes that halted without a fault.
-    pub(crate) fn problems(&self) -> Vec<NodeProblem> {
+    pub(crate) fn findings(&self) -> Vec<Finding> {
         let halted = NodeId::all(self.nodes).filter_map(|node| Some((node, self.world.halted(node)?)));
-        let problem = |(node, why): (NodeId, &str)| NodeProblem {
-            node: node.to_string(),
-            text: format!("ended by itself: {why}"),
-            ..NodeProblem::default()
-        };
-        halted.map(problem).collect()
+        halted.map(|(node, why)| Finding::new(FindingKind::NodeExit).with("node", node).with("reason", why)).collect()
     }
 }
 

@@ -188,7 +188,7 @@ impl Backend for SimulatedBackend {
         if plan.system.info().reviews_logs {
             write_logs(&mut nodes, journal.folder())?;
         }
-        journal.metrics.problems = nodes.problems();
+        journal.nodes_ended(nodes.findings());
         journal.metrics.oracles = Some(nodes.world.violation().map(ToString::to_string).unwrap_or_default());
         journal.set_now(nodes.now());
         recorder.finish().map(drop).map_err(|error| RunError::Unavailable(format!("records were lost: {error}")))

@@ -13,8 +13,9 @@ use fault::{EventKind, FaultAction, MachineRule, Trigger, TriggerHit};
 use history::{AdminAction, AdminOperation, Completion, ErrorKind};
 use load::AdminClient;
 use proto::{Target, Token};
+use report::{EvidenceLine, Finding, FindingKind};
 use runner::leader::{self, LeaderTracker};
-use runner::record::{LeaderRecord, NodeProblem};
+use runner::record::LeaderRecord;
 use runner::startup::{NotReady, StartHistory};
 use runner::{
     Cluster, EventSource, FaultEvidence, FaultMechanisms, HealResult, PacketTraffic, ResolvedFault, Restartable,
@@ -68,7 +69,7 @@ pub(crate) struct VirtualCluster<'a> {
     /// The ranges of log lines written during a disk fault, when a panic is legitimate.
     disk_fault_lines: Vec<(PathBuf, Range<u64>)>,
     /// The first failure of each node that no fault caused, and that a later restart would hide.
-    hidden_exits: BTreeMap<NodeId, NodeProblem>,
+    hidden_exits: BTreeMap<NodeId, Finding>,
     actions: Vec<action::RunningAction>,
     /// The plan's commands by their ids.
     host_commands: Vec<ProgramId>,
@@ -220,49 +221,57 @@ impl<'a> VirtualCluster<'a> {
     }
 
     /// Finds crashes, exits that no fault caused, panics in the logs, and violations of the stdio protocol.
-    pub(crate) fn problems(&self) -> Vec<NodeProblem> {
+    pub(crate) fn findings(&self) -> Vec<Finding> {
         let shared = self.shared.borrow();
-        let problem =
-            |node| self.crash(node).or_else(|| self.hidden_exits.get(&node).cloned()).or_else(|| self.problem(node));
-        let violation =
-            |(node, text): (NodeId, String)| NodeProblem { node: node.to_string(), text, ..NodeProblem::default() };
+        let finding =
+            |node| self.crash(node).or_else(|| self.hidden_exits.get(&node).cloned()).or_else(|| self.finding(node));
+        let violation = |(node, text): (NodeId, String)| {
+            Finding::new(FindingKind::ProtocolViolation).with("node", node).with("violation", text)
+        };
         let violations = shared.stdio.iter().flat_map(|stdio| stdio.router.violations());
-        NodeId::all(self.running.len()).filter_map(problem).chain(violations.map(violation)).collect()
+        NodeId::all(self.running.len()).filter_map(finding).chain(violations.map(violation)).collect()
     }
 
-    fn problem(&self, node: NodeId) -> Option<NodeProblem> {
+    fn finding(&self, node: NodeId) -> Option<Finding> {
         let exit = self.unexpected_exit(node).map(|(name, exit)| match name {
             Some(name) => format!("{} of its program `{name}`", describe_exit(exit)),
             None => describe_exit(exit),
         });
         let excused =
             |log: &Path, line| self.disk_fault_lines.iter().any(|(other, lines)| other == log && lines.contains(&line));
-        let mut problem = runner::logs::problem_in_logs(node, &self.log(node), exit, excused)?;
+        let mut finding = runner::logs::node_finding(node, &self.log(node), exit, excused)?;
         if let Some(world) = self.shared.borrow().world.world() {
             let programs = self.running[node.index()].programs.iter();
-            problem.evidence.extend(programs.flat_map(|(_, program)| world.abort_stack(*program)).cloned());
+            finding
+                .evidence
+                .extend(programs.flat_map(|(_, program)| world.abort_stack(*program)).map(EvidenceLine::stack));
         }
-        Some(problem)
+        Some(finding)
     }
 
     /// The first crash of any process of a node. No fault excuses it.
-    fn crash(&self, node: NodeId) -> Option<NodeProblem> {
+    fn crash(&self, node: NodeId) -> Option<Finding> {
         let shared = self.shared.borrow();
         let crash = shared.world.world()?.crashes().iter().find(|crash| crash.node == node.index())?;
-        let problem = self.hidden_exits.get(&node).cloned().or_else(|| self.problem(node)).unwrap_or_default();
-        let first = format!("`{}` had {} at {:.3} s", crash.program, crash.cause, crash.at.seconds());
-        let text = match problem.text.contains(report::Problem::NODE_EXIT) && !problem.starved {
-            true => problem.text,
-            false => format!("has a process that crashed with {}", crash.cause),
+        let logged = self.hidden_exits.get(&node).cloned().or_else(|| self.finding(node));
+        let exit = logged.as_ref().filter(|it| it.kind == FindingKind::NodeExit).and_then(|it| it.field("exit"));
+        let finding = match exit {
+            Some(exit) => Finding::new(FindingKind::NodeExit).with("exit", exit),
+            None => Finding::new(FindingKind::ProcessCrash).with("cause", &crash.cause),
         };
-        let evidence = [vec![first], crash.stack.clone(), problem.evidence].concat();
-        Some(NodeProblem { node: node.to_string(), text, evidence, ..NodeProblem::default() })
+        let finding = finding
+            .with("node", node)
+            .with_time(crash.at.seconds())
+            .with_evidence([format!("`{}` had {} at {:.3} s", crash.program, crash.cause, crash.at.seconds())])
+            .with_evidence(crash.stack.iter().map(EvidenceLine::stack))
+            .with_evidence(logged.into_iter().flat_map(|logged| logged.evidence));
+        Some(finding)
     }
 
-    /// Ends a node that has this problem.
-    pub(crate) fn give_up(&mut self, node: NodeId, problem: NodeProblem) {
-        // A service beside the nodes has no entry of its own, but the problem has its name.
-        self.hidden_exits.entry(NodeId(node.0.min(self.running.len() as u16 - 1))).or_insert(problem);
+    /// Ends a node that has this finding.
+    pub(crate) fn give_up(&mut self, node: NodeId, finding: Finding) {
+        // A service beside the nodes has no entry of its own, but the finding has its name.
+        self.hidden_exits.entry(NodeId(node.0.min(self.running.len() as u16 - 1))).or_insert(finding);
         if node.index() < self.running.len() {
             self.kill(node);
         } else {
@@ -285,11 +294,11 @@ impl<'a> VirtualCluster<'a> {
             && !in_disk_fault
             && !self.hidden_exits.contains_key(&node)
         {
-            self.hidden_exits.extend(self.problem(node).map(|problem| (node, problem)));
+            self.hidden_exits.extend(self.finding(node).map(|finding| (node, finding)));
         }
     }
 
-    fn log(&self, node: NodeId) -> PathBuf {
+    pub(crate) fn log(&self, node: NodeId) -> PathBuf {
         self.node_folder(node).join("log")
     }
 

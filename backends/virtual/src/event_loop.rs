@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
+use report::{EvidenceLine, Finding, FindingKind};
 use runner::folder::JsonLinesFile;
-use runner::record::NodeProblem;
 use runner::startup::NodeLauncher as _;
 use runner::{Cluster as _, FaultScheduler, Journal, LogFollower, OutputLine, Stop};
 use sut::{MessageRecord, RunError, StartContext};
@@ -133,7 +133,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             NodeId::all(self.nodes.nodes()).filter(|node| self.is_in_fixture || !self.scheduler.may_take_down(*node));
         shared.events.borrow_mut().protected = protected.collect();
         let Some((node, mut problem)) = self.livelock.check(world, is_healed) else { return Ok(()) };
-        problem.evidence.extend(world.thread_stacks(node.index()));
+        problem.evidence.extend(world.thread_stacks(node.index()).into_iter().map(EvidenceLine::stack));
         drop(shared);
         self.nodes.give_up(node, problem);
         self.scheduler.cancel(&mut self.nodes, self.journal)
@@ -160,11 +160,13 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         if let Some(node) = self.late_node.get()
             && !self.gets_ready_after_faults(node)?
         {
-            let (name, evidence) = (node.to_string(), plan::secret::redact(text).lines().map(String::from).collect());
-            let text = "has not come up after a fault during its start".into();
-            self.nodes.give_up(node, NodeProblem { node: name, text, evidence, ..NodeProblem::default() });
+            // The further lines of the error quote the log.
+            let finding =
+                Finding::new(FindingKind::FailedRestart).with("node", node).with_evidence(text.lines().take(1));
+            let log_lines = runner::logs::tails(&node.to_string(), &self.nodes.log(node));
+            self.nodes.give_up(node, finding.with_evidence(log_lines));
         }
-        if self.nodes.problems().iter().all(|problem| problem.survived) {
+        if self.nodes.findings().iter().all(|finding| finding.kind == FindingKind::Exception) {
             return Err(error);
         }
         self.scheduler.cancel(&mut self.nodes, self.journal)?;
@@ -270,7 +272,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         self.journal.set_now(self.nodes.now());
         let notes = self.nodes.supervised(|supervisor, world| supervisor.notes(world)).unwrap_or_default();
         let _ = notes.into_iter().try_for_each(|note| self.journal.note(note));
-        self.journal.metrics.problems = self.nodes.problems();
+        self.journal.nodes_ended(self.nodes.findings());
         let end: Option<runner::EndRecord> = self.journal.folder().read_json(runner::EndRecord::FILE);
         let is_stuck = end.is_some_and(|end| end.probes.iter().any(|probe| !probe.succeeded));
         if let Some(world) = self.shared.borrow().world.world().filter(|_| is_stuck) {

@@ -3,7 +3,7 @@
 
 use base::NodeId;
 use history::Function;
-use runner::record::NodeProblem;
+use report::{Finding, FindingKind};
 use tracer::World;
 
 use crate::activity::node_calls;
@@ -32,8 +32,8 @@ impl LivelockDetector {
         }
     }
 
-    /// The busiest node and its problem, if there is a livelock. The count then starts again.
-    pub(crate) fn check(&mut self, world: &World, is_healed: bool) -> Option<(NodeId, NodeProblem)> {
+    /// The busiest node and its finding, if there is a livelock. The count then starts again.
+    pub(crate) fn check(&mut self, world: &World, is_healed: bool) -> Option<(NodeId, Finding)> {
         let (max_calls, calls) = (self.max_calls?, node_calls(world));
         let since = self.calls_at_progress.filter(|_| is_healed).unwrap_or(calls);
         self.calls_at_progress = Some(since).filter(|_| calls - since <= max_calls);
@@ -52,7 +52,7 @@ impl LivelockDetector {
             let (node, name) = (NodeId(it.node as u16), plan::secret::redact(&it.name));
             format!("{node} thread {} (`{name}`) has made {} calls, the last `{}`", it.id, it.calls, it.last_call)
         }));
-        let text = report::Problem::LIVELOCK.into();
-        Some((node, NodeProblem { node: node.to_string(), text, evidence, ..NodeProblem::default() }))
+        let finding = Finding::new(FindingKind::Livelock).with("node", node).with_time(world.now().seconds());
+        Some((node, finding.with_evidence(evidence)))
     }
 }

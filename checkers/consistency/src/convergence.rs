@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
 
 use base::Fingerprint;
-use check_report::{Anomaly, AnomalyKind, Report};
-use check_types::{Options, Verdict};
+use check_report::{Anomaly, Report};
+use check_types::{AnomalyType, Options, Verdict};
 use history::{Columns, Function, History, NIL, Outcome, Phase};
 
 use super::counterexample::simple_anomaly;
@@ -138,9 +138,9 @@ impl KeyWrites {
         {
             let template = "When all writing had ended, {1} was not seen: {0} saw what it had replaced.";
             let operations = source_write.into_iter().chain([last, i]);
-            let title = "the last write was not seen in the end";
+            let kind = AnomalyType::LastWriteUnseen;
             return Some(Box::new(move || {
-                simple_anomaly(history, AnomalyKind::Object(title), title, template, &[i, last], operations)
+                simple_anomaly(history, kind.into(), kind.title(), template, &[i, last], operations)
             }));
         }
         let first = *first_reads.entry(key).or_insert(i);
@@ -148,9 +148,9 @@ impl KeyWrites {
             let write_read_by = |i: usize| self.written.get(&(key, columns.result[i])).map(|written| written.write);
             let template = "When all writing had ended, {0} and {1} saw different values.";
             let operations = write_read_by(first).into_iter().chain(write_read_by(i)).chain([first, i]);
-            let title = "reads disagree in the end";
+            let kind = AnomalyType::FinalReadsDisagree;
             return Some(Box::new(move || {
-                simple_anomaly(history, AnomalyKind::Object(title), title, template, &[first, i], operations)
+                simple_anomaly(history, kind.into(), kind.title(), template, &[first, i], operations)
             }));
         }
         None

@@ -2,13 +2,14 @@
 
 use check_report::words::{Words, client};
 use check_report::{Anomaly, AnomalyKind};
+use check_types::AnomalyType;
 use history::{Function, History, Operation, Outcome};
 
 /// Why a history violates a model. Operations are indices into the checked sessions.
 #[derive(Clone, Debug)]
 pub(super) struct Refutation {
     /// The kind of contradiction.
-    pub title: &'static str,
+    pub kind: AnomalyType,
     /// The steps, ending with the contradiction.
     pub arguments: Vec<Argument>,
 }
@@ -31,8 +32,8 @@ pub(super) struct Argument {
 }
 
 impl Refutation {
-    pub fn new(title: &'static str, contradiction: Argument) -> Refutation {
-        Refutation { title, arguments: vec![contradiction] }
+    pub fn new(kind: AnomalyType, contradiction: Argument) -> Refutation {
+        Refutation { kind, arguments: vec![contradiction] }
     }
 
     /// All operations that the arguments name, ascending.
@@ -112,12 +113,12 @@ pub(super) fn anomaly(history: &History, refutation: &Refutation, indices: &[u32
     story.extend(refutation.arguments.iter().map(|argument| explainer.sentence(argument)));
     let names: Vec<String> = keys.iter().map(|key| history.key_name(*key)).collect();
     let title = match keys.as_slice() {
-        [key] => check_report::words::title(history, refutation.title, *key),
-        _ => format!("{}, keys {}", refutation.title, names.join(" and ")),
+        [key] => check_report::words::title(history, refutation.kind.title(), *key),
+        _ => format!("{}, keys {}", refutation.kind.title(), names.join(" and ")),
     };
     let arrows = explainer.arrows(refutation);
     let drawing = Some(check_report::picture::with_arrows_in(history, &title, &operations, &arrows));
-    let kind = AnomalyKind::Object(refutation.title);
+    let kind = refutation.kind.into();
     Anomaly { kind, title, story, operations, indices: indices.to_vec(), drawing }
 }
 

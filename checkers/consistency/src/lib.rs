@@ -50,7 +50,7 @@ pub use two_atomicity::TWO_ATOMICITY;
 pub use writes_follow_reads::WRITES_FOLLOW_READS;
 
 use check_report::{Anomaly, AnomalyKind, Report, explain, picture};
-use check_types::{Options, Verdict};
+use check_types::{AnomalyType, Options, Verdict};
 use history::{History, Outcome};
 use verifier::weaker;
 
@@ -191,7 +191,7 @@ fn witness(
     let minimal = suspected.only(&shrink::shrink(&suspected, &mut is_violation));
     let SessionVerdict::Broken(refutation) = decide(&minimal) else { return None };
     let generic_refutation =
-        || counterexample::Refutation::new("no order explains what was seen", counterexample::Argument::nothing_fits());
+        || counterexample::Refutation::new(AnomalyType::NoOrder, counterexample::Argument::nothing_fits());
     Some(counterexample::anomaly(history, &refutation.unwrap_or_else(generic_refutation), &minimal.index))
 }
 

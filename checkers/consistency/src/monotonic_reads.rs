@@ -1,6 +1,6 @@
 //! Checks monotonic reads: a process never reads a version older than one that it has read.
 
-use check_types::Limit;
+use check_types::{AnomalyType, Limit};
 
 use super::check_patterns;
 use super::clocks::Reason;
@@ -53,5 +53,5 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
 }
 
 fn violation(argument: Argument) -> Refutation {
-    Refutation::new("a process read backwards", argument)
+    Refutation::new(AnomalyType::NonMonotonicRead, argument)
 }

@@ -1,7 +1,7 @@
 //! Checks monotonic writes: a process that sees a write also sees the earlier writes of that
 //! write's process, on any key.
 
-use check_types::Limit;
+use check_types::{AnomalyType, Limit};
 
 use super::check_patterns;
 use super::clocks::Reason;
@@ -63,7 +63,7 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
 }
 
 fn violation(argument: Argument) -> Refutation {
-    Refutation::new("writes of a process were seen out of order", argument)
+    Refutation::new(AnomalyType::NonMonotonicWrite, argument)
 }
 
 /// How much of each process's writes one process has seen so far.

@@ -1,6 +1,6 @@
 //! Checks read your writes: a process reads its own last write of a key, or one that may be newer.
 
-use check_types::Limit;
+use check_types::{AnomalyType, Limit};
 
 use super::check_patterns;
 use super::clocks::Reason;
@@ -44,5 +44,5 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
 }
 
 fn violation(argument: Argument) -> Refutation {
-    Refutation::new("a process did not read its own write", argument)
+    Refutation::new(AnomalyType::OwnWriteUnseen, argument)
 }

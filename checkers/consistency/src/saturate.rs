@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use check_types::Limit;
+use check_types::{AnomalyType, Limit};
 
 use super::clocks::{Clocks, Edges, Graph, Reason};
 use super::counterexample::{Argument, Refutation};
@@ -171,7 +171,7 @@ impl<'a> Inference<'a> {
                     path.splice(0..0, self.path(claim, &edges_by_target, &mut used));
                 }
                 path.dedup();
-                Refutation::new("a cycle of causes", Argument::cycle(self.drop_session_steps(path)))
+                Refutation::new(AnomalyType::CausalCycle, Argument::cycle(self.drop_session_steps(path)))
             }
             Contradiction::Replaced { over, read } => {
                 let from = self.base.from[*read as usize];
@@ -181,19 +181,19 @@ impl<'a> Inference<'a> {
                     &mut used,
                 );
                 if from == INITIAL {
-                    Refutation::new("a write was not seen", Argument::missed(to_read))
+                    Refutation::new(AnomalyType::CausalWriteUnseen, Argument::missed(to_read))
                 } else {
                     let to_overwrite = self.path(
                         Claim { source_op: from, target_op: *over, edge_limit: all },
                         &edges_by_target,
                         &mut used,
                     );
-                    Refutation::new("an overwritten value was read", Argument::stale(to_overwrite, to_read))
+                    Refutation::new(AnomalyType::OverwrittenRead, Argument::stale(to_overwrite, to_read))
                 }
             }
         };
         if !used.is_empty() {
-            refutation.title = "what was seen cannot be put in order";
+            refutation.kind = AnomalyType::ConflictingOrders;
         }
         let mut explained: BTreeSet<usize> = BTreeSet::new();
         while let Some(edge) = used.pop_last() {

@@ -5,7 +5,7 @@
 //! of its session, and the last read that the writer of `r`'s value made before writing. A write is
 //! visible to `r` if a read in `r`'s causal past returned it; vector clocks represent that past.
 
-use check_types::Limit;
+use check_types::{AnomalyType, Limit};
 
 use super::check_patterns;
 use super::clocks::{Clocks, Edges, Graph, Reason};
@@ -43,7 +43,7 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
 }
 
 fn violation(argument: Argument) -> Refutation {
-    Refutation::new("a write was seen without what its process had read", argument)
+    Refutation::new(AnomalyType::WriteBeforeItsRead, argument)
 }
 
 /// The graph of reads. `graph.from[r]` is the writer's last read before the write that `r` saw.

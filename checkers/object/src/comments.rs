@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use check_types::AnomalyType;
 use check_types::sort::sort_by_key;
 use history::object::{NOTHING, ObjectAction};
 
@@ -43,7 +44,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
         let because = format!(
             "{comment_row} was acknowledged before {reply_row} was inserted, yet the read sees {reply_row} without {comment_row}"
         );
-        findings.add("row seen without an earlier one", part.name(), because, [comment, reply, read]);
+        findings.add(AnomalyType::EarlierRowUnseen, part.name(), because, [comment, reply, read]);
     }
     findings
 }

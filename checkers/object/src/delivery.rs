@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use check_report::words::client;
-use check_types::Options;
+use check_types::{AnomalyType, Options};
 use history::Outcome;
 use history::object::{NOTHING, ObjectAction};
 
@@ -56,11 +56,16 @@ fn check_key(part: KeyHistory<'_>, in_order: bool) -> Findings {
             (Some(_), None) if explained => {}
             (Some(&enqueue), None) => {
                 let because = format!("{value} was acknowledged, but never came out");
-                findings.add("lost value", part.name(), because, [enqueue].into_iter().chain(last_drain));
+                findings.add(AnomalyType::LostValue, part.name(), because, [enqueue].into_iter().chain(last_drain));
             }
             (None, Some(&delivery)) if !attempted => {
                 let because = format!("{value} came out, but nobody put it there");
-                findings.add("phantom value", part.name(), because, enqueues.iter().copied().take(1).chain([delivery]));
+                findings.add(
+                    AnomalyType::PhantomValue,
+                    part.name(),
+                    because,
+                    enqueues.iter().copied().take(1).chain([delivery]),
+                );
             }
             _ => {}
         }
@@ -121,7 +126,12 @@ fn check_producer_order(part: KeyHistory<'_>, values: &BTreeMap<i64, ValueOperat
                     name if name.is_empty() => format!("producer {producer}"),
                     name => format!("{name}, producer {producer}"),
                 };
-                findings.add("reordered", location, because, [late.enqueue, late.begun, next.enqueue, next.ended]);
+                findings.add(
+                    AnomalyType::Reordered,
+                    location,
+                    because,
+                    [late.enqueue, late.begun, next.enqueue, next.ended],
+                );
                 break;
             }
             if latest.is_none_or(|late| calls[late.begun].invoked < calls[next.begun].invoked) {

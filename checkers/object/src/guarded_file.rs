@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_report::words::client;
-use check_types::Options;
 use check_types::sort::sort_by_key;
+use check_types::{AnomalyType, Options};
 use history::object::{Call, NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
@@ -55,7 +55,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
             None if call.result == NOTHING => seen.push(OrderedCall { position: (i64::MIN, 0), at, call }),
             None => {
                 let because = format!("{} was read, but no write of it was taken", part.history.show(call.result));
-                findings.add("phantom read", part.name(), because, [at]);
+                findings.add(AnomalyType::PhantomRead, part.name(), because, [at]);
             }
         }
     }
@@ -90,7 +90,7 @@ fn check_reads_against_acquires(
         let because =
             format!("{own} was given token {token} after {other} had read {value}, written with token {newer}");
         return findings.add(
-            "token did not grow",
+            AnomalyType::TokenDidNotGrow,
             part.name(),
             because,
             BTreeSet::from([acquire.at, read.at, write.at]),
@@ -108,7 +108,12 @@ fn check_reads_against_acquires(
             format!("{own} read {old} after {other} had been given token {token}, and so after the write of {new}");
         let evidence = reads.iter().find(|it| !next.call.is_ok() && it.call.result == next.call.argument);
         let witness = [&read, &acquire, &next].into_iter().chain(writes.get(&read.call.result)).chain(evidence);
-        findings.add("stale read", part.name(), because, BTreeSet::from_iter(witness.map(|placed| placed.at)));
+        findings.add(
+            AnomalyType::StaleRead,
+            part.name(),
+            because,
+            BTreeSet::from_iter(witness.map(|placed| placed.at)),
+        );
     }
 }
 
@@ -152,7 +157,7 @@ fn check_unique_tokens(part: KeyHistory<'_>, acquires: &[OrderedCall<'_>], findi
         if earlier != acquire.at {
             let token = part.history.show(acquire.call.result);
             let because = format!("two holders were given token {token}");
-            return findings.add("token given twice", part.name(), because, [earlier, acquire.at]);
+            return findings.add(AnomalyType::TokenGivenTwice, part.name(), because, [earlier, acquire.at]);
         }
     }
 }
@@ -198,16 +203,16 @@ fn report_order(
     let [name, other] = [early, late].map(|placed| client(&part.history.labels, placed.call.process));
     let [token, newer] = [early, late].map(|placed| part.history.show(placed.call.result));
     let verb = if late.call.action == ObjectAction::Acquire { "been given" } else { "written with" };
-    let (title, because) = if early.call.action == ObjectAction::Write {
+    let (kind, because) = if early.call.action == ObjectAction::Write {
         let value = part.history.show(early.call.argument);
         let because =
             format!("{name} wrote {value} with token {token} after {other} had {verb} token {newer}, and it was taken");
-        ("late write", because)
+        (AnomalyType::LateWrite, because)
     } else {
-        ("token did not grow", format!("{name} was given token {token} after {other} had {verb} token {newer}"))
+        (AnomalyType::TokenDidNotGrow, format!("{name} was given token {token} after {other} had {verb} token {newer}"))
     };
     let witness: BTreeSet<usize> = [early.at, late.at].into_iter().chain(acquire_of(acquires, late.call)).collect();
-    findings.add(title, part.name(), because, witness);
+    findings.add(kind, part.name(), because, witness);
 }
 
 /// Whether it is a read that ended before the write of its value began.
@@ -237,22 +242,22 @@ fn report_read(
     if reads(early)
         && let Some(because) = late_write_reason(part, writes, value(early), value(late))
     {
-        return findings.add("late write", part.name(), format!("{because}: {own} read it"), witness);
+        return findings.add(AnomalyType::LateWrite, part.name(), format!("{because}: {own} read it"), witness);
     }
-    let (title, because) = match (reads(early), reads(late)) {
+    let (kind, because) = match (reads(early), reads(late)) {
         (true, true) => {
-            ("stale read", format!("{own} read {old} after {other} had read {new}, which was written later"))
+            (AnomalyType::StaleRead, format!("{own} read {old} after {other} had read {new}, which was written later"))
         }
-        (true, false) => ("stale read", format!("{own} read {old} after {other} had written {new} over it")),
+        (true, false) => (AnomalyType::StaleRead, format!("{own} read {old} after {other} had written {new} over it")),
         (false, _) if is_from_future(writes, late) => {
-            ("read from the future", format!("{other} read {new} before it was written"))
+            (AnomalyType::ReadFromTheFuture, format!("{other} read {new} before it was written"))
         }
         (false, _) => (
-            "late write",
+            AnomalyType::LateWrite,
             format!("{own} wrote {old} after {other} had read {new} of a later holder, and it was taken"),
         ),
     };
-    findings.add(title, part.name(), because, witness);
+    findings.add(kind, part.name(), because, witness);
 }
 
 /// Explains a stale value by its write still being open when the next holder had written.

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use check_types::Options;
+use check_types::{AnomalyType, Options};
 use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
@@ -26,7 +26,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
         let leader = part.history.calls[first].argument;
         if leader != call.argument {
             let because = format!("both {leader} and {} led term {}", call.argument, call.result);
-            findings.add("two leaders", part.name(), because, [first, i]);
+            findings.add(AnomalyType::TwoLeaders, part.name(), because, [first, i]);
         }
     }
     findings

@@ -47,8 +47,8 @@ pub mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use check_report::{Anomaly, AnomalyKind, Report};
-use check_types::{BUG, Options, Verdict};
+use check_report::{Anomaly, Report};
+use check_types::{AnomalyType, BUG, Options, Verdict};
 use history::object::Objects;
 
 pub use describe::sentence;
@@ -131,7 +131,7 @@ pub struct Findings {
 /// One violation: its kind, its location and its witness.
 #[derive(Debug)]
 struct Violation {
-    title: &'static str,
+    kind: AnomalyType,
     location: String,
     because: String,
     witness: Vec<u32>,
@@ -141,7 +141,7 @@ impl Findings {
     /// Adds a violation with its witness; `because` is the reason in one sentence.
     pub(crate) fn add(
         &mut self,
-        title: &'static str,
+        kind: AnomalyType,
         location: String,
         because: String,
         witness: impl IntoIterator<Item = usize>,
@@ -149,7 +149,7 @@ impl Findings {
         let mut witness: Vec<u32> = witness.into_iter().map(|i| i as u32).collect();
         witness.sort_unstable();
         witness.dedup();
-        self.found.push(Violation { title, location, because, witness });
+        self.found.push(Violation { kind, location, because, witness });
     }
 
     /// Adds the order that proves a key valid.
@@ -239,7 +239,7 @@ fn recheck(history: &Objects, object: &Object, workload: &str, findings: &mut Fi
             _ => (object.decide)(&history.part(&found.witness), options).is_empty(),
         };
         if at < options.anomalies && is_explained() {
-            findings.undecided(format!("{} is not a contradiction {BUG}", found.title));
+            findings.undecided(format!("{} is not a contradiction {BUG}", found.kind.title()));
         } else {
             findings.found.push(found);
         }
@@ -263,16 +263,17 @@ pub fn conclude(history: &Objects, model: &'static str, mut findings: Findings, 
 }
 
 fn explain(history: &Objects, found: Violation) -> Anomaly {
-    let Violation { title, location, because, witness } = found;
+    let Violation { kind, location, because, witness } = found;
     let (location, because) = (with_names(history, location), with_names(history, because));
     let (hidden, shown) = witness.split_at(witness.len().saturating_sub(MAX_WITNESS_SHOWN));
     let calls = shown.iter().filter_map(|&i| history.calls.get(i as usize));
     let more = (!hidden.is_empty()).then(|| format!("({} earlier operations are not shown)", hidden.len()));
     let mut story: Vec<String> = more.into_iter().chain(calls.map(|call| sentence(history, call))).collect();
     story.push(because);
+    let title = kind.title();
     let full_title = if location.is_empty() { title.to_string() } else { format!("{title}, {location}") };
     Anomaly {
-        kind: AnomalyKind::Object(title),
+        kind: kind.into(),
         drawing: Some(draw::svg(history, &full_title, shown)),
         title: full_title,
         story,

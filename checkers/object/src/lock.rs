@@ -11,8 +11,8 @@
 
 use check_report::words::client;
 use check_search::SequentialModel;
-use check_types::Options;
 use check_types::sort::sort_nearly_sorted;
+use check_types::{AnomalyType, Options};
 use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 
 use super::model::{Fenced, Reentrant, Semaphore};
@@ -128,10 +128,10 @@ fn reword_for_locks(history: &Objects, found: &mut Violation) {
             let [before, after] = [earlier, later].map(|call| history.show(call.result));
             let has_tokens = earlier.result != NOTHING && later.result != NOTHING;
             if later.completed < released(earlier) && earlier.completed < released(later) && first != second {
-                found.title = "lock held twice";
+                found.kind = AnomalyType::LockHeldTwice;
                 found.because = format!("{second} was given the lock while {first} held it");
             } else if has_tokens && later.result <= earlier.result && earlier.completed < later.invoked {
-                found.title = "token did not grow";
+                found.kind = AnomalyType::TokenDidNotGrow;
                 found.because = format!("{second} was given token {after} after {first} had been given token {before}");
             } else {
                 continue;

@@ -12,7 +12,7 @@ mod visibility;
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_report::words::client;
-use check_types::Options;
+use check_types::{AnomalyType, Options};
 use history::Outcome;
 use history::object::{KEEPS_POSITIONS, NOTHING, ObjectAction, Objects, SUBSCRIBES};
 
@@ -118,9 +118,9 @@ impl<'a> Logs<'a> {
     }
 
     /// Adds a violation. Its witness also gets the polls which show that its operations committed.
-    fn report(&self, findings: &mut Findings, title: &'static str, log: i64, because: String, calls: &[usize]) {
+    fn report(&self, findings: &mut Findings, kind: AnomalyType, log: i64, because: String, calls: &[usize]) {
         let polls = calls.iter().filter_map(|&call| self.polled_by[call]);
-        findings.add(title, format!("log {log}"), because, calls.iter().copied().chain(polls));
+        findings.add(kind, format!("log {log}"), because, calls.iter().copied().chain(polls));
     }
 
     /// Builds the version order, and reports offsets with two values and values at two offsets.
@@ -134,12 +134,12 @@ impl<'a> Logs<'a> {
                 let first = *self.by_offset.entry((log, offset)).or_insert(record);
                 if first.value != value {
                     let because = format!("offset {offset} of log {log} holds {} and {value}", first.value);
-                    self.report(findings, "inconsistent offset", log, because, &[first.call, call]);
+                    self.report(findings, AnomalyType::InconsistentOffset, log, because, &[first.call, call]);
                 }
                 let first = *self.by_value.entry((log, value)).or_insert(record);
                 if first.offset != offset {
                     let because = format!("{value} is in log {log} at offset {} and at {offset}", first.offset);
-                    self.report(findings, "duplicate", log, because, &[first.call, call]);
+                    self.report(findings, AnomalyType::Duplicate, log, because, &[first.call, call]);
                 }
             }
         }
@@ -165,7 +165,7 @@ impl<'a> Logs<'a> {
                     "{value} was {how} at offset {} of log {log}; offset {} was polled, it never was",
                     at.offset, last.offset
                 );
-                self.report(findings, "lost value", log, because, &[call, at.call, last.call]);
+                self.report(findings, AnomalyType::LostValue, log, because, &[call, at.call, last.call]);
             }
         }
     }
@@ -191,7 +191,7 @@ impl<'a> Logs<'a> {
                 let name = client(&self.history.labels, process);
                 let because =
                     format!("{name} sent offset {} of log {log}, and offset {} after it", before.offset, at.offset);
-                self.report(findings, "send went back", log, because, &[earlier, before.call, call, at.call]);
+                self.report(findings, AnomalyType::SendWentBack, log, because, &[earlier, before.call, call, at.call]);
             }
         }
     }
@@ -241,14 +241,14 @@ impl<'a> Logs<'a> {
         let (name, from) = (|| client(&self.history.labels, self.history.calls[call].process), before.offset);
         if offset <= from {
             let because = format!("{} polled offset {from} of log {log}, and offset {offset} after it", name());
-            self.report(findings, "poll went back", log, because, &[before.call, call]);
+            self.report(findings, AnomalyType::PollWentBack, log, because, &[before.call, call]);
         } else if from + 1 < offset
             && let Some((_, skipped)) = self.by_offset.range((log, from + 1)..(log, offset)).next()
         {
             let there = skipped.offset;
             let because =
                 format!("{} polled offset {from} of log {log} and then {offset}, but offset {there} is there", name());
-            self.report(findings, "poll skipped", log, because, &[before.call, call, skipped.call]);
+            self.report(findings, AnomalyType::PollSkipped, log, because, &[before.call, call, skipped.call]);
         }
     }
 }

@@ -17,9 +17,9 @@
 use std::collections::BTreeMap;
 
 use check_report::words::client;
-use check_types::Options;
 use check_types::prefetch::prefetch_for_write;
 use check_types::sort::sort_nearly_sorted;
+use check_types::{AnomalyType, Options};
 use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 
 use super::model::{ContainerModel, Fifo};
@@ -142,7 +142,7 @@ impl<'a> Queue<'a> {
         for &(number, dequeue) in duplicates.iter().filter(|(number, _)| self.items[*number].enqueue != NONE) {
             let item = self.items[number];
             let because = format!("{} was enqueued once and dequeued twice", self.value(&item));
-            self.findings.add("duplicate", self.part.name(), because, item.operations().chain([dequeue]));
+            self.findings.add(AnomalyType::Duplicate, self.part.name(), because, item.operations().chain([dequeue]));
         }
         let mut failed: Option<BTreeMap<i64, usize>> = None;
         for item in &self.items {
@@ -151,10 +151,10 @@ impl<'a> Queue<'a> {
                 let failed = failed.get_or_insert_with(|| self.failed_enqueues()).get(&value).copied();
                 let because = format!("{value} was dequeued, but nobody put it there");
                 let witness = failed.into_iter().chain(item.operations());
-                self.findings.add("phantom value", self.part.name(), because, witness);
+                self.findings.add(AnomalyType::PhantomValue, self.part.name(), because, witness);
             } else if item.dr < item.ei {
                 let because = format!("{} was dequeued before anybody began to enqueue it", self.value(item));
-                self.findings.add("value from the future", self.part.name(), because, item.operations());
+                self.findings.add(AnomalyType::ValueFromTheFuture, self.part.name(), because, item.operations());
             }
         }
     }
@@ -242,17 +242,17 @@ impl<'a> Queue<'a> {
             }
             if let Some(a) = latest.filter(|a| b.dr < a.di) {
                 let (va, vb) = (self.value(a), self.value(b));
-                let (title, because) = if a.dequeue == NONE {
+                let (kind, because) = if a.dequeue == NONE {
                     let because =
                         format!("{va} was in the queue before {vb}, but {vb} was dequeued and {va} never was");
-                    ("lost value", because)
+                    (AnomalyType::LostValue, because)
                 } else {
                     let because = format!(
                         "{va} was in the queue before anybody began to enqueue {vb}, but {vb} was out before anybody began to take {va}"
                     );
-                    ("out of order", because)
+                    (AnomalyType::OutOfOrder, because)
                 };
-                return self.findings.add(title, self.part.name(), because, a.operations().chain(b.operations()));
+                return self.findings.add(kind, self.part.name(), because, a.operations().chain(b.operations()));
             }
         }
     }
@@ -289,7 +289,7 @@ impl<'a> Queue<'a> {
                 let witness = cover(&occupants, call.invoked, call.completed).into_iter().chain([i as usize]);
                 let process = client(&self.part.history.labels, call.process);
                 let because = format!("{process} found the queue empty, but all the time some value was in it");
-                return self.findings.add("not empty", self.part.name(), because, witness);
+                return self.findings.add(AnomalyType::NotEmpty, self.part.name(), because, witness);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use base::Time;
 use check_search::{Interval, IntervalOf, Linearization, SearchResult, SequentialModel, linearize};
-use check_types::{BUG, Options};
+use check_types::{AnomalyType, BUG, Options};
 use history::object::{Call, NEVER, ObjectAction, Objects};
 
 use super::{Findings, KeyHistory, each_key, shrink};
@@ -83,7 +83,7 @@ pub(super) fn conclude(
                 if history.has_times() { format!("; it is certain from {} on", Time(at)) } else { String::new() };
             let because = format!("no order of these explains what came back{since}");
             let witness = shrink().into_iter().map(|i| indices[i as usize]);
-            findings.add("no order explains what was seen", location, because, witness);
+            findings.add(AnomalyType::NoOrder, location, because, witness);
         }
     }
     findings

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
-use check_types::Options;
 use check_types::sort::sort_by_key;
+use check_types::{AnomalyType, Options};
 use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::element::each_element;
@@ -108,19 +108,19 @@ impl GrowOnlySet {
                 };
                 let add = lost.and_then(|lost| self.adds.get(&lost).copied());
                 let witness = previous.into_iter().chain([read]).chain(add);
-                return findings.add("reads that disagree", location, because, witness);
+                return findings.add(AnomalyType::ReadsThatDisagree, location, because, witness);
             }
             if !new.is_empty() {
                 self.close_group(history, &mut latest, &mut group);
                 for element in &new {
                     let Some(&add) = self.adds.get(element) else {
                         let because = format!("{element} was seen, but nobody added it");
-                        return findings.add("phantom element", location, because, [read]);
+                        return findings.add(AnomalyType::PhantomElement, location, because, [read]);
                     };
                     if let Some(conflict) = real_time_conflict(history, latest, add) {
                         let because = format!("{element} was added before a read began that does not see it");
                         let witness = self.seen_by(previous, conflict).chain([conflict, add]);
-                        return findings.add("stale read", location, because, witness);
+                        return findings.add(AnomalyType::StaleRead, location, because, witness);
                     }
                     group.push(add);
                 }
@@ -129,7 +129,7 @@ impl GrowOnlySet {
             }
             if let Some(conflict) = real_time_conflict(history, latest, read) {
                 let because = "this read ended before an operation began whose effect, or more, it saw".to_string();
-                return findings.add("read from the future", location, because, [conflict, read]);
+                return findings.add(AnomalyType::ReadFromTheFuture, location, because, [conflict, read]);
             }
             group.push(read);
             previous = Some(read);
@@ -139,7 +139,7 @@ impl GrowOnlySet {
             if let Some(conflict) = real_time_conflict(history, latest, add) {
                 let because = format!("{element} was acknowledged before a read began that does not see it");
                 let witness = self.seen_by(previous, conflict).chain([add, conflict]);
-                return findings.add("lost element", location, because, witness);
+                return findings.add(AnomalyType::LostElement, location, because, witness);
             }
         }
     }
@@ -187,12 +187,12 @@ fn final_read(part: KeyHistory<'_>) -> Findings {
         attempted.insert(call.argument);
         if call.is_ok() && !seen.contains(&call.argument) {
             let because = format!("{} was acknowledged, but the last read does not have it", call.argument);
-            findings.add("lost element", part.name(), because, [i, last]);
+            findings.add(AnomalyType::LostElement, part.name(), because, [i, last]);
         }
     }
     for element in seen.difference(&attempted) {
         let because = format!("{element} was seen, but nobody tried to add it");
-        findings.add("phantom element", part.name(), because, [last]);
+        findings.add(AnomalyType::PhantomElement, part.name(), because, [last]);
     }
     findings
 }
@@ -217,7 +217,7 @@ fn every_read(part: KeyHistory<'_>, linearizable: bool) -> Findings {
         let Some(add) = add else {
             let because = format!("{element} was seen, but nobody tried to add it");
             let witness = seen.first().map(|&read| reads[read as usize]);
-            findings.add("phantom element", location.clone(), because, witness);
+            findings.add(AnomalyType::PhantomElement, location.clone(), because, witness);
             continue;
         };
         let Some((present_by, proof)) = present_by else { continue };
@@ -235,10 +235,15 @@ fn every_read(part: KeyHistory<'_>, linearizable: bool) -> Findings {
         if reappeared.is_none() {
             let because =
                 format!("{element} was certainly in the set, and {later} a read did not see it, nor any after that");
-            findings.add("lost element", location.clone(), because, [add, proof, absent]);
+            findings.add(AnomalyType::LostElement, location.clone(), because, [add, proof, absent]);
         } else if linearizable {
             let because = format!("{element} was certainly in the set, and {later} a read did not see it");
-            findings.add("stale read", location.clone(), because, [add, proof, absent].into_iter().chain(reappeared));
+            findings.add(
+                AnomalyType::StaleRead,
+                location.clone(),
+                because,
+                [add, proof, absent].into_iter().chain(reappeared),
+            );
         }
     }
     if stable == 0 && findings.is_empty() {
@@ -266,7 +271,7 @@ fn elements_of(part: KeyHistory<'_>, reads: &[usize], findings: &mut Findings) -
             let element = summaries.entry(value).or_default();
             if element.seen.last() == Some(&(at as u32)) {
                 let because = format!("{value} is in one read twice");
-                findings.add("duplicate", location.clone(), because, [read]);
+                findings.add(AnomalyType::Duplicate, location.clone(), because, [read]);
                 continue;
             }
             element.seen.push(at as u32);

@@ -24,7 +24,7 @@ pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findin
     let mut trial = None;
     for found in findings.found.iter_mut().take(options.anomalies) {
         let mut work_left = MAX_SHRINK_WORK;
-        let title = found.title;
+        let kind = found.kind;
         let mut reproduces = |indices: &[u32]| {
             let trial = trial.get_or_insert_with(|| history.clone());
             let mut indices = indices.to_vec();
@@ -32,7 +32,7 @@ pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findin
             trial.calls = indices.iter().map(|&i| history.calls[i as usize]).collect();
             work_left = work_left.checked_sub(trial.calls.iter().map(|call| 1 + call.list.len as usize / 4).sum())?;
             let rerun = (object.decide)(trial, &options);
-            Some(rerun.found.iter().any(|other| other.title == title))
+            Some(rerun.found.iter().any(|other| other.kind == kind))
         };
         if reproduces(&found.witness) != Some(false) {
             continue;

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use check_types::Options;
+use check_types::{AnomalyType, Options};
 use history::Outcome;
 use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 
@@ -50,7 +50,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
         for &(value, i) in log.iter().filter(|it| !repeats(it)) {
             if let Some(first) = seen.insert(value, i) {
                 let because = format!("a watcher received {value} twice");
-                findings.add("duplicate notification", part.name(), because, [first, i]);
+                findings.add(AnomalyType::DuplicateNotification, part.name(), because, [first, i]);
                 return findings;
             }
         }
@@ -59,13 +59,13 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
             let (next, from) = *after.entry(a).or_insert(((b, j), i));
             if next.0 != b {
                 let because = format!("one watcher received {} after {a}, another {b}", next.0);
-                findings.add("different order", part.name(), because, [from, next.1, i, j]);
+                findings.add(AnomalyType::DifferentOrder, part.name(), because, [from, next.1, i, j]);
                 return findings;
             }
             let (previous, to) = *before.entry(b).or_insert(((a, i), j));
             if previous.0 != a {
                 let because = format!("one watcher received {b} after {}, another after {a}", previous.0);
-                findings.add("different order", part.name(), because, [previous.1, to, i, j]);
+                findings.add(AnomalyType::DifferentOrder, part.name(), because, [previous.1, to, i, j]);
                 return findings;
             }
         }
@@ -113,7 +113,7 @@ fn check_phantoms(part: KeyHistory<'_>, logs: &[Vec<Notification>], writes: &Wri
             None => {
                 let because = format!("{value} was received, but nobody wrote it");
                 findings.add(
-                    "phantom value",
+                    AnomalyType::PhantomValue,
                     part.name(),
                     because,
                     attempts.get(&value).copied().into_iter().chain([i]),
@@ -121,7 +121,7 @@ fn check_phantoms(part: KeyHistory<'_>, logs: &[Vec<Notification>], writes: &Wri
             }
             Some(write) if calls[i].completed < calls[write].invoked => {
                 let because = format!("{value} was received before anybody began to write it");
-                findings.add("value from the future", part.name(), because, [i, write]);
+                findings.add(AnomalyType::ValueFromTheFuture, part.name(), because, [i, write]);
             }
             Some(_) => {}
         }
@@ -185,7 +185,7 @@ fn check_real_time(part: KeyHistory<'_>, mut chains: Vec<Vec<Link>>, findings: &
                 let [late, early] = [chain[latest].value, link.value];
                 let because =
                     format!("{early} was written before anybody began to write {late}, but received after it");
-                return findings.add("out of order", part.name(), because, witness(&chain[latest..=at]));
+                return findings.add(AnomalyType::OutOfOrder, part.name(), because, witness(&chain[latest..=at]));
             }
             latest = if link.begin >= chain[latest].begin { at } else { latest };
         }
@@ -210,7 +210,12 @@ fn check_real_time(part: KeyHistory<'_>, mut chains: Vec<Vec<Link>>, findings: &
             let [inner, outer] = parts;
             let (missed, from, to) = (inner[0].value, outer[0].value, outer[outer.len() - 1].value);
             let because = format!("{missed} belongs between {from} and {to}, which were received without it");
-            return findings.add("missed notification", part.name(), because, &witness(&inner) | &witness(&outer));
+            return findings.add(
+                AnomalyType::MissedNotification,
+                part.name(),
+                because,
+                &witness(&inner) | &witness(&outer),
+            );
         }
         latest = std::cmp::max_by_key(latest, (begin(chain), chain), |(begin, _)| *begin);
     }
@@ -241,7 +246,12 @@ fn check_cycles(part: KeyHistory<'_>, after: &Neighbours, findings: &mut Finding
                 if walk == start {
                     let because =
                         format!("going from each value to the next that a watcher received, {at} comes again");
-                    return findings.add("different order", part.name(), because, cycle_operations(after, at));
+                    return findings.add(
+                        AnomalyType::DifferentOrder,
+                        part.name(),
+                        because,
+                        cycle_operations(after, at),
+                    );
                 }
                 break;
             }

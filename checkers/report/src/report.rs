@@ -1,6 +1,6 @@
 //! What a check returns: the verdict, the anomalies with their witnesses, and the proof.
 
-use check_types::{Commits, TxnAnomaly, Verdict};
+use check_types::{AnomalyType, Commits, TxnAnomaly, Verdict};
 use history::Operation;
 
 /// The result of a check.
@@ -75,7 +75,7 @@ impl Report {
     }
 }
 
-/// The kind of contradiction.
+/// The kind of contradiction. Its successor is [`AnomalyType`]: see [`Anomaly::anomaly_type`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AnomalyKind {
     /// A read returned a value that nobody wrote.
@@ -106,17 +106,17 @@ impl AnomalyKind {
     /// The name in reports.
     pub fn title(self) -> &'static str {
         match self {
-            AnomalyKind::PhantomRead => "phantom read",
-            AnomalyKind::AbortedRead => "aborted read",
-            AnomalyKind::ReadFromTheFuture => "read from the future",
-            AnomalyKind::StaleRead => "stale read",
-            AnomalyKind::SplitBrain => "two values at once",
-            AnomalyKind::LostUpdate => "lost update",
-            AnomalyKind::CasCycle => "cycle of compare-and-sets",
-            AnomalyKind::FalseRefusal => "false refusal",
-            AnomalyKind::NoOrder => "no order explains what was seen",
+            AnomalyKind::PhantomRead => AnomalyType::PhantomRead.title(),
+            AnomalyKind::AbortedRead => AnomalyType::AbortedRead.title(),
+            AnomalyKind::ReadFromTheFuture => AnomalyType::ReadFromTheFuture.title(),
+            AnomalyKind::StaleRead => AnomalyType::StaleRead.title(),
+            AnomalyKind::SplitBrain => AnomalyType::SplitBrain.title(),
+            AnomalyKind::LostUpdate => AnomalyType::LostUpdate.title(),
+            AnomalyKind::CasCycle => AnomalyType::CasCycle.title(),
+            AnomalyKind::FalseRefusal => AnomalyType::FalseRefusal.title(),
+            AnomalyKind::NoOrder => AnomalyType::NoOrder.title(),
             AnomalyKind::Object(title) => title,
-            AnomalyKind::Isolation => "isolation anomaly",
+            AnomalyKind::Isolation => AnomalyType::IsolationAnomaly.title(),
         }
     }
 }

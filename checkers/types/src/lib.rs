@@ -1,6 +1,7 @@
 //! Plain data that the checkers and the certificate verifier share. Nothing here checks a history.
 //!
 //! - [`Verdict`]: `valid`, `unknown` or `invalid`.
+//! - [`AnomalyType`]: the stable kind of every anomaly.
 //! - [`Options`]: how to check; [`Limit`]: cancels a check and reports its progress.
 //! - [`SequentialModel`]: the sequential specification of an object; [`Interval`]: one operation.
 //! - [`models`]: which consistency model of registers implies which.
@@ -13,6 +14,7 @@
 #![deny(unsafe_code)]
 
 mod anomaly;
+mod anomaly_type;
 mod commits;
 mod compat;
 mod edge;
@@ -27,6 +29,7 @@ pub mod sort;
 mod verdict;
 
 pub use anomaly::{Class, Classes, TxnAnomaly, Variant, class_bit};
+pub use anomaly_type::AnomalyType;
 pub use commits::{Commits, Rule};
 pub use edge::{Edge, EdgeKind};
 pub use level::{LEVELS, Level};

@@ -11,7 +11,7 @@ use check::{Model, Options};
 use history::event::Events;
 use history::{ErrorKind, History, OpenError, Phase, agent_times};
 use measure::{ClientStats, FaultSpan, LoopMode, Measurement, ObjectiveInputs, ResourceSample, Span, Trust};
-use report::{AgentsReport, Command, Fact, RunResults, Verdict};
+use report::{AgentsReport, Command, Fact, Finding, FindingKind, RunResults, Verdict};
 use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
 use self::lost_writes::LostWrites;
@@ -225,15 +225,19 @@ impl StoredRun {
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
         results.objectives = self.objectives(&steps, &inputs);
         self.add_findings(&mut results, &lost, evidence.findings);
-        results.reasons.extend(self.unexplained_stop(check));
+        results.findings.extend(checked.iter().flat_map(|model| self.undecided_model(model)));
+        if let Some(finding) = self.unexplained_stop(check) {
+            findings::add_reason(&mut results, finding);
+        }
         self.conclude(&mut results, evidence.checks);
         results.reasons.extend(self.allowed_losses(check, &lost));
         // Lost writes of other objects than registers are anomalies too.
         let anomalies = check.anomalies.iter().map(|anomaly| anomaly.indices.clone());
-        let of_object = || Some(check.anomalies.iter().find(|anomaly| anomaly.title.contains("lost"))?.indices.clone());
+        let of_object =
+            || Some(check.anomalies.iter().find(|anomaly| anomaly.anomaly_type().is_loss())?.indices.clone());
         let first_loss = lost.register_writes.first().map(|lost| vec![lost.write, lost.read]).or_else(of_object);
         let witnesses =
-            Vec::from_iter(lost.title().map(|_| first_loss.unwrap_or_default()).into_iter().chain(anomalies));
+            Vec::from_iter(lost.finding().map(|_| first_loss.unwrap_or_default()).into_iter().chain(anomalies));
         self.add_timeline(&mut results, &witnesses, None);
         Ok(results)
     }
@@ -279,6 +283,9 @@ impl StoredRun {
         if let Some(first) = results.anomalies.first_mut() {
             first.story.extend(trace.explanation);
         }
+        for (found, shown) in check.anomalies.iter().zip(&results.anomalies) {
+            results.findings.push(Finding::from_anomaly(found.anomaly_type(), shown));
+        }
         Ok(())
     }
 
@@ -291,17 +298,21 @@ impl StoredRun {
     }
 
     /// A reason, if the online checker stopped the run and the offline checker disagrees.
-    fn unexplained_stop(&self, check: &check::Report) -> Option<String> {
+    fn unexplained_stop(&self, check: &check::Report) -> Option<Finding> {
         let explained = check.verdict == check::Verdict::Invalid || self.checker.hides_values(&self.history);
         let reason = "a violation ended the run that the check of the whole history does not find (a bug in assize)";
-        (self.record.stopped_ns.is_some() && !explained).then(|| reason.into())
+        (self.record.stopped_ns.is_some() && !explained)
+            .then(|| Finding::new(FindingKind::CheckerBug).with_detail(reason))
     }
 
     /// A remark on lost writes that neither the model nor an objective forbids.
     fn allowed_losses(&self, check: &check::Report, lost: &LostWrites) -> Option<String> {
         let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, measure::Objective::LostWrites(_)));
-        let title = lost.title().filter(|_| check.verdict == check::Verdict::Valid && !is_bounded)?;
-        Some(format!("{title}, which the checked model allows; to fail on that, set `objectives.lost_writes = 0`"))
+        let title = lost.finding()?.title();
+        let is_allowed = check.verdict == check::Verdict::Valid && !is_bounded;
+        is_allowed.then(|| {
+            format!("{title}, which the checked model allows; to fail on that, set `objectives.lost_writes = 0`")
+        })
     }
 
     /// Adds all checks other than the model checks, and derives the verdict.
@@ -312,15 +323,16 @@ impl StoredRun {
             results.checks.extend(self.agents_check());
             results.checks.extend(self.review.checks.iter().cloned().chain(evidence_checks));
         } else {
-            results.checks.push(self.unfinished_check());
+            results.checks.push(self.unfinished_check(&mut results.findings));
             results.checks.extend(evidence_checks);
             results.checks.extend(self.agents_check());
         }
         if self.record.stopped_ns.is_some() && results.anomalies.is_empty() && results.reasons.is_empty() {
-            results.reasons.push("the run was ended at its first violation (`check.stop`)".into());
+            findings::add_reason(results, Finding::new(FindingKind::StoppedEarly));
         }
-        let incomplete = self.admin.iter().filter(|done| done.outcome != "ok");
-        results.reasons.extend(incomplete.map(|done| format!("admin operation {}", done.describe())));
+        for done in self.admin.iter().filter(|done| done.outcome != "ok") {
+            findings::add_reason(results, Finding::new(FindingKind::AdminFailed).with("operation", done.describe()));
+        }
         results.conclude();
     }
 
@@ -345,7 +357,7 @@ impl StoredRun {
         let oracles: OracleFindings = self.folder.read_json(OracleFindings::FILE).unwrap_or_default();
         evidence.checks.extend(oracles.checks);
         if oracles.findings.is_empty() {
-            evidence.findings.extend(oracles.problems.iter().map(report::Finding::from_problem));
+            evidence.findings.extend(oracles.problems.iter().map(Finding::from_problem));
         }
         evidence.findings.extend(oracles.findings);
         evidence.notes.extend(oracles.notes);
@@ -508,28 +520,6 @@ impl StoredRun {
         }
         let reason = "the disk of a node was full".to_string();
         measure::ObjectiveResult { standing: measure::ObjectiveStatus::Unknown, reason, ..result }
-    }
-
-    /// Checks that no node has exited or panicked.
-    fn nodes_check(&self) -> report::Check {
-        let fatal = |metrics: &Metrics| metrics.problems.iter().filter(|p| !p.survived).cloned().collect::<Vec<_>>();
-        let problems = self.metrics.as_ref().map(fatal);
-        let verdict = match &problems {
-            None => Verdict::Unknown,
-            Some(problems) if problems.is_empty() => Verdict::Valid,
-            // A full disk of this machine is not the system's fault, but the run cannot pass
-            // either.
-            Some(problems) if problems.iter().all(|problem| problem.starved) => Verdict::Unknown,
-            Some(_) => Verdict::Invalid,
-        };
-        let text = problems.map(|all| all.iter().map(|p| format!("{} {}", p.node, p.text)).collect::<Vec<_>>());
-        let hint = match verdict {
-            Verdict::Valid if self.record.testbed == "attached" => "not watched, because the run did not start them",
-            Verdict::Unknown => "; make room on that disk, or choose another with `--runs`",
-            _ => "",
-        };
-        let reason = text.map_or("the run did not end".into(), |text| text.join("; ") + hint);
-        report::Check { model: "nodes stay up".into(), verdict, reason, ..report::Check::default() }
     }
 
     /// For a simulated run, checks that no invariant of the protocol was violated at any step.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use check::{CheckError, CheckRequest, Model, Options, Report, Verdict};
+use check::{AnomalyType, CheckError, CheckRequest, Model, Options, Report, Verdict};
 use history::event::{EventKind, Events, Value};
 use history::{Columns, Function, History, NIL, Outcome, Phase};
 
@@ -16,6 +16,7 @@ use crate::record::RunRecord;
 use crate::registry::Registry;
 
 pub(crate) mod corrupt_values;
+mod gaps;
 mod request;
 
 /// The hint for when values are not read back as they were written.
@@ -40,11 +41,6 @@ pub struct HistoryChecker {
     /// The run folder, which has the bytes of damaged values.
     folder: Option<PathBuf>,
 }
-
-/// Anomalies that, under a model with lagging replicas, assume that the last read is a final read.
-const NEED_FINAL_READ: [&str; 4] = ["lost element", "wrong sum", "no convergence", "in the end"];
-/// The anomaly that assumes a fully drained queue.
-const NEEDS_FULL_DRAIN: &str = "lost value";
 
 impl HistoryChecker {
     /// The checker for a plan.
@@ -91,8 +87,9 @@ impl HistoryChecker {
         let before = report.anomalies.len();
         report.anomalies.retain(|anomaly| {
             let has_final_read = anomaly.indices.iter().any(|index| is_final(*index as usize));
-            let needs_final_read = NEED_FINAL_READ.iter().any(|title| anomaly.title.contains(title));
-            !anomaly.title.contains(NEEDS_FULL_DRAIN) && (has_final_read || !needs_final_read)
+            let kind = anomaly.anomaly_type();
+            // Only a fully drained queue proves that a value is lost.
+            kind != AnomalyType::LostValue && (has_final_read || !kind.needs_final_read())
         });
         match report.anomalies.len() {
             left if left == before => report,

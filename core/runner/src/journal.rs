@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime};
 use base::{NodeId, Time};
 use load::StageReport;
 use measure::{ClientStats, Latency};
-use report::SkippedFault;
+use report::{Finding, SkippedFault};
 use sut::RunError;
 
 use crate::end_record::{self, EndRecord};
@@ -14,7 +14,9 @@ use crate::event::{Event, Tick};
 use crate::folder::{Folder, JsonLinesFile};
 use crate::online::Violation;
 use crate::plan::RunPlan;
-use crate::record::{AdminRecord, CAUSE_FILE, FORMAT, FaultRecord, LeaderRecord, Metrics, RunRecord};
+use crate::record::{
+    AdminRecord, CAUSE_FILE, FORMAT, FaultRecord, LeaderRecord, Metrics, NODE_FINDINGS_FILE, NodeProblem, RunRecord,
+};
 use crate::secrets::Redact;
 
 /// Writes each event and record immediately, so that a kill loses nothing that was reported.
@@ -248,6 +250,17 @@ impl<'a> Journal<'a> {
         self.record.notes.push(reason.clone());
         self.save_record()?;
         self.emit(Event::Stopped { at: at.seconds(), reason })
+    }
+
+    /// Records the failures of nodes that no fault explains.
+    pub fn nodes_ended(&mut self, findings: Vec<Finding>) {
+        let mut findings = Vec::from_iter(findings.into_iter().map(Finding::with_crash_site));
+        findings.iter_mut().flat_map(Finding::texts_mut).for_each(|text| *text = plan::secret::redact(text));
+        self.metrics.problems = findings.iter().map(NodeProblem::from_finding).collect();
+        if !findings.is_empty() {
+            // The disk may be full. The analysis then falls back on the metrics.
+            let _ = self.folder.write_json(NODE_FINDINGS_FILE, &findings);
+        }
     }
 
     /// Records a change of leader.

@@ -1,14 +1,17 @@
 //! Scans the logs of a node for the reason why it did not start, and for panics.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use base::NodeId;
+use report::{EvidenceLine, Finding, FindingKind};
 use sut::RunError;
-use sut::log_scan::{self, Finding, FindingKind};
+use sut::log_scan::{self, Finding as LogMatch, FindingKind as LogMatchKind};
 
+pub use self::compat::{problem, problem_in_logs};
 use crate::folder::{log_tail, node_logs, short_path};
-use crate::record::NodeProblem;
+
+mod compat;
 
 /// The file of a run folder that says where the threads of a system were that did not recover.
 pub const STACKS_FILE: &str = "stacks.txt";
@@ -16,14 +19,19 @@ pub const STACKS_FILE: &str = "stacks.txt";
 /// How many lines of each log are shown.
 const TAIL_LINES: usize = 8;
 
-/// The last lines of each of a node's logs. Those of further programs begin with the program's name.
-fn tails(log: &Path) -> Vec<String> {
-    let tail = |file: PathBuf| {
-        let name =
-            file.file_stem().filter(|_| file != log).map(|name| format!("{} ", name.display())).unwrap_or_default();
-        log_tail(&file, 0, TAIL_LINES).into_iter().map(move |line| format!("{name}| {line}"))
-    };
-    node_logs(log).into_iter().flat_map(tail).collect()
+/// The last lines of each of a node's logs.
+pub fn tails(node: &str, log: &Path) -> Vec<EvidenceLine> {
+    let mut lines = Vec::new();
+    for file in node_logs(log) {
+        for text in log_tail(&file, 0, TAIL_LINES) {
+            let mut line = EvidenceLine::log(node, text);
+            if file != log {
+                line.program = file.file_stem().unwrap_or_default().display().to_string();
+            }
+            lines.push(line);
+        }
+    }
+    lines
 }
 
 fn is_disk_full(log: &Path) -> bool {
@@ -39,23 +47,18 @@ pub fn start_error(node: NodeId, what: &str, log: &Path) -> RunError {
 pub fn log_ending(log: &Path) -> String {
     let why =
         if is_disk_full(log) { " because the disk was full: make room, or choose another with `--runs`" } else { "" };
-    let tail: String = tails(log).iter().map(|line| format!("\n  {line}")).collect();
+    let tail: String = tails("", log).iter().map(|line| format!("\n  {}", line.to_string().trim_start())).collect();
     if tail.is_empty() { format!("{why} (its log is empty)") } else { format!("{why}; the end of its log:{tail}") }
 }
 
-/// The problem of a node at the end of a run: an exit that no fault caused (`exit` describes it),
-/// or a panic in a line of the main log that no fault excuses, or in any line of another.
-pub fn problem(node: NodeId, log: &Path, exit: Option<String>, excused: impl Fn(u64) -> bool) -> Option<NodeProblem> {
-    problem_in_logs(node, log, exit, |file, line| file == log && excused(line))
-}
-
-/// Like [`problem`], but `excused` also gets the log file, so it can excuse lines of any log.
-pub fn problem_in_logs(
+/// The finding of a node at the end of a run: an exit that no fault caused (`exit` describes it), or
+/// a panic in a line of a log that no fault excuses.
+pub fn node_finding(
     node: NodeId,
     log: &Path,
     exit: Option<String>,
     excused: impl Fn(&Path, u64) -> bool,
-) -> Option<NodeProblem> {
+) -> Option<Finding> {
     let mut findings = Vec::new();
     for file in node_logs(log) {
         let mut found = log_scan::scan_log(&file).unwrap_or_default();
@@ -64,24 +67,22 @@ pub fn problem_in_logs(
         findings.extend(found.into_iter().map(|finding| (short_path(&file), finding)));
     }
     let has_memory_error = findings.iter().any(|(_, finding)| is_memory_error(finding));
-    let survived = findings.iter().all(|(_, finding)| finding.kind == FindingKind::Exception);
-    let mut evidence = quote_distinct(findings);
-    let node = node.to_string();
+    let survived = findings.iter().all(|(_, finding)| finding.kind == LogMatchKind::Exception);
+    let evidence = quote_distinct(node, findings);
     if let Some(exit) = exit {
         let is_segfault = exit.contains("signal 11") || exit.contains("SIGSEGV");
         let starved = !has_memory_error && !is_segfault && is_disk_full(log);
-        let why = if starved { ", when the disk was full" } else { "" };
-        evidence.extend(tails(log).iter().map(|line| format!("{node} {line}")));
-        let text = format!("{} with {exit}{why}", report::Problem::NODE_EXIT);
-        return Some(NodeProblem { node, text, evidence, survived: false, starved });
+        let mut finding = Finding::new(if starved { FindingKind::DiskFull } else { FindingKind::NodeExit });
+        finding.severity = report::Severity::Critical;
+        let finding = finding.with("node", node).with("exit", exit);
+        return Some(finding.with_evidence(evidence).with_evidence(tails(&node.to_string(), log)));
     }
-    let what = if survived { "an exception" } else { "a panic" };
-    let text = format!("has {what} in its log");
-    (!evidence.is_empty()).then_some(NodeProblem { node, text, evidence, survived, starved: false })
+    let kind = if survived { FindingKind::Exception } else { FindingKind::Panic };
+    (!evidence.is_empty()).then(|| Finding::new(kind).with("node", node).with_evidence(evidence))
 }
 
 /// Rust and Python write the message of a panic or an exception in the next line that is not indented.
-fn append_messages(log: &Path, findings: &mut [Finding]) {
+fn append_messages(log: &Path, findings: &mut [LogMatch]) {
     let mut lines = (1..).zip(crate::oracles::lines(log).into_iter().flatten());
     for finding in findings.iter_mut().filter(|finding| finding.text.ends_with(':')) {
         let below = lines.by_ref().skip_while(|(number, _)| *number <= finding.line);
@@ -92,21 +93,22 @@ fn append_messages(log: &Path, findings: &mut [Finding]) {
 }
 
 /// Quotes the findings that differ in more than numbers, each with its file. Crashes come before exceptions.
-fn quote_distinct(mut findings: Vec<(String, Finding)>) -> Vec<String> {
-    findings.sort_by_key(|(_, finding)| finding.kind == FindingKind::Exception);
+fn quote_distinct(node: NodeId, mut findings: Vec<(String, LogMatch)>) -> Vec<EvidenceLine> {
+    findings.sort_by_key(|(_, finding)| finding.kind == LogMatchKind::Exception);
     let mut seen = BTreeSet::new();
     let distinct = findings.iter().filter(|(_, it)| seen.insert(report::signature::without_numbers(&it.text)));
-    let mut quotes =
-        Vec::from_iter(distinct.take(TAIL_LINES).map(|(file, it)| format!("{file}:{}: {}", it.line, it.text)));
+    let mut quotes = Vec::from_iter(
+        distinct.take(TAIL_LINES).map(|(file, it)| EvidenceLine::log(node, &it.text).with_location(file, it.line)),
+    );
     let others = findings.len() - quotes.len();
-    quotes.extend((others > 0).then(|| format!("and at least {others} more")));
+    quotes.extend((others > 0).then(|| format!("and at least {others} more").into()));
     quotes
 }
 
 /// A program may give up when its disk is full or fails, but must not corrupt its memory.
-fn is_memory_error(finding: &Finding) -> bool {
+fn is_memory_error(finding: &LogMatch) -> bool {
     let is_segfault = |line: &String| line.contains("SIGSEGV") || line.contains("Segmentation fault");
-    finding.kind == FindingKind::Sanitizer || std::iter::once(&finding.text).chain(&finding.context).any(is_segfault)
+    finding.kind == LogMatchKind::Sanitizer || std::iter::once(&finding.text).chain(&finding.context).any(is_segfault)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use report::checks::{ASSERTIONS, DATA, LOG_PATTERNS, TESTS};
-use report::{Check, Finding, Problem, Verdict};
+use report::{Check, Finding, FindingKind, Problem};
 use serde::{Deserialize, Serialize};
 
 pub use self::assertions::{ASSERTION_VARIABLE, AssertionRecord, create_assertion_file};
@@ -50,20 +50,12 @@ impl OracleFindings {
     }
 }
 
-/// The result of one oracle.
-struct OracleResult {
-    name: &'static str,
-    failures: Vec<Finding>,
-    /// Why it could not decide.
-    undecided: Option<String>,
-}
-
 /// Runs the oracles, and stores their findings.
 pub(crate) fn run(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
     let mut findings = read_records(plan, folder)?;
     if let Some(line) = &plan.oracles.command {
-        let (failures, undecided) = command::run(line, plan.oracles.command_timeout, plan.system.nodes(), folder);
-        add(&mut findings, OracleResult { name: DATA, failures, undecided });
+        let found = command::run(line, plan.oracles.command_timeout, plan.system.nodes(), folder);
+        add(&mut findings, DATA, found);
     }
     findings.store(folder)
 }
@@ -76,8 +68,8 @@ pub(crate) fn run_cut_short(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
 /// The findings of the test commands in a run that was killed. Their records have no secrets.
 pub(crate) fn read_test_records(plan: &RunPlan, folder: &Folder) -> OracleFindings {
     let mut findings = OracleFindings::default();
-    let failures = test_results::TestResults::read(plan, folder).findings();
-    add(&mut findings, OracleResult { name: TESTS, failures, undecided: None });
+    let found = test_results::TestResults::read(plan, folder).findings();
+    add(&mut findings, TESTS, found);
     findings
 }
 
@@ -88,33 +80,29 @@ fn read_records(plan: &RunPlan, folder: &Folder) -> io::Result<OracleFindings> {
     let mut findings = OracleFindings { assertions, ..OracleFindings::default() };
     findings.notes.extend(assertions::unreached_note(&findings.assertions));
     if !findings.assertions.is_empty() || undecided.is_some() {
-        let failures = assertions::failures(&findings.assertions);
-        add(&mut findings, OracleResult { name: ASSERTIONS, failures, undecided });
+        let mut found = assertions::failures(&findings.assertions);
+        found.extend(undecided.map(|why| Finding::new(FindingKind::MissingAssertions).with_detail(why)));
+        add(&mut findings, ASSERTIONS, found);
     }
     if !plan.tests.is_empty() {
         let tests = test_results::TestResults::read(plan, folder);
-        add(&mut findings, OracleResult { name: TESTS, failures: tests.findings(), undecided: None });
+        add(&mut findings, TESTS, tests.findings());
         findings.notes.extend(tests.notes());
         findings.assertions.extend(tests.as_assertions());
         folder.add_review(tests.review(folder))?;
     }
     if !settings.log_patterns.is_empty() {
-        let (failures, undecided) = log_patterns::search(&settings.log_patterns, nodes, folder);
-        add(&mut findings, OracleResult { name: LOG_PATTERNS, failures, undecided });
+        let found = log_patterns::search(&settings.log_patterns, nodes, folder);
+        add(&mut findings, LOG_PATTERNS, found);
     }
     Ok(findings)
 }
 
-fn add(findings: &mut OracleFindings, OracleResult { name, mut failures, undecided }: OracleResult) {
-    failures.iter_mut().flat_map(Finding::texts_mut).for_each(|text| *text = excerpt(text));
-    let mut check = Check::from_findings(name, &mut failures);
-    if let (Verdict::Valid, Some(why)) = (check.verdict, undecided) {
-        check.verdict = Verdict::Unknown;
-        check.reason = excerpt(&why);
-    }
-    findings.checks.push(check);
-    findings.problems.extend(failures.iter().filter(|it| it.is_problem()).map(Finding::to_problem));
-    findings.findings.extend(failures);
+fn add(findings: &mut OracleFindings, name: &str, mut found: Vec<Finding>) {
+    found.iter_mut().flat_map(Finding::texts_mut).for_each(|text| *text = excerpt(text));
+    findings.checks.push(Check::from_findings(name, &mut found));
+    findings.problems.extend(found.iter().filter(|it| it.is_problem()).map(Finding::to_problem));
+    findings.findings.extend(found);
 }
 
 /// The start of a text from a node, without secrets and control characters.

@@ -135,7 +135,10 @@ pub struct LeaderRecord {
     pub epoch: u64,
 }
 
-/// A failure of a node that no injected fault explains.
+/// The file of a run folder with the findings about its nodes, if there are any.
+pub(crate) const NODE_FINDINGS_FILE: &str = "node-findings.json";
+
+/// A finding about a node, as text.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeProblem {
     /// Which node.

@@ -83,7 +83,7 @@ pub use check_report::{Anomaly, AnomalyKind, Isolation, IsolationAnomaly, Report
 pub use check_stream as stream;
 #[doc(inline)]
 pub use check_txn as txn;
-pub use check_types::{Limit, Options, Verdict};
+pub use check_types::{AnomalyType, Limit, Options, Verdict};
 #[doc(hidden)]
 pub use compat::*;
 pub use lost::{Loss, LostWrite, losses, lost_writes};

@@ -46,7 +46,8 @@ pub struct BisectOptions {
     /// repeated. Name about half of the slowdown
     #[arg(long, value_name = "CHANGE", value_parser = CompareGate::parse, conflicts_with_all = ["signature", "confidence"])]
     fail_if: Vec<CompareGate>,
-    /// Count only failures whose signature contains this [default: those of the bad revision]
+    /// Count only failures of this kind, or whose signature contains this [default: those of the bad
+    /// revision]
     #[arg(long, value_name = "TEXT")]
     signature: Option<String>,
     /// How sure it must be that no intermittent failure was overlooked

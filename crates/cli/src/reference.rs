@@ -32,6 +32,7 @@ fn pages() -> Vec<(String, String)> {
         ("plans.md", plans()),
         ("suite-file.md", suite_file()),
         ("faults.md", fault::page()),
+        ("findings.md", findings()),
         ("exit-codes.md", exit::page()),
         ("command-line.md", help()),
     ];
@@ -83,6 +84,11 @@ fn plans() -> String {
         plan_markdown(&[""]),
         table(crate::schema::FILE_FIELDS),
     )
+}
+
+fn findings() -> String {
+    let introduction = include_str!("../templates/findings.md");
+    format!("# Findings\n\n{GENERATED}\n\n{introduction}\n{}", report::FindingKind::reference_table())
 }
 
 fn suite_file() -> String {

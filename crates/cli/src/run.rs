@@ -190,7 +190,7 @@ impl Series<'_> {
 /// Prints the log tail of the first node that died to standard error, for commands that print one
 /// line per run.
 pub fn show_node_exit(results: &report::RunResults) {
-    if let Some(problem) = results.problems.iter().find(|problem| problem.is_node_exit()) {
+    if let Some(problem) = results.all_findings().iter().find(|it| it.is_node_exit()).map(report::Finding::to_problem) {
         let lines = std::iter::once(&problem.title).chain(&problem.evidence);
         lines.for_each(|line| eprintln!("  {}", crate::trial::printable(line)));
     }

@@ -15,6 +15,8 @@ pub const FINAL_READS: &str = "final reads answered";
 pub const REPLICAS: &str = "replicas converge";
 /// Another node took over after each fault that has `failover = true`.
 pub const FAILOVER: &str = "failover happened";
+/// Work overlapped each fault, or later work looked for what was written before it.
+pub const TESTED_FAULTS: &str = "faults are tested";
 /// Every step of every scenario succeeded at least once.
 pub const STEPS: &str = "every step succeeds";
 /// The load agents have sent and reported the whole load.
@@ -23,6 +25,9 @@ pub const AGENTS: &str = "agents stay up";
 pub const STREAMS: &str = "streams stay open";
 /// Some answer was more than a redirect. Only a run that fails this check has it.
 pub const PAGES: &str = "redirects lead somewhere";
+
+/// No node has exited or panicked. Its reason only lists the nodes' findings.
+pub const NODES: &str = "nodes stay up";
 
 /// No assertion inside a node has failed.
 pub const ASSERTIONS: &str = "assertions hold";
@@ -36,7 +41,7 @@ pub const TESTS: &str = "test commands pass";
 pub(crate) fn is_evidence(name: &str) -> bool {
     [FINISHED, RECOVERY, FINAL_READS, REPLICAS, FAILOVER, STEPS, AGENTS, ASSERTIONS, LOG_PATTERNS, DATA, TESTS]
         .contains(&name)
-        || [STREAMS, PAGES].contains(&name)
+        || [STREAMS, PAGES, TESTED_FAULTS].contains(&name)
 }
 
 /// The failed check [`STREAMS`], if a stream was dropped. `setting` is how a user allows that.

@@ -13,6 +13,7 @@ pub use crate::{
 };
 
 mod findings;
+pub(crate) mod signatures;
 
 pub mod left_out {
     pub use crate::skipped::{SkippedFault as LeftOut, describe as told, refusal_reasons as refused};

@@ -25,11 +25,10 @@ impl RunResults {
         };
         let mut reasons = self.reasons_of_checks();
         reasons.append(&mut self.reasons);
-        for Fault { id, kind, target, .. } in self.faults.iter().filter(|fault| !fault.proven) {
-            reasons.push(format!("no evidence that fault #{id} ({kind} {target}) took effect"));
-        }
+        reasons.extend(self.faults.iter().filter_map(Fault::finding).map(|finding| finding.title()));
         reasons.extend(self.reasons_of_objectives());
         self.reasons = reasons;
+        self.findings.extend(self.implied_findings(&self.findings));
     }
 
     /// The verdict as all outputs show it: `valid, without 1 of 3 faults, but 1 objective missed`.
@@ -72,8 +71,7 @@ impl RunResults {
 
     fn reasons_of_objectives(&self) -> Vec<String> {
         let missed = self.objectives_without_checks().filter(|o| o.standing == ObjectiveStatus::Missed);
-        let mut reasons: Vec<String> =
-            missed.map(|o| format!("objective missed: {} {}, wanted {}", o.name, o.measured, o.target)).collect();
+        let mut reasons: Vec<String> = missed.filter_map(|objective| Some(objective.finding()?.title())).collect();
         let unknown = self.objectives_without_checks().filter(|o| o.standing == ObjectiveStatus::Unknown);
         let names: Vec<&str> = unknown.map(|objective| objective.name.as_str()).collect();
         match (names.len(), self.trusted) {

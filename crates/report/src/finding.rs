@@ -12,8 +12,13 @@ use serde::{Deserialize, Serialize, Serializer};
 pub use self::kinds::{FindingCategory, FindingKind};
 use crate::{Check, Problem, Severity, Verdict};
 
+mod crash;
 mod kinds;
+mod of_run;
+mod reference;
 mod template;
+#[cfg(test)]
+mod tests;
 
 /// A failure, a warning, or a reason why a run is `unknown`.
 ///
@@ -93,7 +98,7 @@ impl Finding {
 
     /// One line, made from the kind and the fields.
     pub fn title(&self) -> String {
-        template::fill_first(self.kind.titles(), &self.fields).unwrap_or_else(|| self.kind.name().replace('-', " "))
+        self.fill(self.kind.titles()).unwrap_or_else(|| self.kind.name().replace('-', " "))
     }
 
     /// The title with the detail.
@@ -103,7 +108,41 @@ impl Finding {
 
     /// Like the title, but without what differs between two occurrences of one bug.
     pub(crate) fn signature_text(&self) -> String {
-        template::fill_first(self.kind.signatures(), &self.fields).unwrap_or_else(|| self.title())
+        self.fill(self.kind.signatures()).unwrap_or_else(|| self.title())
+    }
+
+    fn fill(&self, templates: &[&str]) -> Option<String> {
+        let mut fields = self.fields.clone();
+        if let FindingKind::Anomaly(anomaly) = self.kind {
+            fields.entry("anomaly".into()).or_insert_with(|| anomaly.title().into());
+        }
+        template::fill_first(templates, &fields)
+    }
+
+    /// Whether it counts against the system.
+    pub fn is_failure(&self) -> bool {
+        self.kind.category().verdict() == Verdict::Invalid && self.severity != Severity::Minor
+    }
+
+    /// Whether a node has ended without a fault. The evidence then has the end of its log.
+    pub fn is_node_exit(&self) -> bool {
+        matches!(self.kind, FindingKind::NodeExit | FindingKind::DiskFull)
+    }
+
+    /// Removes what it quotes from logs and commands. Of a panic or a test's message a fingerprint
+    /// stays, which tells it from others.
+    pub fn remove_quotes(&mut self) {
+        self.evidence.retain(|line| !line.is_quote() || !line.location.is_empty());
+        let mut quotes =
+            Vec::from_iter(self.evidence.iter_mut().filter(|line| line.is_quote()).map(|line| &mut line.text));
+        // The message of an assertion is its name in the source.
+        if self.kind != FindingKind::FailedAssertion {
+            quotes.extend(self.fields.get_mut("message"));
+        }
+        for text in quotes {
+            let bytes = base::Fingerprint::of(&crate::signature::without_numbers(text)).to_le_bytes();
+            *text = format!("left out ({})", String::from_iter(bytes.map(|byte| char::from(b'a' + byte % 26))));
+        }
     }
 
     /// Every text in it that may come from a user or a system, to redact or shorten them.
@@ -202,9 +241,11 @@ impl EvidenceLine {
         EvidenceLine { kind: EvidenceKind::Output, ..text.into().into() }
     }
 
-    /// A frame of a stack.
-    pub fn frame(text: impl Into<String>) -> EvidenceLine {
-        EvidenceLine { kind: EvidenceKind::Frame, ..text.into().into() }
+    /// A line of a printed stack: a frame like `#0 replay at store.c:9`, or a heading.
+    pub fn stack(text: impl Into<String>) -> EvidenceLine {
+        let text = text.into();
+        let kind = if crate::signature::frame(&text).is_some() { EvidenceKind::Frame } else { EvidenceKind::Text };
+        EvidenceLine { kind, ..text.into() }
     }
 
     /// Says where in a log it is.

@@ -37,6 +37,7 @@ mod test_results;
 mod timeline;
 
 pub use agents::{AgentLoss, AgentResults, AgentsReport, LoadPart};
+pub use check_types::AnomalyType;
 pub use client_stats::BestCase;
 #[doc(hidden)]
 pub use compat::*;

@@ -161,31 +161,6 @@ pub struct RunResults {
     pub plan: String,
 }
 
-impl Problem {
-    /// The phrase in a problem's title for a node that exited without a fault.
-    pub const NODE_EXIT: &str = "ended by itself";
-    /// The title of the problem of a system that does not work at the end.
-    pub const NO_RECOVERY: &str = "did not recover";
-    /// Follows the name of a node that was busy for long while no operation succeeded.
-    pub const LIVELOCK: &str = "has a livelock";
-
-    /// How the title of a failed assertion begins. Its message follows.
-    pub const FAILED_ASSERTION: &str = "assertion failed: ";
-    /// How the title of a forbidden log line begins. The pattern follows.
-    pub const LOG_MATCH: &str = "a log matches ";
-
-    /// Whether a line of evidence quotes what a program wrote: `n1 | TEXT` or `nodes/n1/log:7: TEXT`.
-    pub fn quotes_log(line: &str) -> bool {
-        let has_place = line.split_once(": ").is_some_and(|(place, _)| place.contains("nodes/"));
-        has_place || line.splitn(4, ' ').take(3).any(|word| word == "|")
-    }
-
-    /// Whether a node has ended without a fault. The evidence is then the end of its log.
-    pub fn is_node_exit(&self) -> bool {
-        self.title.contains(Problem::NODE_EXIT)
-    }
-}
-
 impl RunResults {
     /// The results of a run of the plan `name` before anything is known. Fill in the other fields,
     /// then call [`RunResults::conclude`].
@@ -535,7 +510,7 @@ base::named_enum! {
     }
 }
 
-/// A problem that the run found.
+/// A [`Finding`](crate::Finding) as text.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Problem {

@@ -4,53 +4,72 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{ObjectiveStatus, Problem, RunResults, Severity, Verdict, checks};
+use serde::{Deserialize, Serialize};
 
-const LOST_WRITES: &str = "acknowledged writes are lost";
-/// The checks whose failures are described by problems of their own.
-const EXPLAINED_BY_PROBLEMS: [&str; 5] =
-    ["nodes stay up", checks::REPLICAS, checks::ASSERTIONS, checks::LOG_PATTERNS, checks::DATA];
+pub use crate::compat::signatures::{group, is_specific, with_kinds};
+use crate::{Finding, FindingCategory, FindingKind, RunResults};
+
 const MAX_CHARACTERS: usize = 240;
-/// A crash is known by this many frames, below those of the C library.
-const TOP_FRAMES: usize = 2;
-const RUNTIME_FRAMES: [&str; 10] =
-    ["libc.", "_", "abort", "raise", "gsignal", "pthread_kill", "std::", "core::", "runtime.", "ld-"];
 
-/// The signatures of a run that failed, sorted; none for other runs.
+/// What the occurrences of one failure have in common.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Signature {
+    /// Made from the kind and the fields that tell bugs apart. It is compared, and never searched.
+    pub text: String,
+    /// The kind of the finding.
+    pub kind: FindingKind,
+    /// Whether it names one place in a program, so that all its occurrences are one bug.
+    pub is_specific: bool,
+}
+
+impl Finding {
+    /// Its signature.
+    pub fn signature(&self) -> Signature {
+        let can_be_specific = self.kind.category() == FindingCategory::Crash
+            || matches!(self.kind, FindingKind::FailedAssertion | FindingKind::FailedTest);
+        let has_place = ["message", "frames", "reason", "test"].iter().any(|name| self.field(name).is_some());
+        Signature {
+            text: shortened(&self.signature_text()),
+            kind: self.kind,
+            is_specific: can_be_specific && has_place,
+        }
+    }
+}
+
+impl RunResults {
+    /// The signatures of a run that failed, sorted; none for other runs.
+    pub fn signatures(&self) -> Vec<Signature> {
+        if self.exit_code != 1 {
+            return Vec::new();
+        }
+        let mut failures = self.all_findings();
+        failures.retain(Finding::is_failure);
+        if failures.iter().any(|it| it.kind.category() != FindingCategory::Summary) {
+            failures.retain(|it| it.kind != FindingKind::ModelViolated);
+        }
+        if failures.iter().any(|it| it.kind == FindingKind::LostWrites) {
+            failures.retain(|it| !it.misses_lost_writes());
+        }
+        if failures.is_empty() {
+            let reason = self.reasons.first().map_or("failed", String::as_str);
+            failures.push(Finding::new(FindingKind::Other).with("title", reason));
+        }
+        let mut signatures = Vec::from_iter(failures.iter().map(Finding::signature));
+        signatures.sort();
+        signatures.dedup_by(|a, b| a.text == b.text);
+        signatures
+    }
+}
+
+/// The texts of [`RunResults::signatures`].
 pub fn signatures(results: &RunResults) -> Vec<String> {
-    if results.exit_code != 1 {
-        return Vec::new();
-    }
-    let mut found: BTreeSet<String> = results.anomalies.iter().map(|anomaly| of_anomaly(&anomaly.title)).collect();
-    let critical = results.problems.iter().filter(|problem| problem.severity == Severity::Critical);
-    found.extend(critical.map(|problem| of_problem(results, problem)));
-    let is_explained = !found.is_empty();
-    for check in results.checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
-        if !is_explained || (check.operations == 0 && !EXPLAINED_BY_PROBLEMS.contains(&check.model.as_str())) {
-            found.insert(format!("`{}` does not hold", check.model));
-        }
-    }
-    for objective in results.objectives.iter().filter(|objective| objective.standing == ObjectiveStatus::Missed) {
-        let is_repeat = results.checks.iter().any(|check| check.model == objective.name)
-            || (objective.name.contains("lost") && found.contains(LOST_WRITES));
-        if !is_repeat {
-            found.insert(format!("objective missed: {}", objective.name));
-        }
-    }
-    if found.is_empty() {
-        found.insert(without_numbers(results.reasons.first().map_or("failed", String::as_str)));
-    }
-    found.iter().map(|text| shortened(text)).collect()
+    results.signatures().into_iter().map(|signature| signature.text).collect()
 }
 
 /// The signature of a case of a suite that failed although its run did not, from its message.
 pub fn message_signature(message: &str) -> String {
     without_numbers(message.lines().next().unwrap_or("failed")).chars().take(MAX_CHARACTERS).collect()
-}
-
-/// Whether a signature names one place in a program, so that all its occurrences are one bug.
-pub fn is_specific(signature: &str) -> bool {
-    signature.starts_with(Problem::FAILED_ASSERTION) || signature.starts_with("a node ") && signature.contains(": ")
 }
 
 /// Signatures that are one bug.
@@ -65,29 +84,30 @@ pub struct SignatureGroup<'a> {
 
 /// Groups the signatures of some runs. One bug causes several kinds of anomaly, so kinds that mostly
 /// occur together are merged. What merely follows from another failure of its run does not count.
-pub fn group<'a>(runs: &[Vec<&'a str>]) -> Vec<SignatureGroup<'a>> {
-    let is_crash = |it: &str| it.starts_with("a node ");
-    let is_summary = |it: &str| it.starts_with("objective missed") || it.ends_with("does not hold");
-    let is_own_bug = |it: &str| {
-        let starts = [Problem::FAILED_ASSERTION, Problem::LOG_MATCH, "the test ", Problem::NO_RECOVERY];
-        is_crash(it) || is_summary(it) || starts.iter().any(|start| it.starts_with(start))
-    };
+pub fn group_by_kind<'a>(runs: &[Vec<(FindingKind, &'a str)>]) -> Vec<SignatureGroup<'a>> {
     let mut runs_of = BTreeMap::<&str, BTreeSet<usize>>::new();
+    let mut mergeable = BTreeSet::new();
     for (index, all) in runs.iter().enumerate() {
-        let follows = |it: &str| {
-            all.iter()
-                .any(|other| is_summary(it) && !is_summary(other) || it == Problem::NO_RECOVERY && is_crash(other))
-        };
-        all.iter().filter(|it| !follows(it)).for_each(|it| _ = runs_of.entry(it).or_default().insert(index));
+        for &(kind, text) in all {
+            if all.iter().any(|(other, _)| follows_from(kind, *other)) {
+                continue;
+            }
+            runs_of.entry(text).or_default().insert(index);
+            if kind.category() == FindingCategory::Data {
+                mergeable.insert(text);
+            }
+        }
     }
     let mut by_frequency = Vec::from_iter(runs_of);
     by_frequency.sort_by_key(|(_, runs)| Reverse(runs.len()));
     let mut groups: Vec<SignatureGroup<'a>> = Vec::new();
     for (signature, runs) in by_frequency {
         let belongs = |group: &&mut SignatureGroup<'_>| {
-            !is_own_bug(group.signatures[0]) && 2 * runs.intersection(&group.runs).count() >= runs.len()
+            mergeable.contains(signature)
+                && mergeable.contains(group.signatures[0])
+                && 2 * runs.intersection(&group.runs).count() >= runs.len()
         };
-        match groups.iter_mut().find(belongs).filter(|_| !is_own_bug(signature)) {
+        match groups.iter_mut().find(belongs) {
             Some(group) => {
                 group.signatures.push(signature);
                 group.runs.extend(runs);
@@ -98,61 +118,21 @@ pub fn group<'a>(runs: &[Vec<&'a str>]) -> Vec<SignatureGroup<'a>> {
     groups
 }
 
+fn follows_from(effect: FindingKind, cause: FindingKind) -> bool {
+    match effect.category() {
+        FindingCategory::Summary => cause.category() != FindingCategory::Summary,
+        _ => effect == FindingKind::NoRecovery && cause.category() == FindingCategory::Crash,
+    }
+}
+
 /// The function, or the module and offset, of a line of a stack like `#0 replay_log at store.c:9`.
 pub fn frame(line: &str) -> Option<&str> {
     let (number, rest) = line.strip_prefix('#')?.split_once(' ')?;
     number.parse::<u32>().ok().and(rest.split(" at ").next())
 }
 
-pub(crate) fn of_problem(results: &RunResults, problem: &Problem) -> String {
-    let is_source = |finding: &&crate::Finding| {
-        let Problem { title, evidence, .. } = finding.to_problem();
-        title == problem.title && evidence == problem.evidence
-    };
-    if let Some(finding) = results.findings.iter().find(is_source) {
-        return shortened(&finding.signature_text());
-    }
-    let is_anomaly = results.anomalies.iter().any(|anomaly| anomaly.title == problem.title);
-    shortened(&if is_anomaly { of_anomaly(&problem.title) } else { problem_signature(problem) })
-}
-
-/// The title is `<kind>, <location>`.
-fn of_anomaly(title: &str) -> String {
-    without_numbers(title.split(", ").next().unwrap_or(title))
-}
-
 fn shortened(text: &str) -> String {
     text.chars().take(MAX_CHARACTERS).map(base::escape::printable).collect()
-}
-
-fn problem_signature(problem: &Problem) -> String {
-    if [Problem::FAILED_ASSERTION, Problem::LOG_MATCH].iter().any(|start| problem.title.starts_with(start)) {
-        return problem.title.clone();
-    }
-    if problem.title.contains("acknowledged write") {
-        return LOST_WRITES.into();
-    }
-    // The other problems begin with the name of a node. An exit code or a signal is kept.
-    let what = problem.title.split_once(' ').map_or("", |(_, what)| what);
-    // Evidence from a log is `<file>:<line>: <text>`, and tells one panic from another.
-    let logged = problem.evidence.iter().find_map(|line| {
-        let (location, text) = line.split_once(": ")?;
-        (location.contains("nodes/") && location.ends_with(|c: char| c.is_ascii_digit())).then_some(text)
-    });
-    // A livelock is stopped at any place.
-    let frames = problem.evidence.iter().filter_map(|line| frame(line)).filter(|_| what != Problem::LIVELOCK);
-    let frames = frames.skip_while(|name| RUNTIME_FRAMES.iter().any(|start| name.starts_with(start)));
-    let frames = Vec::from_iter(frames.take(TOP_FRAMES)).join(", called by ");
-    let is_of_node = problem.is_node_exit() || what.starts_with("has ");
-    // Of a crash, the log has only what the shell says.
-    match logged
-        .filter(|text| frames.is_empty() || !text.contains("Segmentation fault") && !text.contains("core dumped"))
-    {
-        None if is_of_node && !frames.is_empty() => format!("a node has crashed: in {frames}"),
-        Some(text) => format!("a node {what}: {}", without_numbers(text)),
-        None if is_of_node => format!("a node {what}"),
-        None => without_numbers(&problem.title),
-    }
 }
 
 /// Replaces each number by `N`, also hexadecimal ones and ids. Names such as `G1c` stay.
@@ -170,7 +150,7 @@ pub fn without_numbers(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Anomaly;
+    use crate::{Anomaly, Problem, Severity};
 
     fn failed(anomalies: &[&str], problems: &[(&str, &str)]) -> Vec<String> {
         let mut results = RunResults::new("p", 1);
@@ -191,7 +171,7 @@ mod tests {
     fn keys_nodes_and_counts_are_left_out() {
         assert_eq!(failed(&["stale read, key 0", "stale read, key x", "G1c"], &[]), ["G1c", "stale read"]);
         assert_eq!(failed(&["a read missed 12 writes, key 3"], &[]), ["a read missed N writes"]);
-        assert_eq!(failed(&[], &[("1 acknowledged write is lost", "")]), [LOST_WRITES]);
+        assert_eq!(failed(&[], &[("1 acknowledged write is lost", "")]), ["acknowledged writes are lost"]);
         let exit = failed(&[], &[("n2 ended by itself with exit code 70", "")]);
         assert_eq!(exit, ["a node ended by itself with exit code 70"]);
         let panic = failed(&[], &[("a has a panic in its log", "r/nodes/a/log:7: panic: index 12 of n3 at 0xc0f3")]);

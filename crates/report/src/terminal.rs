@@ -196,7 +196,7 @@ fn problems(page: &mut Page, results: &RunResults) {
     }
     page.heading("problems");
     // The log of a node that has died often explains all other problems.
-    let exit = results.problems.iter().position(crate::Problem::is_node_exit);
+    let exit = results.problem_findings().iter().position(crate::Finding::is_node_exit);
     let shown = results.problems.iter().enumerate().filter(|(index, _)| *index < MAX_PROBLEMS || Some(*index) == exit);
     for (_, problem) in shown.clone() {
         let colour = if problem.severity == Severity::Minor { YELLOW } else { RED };

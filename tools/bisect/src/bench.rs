@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
 use report::RunResults;
+use report::signature::Signature;
 use runner::Stop;
 use runner::folder::{log_tail, short_path};
 use testbed::child::{StopReason, SupervisedChild};
@@ -43,7 +44,7 @@ pub(crate) struct Checkout {
 /// How one run of the test ended.
 pub(crate) enum TestResult {
     /// With exit code 0, 1 or 2. `signatures` is not empty if the code is 1.
-    Ended { code: u8, signatures: Vec<String>, results: Option<Box<RunResults>> },
+    Ended { code: u8, signatures: Vec<Signature>, results: Option<Box<RunResults>> },
     /// Without a verdict.
     Error(String),
 }
@@ -123,9 +124,10 @@ impl<'a> BisectBench<'a> {
         let suite: serde_json::Value = serde_json::from_str(&read("suites/latest/suite.json")).unwrap_or_default();
         let run = if self.request.case.is_some() { suite["cases"][0]["run"].as_str() } else { Some("latest") };
         let results = run.and_then(|run| RunResults::from_json(&read(&format!("{run}/results.json"))).ok());
-        let mut signatures = results.as_ref().filter(|_| code == 1).map(run_index::signatures).unwrap_or_default();
+        let mut signatures = results.as_ref().filter(|_| code == 1).map(RunResults::signatures).unwrap_or_default();
         if code == 1 && signatures.is_empty() {
-            signatures.push(run_index::message_signature(suite["cases"][0]["message"].as_str().unwrap_or("failed")));
+            let message = run_index::message_signature(suite["cases"][0]["message"].as_str().unwrap_or("failed"));
+            signatures.push(report::Finding::new(report::FindingKind::Other).with("title", message).signature());
         }
         TestResult::Ended { code, signatures, results: results.map(Box::new) }
     }

@@ -5,6 +5,9 @@
 
 use std::collections::BTreeSet;
 
+use report::FindingKind;
+use report::signature::Signature;
+
 use crate::bench::{BisectBench, Checkout, TestResult};
 use crate::request::{BisectError, CommitVerdict, Decision};
 
@@ -48,9 +51,12 @@ impl FailureTest {
     /// Learns the signatures and the rate of the failure from the bad revision.
     pub fn measure(&mut self, bench: &BisectBench<'_>, checkout: &Checkout) -> Result<Decision, BisectError> {
         let (max_runs, wanted) = (bench.request.max_runs, bench.request.signature.as_deref().unwrap_or_default());
+        // A single word, like `panic`, may also be part of the signatures of other kinds.
+        let kind = FindingKind::find(wanted);
+        let is_wanted = |signature: &Signature| Some(signature.kind) == kind || signature.text.contains(wanted);
         for seed in 1..=u64::from(max_runs) {
             let step = format!("measuring the failure rate: {} of {} runs failed", self.rate.failed, seed - 1);
-            let matched = self.rate.add(bench.run(checkout, seed, &step)?, |signature| signature.contains(wanted));
+            let matched = self.rate.add(bench.run(checkout, seed, &step)?, is_wanted);
             self.seeds.extend((!matched.is_empty()).then_some(seed));
             self.signatures.extend(matched);
             if self.rate.failed == FAILURES_TO_MEASURE || self.rate.should_skip() {
@@ -77,7 +83,7 @@ impl FailureTest {
         let failing_seeds = self.seeds.clone();
         for seed in failing_seeds.iter().copied().chain((1..).filter(|seed| !failing_seeds.contains(seed))) {
             let result = bench.run(checkout, seed, &format!("run {} of {needed}", counts.passed + 1))?;
-            let matched = counts.add(result, |signature| self.signatures.contains(signature));
+            let matched = counts.add(result, |signature| self.signatures.contains(&signature.text));
             if let Some(signature) = matched.first() {
                 // A seed that has failed before is no fair sample of the rate.
                 if !failing_seeds.contains(&seed) {
@@ -102,19 +108,22 @@ impl FailureTest {
 
 impl RunCounts {
     /// Counts a run, and returns its signatures that match `is_wanted`.
-    fn add(&mut self, result: TestResult, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+    fn add(&mut self, result: TestResult, is_wanted: impl Fn(&Signature) -> bool) -> Vec<String> {
         self.errors_in_a_row = if matches!(result, TestResult::Error(_)) { self.errors_in_a_row + 1 } else { 0 };
         self.unusable_reason = match result {
             TestResult::Ended { code: 0, .. } => {
                 self.passed += 1;
                 return Vec::new();
             }
-            TestResult::Ended { signatures, .. } if signatures.iter().any(|it| is_wanted(it)) => {
+            TestResult::Ended { signatures, .. } if signatures.iter().any(&is_wanted) => {
                 self.failed += 1;
-                return signatures.into_iter().filter(|it| is_wanted(it)).collect();
+                return signatures.into_iter().filter(is_wanted).map(|it| it.text).collect();
             }
             TestResult::Ended { code: 1, signatures, .. } => {
-                format!("it fails in another way: {}", signatures.join("; "))
+                format!(
+                    "it fails in another way: {}",
+                    Vec::from_iter(signatures.into_iter().map(|it| it.text)).join("; ")
+                )
             }
             TestResult::Ended { results, .. } => {
                 format!(

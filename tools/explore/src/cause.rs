@@ -13,7 +13,7 @@ use run::{Folder, RunError, Stop};
 use runner::seeds::{self, SeedJob};
 use testbed::child::StopReason;
 
-use crate::trial::symptoms;
+use crate::symptoms::{signatures, texts};
 
 /// The continuations from each moment.
 const CONTINUATIONS: u32 = 6;
@@ -47,7 +47,7 @@ pub fn find_cause(
     let end_us = (lines.iter().filter_map(|event| event["at"].as_f64()).fold(0.001, f64::max) * 1e6) as u64;
     let deadline = Instant::now() + time.min(Duration::from_secs(u32::MAX.into()));
     let scratch = Folder::create(runs, "cause", results.seed)?;
-    let search = CauseSearch { run, symptoms: symptoms(results), scratch, deadline, stop };
+    let search = CauseSearch { run, symptoms: texts(&signatures(&results)), scratch, deadline, stop };
     let cause = search.bisect(end_us, on_step);
     search.scratch.close();
     std::fs::remove_dir_all(search.scratch.path()).map_err(RunError::from).and(cause)
@@ -106,7 +106,9 @@ impl CauseSearch<'_> {
                 .as_ref()
                 .and_then(|folder| Folder::open(folder).ok()?.read_json::<RunResults>("results.json"));
             child.folder.iter().try_for_each(std::fs::remove_dir_all)?;
-            Ok(results.is_some_and(|results| results.exit_code == 1 && !symptoms(results).is_disjoint(&self.symptoms)))
+            Ok(results.is_some_and(|results| {
+                results.exit_code == 1 && !texts(&signatures(&results)).is_disjoint(&self.symptoms)
+            }))
         };
         let job = |job: &SeedJob<'_>| (!is_over()).then(|| fails(job)).filter(|_| !is_over());
         // A thread of its own, because a worker stays on its core.

@@ -26,6 +26,7 @@ mod search;
 mod spark;
 mod summary;
 mod swarm;
+mod symptoms;
 mod trial;
 
 pub use cause::find_cause;

@@ -47,7 +47,7 @@ pub(crate) fn group(
         ungrouped.sort_by_key(|trial| (trial.case.fault_classes().len(), trial.case.effective_faults().count()));
         for number in 1..=MAX_GROUPS_PER_SYMPTOM {
             let Some(&first) = ungrouped.first() else { break };
-            let is_last = number == MAX_GROUPS_PER_SYMPTOM || report::signature::is_specific(symptom);
+            let is_last = number == MAX_GROUPS_PER_SYMPTOM || first.signature(symptom).is_specific;
             let has_others = !is_last && ungrouped.iter().any(|trial| !trial.has_faults_like(first));
             let deadline = split_deadline(deadline, 1 + usize::from(has_others));
             let (smallest, repeats) = shrink(first, symptom, runner, deadline, &mut |case| on_progress(symptom, case))?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use report::{Finding, FindingKind};
 use run::RunError;
 use runner::folder::short_path;
 use serde::Serialize;
@@ -67,6 +68,12 @@ pub struct ExploreSummary {
 pub struct Failure {
     /// What went wrong.
     pub symptom: String,
+    /// The kind of the finding behind the symptom.
+    pub kind: FindingKind,
+    /// Whether the symptom names one place in a program, so that it is one bug whatever the faults.
+    pub is_specific: bool,
+    /// All failures of the smallest run, without their evidence.
+    pub findings: Vec<Finding>,
     /// What the smallest run has to show for it: its reason, or the end of a broken node's log.
     pub evidence: Vec<String>,
     /// How many runs of the search belong to it.
@@ -192,8 +199,12 @@ impl ExploreSummary {
             let case = &smallest.case;
             let mut faults = BTreeMap::new();
             case.effective_faults().for_each(|fault| *faults.entry(fault.class()).or_default() += 1);
+            let signature = smallest.signature(symptom);
             let mut failure = Failure {
                 symptom: symptom.clone(),
+                kind: signature.kind,
+                is_specific: signature.is_specific,
+                findings: smallest.findings.clone(),
                 evidence: smallest.evidence.clone(),
                 runs: trials.len(),
                 faults,
@@ -208,7 +219,7 @@ impl ExploreSummary {
             let header: String =
                 [format!("Found by `assize explore`: {symptom}")].iter().chain(&failure.cause()).map(comment).collect();
             fs::create_dir_all(&folder)?;
-            let max_calls = case.max_calls.filter(|_| symptom.ends_with(report::Problem::LIVELOCK));
+            let max_calls = if signature.kind == FindingKind::Livelock { case.max_calls } else { None };
             let text = header + &plan.render_for_saving(&Case { max_calls, ..case.clone() })?;
             let is_free = |file: &PathBuf| fs::read(file).map_or(true, |saved| saved == text.as_bytes());
             let file =

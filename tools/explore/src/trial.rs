@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use report::{ObjectiveStatus, Problem, RunResults, Severity, Verdict};
+use report::signature::Signature;
+use report::{Finding, FindingKind, RunResults, Verdict};
 use run::record::RunRecord;
 use run::{Folder, RunError, Stop};
 use runner::oracles::{AssertionRecord, OracleFindings};
@@ -20,8 +21,8 @@ use crate::base_plan::BasePlan;
 use crate::case::{Case, DrawnFault, Failpoint};
 use crate::crash_points::failpoint;
 use crate::spark::SparkExecutors;
+use crate::symptoms;
 
-const NO_RECOVERY: &str = Problem::NO_RECOVERY;
 /// A run may take this many times as long as the first, and at least [`MIN_TIME_BUDGET`].
 const TIME_BUDGET_FACTOR: f64 = 30.0;
 const MIN_TIME_BUDGET: Duration = Duration::from_secs(60);
@@ -56,6 +57,12 @@ pub(crate) struct Trial {
     /// If it has failed, a few lines that say how.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<String>,
+    /// The signature of each symptom; empty in the searches of earlier versions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub signatures: Vec<Signature>,
+    /// Its failures, without their evidence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Finding>,
 }
 
 /// How a run has ended, wherever it ran.
@@ -82,6 +89,26 @@ pub(crate) enum Outcome {
 impl Trial {
     pub(crate) fn symptoms(&self) -> impl Iterator<Item = &String> {
         (if let Outcome::Failed(symptoms) = &self.outcome { Some(symptoms) } else { None }).into_iter().flatten()
+    }
+
+    /// The signature of one of its symptoms.
+    pub(crate) fn signature(&self, symptom: &str) -> Signature {
+        let stored = self.signatures.iter().find(|signature| signature.text == symptom);
+        stored.cloned().unwrap_or_else(|| Signature::from_text(symptom))
+    }
+
+    fn has_symptom(&self, kind: FindingKind) -> bool {
+        self.symptoms().any(|symptom| self.signature(symptom).kind == kind)
+    }
+
+    /// Withdraws the failures of this kind. If no other is left, the run is undecided for this reason.
+    fn withdraw(&mut self, kind: FindingKind, reason: &str) {
+        self.signatures.retain(|signature| signature.kind != kind);
+        self.findings.retain(|finding| finding.kind != kind);
+        self.outcome = match self.signatures.is_empty() {
+            true => Outcome::Undecided(reason.into()),
+            false => Outcome::Failed(symptoms::texts(&self.signatures)),
+        };
     }
 
     /// Whether its run is worth repeating with one more fault: a failure would only come again.
@@ -196,6 +223,8 @@ impl TrialRunner<'_> {
             calls: 0,
             threads: 0,
             evidence: Vec::new(),
+            signatures: Vec::new(),
+            findings: Vec::new(),
         };
         trial.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
         if self.stop.is_set() || is_obsolete() {
@@ -215,7 +244,7 @@ impl TrialRunner<'_> {
         is_obsolete: &dyn Fn() -> bool,
     ) -> Result<Option<Trial>, RunError> {
         let Some(mut trial) = self.run(case, worker, is_obsolete)? else { return Ok(None) };
-        if !trial.symptoms().any(|symptom| symptom == NO_RECOVERY) || trial.case.settings.is_empty() {
+        if !trial.has_symptom(FindingKind::NoRecovery) || trial.case.settings.is_empty() {
             return Ok(Some(trial));
         }
         let mut works_without_faults = false;
@@ -225,13 +254,11 @@ impl TrialRunner<'_> {
             self.remove_run(&mut control);
             trial.seconds += control.seconds;
             works_without_faults = matches!(control.outcome, Outcome::Passed | Outcome::Failed(_))
-                && control.symptoms().all(|symptom| symptom != NO_RECOVERY);
+                && !control.has_symptom(FindingKind::NoRecovery);
         }
         if !works_without_faults {
-            let others: BTreeSet<String> = trial.symptoms().filter(|it| *it != NO_RECOVERY).cloned().collect();
-            let undecided =
-                Outcome::Undecided("with the drawn settings the system stops working even without faults".into());
-            trial.outcome = if others.is_empty() { undecided } else { Outcome::Failed(others) };
+            let reason = "with the drawn settings the system stops working even without faults";
+            trial.withdraw(FindingKind::NoRecovery, reason);
         }
         Ok(Some(trial))
     }
@@ -262,61 +289,15 @@ fn read_run(trial: &mut Trial, folder: &Folder) {
     let Activity { calls, threads, modules, .. } = folder.read_json(Activity::FILE).unwrap_or_default();
     (trial.calls, trial.threads, trial.modules) = (calls, threads, modules);
     trial.assertions = folder.read_json::<OracleFindings>(OracleFindings::FILE).unwrap_or_default().assertions;
-    trial.evidence = if results.exit_code == 1 { evidence(&results) } else { Vec::new() };
+    if results.exit_code == 1 {
+        trial.evidence = symptoms::evidence(&results);
+        trial.signatures = symptoms::signatures(&results);
+        trial.findings = symptoms::failures(&results);
+        trial.findings.iter_mut().for_each(|finding| finding.evidence.clear());
+    }
     trial.outcome = match results.exit_code {
         0 => Outcome::Passed,
-        1 => Outcome::Failed(symptoms(results)),
+        1 => Outcome::Failed(symptoms::texts(&trial.signatures)),
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
-}
-
-/// The reason for a failed run's verdict. A broken node also shows its stack or the end of its log, a
-/// livelock its busiest thread, and a system that did not recover the first new error in its logs.
-fn evidence(results: &RunResults) -> Vec<String> {
-    const MAX_LINES: usize = 3;
-    const MAX_CHARACTERS: usize = 240;
-    let is_about_node = |it: &&Problem| results.nodes.iter().any(|node| it.title.starts_with(&format!("{node} ")));
-    let lines = match results.problems.iter().filter(|it| it.severity == Severity::Critical).find(is_about_node) {
-        Some(Problem { title, evidence, .. }) if title.ends_with(Problem::LIVELOCK) => evidence.get(1..2),
-        Some(Problem { evidence, .. })
-            if evidence.get(1).is_some_and(|line| report::signature::frame(line).is_some()) =>
-        {
-            evidence.get(..evidence.len().min(MAX_LINES + 1))
-        }
-        Some(Problem { evidence, .. }) => evidence.get(evidence.len().saturating_sub(MAX_LINES)..),
-        None => results.reasons.get(..1),
-    };
-    let is_log_line = |line: &&String| results.nodes.iter().any(|node| line.starts_with(&format!("{node} | ")));
-    let stuck = results.problems.iter().find(|it| it.severity == Severity::Critical).filter(|it| !is_about_node(it));
-    let is_error = |line: &&String| ["error", "exception", "fatal"].iter().any(|it| line.to_lowercase().contains(it));
-    let new_error = stuck.iter().flat_map(|problem| &problem.evidence).filter(is_log_line).find(is_error);
-    let lines = lines.unwrap_or_default().iter().chain(new_error);
-    lines.map(|line| line.chars().take(MAX_CHARACTERS).collect()).collect()
-}
-
-/// The symptoms of a failed run. One bug causes many kinds of anomaly, so all history anomalies
-/// count as one symptom.
-pub(crate) fn symptoms(mut results: RunResults) -> BTreeSet<String> {
-    let violated = results.checks.iter().find(|check| check.verdict == Verdict::Invalid && check.operations > 0);
-    let has_lost_writes = results.objectives.iter().any(|objective| objective.standing == ObjectiveStatus::Missed);
-    let history_symptom = violated.map(|check| match check.model.as_str() {
-        "jepsen" => "the history breaks the rules of its workload".to_string(),
-        model => format!("the history breaks `{model}`"),
-    });
-    let history_symptom = history_symptom.or(has_lost_writes.then(|| "acknowledged writes are lost".into()));
-    let anomalies = std::mem::take(&mut results.anomalies);
-    let has_dead_node = results.problems.iter().any(|it| it.is_node_exit() || it.title.ends_with(Problem::LIVELOCK));
-    results.problems.retain(|Problem { title, severity, .. }| {
-        let is_history_anomaly = title.contains("acknowledged write") || anomalies.iter().any(|it| it.title == *title);
-        let is_consequence = has_dead_node && title == NO_RECOVERY;
-        *severity == Severity::Critical
-            && (!is_history_anomaly || title.starts_with(Problem::FAILED_ASSERTION))
-            && !is_consequence
-    });
-    if results.problems.is_empty() && history_symptom.is_some() {
-        return BTreeSet::from_iter(history_symptom);
-    }
-    results.objectives.clear();
-    results.checks.retain(|_| results.problems.is_empty());
-    run_index::signatures(&results).into_iter().chain(history_symptom).collect()
 }

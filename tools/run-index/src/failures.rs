@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use report::signature::SignatureGroup;
+use report::signature::{SignatureGroup, group_by_kind, with_kinds};
 use serde::{Deserialize, Serialize};
 
 use crate::run::{IndexedRun, RunStatus};
@@ -67,8 +67,8 @@ impl<'a> FailureGroup<'a> {
         }
         let mut groups = Vec::new();
         for runs in plans.values() {
-            let signatures = Vec::from_iter(runs.iter().map(|run| run.signatures.lines().collect()));
-            groups.extend(report::signature::group(&signatures).iter().map(|group| FailureGroup::new(group, runs)));
+            let signatures = Vec::from_iter(runs.iter().map(|run| with_kinds(run.signatures.lines(), &run.kinds)));
+            groups.extend(group_by_kind(&signatures).iter().map(|group| FailureGroup::new(group, runs)));
         }
         groups.sort_by(|a, b| (a.status, &b.last().started).cmp(&(b.status, &a.last().started)));
         groups

@@ -10,9 +10,9 @@ use runner::GitCommit;
 use serde::{Deserialize, Serialize};
 
 use crate::folder::RunsFolder;
+use crate::message_signature;
 use crate::suite::SuiteCase;
 use crate::variant::Variant;
-use crate::{message_signature, signatures};
 
 /// How long a run that has stopped its nodes is assumed to be still checking its history.
 const MAX_CHECK_TIME: Duration = Duration::from_secs(600);
@@ -109,6 +109,9 @@ pub struct IndexedRun {
     pub reason: String,
     /// The signatures of its failures, a line each.
     pub signatures: String,
+    /// The kind of each signature.
+    #[serde(skip)]
+    pub(crate) kinds: Vec<report::FindingKind>,
     /// The git commit; empty if none was recorded.
     pub commit: String,
     /// The git branch.
@@ -219,6 +222,7 @@ impl IndexedRun {
         } else if case.status == "failed" && self.status == RunStatus::Passed {
             self.reason = case.message.clone().unwrap_or_default();
             self.signatures = message_signature(&self.reason);
+            self.kinds = vec![report::FindingKind::Other];
         }
     }
 
@@ -235,7 +239,9 @@ impl IndexedRun {
         };
         self.verdict = results.verdict.name().to_string();
         self.reason = results.reasons.first().cloned().unwrap_or_default();
-        self.signatures = signatures(&results).join("\n");
+        let signatures = results.signatures();
+        self.kinds = signatures.iter().map(|signature| signature.kind).collect();
+        self.signatures = Vec::from_iter(signatures.into_iter().map(|signature| signature.text)).join("\n");
         (self.seed, self.seconds, self.trusted) = (results.seed, results.seconds, results.trusted);
         (self.plan, self.started) = (results.name.clone(), results.started.clone());
         (self.system, self.testbed) = (results.system.clone(), results.testbed.clone());

@@ -30,6 +30,8 @@ pub struct IndexedSearch {
 pub struct SearchFailure {
     /// Its signature.
     pub symptom: String,
+    /// Whether it is one bug whatever the faults; earlier versions did not store that.
+    is_specific: Option<bool>,
     /// How many runs had it.
     pub runs: usize,
     /// The faults of the smallest run, each with its count.
@@ -66,8 +68,8 @@ impl IndexedSearch {
         for (search, failure) in searches.iter().flat_map(|search| search.failures.iter().map(move |it| (*search, it)))
         {
             // Most bugs break the history; then the faults tell them apart.
-            let cause =
-                Vec::from_iter(failure.faults.keys().filter(|_| !report::signature::is_specific(&failure.symptom)));
+            let is_specific = failure.is_specific.unwrap_or_else(|| report::signature::is_specific(&failure.symptom));
+            let cause = if is_specific { Vec::new() } else { Vec::from_iter(failure.faults.keys()) };
             groups.entry((&search.name, &failure.symptom, cause)).or_default().push((search, failure));
         }
         groups.values_mut().for_each(|group| group.sort_by_key(|(_, failure)| failure.faults.values().sum::<usize>()));

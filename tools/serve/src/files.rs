@@ -58,6 +58,11 @@ impl<'a> PrivateFiles<'a> {
                     .iter_mut()
                     .filter_map(|it| it.get_mut("evidence")?.as_array_mut());
                 evidence.for_each(|all| all.retain(|line| !line.as_str().is_some_and(report::Problem::quotes_log)));
+                if let Some(stored) = results.get_mut("findings") {
+                    let mut findings: Vec<report::Finding> = serde_json::from_value(stored.take()).ok()?;
+                    findings.iter_mut().for_each(report::Finding::remove_quotes);
+                    *stored = serde_json::to_value(findings).ok()?;
+                }
                 format!("{results:#}\n")
             }
             _ => report::without_log_lines(&text),

@@ -17,7 +17,7 @@ use serde_json::Value;
 use testbed::child::{StopReason, SupervisedChild};
 
 use crate::case::Target;
-use crate::expectation::violations;
+use crate::expectation::has_violation;
 use crate::job::Job;
 use crate::record::{CaseRecord, CaseStatus, create_folder};
 use crate::render::show_seconds;
@@ -164,8 +164,7 @@ impl Attempt {
         }
         let verdict = serde_json::from_value(results["verdict"].clone()).unwrap_or(Verdict::Unknown);
         let may_be_violation = verdict == Verdict::Invalid || job.expected() == Verdict::Valid;
-        let is_violation =
-            may_be_violation && !violations(&results).is_empty() && !is_expected_violation(job, &results);
+        let is_violation = may_be_violation && has_violation(&results) && !is_expected_violation(job, &results);
         if self.stop_reason == Some(StopReason::Interrupted) && !is_violation {
             return None;
         }
@@ -198,7 +197,10 @@ impl Attempt {
         };
         let is_failed_run = record.status == CaseStatus::Failed && !timed_out && results["checks"].is_array();
         let run = is_failed_run.then(|| serde_json::from_value(results.clone()).ok()).flatten();
-        record.signatures = run.as_ref().map(report::signature::signatures).unwrap_or_default();
+        for signature in run.iter().flat_map(report::RunResults::signatures) {
+            record.signatures.push(signature.text);
+            record.kinds.push(signature.kind);
+        }
         let digest = self.folder.as_ref().filter(|_| job.is_deterministic()).map(|folder| folder.join("digest"));
         record.digest =
             digest.and_then(|file| fs::read(file).ok()).map(|it| format!("{:016x}", base::Fingerprint::of(&it)));
@@ -280,7 +282,7 @@ fn is_expected_violation(job: &Job, results: &Value) -> bool {
 fn check(job: &Job, code: u8, verdict: Verdict, results: &Value) -> (u8, String) {
     let reason = reason(results);
     let unexpected = || {
-        let names = job.settings.expect.as_ref().map(|expect| expect.anomalies.join("` or `")).unwrap_or_default();
+        let names = job.settings.expect.as_ref().map(|expect| expect.names().join("` or `")).unwrap_or_default();
         let expected = if names.is_empty() { job.expected().name().into() } else { format!("invalid with `{names}`") };
         let text = format!("expected {}, but it is {}", expected, verdict.name());
         if reason.is_empty() { text } else { format!("{text}: {reason}") }

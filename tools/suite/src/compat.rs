@@ -1,3 +1,5 @@
-//! Released names that have moved.
+//! Released names that have moved, and the released form of `expect`.
+
+pub(crate) mod expected_words;
 
 pub use testbed::child::spawn_tied;

@@ -175,7 +175,7 @@ impl Job {
     /// Changes when the case or its plan does.
     pub(crate) fn fingerprint(&self) -> String {
         let mut conditions = self.settings.require.literal();
-        conditions.extend(self.settings.expect.iter().flat_map(|expect| &expect.anomalies).map(FromValue::literal));
+        conditions.extend(self.settings.expect.iter().flat_map(|expect| expect.names()).map(|name| name.literal()));
         format!(
             "{:016x}",
             base::Fingerprint::of(&(self.arguments(), &self.effective, self.expected().name(), conditions))

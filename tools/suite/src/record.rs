@@ -108,6 +108,9 @@ pub struct CaseRecord {
     /// The signatures of its run, if that has failed the case.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub signatures: Vec<String>,
+    /// The kind of each signature; empty in the records of earlier versions.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kinds: Vec<report::FindingKind>,
     /// What it adds to the exit code of the suite.
     pub exit_code: u8,
     /// The messages of earlier attempts, which did not pass.

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use check_types::AnomalyType;
+
 use super::{Findings, Logs, POLL, Record, SEND, records};
 
 pub(super) fn check_polls(logs: &Logs<'_>, findings: &mut Findings) {
@@ -13,23 +15,23 @@ pub(super) fn check_polls(logs: &Logs<'_>, findings: &mut Findings) {
     for (call, operation) in history.calls.iter().enumerate() {
         let own_sends: BTreeSet<(i64, i64)> = records(history, call, SEND).map(|send| (send.log, send.value)).collect();
         for Record { log, value, .. } in records(history, call, POLL) {
-            let (title, why, send) = match logs.senders.get(&(log, value)) {
+            let (kind, why, send) = match logs.senders.get(&(log, value)) {
                 _ if own_sends.contains(&(log, value)) => {
-                    ("precommitted read", "its transaction had not yet committed", call)
+                    (AnomalyType::PrecommittedRead, "its transaction had not yet committed", call)
                 }
                 Some(senders) if senders.possible == 1 && logs.is_committed(call) => {
                     readers[senders.call].push(call);
                     continue;
                 }
                 Some(senders) if senders.possible == 0 && operation.is_ok() => {
-                    ("aborted read", "its send failed", senders.call)
+                    (AnomalyType::AbortedRead, "its send failed", senders.call)
                 }
-                None if operation.is_ok() => ("phantom value", "nobody sent it", call),
+                None if operation.is_ok() => (AnomalyType::PhantomValue, "nobody sent it", call),
                 _ => continue,
             };
             if reported.insert((log, value)) {
                 let because = format!("{value} was polled from log {log}, but {why}");
-                logs.report(findings, title, log, because, &[send, call]);
+                logs.report(findings, kind, log, because, &[send, call]);
             }
         }
     }
@@ -40,9 +42,9 @@ pub(super) fn check_polls(logs: &Logs<'_>, findings: &mut Findings) {
 /// depends on. Real time is an interval order, so a cycle needs no more than one edge of it.
 fn check_flow(logs: &Logs<'_>, readers: &[Vec<usize>], findings: &mut Findings) {
     let calls = &logs.history.calls;
-    let mut report = |title, because: &str, path: Vec<usize>| {
+    let mut report = |kind, because: &str, path: Vec<usize>| {
         let polls: Vec<usize> = path.iter().filter_map(|&call| logs.polled_by[call]).collect();
-        findings.add(title, String::new(), because.to_string(), path.into_iter().chain(polls));
+        findings.add(kind, String::new(), because.to_string(), path.into_iter().chain(polls));
     };
     // A topological sort. `latest` is the last invoked of an operation and its dependencies.
     let (mut in_degree, mut latest): (_, Vec<usize>) = (vec![0_usize; calls.len()], (0..calls.len()).collect());
@@ -57,7 +59,7 @@ fn check_flow(logs: &Logs<'_>, readers: &[Vec<usize>], findings: &mut Findings) 
     }
     if let Some(early) = (0..calls.len()).find(|&call| calls[call].completed < calls[latest[call]].invoked) {
         let because = "a poll depends on a send that began only after it had ended";
-        report("value from the future", because, shortest_path(readers, latest[early], early));
+        report(AnomalyType::ValueFromTheFuture, because, shortest_path(readers, latest[early], early));
     }
     // Every remaining operation waits for another remaining one, so a walk backwards ends in a
     // cycle.
@@ -70,7 +72,7 @@ fn check_flow(logs: &Logs<'_>, readers: &[Vec<usize>], findings: &mut Findings) 
         }
         let because =
             "each of these transactions polled a send of another, so one saw a record that was not yet committed";
-        report("circular information flow (G1c)", because, shortest_path(readers, call, call));
+        report(AnomalyType::PollCycle, because, shortest_path(readers, call, call));
     }
 }
 

@@ -3,7 +3,7 @@
 
 use history::Phase;
 use measure::{ObjectiveResult, ObjectiveStatus};
-use report::{Check, Problem, Verdict};
+use report::{Check, Finding, FindingKind, Severity, Verdict};
 
 use super::StoredRun;
 use crate::event::Event;
@@ -20,11 +20,6 @@ impl StoredRun {
         let last_due = load.map(|operation| operation.due).max().unwrap_or_default();
         let lasted = last_due.since(self.load_start()).as_nanos() as u64 + 1;
         self.record.load_length_ns = self.record.load_length_ns.min(lasted);
-        // A fault may have kept the node down, or the signal may have reached it too.
-        for problem in self.metrics.iter_mut().flat_map(|metrics| &mut metrics.problems) {
-            problem.text = problem.text.replace(Problem::NODE_EXIT, "was down when the run was cut short; it ended");
-            problem.survived = true;
-        }
         // A fault gets its record when it is healed.
         for event in self.folder.read_lines("events.jsonl") {
             if let Event::FaultBegan { at, id, fault } = event
@@ -46,12 +41,14 @@ impl StoredRun {
     }
 
     /// The `unknown` check that replaces all checks that need a finished run.
-    pub(super) fn unfinished_check(&self) -> Check {
+    pub(super) fn unfinished_check(&self, findings: &mut Vec<Finding>) -> Check {
         let cause = std::fs::read_to_string(self.folder.file(CAUSE_FILE)).ok();
         let unknown_cause =
             if self.metrics.is_some() { "it was interrupted or failed" } else { "it was killed, or still runs" };
-        let reason = format!("{REASON}: {}", cause.as_deref().unwrap_or(unknown_cause));
-        Check { model: report::checks::FINISHED.into(), verdict: Verdict::Unknown, reason, ..Check::default() }
+        let mut found = [Finding::new(FindingKind::CutShort).with_detail(cause.as_deref().unwrap_or(unknown_cause))];
+        let check = Check::from_findings(report::checks::FINISHED, &mut found);
+        findings.extend(found);
+        check
     }
 
     /// Makes a performance objective `unknown` if the run was cut short: it covers the whole load.
@@ -61,4 +58,14 @@ impl StoredRun {
             false => ObjectiveResult { standing: ObjectiveStatus::Unknown, reason: REASON.into(), ..result },
         }
     }
+}
+
+/// Makes a node's finding a warning: a fault may have kept it down, or the signal may have reached it too.
+pub(super) fn without_blame(mut finding: Finding) -> Finding {
+    if finding.is_node_exit() {
+        finding.kind = FindingKind::NodeDown;
+        finding.fields.retain(|name, _| FindingKind::NodeDown.fields().contains(&name.as_str()));
+    }
+    finding.severity = Severity::Minor;
+    finding
 }

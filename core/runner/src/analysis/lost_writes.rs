@@ -1,6 +1,7 @@
 //! Finds the acknowledged writes that the final reads of a run do not show.
 
 use check::{Loss, LostWrite};
+use report::{Finding, FindingKind};
 
 use super::StoredRun;
 
@@ -17,12 +18,9 @@ pub(super) struct LostWrites {
 
 impl LostWrites {
     /// `None` if none is known to be lost.
-    pub fn title(&self) -> Option<String> {
-        match self.count? {
-            0 => None,
-            1 => Some("1 acknowledged write is lost".into()),
-            count => Some(format!("{count} acknowledged writes are lost")),
-        }
+    pub fn finding(&self) -> Option<Finding> {
+        let count = self.count.filter(|count| *count > 0)?;
+        Some(Finding::new(FindingKind::LostWrites).with("count", count).with_evidence(self.examples.clone()))
     }
 }
 

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
 use history::{ErrorKind, Operation, Outcome};
-use report::{Problem, RowKind, RunResults, Timeline, TimelineEvent, TimelineEventKind, TimelineRow};
+use report::{
+    EvidenceKind, Finding, FindingKind, RowKind, RunResults, Timeline, TimelineEvent, TimelineEventKind, TimelineRow,
+};
 use serde_json::Value;
 
 use super::StoredRun;
@@ -47,11 +49,11 @@ impl StoredRun {
         let evidence = problems_of.keys().copied().filter(|index| *index < starts.len()).take(MAX_NEAR);
         let mut rows = Vec::from_iter(evidence.map(with_problems));
         let (tests, mut lines) = (self.test_rows(), self.output_rows(&mut timeline));
-        for (index, problem) in results.problems.iter().enumerate() {
-            mark_quoted_lines(&mut lines, problem, index);
+        for (index, finding) in results.problem_findings().iter().enumerate() {
+            mark_quoted_lines(&mut lines, finding, index);
             let marked = rows.iter().chain(&lines).filter(|row| row.problems.contains(&index));
             let span = marked.map(|row| row.span).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
-            timeline.problem_spans.push(span.or_else(|| named_time(problem).map(|at| (at, at))));
+            timeline.problem_spans.push(span.or(finding.at.map(|at| (at, at))));
         }
         let spans =
             timeline.problem_spans.iter().flatten().copied().chain(results.cause.as_ref().and_then(|it| it.jump));
@@ -170,12 +172,11 @@ impl StoredRun {
                     kind => kind == Some("reachability") && assertion["must_hit"] != true,
                 };
                 let what = if fails {
-                    Problem::FAILED_ASSERTION.into()
+                    Finding::new(FindingKind::FailedAssertion).with("message", message).title()
                 } else {
-                    format!("{kind}, {}: ", assertion["condition"])
+                    format!("{kind}, {}: {message}", assertion["condition"])
                 };
-                (row.kind, row.outcome, row.text) =
-                    (RowKind::Assertion, if fails { "fail" } else { "ok" }, what + message);
+                (row.kind, row.outcome, row.text) = (RowKind::Assertion, if fails { "fail" } else { "ok" }, what);
             }
             let is_shown = row.kind != RowKind::Log || self.plan.shows_logs;
             row.nodes = node;
@@ -218,28 +219,29 @@ impl StoredRun {
     }
 }
 
-/// Marks the last occurrence of each line that a problem quotes, and its failed assertion.
-fn mark_quoted_lines(lines: &mut [TimelineRow], problem: &Problem, index: usize) {
+/// Marks the last occurrence of each line that a finding quotes, and its failed assertion.
+fn mark_quoted_lines(lines: &mut [TimelineRow], finding: &Finding, index: usize) {
     const MIN_BYTES: usize = 8;
     const MAX_QUOTES: usize = 12;
-    let quotes = problem.evidence.iter().filter(|line| Problem::quotes_log(line));
-    // The problem of a node that has ended also has the end of its log.
-    let quotes = quotes.filter(|_| named_time(problem).is_none()).take(MAX_QUOTES);
-    for quote in quotes.chain(problem.title.starts_with(Problem::FAILED_ASSERTION).then_some(&problem.title)) {
-        let is_quoted = |row: &&mut TimelineRow| {
-            row.text.len() >= MIN_BYTES
-                && quote.contains(row.text.trim_end())
-                && (row.kind == RowKind::Assertion || quote.contains(&row.lane))
-        };
-        lines.iter_mut().rev().find(is_quoted).into_iter().for_each(|row| row.problems.push(index));
+    // A finding that knows its time quotes logs only as context.
+    if finding.at.is_some() {
+        return;
     }
-}
-
-/// The first time, like `3.25 s`, that a problem's evidence begins with.
-fn named_time(problem: &Problem) -> Option<f64> {
-    let first = problem.evidence.first().filter(|line| !Problem::quotes_log(line))?;
-    let words = Vec::from_iter(first.split([' ', ',', ';', ':']));
-    words.windows(2).find_map(|pair| pair[0].parse().ok().filter(|_| pair[1].trim_end_matches('.') == "s"))
+    let mut mark_last = |is_wanted: &dyn Fn(&TimelineRow) -> bool| {
+        if let Some(row) = lines.iter_mut().rfind(|row| is_wanted(row)) {
+            row.problems.push(index);
+        }
+    };
+    if finding.kind == FindingKind::FailedAssertion {
+        let title = finding.title();
+        mark_last(&|row| row.kind == RowKind::Assertion && row.text == title);
+    }
+    for quote in finding.evidence.iter().filter(|line| line.kind == EvidenceKind::Log).take(MAX_QUOTES) {
+        // The quote of a panic may go on with its next line.
+        mark_last(&|row| {
+            row.lane == quote.node && row.text.len() >= MIN_BYTES && quote.text.contains(row.text.trim_end())
+        });
+    }
 }
 
 /// The indices of the `near` times that are nearest to any of the sorted moments, and a sample of the rest.

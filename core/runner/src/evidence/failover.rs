@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use base::{NodeId, Time};
 use history::{Operation, Outcome};
-use report::Verdict;
 use report::checks::FAILOVER;
+use report::{Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource};
 use crate::record::{FaultRecord, LeaderRecord};
@@ -24,15 +24,14 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     let has_failover = |fault| {
         leader_changed(fault, run.faults, &run.metrics.leaders) || writes_moved(fault, run.faults, run.history.iter())
     };
-    let describe = |fault: &FaultRecord| {
-        format!("no node took over from {} after fault #{} ({})", fault.nodes.join(", "), fault.id, fault.text)
+    let finding = |fault: &FaultRecord| {
+        Finding::new(FindingKind::NoFailover)
+            .with("id", fault.id)
+            .with("fault", &fault.text)
+            .with("nodes", fault.nodes.join(", "))
+            .with_detail("make it last longer than the system needs to notice it")
     };
-    let missing: Vec<String> = faults.into_iter().filter(|fault| !has_failover(fault)).map(describe).collect();
-    if missing.is_empty() {
-        return evidence.pass(FAILOVER);
-    }
-    let reason = format!("{}; make it last longer than the system needs to notice it", missing.join("; "));
-    evidence.fail(FAILOVER, Verdict::Unknown, reason);
+    evidence.report(FAILOVER, faults.into_iter().filter(|fault| !has_failover(fault)).map(finding).collect());
 }
 
 /// Whether the fault hit the leader, and another node became leader before the next fault began.

@@ -8,7 +8,7 @@ use history::{ErrorKind, Incident, Operation, Outcome, Phase};
 use measure::{
     ErrorBar, Histogram, Latency, Measurement, Objective, ObjectiveInputs, ObjectiveResult, ObjectiveStatus,
 };
-use report::{Verdict, checks};
+use report::{Finding, FindingKind, checks};
 use workload::Profile;
 
 use super::{Evidence, EvidenceSource};
@@ -34,8 +34,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     if let Some((count, first)) = run.clients.incident(Incident::UnfollowedRedirect)
         && *count >= run.load().filter(|operation| operation.completion.is_answer()).count() as u64
     {
-        let reason = format!("every answer was a redirect that was not followed: {first}");
-        evidence.fail(checks::PAGES, Verdict::Unknown, reason);
+        evidence.report(checks::PAGES, vec![Finding::new(FindingKind::OnlyRedirects).with_detail(first)]);
     }
 }
 

@@ -3,8 +3,8 @@
 //! conditions skipped every time gets a note.
 
 use history::{ErrorKind, Outcome, Phase};
-use report::Verdict;
 use report::checks::STEPS;
+use report::{Finding, FindingKind};
 use workload::scenario::POLL_PENDING;
 
 use super::{Evidence, EvidenceSource};
@@ -40,31 +40,32 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         counts.refused += u64::from(error == ErrorKind::Precondition);
     }
     // If no step succeeds, the plan may point at the wrong server.
-    let on_failure = if counts.iter().any(|counts| counts.succeeded > 0) { Verdict::Invalid } else { Verdict::Unknown };
-    let (mut verdict, mut reasons, mut skipped) = (Verdict::Valid, Vec::new(), Vec::new());
+    let on_failure = if counts.iter().any(|counts| counts.succeeded > 0) {
+        FindingKind::FailedStep
+    } else {
+        FindingKind::UntestedStep
+    };
+    let mut findings = Vec::new();
+    let mut skipped = Vec::new();
     for (step, (name, counts)) in names.iter().zip(&counts).enumerate() {
-        let (step_verdict, description) = match *counts {
+        let untested = Finding::new(FindingKind::UntestedStep);
+        let finding = match *counts {
             _ if counts.succeeded > 0 || !run.plan.generator.schedules_step(step) => continue,
             StepCounts { sent: 0, .. } if schedule(step).is_optional => {
                 skipped.push(format!("`{}: {}`", name.scenario, name.step));
                 continue;
             }
-            StepCounts { sent: 0, .. } => (Verdict::Unknown, "was never sent in the load phase".to_string()),
-            StepCounts { sent, pending, .. } if pending == sent => {
-                (Verdict::Unknown, format!("was still polling when the load ended, after {sent} tries"))
-            }
-            StepCounts { sent, refused: 0, .. } => (on_failure, format!("never succeeded in {sent} attempts")),
-            StepCounts { sent, refused, .. } => {
-                (Verdict::Unknown, format!("never succeeded: {refused} of {sent} attempts were refused"))
-            }
+            StepCounts { sent: 0, .. } => untested,
+            StepCounts { sent, pending, .. } if pending == sent => untested.with("polls", sent),
+            StepCounts { sent, refused: 0, .. } => Finding::new(on_failure).with("attempts", sent),
+            StepCounts { sent, refused, .. } => untested.with("attempts", sent).with("refused", refused),
         };
-        verdict = verdict.max(step_verdict);
-        reasons.push(format!("step `{}: {}` {description}", name.scenario, name.step));
+        findings.push(finding.with("step", format!("{}: {}", name.scenario, name.step)));
     }
     if !skipped.is_empty() {
         evidence
             .notes
             .push(format!("conditional steps that were never sent, and so not checked: {}", skipped.join(", ")));
     }
-    evidence.fail(STEPS, verdict, reasons.join("; "));
+    evidence.report(STEPS, findings);
 }

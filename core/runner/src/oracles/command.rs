@@ -16,7 +16,7 @@ use crate::folder::Folder;
 const MAX_OUTPUT_LINES: usize = 12;
 
 /// Runs the command. Returns its failure with evidence, if any, and a reason if it is undecided.
-pub(super) fn run(line: &str, limit: Duration, nodes: usize, folder: &Folder) -> (Vec<Finding>, Option<String>) {
+pub(super) fn run(line: &str, limit: Duration, nodes: usize, folder: &Folder) -> Vec<Finding> {
     let is_for_each_node = line.contains("{dir}") || line.contains("{node}");
     let (mut evidence, mut undecided) = (Vec::new(), None);
     for node in NodeId::all(if is_for_each_node { nodes } else { 1 }) {
@@ -29,7 +29,7 @@ pub(super) fn run(line: &str, limit: Duration, nodes: usize, folder: &Folder) ->
         match sut::run_command_in(Path::new("."), &sut::shell::fill(line, &placeholders), limit) {
             Ok(_) => {}
             Err(_) if start.elapsed() >= limit => {
-                undecided = Some("`check.command` takes longer than `check.command_timeout`".into());
+                undecided = Some(Finding::new(FindingKind::DataNotChecked));
             }
             Err(ProbeError::Exit { status, output, .. }) if is_verdict(status) => {
                 let heading = if is_for_each_node { format!("{node}: {status}") } else { status.to_string() };
@@ -37,11 +37,11 @@ pub(super) fn run(line: &str, limit: Duration, nodes: usize, folder: &Folder) ->
                 let skipped = output.lines().count().saturating_sub(MAX_OUTPUT_LINES);
                 evidence.extend(output.lines().skip(skipped).map(EvidenceLine::output));
             }
-            Err(error) => undecided = Some(format!("`check.command` cannot be run: {error}")),
+            Err(error) => undecided = Some(Finding::new(FindingKind::DataNotChecked).with("error", error)),
         }
     }
     let failure = (!evidence.is_empty()).then(|| Finding::new(FindingKind::DataRejected).with_evidence(evidence));
-    (Vec::from_iter(failure), undecided)
+    failure.into_iter().chain(undecided).collect()
 }
 
 /// Whether an exit status is the command's verdict. It is not if the shell could not run the

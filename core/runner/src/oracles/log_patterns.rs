@@ -11,12 +11,12 @@ use crate::folder::{Folder, node_logs, short_path};
 const MAX_MATCHES: usize = 5;
 
 /// Returns each matching pattern with its first lines, and a reason if the search is incomplete.
-pub(super) fn search(patterns: &[Regex], nodes: usize, folder: &Folder) -> (Vec<Finding>, Option<String>) {
+pub(super) fn search(patterns: &[Regex], nodes: usize, folder: &Folder) -> Vec<Finding> {
     let (mut matches, mut undecided) = (vec![Vec::new(); patterns.len()], None);
     for node in NodeId::all(nodes) {
         for log in node_logs(&folder.node(node).join("log")) {
             let Ok(lines) = lines(&log) else {
-                undecided = Some(format!("{node} has no log in which to look for `check.log_patterns`"));
+                undecided = Some(Finding::new(FindingKind::MissingLog).with("node", node));
                 continue;
             };
             for (number, line) in (1..).zip(lines) {
@@ -29,5 +29,5 @@ pub(super) fn search(patterns: &[Regex], nodes: usize, folder: &Folder) -> (Vec<
     }
     let matched = patterns.iter().zip(matches).filter(|(_, hits)| !hits.is_empty());
     let finding = |(pattern, hits)| Finding::new(FindingKind::LogMatch).with("pattern", pattern).with_evidence(hits);
-    (matched.map(finding).collect(), undecided)
+    matched.map(finding).chain(undecided).collect()
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use base::Time;
 use check_report::Report;
+use check_types::AnomalyType;
 use history::event::{Events, Value};
 use history::{Outcome, Phase};
 
@@ -39,7 +40,7 @@ fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report
             (None, Some(how)) => {
                 let pattern = operation.argument("io").unwrap_or("I/O");
                 let witness = vec![(operation, format!("read back wrong data: {how}"))];
-                anomalies.push(Violation::new("corrupt data", pattern, witness));
+                anomalies.push(Violation::new(AnomalyType::CorruptData, pattern, witness));
             }
             (None, None) => {}
         }
@@ -104,22 +105,34 @@ impl<'h> FileHistory<'h> {
         let is_renamed = self.is_renamed;
         if let Some(how) = read.result("corrupt").and_then(Value::word) {
             let is_quiet = |write| self.overlapping(read) == 0 && self.overlapping(write) == 1;
-            let kind = if is_renamed && self.overlapping(read) > 0 { "rename is not atomic" } else { "corrupt file" };
+            let kind = if is_renamed && self.overlapping(read) > 0 {
+                AnomalyType::RenameIsNotAtomic
+            } else {
+                AnomalyType::CorruptFile
+            };
             let is_wrong = is_renamed || latest.is_some_and(is_quiet);
             return anomaly(kind, format!("read a corrupt file: {how}"), latest.as_slice()).filter(|_| is_wrong);
         }
         let Some(seen) = version(read) else {
-            let kind = if is_renamed && self.overlapping(read) > 0 { "rename is not atomic" } else { "lost file" };
+            let kind = if is_renamed && self.overlapping(read) > 0 {
+                AnomalyType::RenameIsNotAtomic
+            } else {
+                AnomalyType::LostFile
+            };
             return anomaly(kind, "found no file".into(), &[latest?]);
         };
         let what = || format!("read version {seen}");
         match (self.by_version.get(&seen), latest) {
             (Some((_, source)), Some(latest)) if source.done < latest.sent => {
                 let is_lost = read.is_in(Phase::Final) && !self.survives(latest);
-                anomaly(if is_lost { "lost write" } else { "stale file" }, what(), &[source, latest])
+                anomaly(
+                    if is_lost { AnomalyType::LostFileWrite } else { AnomalyType::StaleFile },
+                    what(),
+                    &[source, latest],
+                )
             }
             (Some((sent, _)), _) if *sent <= read.done => None,
-            _ => anomaly("version that was not written", what(), &[]),
+            _ => anomaly(AnomalyType::PhantomVersion, what(), &[]),
         }
     }
 
@@ -137,7 +150,7 @@ impl<'h> FileHistory<'h> {
         // Other errors are those of the client program.
         let error = read.pair.error().word()?.strip_prefix("other: ")?;
         let witness = vec![written(self.latest_before(read.sent)?), (*read, format!("could not read it: {error}"))];
-        Some(Violation::new("unreadable file", self.name, witness))
+        Some(Violation::new(AnomalyType::UnreadableFile, self.name, witness))
     }
 
     fn latest_before(&self, time: Time) -> Option<Operation<'h>> {

@@ -5,6 +5,7 @@
 
 use base::units::show_count;
 use check_report::Report;
+use check_types::AnomalyType;
 use history::Phase;
 use history::event::{Events, Value};
 
@@ -21,11 +22,11 @@ pub(super) static JOB: Workload = Workload {
 };
 
 /// The fields of a result that count differences, and the anomaly of each.
-const DIFFERENCES: [(&str, &str); 4] = [
-    ("lost", "lost records"),
-    ("changed", "changed records"),
-    ("unexpected", "unexpected records"),
-    ("duplicated", "duplicated records"),
+const DIFFERENCES: [(&str, AnomalyType); 4] = [
+    ("lost", AnomalyType::LostRecords),
+    ("changed", AnomalyType::ChangedRecords),
+    ("unexpected", AnomalyType::UnexpectedRecords),
+    ("duplicated", AnomalyType::DuplicatedRecords),
 ];
 
 fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report, CheckError> {
@@ -50,13 +51,13 @@ fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report
 }
 
 /// The anomaly of a job whose output has one of these differences.
-fn difference<'h>(job: &'h TimedOperation<'h>, forbidden: &[(&'static str, &'static str)]) -> Option<Violation<'h>> {
+fn difference<'h>(job: &'h TimedOperation<'h>, forbidden: &[(&str, AnomalyType)]) -> Option<Violation<'h>> {
     let count = |field: &str| job.result(field).and_then(Value::integer).map_or(0, i64::unsigned_abs);
     let (_, kind) = forbidden.iter().find(|(field, _)| count(field) > 0)?;
     let counts = DIFFERENCES.iter().filter(|(field, _)| count(field) > 0);
     let counts: Vec<String> = counts.map(|(field, _)| format!("{} {field}", show_count(count(field)))).collect();
     let what = format!("got {} records: {}", show_count(count("records")), counts.join(", "));
-    let mut violation = Violation::new(kind, job.argument("job").unwrap_or("a job"), vec![(job, what)]);
+    let mut violation = Violation::new(*kind, job.argument("job").unwrap_or("a job"), vec![(job, what)]);
     violation.notes.extend(job.result("examples").into_iter().flat_map(Value::items).filter_map(Value::word));
     Some(violation)
 }

@@ -4,8 +4,8 @@
 //! Each step (`visit`, `submit`) declares the operations that it `means`. `ledger` checks accounts
 //! and stock; `others` passes the operations on any other object to that object's checker.
 
-use check_report::{Anomaly, AnomalyKind, Report};
-use check_types::Verdict;
+use check_report::{Anomaly, Report};
+use check_types::{AnomalyType, Verdict};
 use history::Outcome;
 use history::event::Events;
 
@@ -78,17 +78,17 @@ fn unexpected(steps: &[Step]) -> Vec<Anomaly> {
         if count > 1 {
             story.push(format!("so it was {count} times"));
         }
-        anomaly("unexpected answer", format!("step `{}`", step.name()), story, &[step])
+        anomaly(AnomalyType::UnexpectedAnswer, format!("step `{}`", step.name()), story, &[step])
     };
     groups.into_iter().map(explain).collect()
 }
 
 /// An anomaly with these steps as its witness.
-fn anomaly(title: &'static str, location: String, story: Vec<String>, steps: &[&Step]) -> Anomaly {
-    let full_title = format!("{title}, {location}");
+fn anomaly(kind: AnomalyType, location: String, story: Vec<String>, steps: &[&Step]) -> Anomaly {
+    let full_title = format!("{}, {location}", kind.title());
     let bars: Vec<_> = steps.iter().map(|step| step.bar()).collect();
     Anomaly {
-        kind: AnomalyKind::Object(title),
+        kind: kind.into(),
         drawing: Some(check_report::picture::draw(&full_title, &bars, &[])),
         title: full_title,
         story,

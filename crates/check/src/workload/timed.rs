@@ -2,8 +2,8 @@
 
 use base::Time;
 use check_report::picture::{self, Bar};
-use check_report::{Anomaly, AnomalyKind, Report};
-use check_types::Verdict;
+use check_report::{Anomaly, Report};
+use check_types::{AnomalyType, Verdict};
 use history::event::{EventError, EventPair, Events, Value};
 use history::{Outcome, Phase};
 
@@ -61,7 +61,7 @@ impl<'a> TimedOperation<'a> {
 
 /// An anomaly that is not yet explained and drawn.
 pub(super) struct Violation<'h> {
-    kind: &'static str,
+    kind: AnomalyType,
     location: &'h str,
     /// Its operations, each with what it did.
     witness: Vec<(&'h TimedOperation<'h>, String)>,
@@ -70,7 +70,7 @@ pub(super) struct Violation<'h> {
 }
 
 impl<'h> Violation<'h> {
-    pub fn new(kind: &'static str, location: &'h str, witness: Vec<(&'h TimedOperation<'h>, String)>) -> Self {
+    pub fn new(kind: AnomalyType, location: &'h str, witness: Vec<(&'h TimedOperation<'h>, String)>) -> Self {
         Violation { kind, location, witness, notes: Vec::new() }
     }
 }
@@ -78,7 +78,7 @@ impl<'h> Violation<'h> {
 /// Explains and draws a violation.
 pub(super) fn anomaly(Violation { kind, location, witness, notes }: Violation<'_>) -> Anomaly {
     const MAX_LABEL_CHARACTERS: usize = 32;
-    let title = format!("{kind}, {location}");
+    let title = format!("{}, {location}", kind.title());
     let bar = |(operation, what): &(&TimedOperation<'_>, String)| Bar {
         process: operation.pair.process,
         node: operation.node().unwrap_or_default().to_string(),
@@ -90,7 +90,7 @@ pub(super) fn anomaly(Violation { kind, location, witness, notes }: Violation<'_
     };
     let bars: Vec<Bar> = witness.iter().map(bar).collect();
     Anomaly {
-        kind: AnomalyKind::Object(kind),
+        kind: kind.into(),
         drawing: Some(picture::draw(&title, &bars, &[])),
         title,
         story: bars.into_iter().map(|bar| bar.tip).chain(notes.into_iter().map(String::from)).collect(),

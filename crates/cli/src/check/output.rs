@@ -143,6 +143,7 @@ struct AnomalyJson<'a> {
 
 #[derive(Serialize)]
 struct WitnessJson<'a> {
+    kind: &'static str,
     anomaly: &'a str,
     story: &'a [String],
     /// The indices of the operations in the history.
@@ -412,6 +413,7 @@ impl FileVerdict {
 
     fn witness<'a>(&'a self, anomaly: &'a Anomaly) -> WitnessJson<'a> {
         WitnessJson {
+            kind: anomaly.anomaly_type().name(),
             anomaly: &anomaly.title,
             story: &anomaly.story,
             operations: &anomaly.indices,

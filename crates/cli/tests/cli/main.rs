@@ -23,6 +23,7 @@ mod compose_virtual;
 mod exhaustive;
 mod explore;
 mod fault_table;
+mod findings;
 mod fixtures;
 mod hosts;
 mod http_stores;

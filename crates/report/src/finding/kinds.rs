@@ -9,6 +9,7 @@
 //!
 //! Findings with the same `signature` are one group. Without one, the title is the signature.
 
+use check_types::AnomalyType;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{Severity, Verdict};
@@ -73,12 +74,15 @@ macro_rules! finding_kinds {
         #[non_exhaustive]
         pub enum FindingKind {
             $($(#[doc = $about])+ $kind,)*
+            /// An anomaly that a checker has found in the history.
+            Anomaly(AnomalyType),
         }
 
         impl FindingKind {
             /// Every kind.
             pub fn all() -> impl Iterator<Item = FindingKind> {
-                [$(FindingKind::$kind),*].into_iter()
+                let anomalies = AnomalyType::ALL.iter().copied().map(FindingKind::Anomaly);
+                [$(FindingKind::$kind),*].into_iter().chain(anomalies)
             }
 
             fn entry(self) -> KindEntry {
@@ -91,6 +95,7 @@ macro_rules! finding_kinds {
                         titles: &[$($title),+],
                         signatures: &[$($($signature),+)?],
                     },)*
+                    FindingKind::Anomaly(anomaly) => anomaly_entry(anomaly),
                 }
             }
         }
@@ -98,15 +103,6 @@ macro_rules! finding_kinds {
 }
 
 finding_kinds! {
-    // Values.
-
-    /// A read returned a value that is cut off, torn, or belongs to another write.
-    CorruptValue = "corrupt-value", Failure {
-        fields: [key, node, damage, size, count],
-        title: ["corrupt value, key {key}", "corrupt value"],
-        signature: ["corrupt value"],
-    }
-
     // The end of a run.
 
     /// A function, scenario or test command that worked before the faults still fails after
@@ -195,14 +191,250 @@ finding_kinds! {
         fields: [],
         title: ["`check.command` rejects the data"],
     }
+    /// A program may not have written all its assertions.
+    MissingAssertions = "missing-assertions", Undecided {
+        fields: [],
+        title: ["assertions may be missing"],
+    }
+    /// A node has no log for `check.log_patterns`.
+    MissingLog = "missing-log", Undecided {
+        fields: [node],
+        title: ["{node} has no log in which to look for `check.log_patterns`"],
+    }
+    /// `check.command` could not be run, or timed out.
+    DataNotChecked = "data-not-checked", Undecided {
+        fields: [error],
+        title: ["`check.command` cannot be run: {error}", "`check.command` takes longer than `check.command_timeout`"],
+    }
+
+    // Nodes.
+
+    /// A node ended, and no fault caused that. `message` is the panic in its log, and `frames` the
+    /// top of its stack.
+    NodeExit = "node-exit", Crash {
+        fields: [node, exit, reason, message, frames],
+        title: ["{node} ended by itself with {exit}", "{node} ended by itself: {reason}"],
+        signature: [
+            "a node ended by itself with {exit}: {#message}",
+            "a node has crashed: in {frames}",
+            "a node ended by itself with {exit}",
+            "a node ended by itself: {reason}",
+        ],
+    }
+    /// A process of a node crashed, for example with a segmentation fault.
+    ProcessCrash = "process-crash", Crash {
+        fields: [node, cause, message, frames],
+        title: ["{node} has a process that crashed with {cause}"],
+        signature: [
+            "a node has a process that crashed with {cause}: {#message}",
+            "a node has crashed: in {frames}",
+            "a node has a process that crashed with {cause}",
+        ],
+    }
+    /// A node's log has a panic, a fatal error or a sanitizer's report.
+    Panic = "panic", Crash {
+        fields: [node, message, frames],
+        title: ["{node} has a panic in its log"],
+        signature: [
+            "a node has a panic in its log: {#message}",
+            "a node has crashed: in {frames}",
+            "a node has a panic in its log",
+        ],
+    }
+    /// The nodes made more than `virtual.max_calls` system calls without progress.
+    Livelock = "livelock", Crash {
+        fields: [node],
+        title: ["{node} has a livelock"],
+        signature: ["a node has a livelock"],
+    }
+    /// A node never became ready after a fault had hit its first start.
+    FailedRestart = "failed-restart", Crash {
+        fields: [node],
+        title: ["{node} has not come up after a fault during its start"],
+        signature: ["a node has not come up after a fault during its start"],
+    }
+    /// A node broke Maelstrom's protocol, or answered too few requests.
+    ProtocolViolation = "protocol-violation", Data {
+        fields: [node, violation],
+        title: ["{node} {violation}"],
+        signature: ["N {#violation}"],
+    }
+    /// A node ended while this machine's disk was full.
+    DiskFull = "disk-full", Undecided {
+        fields: [node, exit],
+        title: ["{node} ended by itself with {exit}, when the disk was full"],
+        signature: ["a node ended when the disk was full"],
+    }
+    /// A node logged an exception and kept running.
+    Exception = "exception", Warning {
+        fields: [node, message, frames],
+        title: ["{node} has an exception in its log"],
+        signature: ["a node has an exception in its log: {#message}", "a node has an exception in its log"],
+    }
+    /// A node was down when the run was cut short, perhaps because of a fault or the signal.
+    NodeDown = "node-down", Warning {
+        fields: [node, exit],
+        title: [
+            "{node} was down when the run was cut short; it ended with {exit}",
+            "{node} was down when the run was cut short",
+        ],
+        signature: ["a node was down when the run was cut short"],
+    }
+
+    // The history. Its anomalies are in the table of `AnomalyType`.
+
+    /// The final reads do not show acknowledged writes. That fails the run if the model or
+    /// `objectives.lost_writes` forbids it.
+    LostWrites = "lost-writes", Data {
+        fields: [count],
+        title: ["{count=1} acknowledged write is lost", "{count} acknowledged writes are lost"],
+        signature: ["acknowledged writes are lost"],
+    }
+    /// The history breaks a model. The anomalies say how.
+    ModelViolated = "model-violated", Summary {
+        fields: [model],
+        title: ["`{model}` does not hold"],
+    }
+    /// Answers did not have the shape that their operations expect.
+    MalformedAnswers = "malformed-answers", Undecided {
+        fields: [],
+        title: ["answers were not understood"],
+    }
+    /// Nothing that was written was ever read back, which may be a mistake in the plan.
+    NothingRead = "nothing-read", Undecided {
+        fields: [],
+        title: ["nothing that was written was read"],
+    }
+    /// A function was invoked and never succeeded.
+    NeverOk = "never-ok", Undecided {
+        fields: [function],
+        title: ["no {function} was ever ok"],
+    }
+    /// The checkers of assize contradict each other.
+    CheckerBug = "checker-bug", Undecided {
+        fields: [],
+        title: ["a checker has failed"],
+    }
+    /// The checker ran out of its budget, or the history shows too little.
+    ModelUndecided = "model-undecided", Undecided {
+        fields: [model],
+        title: ["not known whether `{model}` holds"],
+    }
+
+    // Faults, load and objectives.
+
+    /// A fault left no evidence that it took effect.
+    UnprovenFault = "unproven-fault", Undecided {
+        fields: [id, fault, target],
+        title: [
+            "no evidence that fault #{id} ({fault} {target}) took effect",
+            "no evidence that fault #{id} ({fault}) took effect",
+        ],
+    }
+    /// The service had not returned to its level before a fault when the load ended.
+    SlowRecovery = "slow-recovery", Warning {
+        fields: [id, fault, nodes],
+        title: ["no recovery from fault {id}: {fault} of {nodes}", "no recovery from fault {id}: {fault}"],
+        signature: ["no recovery from a fault: {fault}"],
+    }
+    /// No other node took over after a fault that has `failover = true`.
+    NoFailover = "no-failover", Undecided {
+        fields: [id, fault, nodes],
+        title: [
+            "no node took over from {nodes} after fault #{id} ({fault})",
+            "no node took over after fault #{id} ({fault})",
+        ],
+    }
+    /// A step of a scenario always failed, while others succeeded.
+    FailedStep = "failed-step", Summary {
+        fields: [step, attempts],
+        title: ["step `{step}` never succeeded in {attempts} attempts"],
+        signature: ["`every step succeeds` does not hold"],
+    }
+    /// A step was never sent, was refused, was still polling at the end, or failed like all others.
+    UntestedStep = "untested-step", Undecided {
+        fields: [step, attempts, refused, polls],
+        title: [
+            "step `{step}` was still polling when the load ended, after {polls} tries",
+            "step `{step}` never succeeded: {refused} of {attempts} attempts were refused",
+            "step `{step}` never succeeded in {attempts} attempts",
+            "step `{step}` was never sent in the load phase",
+        ],
+    }
+    /// Every answer was a redirect that the client did not follow.
+    OnlyRedirects = "only-redirects", Undecided {
+        fields: [],
+        title: ["every answer was a redirect that was not followed"],
+    }
+    /// An admin operation of the plan did not succeed.
+    AdminFailed = "admin-failed", Undecided {
+        fields: [operation],
+        title: ["admin operation {operation}"],
+    }
+    /// A load agent did not send and report its whole share, or its clock jumped.
+    AgentFailed = "agent-failed", Undecided {
+        fields: [],
+        title: ["a load agent has failed"],
+    }
+    /// An objective was missed. The exit code is 1, whatever the verdict.
+    ObjectiveMissed = "objective-missed", Summary {
+        fields: [objective, measured, target],
+        title: ["objective missed: {objective} {measured}, wanted {target}", "objective missed: {objective}"],
+        signature: ["objective missed: {objective}"],
+    }
+    /// An objective could not be measured. The exit code is at best 2, whatever the verdict.
+    ObjectiveUndecided = "objective-undecided", Undecided {
+        fields: [objective],
+        title: ["not known whether an objective is met: {objective}"],
+    }
 
     // The rest.
 
+    /// A signal or an error ended the run early.
+    CutShort = "cut-short", Undecided {
+        fields: [],
+        title: ["the run did not finish"],
+    }
+    /// `check.stop` ended the run at a violation that the whole history does not prove.
+    StoppedEarly = "stopped-early", Undecided {
+        fields: [],
+        title: ["the run was ended at its first violation (`check.stop`)"],
+    }
+    /// A check failed that has no kind of its own, such as a protocol's invariants or a check of an
+    /// audit.
+    CheckFailed = "check-failed", Summary {
+        fields: [check],
+        title: ["`{check}` does not hold"],
+    }
+    /// A check without a kind of its own could not be decided.
+    CheckUndecided = "check-undecided", Undecided {
+        fields: [check],
+        title: ["not known whether `{check}` holds"],
+    }
     /// A failure that another version of assize has stored, and that has none of the kinds above.
     Other = "other", Data {
         fields: [title],
         title: ["{title}"],
         signature: ["{#title}"],
+    }
+}
+
+/// The field `anomaly` is present only where it says more than the title of the type.
+fn anomaly_entry(anomaly: AnomalyType) -> KindEntry {
+    KindEntry {
+        name: anomaly.name(),
+        about: anomaly.about(),
+        category: if anomaly == AnomalyType::CorruptValue { FindingCategory::Failure } else { FindingCategory::Data },
+        fields: &["anomaly", "key", "item", "account", "step", "location"],
+        titles: &[
+            "{anomaly}, key {key}",
+            "{anomaly}, item {item}",
+            "{anomaly}, account {account}",
+            "{anomaly}, step `{step}`",
+            "{anomaly}, {location}",
+            "{anomaly}",
+        ],
+        signatures: &["{#anomaly}"],
     }
 }
 

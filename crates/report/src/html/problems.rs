@@ -5,7 +5,7 @@ use draw::{Markup, html, markup};
 use super::sections::{mark, or_none};
 use super::{STYLE, capitalize, timeline};
 use crate::results::{Anomaly, Problem, RunResults};
-use crate::{show, signature};
+use crate::{EvidenceKind, EvidenceLine, Finding, show};
 
 /// The caption of a picture that has no description of its own.
 const LANES: &str = "A lane for each process, with the node that it called; a bar from invocation to completion, \
@@ -18,17 +18,20 @@ impl RunResults {
 
     /// The evidence for a signature, or else for the first problem, as a part of another page.
     pub fn evidence_html(&self, signature: &str) -> Markup {
-        let problem = self.problems.iter().find(|problem| signature::of_problem(self, problem) == signature);
-        let with_picture = || self.problems.iter().find(|problem| self.anomaly_of(problem).is_some());
-        problem.or_else(with_picture).or(self.problems.first()).map(|it| evidence(self, it, None)).unwrap_or_default()
+        let findings = self.problem_findings();
+        let wanted = findings.iter().position(|finding| finding.signature().text == signature);
+        let with_picture = || self.problems.iter().position(|problem| self.anomaly_of(problem).is_some());
+        let index = wanted.or_else(with_picture).unwrap_or(0);
+        findings.get(index).map(|finding| evidence(self, &self.problems[index], finding, None)).unwrap_or_default()
     }
 }
 
 /// Counterexamples after the first problem are folded.
 pub(super) fn problems(results: &RunResults) -> Markup {
     let mut groups: Vec<(String, Vec<usize>)> = Vec::new();
-    for (index, problem) in results.problems.iter().enumerate() {
-        let signature = signature::of_problem(results, problem);
+    let findings = results.problem_findings();
+    for (index, finding) in findings.iter().enumerate() {
+        let signature = finding.signature().text;
         match groups.iter_mut().find(|(known, _)| *known == signature) {
             Some((_, indices)) => indices.push(index),
             None => groups.push((signature, vec![index])),
@@ -38,11 +41,12 @@ pub(super) fn problems(results: &RunResults) -> Markup {
         let first = &results.problems[indices[0]];
         let repeat = (!first.repeat.is_empty()).then(|| html::code("command", &first.repeat));
         let others: Markup =
-            indices[1..].iter().map(|index| occurrence(results, *index, false, Markup::default())).collect();
+            indices[1..].iter().map(|index| occurrence(results, &findings, *index, false, Markup::default())).collect();
         let others = (!others.is_empty())
             .then(|| markup!("<div class=\"others\"><p class=\"what\">Further occurrences</p>{}</div>", others));
         occurrence(
             results,
+            &findings,
             indices[0],
             number == 0 || results.anomaly_of(first).is_none(),
             markup!("{}{}", repeat, others),
@@ -55,7 +59,7 @@ pub(super) fn problems(results: &RunResults) -> Markup {
     html::section("problems", "Problems found", or_none(articles.collect()))
 }
 
-fn occurrence(results: &RunResults, index: usize, is_open: bool, more: Markup) -> Markup {
+fn occurrence(results: &RunResults, findings: &[Finding], index: usize, is_open: bool, more: Markup) -> Markup {
     let problem = &results.problems[index];
     let (severity, title) = (mark(problem.severity.name(), problem.severity.name()), capitalize(&problem.title));
     let summary = markup!(
@@ -68,22 +72,22 @@ fn occurrence(results: &RunResults, index: usize, is_open: bool, more: Markup) -
         "<details{}>{}{}{}</details>",
         is_open.then_some(" open"),
         summary,
-        evidence(results, problem, Some(index)),
+        evidence(results, problem, &findings[index], Some(index)),
         more
     )
 }
 
 /// With the problem's index, it links to the timeline.
-fn evidence(results: &RunResults, problem: &Problem, index: Option<usize>) -> Markup {
+fn evidence(results: &RunResults, problem: &Problem, finding: &Finding, index: Option<usize>) -> Markup {
     let span = index.and_then(|index| *results.whole_timeline.problem_spans.get(index)?);
     let linked = |content: Markup| span.map_or(content.clone(), |span| timeline::link(span, index, content));
     let there = span.map(|_| markup!("<p>{}</p>\n", linked(markup!("Show it on the timeline"))));
-    let line = |line: &String| match line {
-        _ if Problem::quotes_log(line) => markup!("\n<li class=\"quoted log\">{}</li>\n", show::printable(line)),
-        _ if signature::frame(line).is_some() => markup!("<li class=\"quoted\">{}</li>", line),
-        _ => markup!("<li>{}</li>", html::prose(line)),
+    let line = |line: &EvidenceLine| match line.kind {
+        _ if line.is_quote() => markup!("\n<li class=\"quoted log\">{}</li>\n", show::printable(&line.to_string())),
+        EvidenceKind::Frame => markup!("<li class=\"quoted\">{}</li>", line.text),
+        _ => markup!("<li>{}</li>", html::prose(&line.text)),
     };
-    let lines = || html::list("story", problem.evidence.iter().map(line).collect());
+    let lines = || html::list("story", finding.evidence.iter().map(line).collect());
     markup!("{}{}", results.anomaly_of(problem).map_or_else(lines, |anomaly| counterexample(anomaly, &linked)), there)
 }
 

@@ -5,7 +5,7 @@ use draw::{Markup, html, markup};
 use super::{STYLE, run_link, show_seconds};
 use crate::coverage::Coverage;
 use crate::record::{CaseRecord, CaseStatus, SuiteRecord};
-use report::signature::SignatureGroup;
+use report::signature::{SignatureGroup, group_by_kind, with_kinds};
 
 /// The runs folder, relative to an execution's folder.
 pub(super) const RUNS: &str = "../..";
@@ -50,7 +50,8 @@ pub(super) fn status(case: &CaseRecord) -> &'static str {
 /// An entry for each bug, with the quickest case that shows it, and one for each other case that has not passed.
 fn problems(record: &SuiteRecord) -> Markup {
     let cases = Vec::from_iter(record.cases.iter().filter(|case| case.status.is_bad() || case.is_flaky()));
-    let signatures = Vec::from_iter(cases.iter().map(|case| case.signatures.iter().map(String::as_str).collect()));
+    let signatures =
+        Vec::from_iter(cases.iter().map(|case| with_kinds(case.signatures.iter().map(String::as_str), &case.kinds)));
     let bug = |group: SignatureGroup<'_>| {
         let mut cases = Vec::from_iter(group.runs.iter().map(|index| cases[*index]));
         cases.sort_by(|a, b| a.seconds.unwrap_or(0.0).total_cmp(&b.seconds.unwrap_or(0.0)));
@@ -60,7 +61,7 @@ fn problems(record: &SuiteRecord) -> Markup {
     };
     let rest =
         cases.iter().filter(|case| case.signatures.is_empty()).map(|case| problem(case, Markup::default(), None));
-    report::signature::group(&signatures).into_iter().map(bug).chain(rest).collect()
+    group_by_kind(&signatures).into_iter().map(bug).chain(rest).collect()
 }
 
 fn problem(case: &CaseRecord, bug: Markup, others: Option<Markup>) -> Markup {

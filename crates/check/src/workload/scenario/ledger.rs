@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use check_object::counter::PrefixSums;
 use check_report::Anomaly;
+use check_types::AnomalyType;
 use check_types::sort::sort_by_key;
 use history::event::Value;
 
@@ -151,11 +152,11 @@ impl<'a> Account<'a> {
         let (first, last) = if is_surplus { (upper.read, lower.read) } else { (lower.read, upper.read) };
         let (changed, gap) = (last.value - first.value, lower.lower - upper.upper);
         let explained = if is_surplus { changed - gap } else { changed + gap };
-        let title = match (is_stock, is_surplus) {
-            (true, true) => "more in stock than was left",
-            (true, false) => "less in stock than was left",
-            (false, true) => "money made",
-            (false, false) => "money lost",
+        let kind = match (is_stock, is_surplus) {
+            (true, true) => AnomalyType::StockTooHigh,
+            (true, false) => AnomalyType::StockTooLow,
+            (false, true) => AnomalyType::MoneyMade,
+            (false, false) => AnomalyType::MoneyLost,
         };
         let limit = if is_surplus { "at most" } else { "at least" };
         let mut story = vec![
@@ -171,7 +172,7 @@ impl<'a> Account<'a> {
         ];
         let mut steps = vec![first.step, last.step];
         self.explain_overlap(if is_surplus { -gap } else { gap }, &mut story, &mut steps);
-        Some(anomaly(title, name.to_string(), story, &steps))
+        Some(anomaly(kind, name.to_string(), story, &steps))
     }
 
     /// Sums the credits or the debits: by completion (acknowledged only), or by invocation.
@@ -210,7 +211,7 @@ impl<'a> Account<'a> {
         ];
         let mut steps = vec![upper.read.step, sale.step];
         self.explain_overlap(sale.amount, &mut story, &mut steps);
-        Some(anomaly("oversold", name.to_string(), story, &steps))
+        Some(anomaly(AnomalyType::Oversold, name.to_string(), story, &steps))
     }
 
     /// Mentions two concurrent changes, of which one may have overwritten the other.

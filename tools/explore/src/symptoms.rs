@@ -1,0 +1,85 @@
+//! Reduces the findings of a failed run to the symptoms by which a search groups it, and to a few
+//! lines of evidence.
+
+use std::collections::BTreeSet;
+
+use report::signature::Signature;
+use report::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults};
+
+const MAX_LINES: usize = 3;
+const MAX_CHARACTERS: usize = 240;
+/// Words by which programs mark an error in their logs.
+const ERROR_WORDS: [&str; 3] = ["error", "exception", "fatal"];
+
+/// The findings that count against the system.
+pub(crate) fn failures(results: &RunResults) -> Vec<Finding> {
+    results.all_findings().into_iter().filter(Finding::is_failure).collect()
+}
+
+/// The symptoms of a failed run.
+pub(crate) fn signatures(results: &RunResults) -> Vec<Signature> {
+    let failures = failures(results);
+    let has_dead_node = failures.iter().any(|it| matches!(it.kind, FindingKind::NodeExit | FindingKind::Livelock));
+    let is_own_symptom = |finding: &&Finding| match finding.kind {
+        FindingKind::NoRecovery => !has_dead_node,
+        FindingKind::LostWrites => false,
+        FindingKind::Anomaly(_) => finding.kind.category() != FindingCategory::Data,
+        kind => kind.category() != FindingCategory::Summary,
+    };
+    let own = failures.iter().filter(is_own_symptom).map(Finding::signature);
+    let all = BTreeSet::from_iter(own.chain(history_symptom(&failures)));
+    if all.is_empty() { results.signatures() } else { Vec::from_iter(all) }
+}
+
+/// The texts by which symptoms are stored and compared.
+pub(crate) fn texts(signatures: &[Signature]) -> BTreeSet<String> {
+    signatures.iter().map(|signature| signature.text.clone()).collect()
+}
+
+/// One bug causes many kinds of anomaly, so together they are one symptom.
+fn history_symptom(failures: &[Finding]) -> Option<Signature> {
+    let mut anomalies = failures.iter().filter(|it| matches!(it.kind, FindingKind::Anomaly(_))).peekable();
+    let are_own_symptoms =
+        anomalies.peek().is_some() && anomalies.all(|it| it.kind.category() != FindingCategory::Data);
+    match failures.iter().find(|it| it.kind == FindingKind::ModelViolated) {
+        Some(violated) if !are_own_symptoms => {
+            let mut signature = violated.signature();
+            signature.text = match violated.field("model")? {
+                "jepsen" => "the history breaks the rules of its workload".into(),
+                model => format!("the history breaks `{model}`"),
+            };
+            Some(signature)
+        }
+        _ => {
+            failures.iter().any(Finding::misses_lost_writes).then(|| Finding::new(FindingKind::LostWrites).signature())
+        }
+    }
+}
+
+/// The evidence of a broken node, or else the reason for the verdict. A system that did not recover
+/// also shows the first new error in its logs.
+pub(crate) fn evidence(results: &RunResults) -> Vec<String> {
+    let failures = failures(results);
+    let is_crash = |finding: &&Finding| finding.kind.category() == FindingCategory::Crash;
+    let mut lines = match failures.iter().find(is_crash) {
+        Some(crash) => Vec::from_iter(crash_evidence(crash).iter().map(EvidenceLine::to_string)),
+        None => Vec::from_iter(results.reasons.first().cloned()),
+    };
+    let is_error = |line: &&EvidenceLine| {
+        line.kind == EvidenceKind::Log && ERROR_WORDS.iter().any(|word| line.text.to_lowercase().contains(word))
+    };
+    if let Some(first) = failures.first().filter(|first| !is_crash(first)) {
+        lines.extend(first.evidence.iter().find(is_error).map(EvidenceLine::to_string));
+    }
+    lines.iter().map(|line| line.chars().take(MAX_CHARACTERS).collect()).collect()
+}
+
+/// The busiest thread of a livelock, the top of a stack, or the end of the log.
+fn crash_evidence(crash: &Finding) -> &[EvidenceLine] {
+    let lines = &crash.evidence;
+    match lines.get(1) {
+        Some(_) if crash.kind == FindingKind::Livelock => &lines[1..2],
+        Some(line) if line.kind == EvidenceKind::Frame => &lines[..lines.len().min(MAX_LINES + 1)],
+        _ => &lines[lines.len().saturating_sub(MAX_LINES)..],
+    }
+}
