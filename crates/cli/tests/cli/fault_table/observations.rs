@@ -156,7 +156,7 @@ impl DatagramCounts {
             _ => self.sent > 0 && self.arrived == self.sent,
         };
         let delays = match expected {
-            Udp::Delay | Udp::LossAndDelay => 0.6 * DELAY * hits as f64..1.6 * DELAY * hits as f64,
+            Udp::Delay | Udp::LossAndDelay => 0.6 * DELAY * hits as f64..1.8 * DELAY * hits as f64,
             Udp::Queue if self.arrived > 0 => 0.7 * QUEUE..2.0 * QUEUE * hits as f64,
             Udp::Reordered => 0.0..0.15,
             _ => 0.0..DELAY / 2.0,

@@ -178,7 +178,11 @@ class Probe:
             due = time.monotonic() + TICK
             self.tick(count)
             while (left := due - time.monotonic()) > 0:
-                for handler, descriptor in [(self.handlers[it], it) for it, _ in self.poll.poll(left * 1000)]:
+                # A kill must not take more than the last moments of the log.
+                ready = self.poll.poll(1000 * (min(left, 0.02) if lines else left))
+                if lines and not ready:
+                    flush()
+                for handler, descriptor in [(self.handlers[it], it) for it, _ in ready]:
                     if self.handlers.get(descriptor) is handler:
                         handler()
 

@@ -1,5 +1,7 @@
 //! Applies the faults of flows to the virtual network.
 
+use std::time::Duration;
+
 use base::{NodeId, Time};
 use fault::{Flow, FlowEffect, FlowPacket, FlowVerdict};
 
@@ -7,6 +9,9 @@ use super::address::node_at;
 use super::endpoints::Endpoint;
 use super::tcp::TcpState;
 use crate::x86_64::world::World;
+
+/// The nodes of a sender and a receiver, and their ports.
+pub(super) type DatagramPath = ([usize; 2], Option<[u16; 2]>);
 
 impl World {
     /// Applies the effect of a fault to a flow.
@@ -24,6 +29,8 @@ impl World {
 
     /// Ends that, and returns the count for [`Flow::evidence`].
     pub fn end_flow(&mut self, fault: u32, to: NodeId) -> u64 {
+        let now = self.clock.now();
+        self.network.held_datagrams.retain(|_, arrival| *arrival > now);
         self.network.flows.end(fault, to)
     }
 
@@ -36,6 +43,16 @@ impl World {
 
     pub(super) fn judge(&mut self, packet: &FlowPacket) -> FlowVerdict {
         self.network.flows.judge(Time(self.clock.now() as u64), packet, &mut self.rng)
+    }
+
+    /// Postpones the arrival of a datagram by `held`, and until the earlier ones of its path are there.
+    pub(super) fn hold_in_order(&mut self, path: DatagramPath, arrival: i64, held: Duration) -> i64 {
+        let previous = self.network.held_datagrams.get(&path).copied().unwrap_or(0);
+        let arrival = previous.max(arrival + held.as_nanos() as i64);
+        if !held.is_zero() {
+            self.network.held_datagrams.insert(path, arrival);
+        }
+        arrival
     }
 
     pub(super) fn flow_round_trip_ns(&self, packet: &FlowPacket) -> i64 {

@@ -56,6 +56,8 @@ pub(crate) struct Network {
     /// By `from * hosts + to`.
     links: Vec<Link>,
     flows: fault::FlowFilter,
+    /// When the latest datagram arrives that a flow's fault has held, by its nodes and ports.
+    held_datagrams: BTreeMap<flows::DatagramPath, i64>,
     /// By their time, and then in the order in which they were scheduled.
     events: BTreeMap<(i64, u64), NetworkEvent>,
     events_scheduled: u64,
@@ -121,6 +123,7 @@ impl Network {
             hosts: (0..nodes).map(host).collect::<io::Result<_>>()?,
             links: vec![Link::default(); nodes * nodes],
             flows: fault::FlowFilter::default(),
+            held_datagrams: BTreeMap::new(),
             events: BTreeMap::new(),
             events_scheduled: 0,
             endpoints: BTreeMap::new(),

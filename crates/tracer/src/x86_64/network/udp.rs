@@ -134,7 +134,8 @@ impl World {
         let link = self.link(from, to);
         let arrival = transit.arrival.max(link.last_datagram);
         link.last_datagram = arrival;
-        let (arrival, is_duplicated) = self.shape(transit, arrival + held.as_nanos() as i64);
+        let arrival = self.hold_in_order(([from, to], ports), arrival, held);
+        let (arrival, is_duplicated) = self.shape(transit, arrival);
         if is_duplicated {
             self.network.schedule(arrival, NetworkEvent::Datagram(Datagram { transit, port, packet: packet.clone() }));
         }
