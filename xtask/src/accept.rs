@@ -76,6 +76,12 @@ const STEPS: &[Step] = &[
         run: truth,
     },
     Step {
+        name: "checkers",
+        promise: "each checker agrees with brute force on a million random histories, or for two CPU-minutes",
+        runs: 1,
+        run: checkers,
+    },
+    Step {
         name: "bench",
         promise: "our store acknowledges more puts than etcd, three nodes each, both durable",
         runs: DEFAULT_RUNS,
@@ -191,7 +197,7 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         names.iter().filter_map(|name| Some(name.strip_prefix(step)?.strip_prefix('/')?.into())).collect()
     };
     let needs_binary =
-        names.iter().any(|name| !["api", "outside", "fixes"].contains(&step_of(name))) || names.is_empty();
+        names.iter().any(|name| !["api", "outside", "fixes", "checkers"].contains(&step_of(name))) || names.is_empty();
     if needs_binary && std::env::var_os(BINARY_VARIABLE).is_none() {
         step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])?;
     }
@@ -385,6 +391,15 @@ fn truth(acceptance: &mut Acceptance) -> Result<(), String> {
         let arguments = ["test", "--release", "--quiet", "--package", package, "--tests", "--", "--ignored"];
         acceptance.expect_cargo(&arguments, &[]);
     }
+    Ok(())
+}
+
+/// The comparisons on random histories. `truth` has those on every small history.
+fn checkers(acceptance: &mut Acceptance) -> Result<(), String> {
+    let test = ["test", "--release", "--quiet", "--package", "assize-check", "--test", "checkers", "--"];
+    let names = ["agree", "staleness_is_the", "two_atomicity_is_what", "--skip", "every_"];
+    let arguments = [&test[..], &names, &["--include-ignored", "--nocapture"]].concat();
+    acceptance.expect_cargo(&arguments, &[("ASSIZE_HISTORIES", "1000000")]);
     Ok(())
 }
 

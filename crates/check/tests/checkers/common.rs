@@ -16,7 +16,19 @@ pub fn rounds_or(usual: u64) -> u64 {
 }
 
 pub fn rounds() -> u64 {
-    rounds_or(20_000)
+    rounds_or(USUAL_ROUNDS)
+}
+
+pub const USUAL_ROUNDS: u64 = 20_000;
+const MAX_CPU_SECONDS: f64 = 120.0;
+
+/// The rounds for one of the `parts` of a comparison. Together they take [`rounds_or`] histories, or
+/// two minutes. That is CPU time, so a busy machine takes the same sample.
+pub fn sample(usual: u64, parts: usize) -> impl Iterator<Item = u64> {
+    let deadline = testkit::cpu_seconds() + MAX_CPU_SECONDS / parts as f64;
+    let rounds = rounds_or(usual).div_ceil(parts as u64);
+    // Reading the clock costs more than some comparisons.
+    (0..rounds).take_while(move |round| round % 256 != 0 || testkit::cpu_seconds() < deadline)
 }
 
 pub fn find_model(name: &str) -> &'static Model {

@@ -6,7 +6,7 @@ use history::Outcome;
 use history::object::{Call, NOTHING, ObjectAction, Objects};
 use testkit::brute_objects::{self as brute, Contents, Rule};
 
-use crate::common::{find_object, rounds};
+use crate::common::{USUAL_ROUNDS, find_object, sample};
 
 /// Random executions, with intervals drawn around the instants of effect, some of them falsified or
 /// of unknown outcome.
@@ -59,7 +59,7 @@ fn agrees(name: &str, rule: Rule, ask: fn(&mut Rng) -> (Call, Vec<i64>)) {
     let checker = find_object(name);
     let mut rng = Rng::new(Seed(1).derive(name));
     let (mut valid, mut invalid) = (0, 0);
-    for _ in 0..rounds() {
+    for _ in sample(USUAL_ROUNDS, 1) {
         let history = random(&mut rng, rule, ask);
         let expected = brute::linearizable(&history, rule);
         let report = check_object(&history, checker, &Options::default());
@@ -73,7 +73,7 @@ fn agrees(name: &str, rule: Rule, ask: fn(&mut Rng) -> (Call, Vec<i64>)) {
         assert!(!brute::linearizable(&witness, rule), "no contradiction alone: {witness:#?}");
     }
     println!("{name}: {valid} valid, {invalid} invalid, all as brute force says");
-    assert!(valid.min(invalid) > rounds() / 50, "one-sided: {valid} {invalid}");
+    assert!(valid.min(invalid) > (valid + invalid) / 50, "one-sided: {valid} {invalid}");
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn comments_agree() {
     let checker = find_object("comments");
     let mut rng = Rng::new(Seed(7));
     let (mut valid, mut invalid) = (0, 0);
-    for _ in 0..rounds() {
+    for _ in sample(USUAL_ROUNDS, 1) {
         let mut history = Objects::default();
         for row in 1..=rng.within(2..=6) {
             let at = row * 4;
@@ -153,5 +153,6 @@ fn comments_agree() {
         assert!(report.anomalies.iter().all(|anomaly| reversed(&history.part(&anomaly.indices))));
         *(if expected { &mut invalid } else { &mut valid }) += 1;
     }
-    assert!(valid.min(invalid) > rounds() / 50, "one-sided: {valid} {invalid}");
+    println!("comments: {valid} valid, {invalid} invalid, all as the definition says");
+    assert!(valid.min(invalid) > (valid + invalid) / 50, "one-sided: {valid} {invalid}");
 }

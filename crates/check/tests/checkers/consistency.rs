@@ -7,7 +7,7 @@ use check::{AnomalyKind, Options, Verdict, check};
 use history::{Completion, Function, History, NIL, Operation, Outcome, Request};
 use testkit::brute_consistency::{self as brute, Sessions, random_sessions};
 
-use crate::common::{find_model, show};
+use crate::common::{find_model, sample, show};
 
 /// A model and its definition.
 type Pair = (&'static str, fn(&[Operation]) -> bool);
@@ -101,30 +101,23 @@ fn mixes() -> [Sessions; 7] {
     ]
 }
 
-/// Every kind of mix, `rounds` histories each.
-fn fuzz(pair: Pair, rounds: u64) {
+/// Every kind of mix.
+fn fuzz(pair: Pair) {
     for (i, mix) in mixes().into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("consistency"));
         let (mut valid, mut invalid) = (0u64, 0u64);
-        for _ in 0..rounds {
+        for _ in sample(21_000, mixes().len()) {
             let history = random_sessions(&mut rng, mix);
             *if compare(pair, &history) { &mut valid } else { &mut invalid } += 1;
         }
         println!("{} mix {i}: {valid} valid, {invalid} invalid, all as brute force says", pair.0);
-        assert!(valid.min(invalid) > rounds / 100, "{mix:?} is one-sided: {valid} {invalid}");
+        assert!(valid.min(invalid) > (valid + invalid) / 100, "{mix:?} is one-sided: {valid} {invalid}");
     }
 }
 
 #[test]
 fn agrees_with_brute_force() {
-    PAIRS.iter().for_each(|pair| fuzz(*pair, 3_000));
-}
-
-#[test]
-#[ignore = "a million histories a model, or `ASSIZE_HISTORIES` of them: part of the acceptance runs"]
-fn accept_agrees_on_a_million_histories_a_model() {
-    let wanted = crate::common::rounds_or(1_000_000);
-    PAIRS.iter().for_each(|pair| fuzz(*pair, u64::div_ceil(wanted, mixes().len() as u64)));
+    PAIRS.iter().for_each(|pair| fuzz(*pair));
 }
 
 /// Any operations of any history as a witness: none is accepted against a model that holds, and
@@ -331,10 +324,11 @@ fn staleness_is_the_least_slack_of_reads() {
     let model = find_model("bounded-staleness");
     let slow = Sessions { keys: 1, pending: 0.1, delivery: 0.2, ..BASE };
     let mixes = [Sessions { lies: 0.0, ..BASE }, slow, Sessions { cas: 0.4, ..slow }];
-    let mut stale = 0;
+    let (mut compared, mut stale) = (0, 0);
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("staleness"));
-        for _ in 0..5_000 {
+        for _ in sample(15_000, mixes.len()) {
+            compared += 1;
             let operations = random_sessions(&mut rng, mix);
             let history = History::from_operations(operations.clone());
             let found = check::consistency::staleness(&history);
@@ -354,6 +348,7 @@ fn staleness_is_the_least_slack_of_reads() {
             }
         }
     }
+    println!("bounded-staleness: {compared} histories, {stale} stale, all as brute force says");
     assert!(stale > 1_000, "only {stale} histories were stale");
 }
 
@@ -403,8 +398,10 @@ fn two_atomicity_is_what_brute_force_says() {
     let slow = Sessions { keys: 1, operations: 9, processes: 4, delivery: 0.2, ..BASE };
     let mixes = [BASE, slow, Sessions { pending: 0.2, ..slow }, Sessions { cas: 0.3, pending: 0.1, ..slow }];
     for (i, mix) in mixes.into_iter().enumerate() {
-        let (mut rng, mut valid) = (Rng::new(Seed(i as u64).derive("2-atomicity")), 0);
-        for _ in 0..ROUNDS {
+        let mut rng = Rng::new(Seed(i as u64).derive("2-atomicity"));
+        let (mut compared, mut valid) = (0, 0);
+        for _ in sample(20_000, mixes.len()) {
+            compared += 1;
             let operations = random_sessions(&mut rng, mix);
             valid += u32::from(compare(("2-atomicity", two_atomic), &operations));
             let model = find_model("2-atomicity");
@@ -413,16 +410,16 @@ fn two_atomicity_is_what_brute_force_says() {
                 assert!(!stale || mix.cas > 0.0 || closed(&anomaly.operations), "{}", show(&anomaly.operations));
             }
         }
-        assert!((ROUNDS / 50..ROUNDS - ROUNDS / 50).contains(&valid), "{mix:?}: {valid} of {ROUNDS}");
+        println!("2-atomicity mix {i}: {compared} histories, {valid} valid, all as brute force says");
+        assert!(valid.min(compared - valid) > compared / 50, "{mix:?}: {valid} of {compared}");
     }
     // Events that coincide, from the first instant on.
     let mix = testkit::Mix { operations: 8, keys: 1, unique: true, cas: 0.2, pending: 0.15, lies: 0.3 };
     let mut rng = Rng::new(Seed(9).derive("2-atomicity"));
-    for _ in 0..ROUNDS {
+    for _ in sample(20_000, mixes.len()) {
         compare(("2-atomicity", two_atomic), &testkit::random_history(&mut rng, mix));
     }
 }
-const ROUNDS: u32 = 5_000;
 
 #[test]
 fn two_atomicity_is_unknown_when_the_check_is_stopped() {
@@ -470,7 +467,7 @@ fn convergence_is_agreement_on_a_last_write() {
     let mut seen = [0; 3];
     for (i, mix) in mixes().into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("convergence"));
-        for _ in 0..5_000 {
+        for _ in sample(35_000, mixes().len()) {
             let operations = random_sessions(&mut rng, mix);
             let history = History::from_operations(operations.clone());
             let verdict = check(&history, model, &Options { recheck: true, ..Options::default() }).verdict;
@@ -484,6 +481,7 @@ fn convergence_is_agreement_on_a_last_write() {
             seen[expected.map_or(2, usize::from)] += 1;
         }
     }
+    println!("eventual-convergence: {seen:?} invalid, valid and unknown, all as the definition says");
     assert!(seen.iter().all(|count| *count > 500), "{seen:?}");
 }
 

@@ -9,9 +9,9 @@ use testkit::brute_guarded::{guarded, random_guarded};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
 use testkit::{brute_invariants as promises, brute_observers as seen};
 
-use crate::common::{ADD_AND_READ, LOCK, QUEUE, SET, STACK, find_object, rounds};
+use crate::common::{ADD_AND_READ, LOCK, QUEUE, SET, STACK, USUAL_ROUNDS, find_object, rounds, sample};
 
-fn show(history: &Objects) -> String {
+pub fn show(history: &Objects) -> String {
     let line = |call| object::sentence(history, call);
     history.calls.iter().map(|call| format!("[{}, {}] {}\n", call.invoked, call.completed as i64, line(call))).collect()
 }
@@ -28,16 +28,15 @@ fn agrees(name: &str, rule: Rule, actions: &'static [ObjectAction]) {
         ObjectMix { sequential: true, operations: 10, pending: 0.2, ..base },
         ObjectMix { sequential: true, operations: 10, lies: 0.05, ..base },
     ];
-    let rounds = rounds() / mixes.len() as u64;
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive(name));
         let (mut valid, mut invalid) = (0, 0);
-        for _ in 0..rounds {
+        for _ in sample(USUAL_ROUNDS, mixes.len()) {
             let history = random_objects(&mut rng, mix);
             *if compare(checker, rule, &history) { &mut valid } else { &mut invalid } += 1;
         }
         println!("{name}, mix {i}: {valid} valid, {invalid} invalid, all as brute force says");
-        assert!(valid.min(invalid) > rounds / 100, "{name}, mix {i} is one-sided: {valid} {invalid}");
+        assert!(valid.min(invalid) > (valid + invalid) / 100, "{name}, mix {i} is one-sided: {valid} {invalid}");
     }
 }
 
@@ -152,7 +151,7 @@ fn agrees_with<V: Into<Option<bool>>>(name: &str, brute: fn(&Objects) -> V, rand
     let checker = find_object(name);
     let mut rng = Rng::new(Seed(0).derive(name));
     let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
-    for _ in 0..rounds() {
+    for _ in sample(USUAL_ROUNDS, 1) {
         let history = random(&mut rng);
         let report = check_object(&history, checker, &Options::default());
         let expected = brute(&history).into().map_or("unknown", |keeps| if keeps { "valid" } else { "invalid" });
@@ -169,7 +168,7 @@ fn agrees_with<V: Into<Option<bool>>>(name: &str, brute: fn(&Objects) -> V, rand
         } += 1;
     }
     println!("{name}: {valid} valid, {invalid} invalid, {unknown} unknown, all as brute force says");
-    assert!(valid.min(invalid) > rounds() / 100, "{name} is one-sided: {valid} {invalid}");
+    assert!(valid.min(invalid) > (valid + invalid + unknown) / 100, "{name} is one-sided: {valid} {invalid}");
 }
 
 #[test]

@@ -12,6 +12,10 @@ use testkit::brute_txn::{
     random_transactions, serializable, snapshot, statement_snapshots,
 };
 
+use crate::common::{rounds_or, sample};
+
+const USUAL_ROUNDS: u64 = 4_000;
+
 type Definition = fn(&Transactions) -> bool;
 
 /// Levels with a definition by schedules or axioms.
@@ -146,7 +150,7 @@ fn readers_need_not_agree_on_the_order_of_writers() {
 
 fn offer(name: &str, shape: Shape, definitions: &[(&str, Definition)]) {
     let mut accepted = std::collections::BTreeMap::new();
-    for round in 0..rounds() / 20 {
+    for round in 0..rounds_or(USUAL_ROUNDS) / 20 {
         let mut rng = Rng::new(Seed(8).derive(name).nth(round));
         let history = random_transactions(&mut rng, shape);
         if !agrees_with_itself(&history) {
@@ -203,10 +207,6 @@ fn splits(rng: &mut Rng, all: &[u32]) -> Vec<Vec<u32>> {
     (0..300).map(|_| split()).collect()
 }
 
-fn rounds() -> u64 {
-    crate::common::rounds_or(4_000)
-}
-
 fn every(small: Small) {
     let (always, consistent) = (DEFINITIONS, OF_GRAPHS);
     let mut tally = vec![[0u64; 4]; always.len() + consistent.len()];
@@ -222,7 +222,7 @@ fn every(small: Small) {
 
 fn agree(shape: Shape, name: &str, always: &[(&str, Definition)], consistent: &[(&str, Definition)]) {
     let mut tally = vec![[0u64; 4]; always.len() + consistent.len()];
-    for round in 0..rounds() {
+    for round in sample(USUAL_ROUNDS, 1) {
         let history = random_transactions(&mut Rng::new(Seed(7).derive(name).nth(round)), shape);
         compare(&history, &format!("{name}, round {round}"), always, consistent, &mut tally);
     }

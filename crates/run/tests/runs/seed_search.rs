@@ -62,7 +62,7 @@ fn seed_search_in(
 /// `RUNS=20000` does more.
 #[test]
 fn correct_specimens_raise_no_alarm() {
-    let runs = std::env::var("RUNS").ok().and_then(|text| text.parse().ok()).unwrap_or(60);
+    let runs = std::env::var("RUNS").ok().and_then(|text| text.parse().ok()).unwrap_or(150);
     for info in PROTOCOLS {
         // Registers of members that may lag behind each other are not linearizable. They are left
         // alone for a while at the end of each run, which takes longer.

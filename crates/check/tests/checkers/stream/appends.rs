@@ -7,7 +7,7 @@ use history::Outcome;
 use history::txn::{Builder, MicroOpKind, NEVER, Transactions};
 use testkit::brute_txn::{Keep, Shape, random_transactions, serializable};
 
-use super::{Played, Tally, rounds};
+use super::{Played, Tally, sample};
 use crate::common::decided;
 
 /// When a transaction begins or ends, and which.
@@ -121,12 +121,12 @@ fn agrees_with_brute_force() {
     let brute = |history: &Transactions| Some(serializable(history, Keep::RealTime));
     let mut rng = Rng::new(Seed(1).derive("streamed appends"));
     let mut tally = Tally::default();
-    for _ in 0..rounds() / 4 {
+    for _ in sample(5_000, 1) {
         let history = random_transactions(&mut rng, Shape::LISTS);
         compare(&history, rng.within(1..=3) as usize, &brute, &mut tally);
     }
     println!("{tally:?}");
-    assert!(tally.valid.min(tally.invalid) > rounds() / 40 && tally.undecided < rounds() / 100, "{tally:?}");
+    assert!(tally.valid.min(tally.invalid) > tally.total() / 10 && tally.undecided < tally.total() / 25, "{tally:?}");
 }
 
 #[test]
@@ -141,12 +141,15 @@ fn agrees_with_the_check_afterwards() {
     {
         let mut rng = Rng::new(Seed(i as u64).derive("streamed appends"));
         let mut tally = Tally::default();
-        for _ in 0..rounds() / 4 {
+        for _ in sample(15_000, 3) {
             let history = random_transactions(&mut rng, shape);
             compare(&history, rng.within(1..=4) as usize, &afterwards, &mut tally);
         }
         println!("{shape:?}: {tally:?}");
-        assert!(tally.valid.min(tally.invalid) > rounds() / 100 && tally.undecided < rounds() / 50, "{tally:?}");
+        assert!(
+            tally.valid.min(tally.invalid) > tally.total() / 25 && tally.undecided < tally.total() * 2 / 25,
+            "{tally:?}"
+        );
     }
 }
 

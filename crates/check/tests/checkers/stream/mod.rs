@@ -8,7 +8,7 @@ mod register;
 use check::Verdict;
 use check::stream::{Alarm, Progress};
 
-use crate::common::rounds;
+use crate::common::{USUAL_ROUNDS, sample};
 
 /// What a stream said of a history: its first alarm and after how many events it came, and what is
 /// known at the end.
@@ -25,6 +25,10 @@ struct Tally {
 }
 
 impl Tally {
+    fn total(&self) -> u64 {
+        self.valid + self.invalid + self.undecided
+    }
+
     /// Notes what a stream said of a history of so many events. `verdict_of` tells whether its first
     /// events are valid, `None` if that is not known; an alarm must come with the first event after
     /// which they are not, if it is to be `exact`.

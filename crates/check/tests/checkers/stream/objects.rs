@@ -8,7 +8,7 @@ use history::Outcome;
 use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
 
-use super::{Played, Tally, rounds};
+use super::{Played, Tally, USUAL_ROUNDS, sample};
 use crate::common::{ADD_AND_READ, LOCK, QUEUE, SET, decided, find_object};
 
 /// An event: when, whether a call ends, and which.
@@ -113,15 +113,18 @@ fn agrees(name: &str, rule: Rule, actions: &'static [ObjectAction], earliest: fn
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("stream").derive(name));
         let mut tally = Tally::default();
-        for round in 0..rounds() / 3 {
+        for round in sample(USUAL_ROUNDS, mixes.len()) {
             let history = random_objects(&mut rng, mix);
             let history = if round % 2 == 0 { history } else { with_failures(&mut rng, history) };
             let pair = Pair { name, rule: Some(rule), earliest };
             pair.compare(&history, rng.below(20), &mut tally);
         }
         println!("{name}, mix {i}: {tally:?}");
-        assert!(tally.valid.min(tally.invalid) > rounds() / 500 || (!mix.unique && !unit), "{name}, {i}: {tally:?}");
-        assert!(tally.undecided < rounds() / 30 || !mix.unique, "{name}, mix {i}: {tally:?}");
+        assert!(
+            tally.valid.min(tally.invalid) > tally.total() * 3 / 500 || (!mix.unique && !unit),
+            "{name}, {i}: {tally:?}"
+        );
+        assert!(tally.undecided < tally.total() / 10 || !mix.unique, "{name}, mix {i}: {tally:?}");
     }
 }
 
@@ -173,12 +176,12 @@ fn fenced_and_owned_locks_agree() {
     for (name, tokens) in [("fenced-mutex", true), ("owned-mutex", false)] {
         let mut rng = Rng::new(Seed(9).derive(name));
         let mut tally = Tally::default();
-        for _ in 0..rounds() / 4 {
+        for _ in sample(USUAL_ROUNDS / 4, 1) {
             let history = sessions(&mut rng, tokens);
             Pair { name, rule: None, earliest: always }.compare(&history, rng.below(20), &mut tally);
         }
         println!("{name}: {tally:?}");
-        assert!(tally.valid.min(tally.invalid) > rounds() / 100 && tally.undecided == 0, "{name}: {tally:?}");
+        assert!(tally.valid.min(tally.invalid) > tally.total() / 25 && tally.undecided == 0, "{name}: {tally:?}");
     }
 }
 

@@ -6,7 +6,7 @@ use check::{LINEARIZABLE, Options, check};
 use history::{Completion, ErrorKind, Function, History, Operation, Outcome, Phase, Request};
 use testkit::{Mix, Small, brute, every_history, random_history};
 
-use super::{Played, Tally, rounds};
+use super::{Played, Tally, USUAL_ROUNDS, sample};
 use crate::common::{decided, show};
 
 /// An event of a history: the operation begins or ends.
@@ -118,7 +118,7 @@ fn agrees_with_the_check_afterwards_on_random_histories() {
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("streamed registers"));
         let mut tally = Tally::default();
-        for _ in 0..rounds() / mixes.len() as u64 {
+        for _ in sample(USUAL_ROUNDS, mixes.len()) {
             let operations = random_history(&mut rng, mix);
             compare(&operations, rng.below(20), &is_valid, &mut tally);
         }
