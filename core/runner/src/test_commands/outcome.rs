@@ -116,7 +116,7 @@ impl CommandReport {
             CommandEnd::NotStarted(why) => (TestOutcome::NotRun, format!("it cannot be started: {why}")),
             CommandEnd::TimedOut(why) => (TestOutcome::Failed, why.clone()),
             CommandEnd::Interrupted(why) => (TestOutcome::Interrupted, why.clone()),
-            CommandEnd::Cancelled if self.summary.has_failed || !self.summary.failures.is_empty() => {
+            CommandEnd::Cancelled if self.summary.shows_failure() => {
                 (TestOutcome::Failed, "it had reported a failure when the run was cut short".into())
             }
             CommandEnd::Cancelled => (TestOutcome::Interrupted, "the run was cut short".into()),

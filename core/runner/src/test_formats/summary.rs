@@ -16,6 +16,8 @@ pub(crate) struct TestSummary {
     pub has_passed: bool,
     /// Whether a closing line reports a test that has failed.
     pub has_failed: bool,
+    /// Whether a line of progress shows a failure, such as `..F`.
+    is_failing: bool,
     pub skipped: u64,
     /// Whether Go has repeated a result instead of running the tests.
     pub is_cached: bool,
@@ -43,6 +45,7 @@ impl TestSummary {
             let line = go_json_output(&line).unwrap_or(line);
             let line = line.trim();
             read_pytest(line, &mut summary);
+            read_pytest_progress(line, &mut summary);
             unittest.read(line, &mut summary);
             go.read(line, &mut summary);
             read_cargo(line, &mut summary);
@@ -53,6 +56,11 @@ impl TestSummary {
 
     pub fn has_run_nothing(&self) -> bool {
         self.closing_line.is_some() && !self.has_passed && !self.has_failed
+    }
+
+    /// Whether a runner that has not ended has already shown a failure.
+    pub fn shows_failure(&self) -> bool {
+        self.has_failed || self.is_failing || !self.failures.is_empty()
     }
 
     pub fn add_failure(&mut self, name: &str, message: &str) {
@@ -104,6 +112,22 @@ fn read_pytest(line: &str, summary: &mut TestSummary) {
     }
 }
 
+/// `a.py .sF [100%]`, with a letter for each test. It is all that `pytest -qq` prints, and all that
+/// is known of a run that has not ended.
+fn read_pytest_progress(line: &str, summary: &mut TestSummary) {
+    let (progress, share) = line.rsplit_once('[').unwrap_or((line, ""));
+    let letters = progress.split_once(".py ").map_or(progress, |(_, letters)| letters).trim();
+    if letters.is_empty() || !letters.chars().all(|letter| ".sxXFER".contains(letter)) {
+        return;
+    }
+    summary.is_failing |= letters.contains(['F', 'E']);
+    if share.ends_with("%]") {
+        summary.closing_line.get_or_insert(letters.into());
+        summary.has_passed |= letters.contains(['.', 'X']);
+        summary.has_failed |= letters.contains(['F', 'E']);
+    }
+}
+
 /// `FAIL: test (module.Class.test)`, then `Ran 2 tests in 0.001s` and `OK (skipped=1)`.
 #[derive(Default)]
 struct UnittestReader {
@@ -130,6 +154,7 @@ impl UnittestReader {
             let class = path.strip_suffix(&format!(".{method}")).unwrap_or(path);
             summary.add_failure(&format!("{class}.{method}"), "");
         }
+        summary.is_failing |= line.ends_with(") ... FAIL") || line.ends_with(") ... ERROR");
         if let Some((count, rest)) = line.strip_prefix("Ran ").and_then(split_count)
             && (rest.starts_with("test in ") || rest.starts_with("tests in "))
         {
@@ -271,6 +296,7 @@ mod tests {
         let nothing = [
             "===== 1 skipped, 6 deselected, 1 warning in 61.01s (0:01:01) =====",
             "no tests ran in 0.01s",
+            "ss     [100%]",
             "7 tests collected in 0.01s",
             "s\nRan 1 test in 0.000s\n\nOK (skipped=1)",
             "Ran 0 tests in 0.000s\n\nNO TESTS RAN",
@@ -283,6 +309,7 @@ mod tests {
         ];
         let something = [
             "1 passed, 1 skipped in 0.01s",
+            "a.py s.    [ 50%]",
             "s.\nRan 1 test in 0.000s\n\nOK (skipped=1)",
             "Ran 2 tests in 0.000s\n\nOK (skipped=1)",
             "ok  \tshop/a\t0.012s\tcoverage: 5.0% of statements",
@@ -314,6 +341,15 @@ mod tests {
             let summary = read(output);
             assert_eq!(Vec::from_iter(summary.failures.iter().map(|it| &it.name)), [name]);
             assert!(summary.has_failed, "{output}");
+        }
+    }
+
+    #[test]
+    fn a_failure_shows_before_the_closing_line() {
+        for (output, shows_failure) in
+            [("a.py .F", true), ("..E", true), ("test_a (x.A) ... FAIL", true), ("a.py .s", false)]
+        {
+            assert_eq!(read(output).shows_failure(), shows_failure, "{output}");
         }
     }
 

@@ -67,11 +67,20 @@ fn numbers(page: &mut Page, title: &str, headings: &[&str], rows: Vec<Vec<String
 
 pub(super) fn tests(page: &mut Page, results: &RunResults) {
     const MAX_ROWS: usize = 10;
+    const MAX_NAME_CHARACTERS: usize = 40;
     let title = match results.tests.len() {
         ..=MAX_ROWS => "single tests".into(),
         all => format!("single tests ({MAX_ROWS} of {all}; the report has all)"),
     };
-    numbers(page, &title, &TestResult::HEADINGS, results.tests.iter().take(MAX_ROWS).map(TestResult::row).collect());
+    let mut rows = Vec::from_iter(results.tests.iter().take(MAX_ROWS).map(TestResult::row));
+    for row in &mut rows {
+        // The end of a name tells it from the others.
+        let excess = row[0].chars().count().saturating_sub(MAX_NAME_CHARACTERS);
+        if excess > 0 {
+            row[0] = std::iter::once('…').chain(row[0].chars().skip(excess + 1)).collect();
+        }
+    }
+    numbers(page, &title, &TestResult::HEADINGS, rows);
 }
 
 pub(super) fn tables(page: &mut Page, results: &RunResults) {
