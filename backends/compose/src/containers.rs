@@ -42,6 +42,8 @@ pub(crate) struct ComposeNodes<'a> {
     gateways: Vec<IpAddr>,
     tracked: Mutex<Vec<TrackedNode>>,
     restart_log: Mutex<RestartLog>,
+    /// The services in which a command was started since they were last paused.
+    pub exec_services: Mutex<BTreeSet<String>>,
 }
 
 /// The state of a node that is kept between faults.
@@ -101,6 +103,7 @@ impl<'a> ComposeNodes<'a> {
             gateways,
             tracked,
             restart_log: Mutex::default(),
+            exec_services: Mutex::default(),
         };
         Ok((nodes, notes))
     }
@@ -313,6 +316,7 @@ impl LocalNodes for ComposeNodes<'_> {
             evidence.extend(self.change_status("kill", "exited", nodes));
         }
         evidence.extend(commands.get("start").into_iter().flat_map(|nodes| self.start(nodes)));
+        commands.get("pause").into_iter().flatten().for_each(|node| self.wait_for_execs(*node));
         for (command, status) in [("unpause", "running"), ("pause", "paused")] {
             evidence
                 .extend(commands.get(command).into_iter().flat_map(|nodes| self.change_status(command, status, nodes)));

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use base::NodeId;
+use base::thread::lock;
 use compose_system::ComposeProject;
 use local_backend::Services;
 use runner::{Folder, HostCommand, RunPlan, SdkMount};
@@ -46,9 +47,32 @@ fn mark(id: usize) -> String {
     format!("ASSIZE_COMMAND={id}.")
 }
 
+impl ComposeNodes<'_> {
+    /// Waits until the commands in a node have started. If a pause freezes `runc init` halfway, the
+    /// engine answers no request about that container any more, not even `unpause`.
+    pub(crate) fn wait_for_execs(&self, node: NodeId) {
+        const MAX_POLLS: usize = 50;
+        let docker = &self.tools.docker;
+        for service in &self.services[node.index()] {
+            if !lock(&self.exec_services).remove(service) {
+                continue;
+            }
+            let container = docker.name_of(service);
+            // This one follows the others through the engine, and fails only in its last step.
+            let _ = docker.run(["exec", &container, "/dev/null"]);
+            for _ in 0..MAX_POLLS {
+                if !docker.run(["top", &container]).is_ok_and(|processes| processes.contains("runc init")) {
+                    break;
+                }
+            }
+        }
+    }
+}
+
 impl Services for ComposeNodes<'_> {
     /// Values are passed in the environment, because they may be secret.
     fn exec(&self, service: &str, id: usize, command: &HostCommand) -> Command {
+        lock(&self.exec_services).insert(service.into());
         let mut exec = self.tools.docker.command(["exec", "--env", &mark(id)]);
         exec.args(command.env.iter().map(|(name, _)| format!("--env={name}"))).envs(command.env.iter().cloned());
         exec.arg(self.tools.docker.name_of(service)).args(&command.words);
