@@ -195,7 +195,8 @@ impl StoredRun {
         let mut results = self.base_results();
         if !self.plan.has_load || (!self.record.complete && self.history.is_empty()) {
             let evidence = self.evidence();
-            if self.record.complete || !self.plan.has_load || !evidence.findings.is_empty() {
+            let has_failed = !evidence.findings.is_empty() || self.nodes_check().verdict == Verdict::Invalid;
+            if self.record.complete || !self.plan.has_load || has_failed {
                 results.notes.extend(evidence.notes);
                 (results.tables, results.trusted) = (self.review.tables.clone(), true);
                 results.nodes_over_time = report::growth::node_series(&self.footprints);
@@ -324,7 +325,8 @@ impl StoredRun {
             results.checks.extend(self.review.checks.iter().cloned().chain(evidence_checks));
         } else {
             results.checks.push(self.unfinished_check(&mut results.findings));
-            results.checks.extend(evidence_checks);
+            let of_nodes = [self.nodes_check()].into_iter().chain(self.oracles_check());
+            results.checks.extend(of_nodes.filter(|check| check.verdict == Verdict::Invalid).chain(evidence_checks));
             results.checks.extend(self.agents_check());
         }
         if self.record.stopped_ns.is_some() && results.anomalies.is_empty() && results.reasons.is_empty() {

@@ -1,9 +1,10 @@
-//! The rules for a run that was cut short by a signal, `kill -9` or an error. Only its history
-//! and what the oracles have proven can make it `invalid`, and nothing makes it `valid`.
+//! The rules for a run that was cut short by a signal, `kill -9` or an error. Only its history, a
+//! crash and what the oracles have proven can make it `invalid`, and nothing makes it `valid`.
 
 use history::Phase;
 use measure::{ObjectiveResult, ObjectiveStatus};
 use report::{Check, Finding, FindingKind, Severity, Verdict};
+use sut::log_scan;
 
 use super::StoredRun;
 use crate::event::Event;
@@ -61,7 +62,18 @@ impl StoredRun {
 }
 
 /// Makes a node's finding a warning: a fault may have kept it down, or the signal may have reached it too.
+/// Neither explains a crash.
 pub(super) fn without_blame(mut finding: Finding) -> Finding {
+    let logged = log_scan::scan_text(finding.field("message").unwrap_or_default());
+    let has_crashed = match finding.kind {
+        FindingKind::Panic | FindingKind::ProcessCrash => true,
+        FindingKind::NodeExit => logged.iter().any(|it| it.kind != log_scan::FindingKind::Exception),
+        _ => false,
+    };
+    if has_crashed {
+        finding.check = report::checks::NODES.into();
+        return finding;
+    }
     if finding.is_node_exit() {
         finding.kind = FindingKind::NodeDown;
         finding.fields.retain(|name, _| FindingKind::NodeDown.fields().contains(&name.as_str()));

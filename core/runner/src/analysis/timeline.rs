@@ -160,6 +160,7 @@ impl StoredRun {
         timeline.log_uncertainty =
             Time(in_load.max().or(lines.iter().filter_map(|it| it.uncertainty_ns).min()).unwrap_or(0)).seconds();
         let row = |OutputLine { at_ns, node, text, is_restart, .. }: OutputLine| {
+            let text = console::strip_ansi_codes(&text).into_owned();
             let kind = if is_restart { RowKind::Restart } else { RowKind::Log };
             let mut row = TimelineRow::new(kind, (Time(at_ns).seconds(), Time(at_ns).seconds()), &node, text);
             if row.text.starts_with('{') && row.text.contains("\"antithesis_") {

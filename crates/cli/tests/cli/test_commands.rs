@@ -134,10 +134,11 @@ fn a_signal_keeps_the_failures_and_the_output() {
         (fails_once, Signal::INT, "invalid"),
         (fails_once, Signal::KILL, "invalid"),
         ("echo '--- FAIL: TestPay (0.01s)'", Signal::HUP, "invalid"),
+        ("echo 'panic: torn page' >>$2/../log", Signal::INT, "invalid"),
         (&assertion, Signal::TERM, "invalid"),
     ] {
         let bench = Bench::new();
-        bench.write("plan.toml", &format!("{SERVER}tests.api.command = 'sh suite {{env.SHOP_TOKEN}}'\n"));
+        bench.write("plan.toml", &format!("{SERVER}tests.api.command = 'sh suite {{env.SHOP_TOKEN}} {{dir}}'\n"));
         bench.write("suite", &format!("echo waiting with $1; {script}; touch hangs; exec sleep 30"));
         let arguments = with_settings(&["plan.toml"], &["testbed=loopback", "faults.at=[]", "phases.load=30s"]);
         let mut running = bench.start(&arguments, &[("SHOP_TOKEN", "made-up-4k2x9")]);
