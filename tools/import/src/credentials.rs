@@ -26,6 +26,15 @@ static NAMED_VALUES: LazyLock<[Regex; 6]> = LazyLock::new(|| {
     ]
     .map(|pattern| Regex::new(pattern).expect("a valid pattern"))
 });
+/// A JSON list of strings and numbers, which may be nested: (prefix, name, items).
+static NAMED_LIST: LazyLock<Regex> = LazyLock::new(|| {
+    let item = r#"(?:"(?:[^"\\]|\\.)*"|[\w.+-]+|\{[\w.]+\})"#;
+    let items = format!(r"(?:[\s\[]*{item}\s*(?:,|\](?:[\s\]]*,\s*\[)))*[\s\[]*{item}");
+    Regex::new(&format!(r#"("([^"\\]+)"\s*:\s*\[)({items})"#)).expect("a valid pattern")
+});
+/// A string, or else a number, a word or a placeholder.
+static LIST_ITEM: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#""((?:[^"\\]|\\.)*)"|([\w.+{}-]+)"#).expect("a valid pattern"));
 /// A session in a path, like `;jsessionid=1`, which ends with its segment; or any other parameter.
 static PARAMETER: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r#"(;((?i:\w*sess\w*))=)([^&;"?/]+)|((?:^|[?&;])([\w.%\[\]-]+)=)([^&;"]+)"#).expect("a valid pattern")
@@ -219,7 +228,25 @@ impl Credentials {
             };
             text = pattern.replace_all(&text, replace).into_owned();
         }
-        text
+        let replace = |found: &Captures<'_>| {
+            let (whole, [prefix, name, items]) = found.extract();
+            if is_secret(name) { format!("{prefix}{}", self.list_items(name, items, line)) } else { whole.into() }
+        };
+        NAMED_LIST.replace_all(&text, replace).into_owned()
+    }
+
+    /// Gives each item of a secret list a variable.
+    fn list_items(&mut self, name: &str, items: &str, line: usize) -> String {
+        let replace = |found: &Captures<'_>| {
+            let (whole, [item]) = found.extract();
+            if !is_literal(item) {
+                return whole.to_string();
+            }
+            let value = serde_json::from_str(whole).unwrap_or_else(|_| item.to_string());
+            let quote = if whole.starts_with('"') { "\"" } else { "" };
+            format!("{quote}{}{quote}", self.variable(name, &value, line))
+        };
+        LIST_ITEM.replace_all(items, replace).into_owned()
     }
 
     /// The text without the credentials that were found elsewhere.

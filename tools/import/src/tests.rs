@@ -447,6 +447,19 @@ fn a_variable_that_may_be_the_whole_path_is_listed() {
 }
 
 #[test]
+fn each_item_of_a_secret_list_becomes_a_variable() {
+    let body =
+        r#"{"api_keys": ["plum", "", "pe]ar", ["fig"], ["lime"]], "otp": [4711, 4712], "tags": ["red", "blue"]}"#;
+    let plan = plan("t", &format!("curl a.test --json '{body}'"));
+    for item in ["plum", "pe]ar", "fig", "lime", "4711", "4712"] {
+        assert!(!plan.contains(item), "{item}: {plan}");
+    }
+    for kept in ["{env.API_KEYS_4}", "{env.OTP_2}", "tags", "blue"] {
+        assert!(plan.contains(kept), "{kept}: {plan}");
+    }
+}
+
+#[test]
 fn a_default_of_the_shell_is_the_value_unless_it_is_secret() {
     let plan = plan("t", "B=2\ncurl -u \"${USER:-ann}:${PASSWORD:-x}\" a.test/${A:-1}/${B:-1}");
     assert!(plan.contains("GET /1/2") && plan.contains("\"ann\"") && plan.contains("{env.PASSWORD}"), "{plan}");
