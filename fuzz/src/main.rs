@@ -40,6 +40,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("setting", plans::SETTING),
     ("data", plans::DATA),
     ("template", plans::TEMPLATE),
+    ("secret", plans::SECRET),
     ("unit", plans::UNIT),
     ("http-response", http::RESPONSE),
     ("http-request", http::REQUEST),

@@ -43,6 +43,15 @@ pub const TEMPLATE: Target = (template, || {
     seeds.map(Vec::from).to_vec()
 });
 
+/// Files and terminal output with a secret in them, in any encoding.
+pub const SECRET: Target = (secret, || {
+    let seeds = [
+        r#"{"text": ["s3cr\u00e9t\/key", "czNjcsOpdC9rZXk=", "s3cr%C3%A9t/k..."], "a": {"\ud83d\ude00": 1}}"#,
+        r#"<p title="s3cr&eacute;t&#x2f;key">\xc3\251\u{e9}</p><script type="application/json">["pw12"]</script>"#,
+    ];
+    seeds.map(Vec::from).to_vec()
+});
+
 /// Units, names of nodes, selectors, and the encodings of text files.
 pub const UNIT: Target = (unit, || {
     texts(&[
@@ -135,6 +144,15 @@ fn template(bytes: &[u8]) {
     let mut secrets = plan::secret::Secrets::default();
     secrets.add(&value, plan::secret::REDACTED);
     secrets.redact(&text);
+}
+
+fn secret(bytes: &[u8]) {
+    ["s3crét/key", "pw12"].into_iter().for_each(plan::secret::register_token);
+    let redact = |name: &str| plan::secret::redact_file(name.as_ref(), bytes);
+    let is_json = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).is_ok();
+    assert!(is_json(&redact("a.json")) || !is_json(bytes));
+    assert!(!String::from_utf8_lossy(&redact("a.log")).contains("s3crét/key"));
+    redact("a.html");
 }
 
 fn unit(bytes: &[u8]) {

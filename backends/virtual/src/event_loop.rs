@@ -277,7 +277,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         let is_stuck = end.is_some_and(|end| end.probes.iter().any(|probe| !probe.succeeded));
         if let Some(world) = self.shared.borrow().world.world().filter(|_| is_stuck) {
             let stacks = Vec::from_iter((0..self.nodes.nodes()).flat_map(|node| world.thread_stacks(node))).join("\n");
-            let _ = self.journal.folder().write(runner::logs::STACKS_FILE, plan::secret::redact(&stacks).as_bytes());
+            let _ = self.journal.folder().write(runner::logs::STACKS_FILE, stacks.as_bytes());
         }
     }
 }

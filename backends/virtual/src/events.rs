@@ -92,6 +92,18 @@ pub(crate) struct EventWatcher {
 struct PointCounts {
     point: CrashPoint,
     by_node: BTreeMap<NodeId, u64>,
+    /// The subject of the first event.
+    example: String,
+}
+
+impl PointCounts {
+    /// If the example has turned out to hold a token, a pattern that ends in `.*` before it.
+    fn pattern_without_token(&self) -> Option<String> {
+        let redacted = plan::secret::redact(&self.example);
+        let mut pairs = self.example.char_indices().zip(redacted.chars());
+        let ((start, _), _) = pairs.find(|((_, original), shown)| original != shown)?;
+        Some(fault::pattern_of(&format!("{}0", &self.example[..start])))
+    }
 }
 
 impl EventWatcher {
@@ -110,7 +122,7 @@ impl EventWatcher {
         let pattern = if event.kind == EventKind::Send { format!("^{subject}$") } else { fault::pattern_of(&subject) };
         let context = if event.kind.is_file_call() { self.take_context(event, &pattern) } else { String::new() };
         let hit = self.armed.observe_in_context(node, event.kind, &subject, &context);
-        self.count(event, (pattern, context), hit.as_ref());
+        self.count(event, &subject, (pattern, context), hit.as_ref());
         let hit = hit?;
         let breakpoint = (hit.id, if hit.before { Breakpoint::Before } else { Breakpoint::After });
         let delay = self.delays.as_mut().map(|delays| delays.duration(DELAYS));
@@ -137,12 +149,13 @@ impl EventWatcher {
         context
     }
 
-    fn count(&mut self, event: &NodeEvent<'_>, key: (String, String), hit: Option<&TriggerHit>) {
+    fn count(&mut self, event: &NodeEvent<'_>, subject: &str, key: (String, String), hit: Option<&TriggerHit>) {
         let (node, points) = (NodeId(event.node as u16), self.points.entry(event.kind).or_default());
         if self.spared.contains(&node) || points.len() >= MAX_POINTS_PER_KIND && !points.contains_key(&key) {
             return;
         }
-        let PointCounts { point, by_node } = points.entry(key).or_default();
+        let first = || PointCounts { example: subject.into(), ..PointCounts::default() };
+        let PointCounts { point, by_node, .. } = points.entry(key).or_insert_with(first);
         let nth = *by_node.entry(node).and_modify(|count| *count += 1).or_insert(1);
         point.count += 1;
         let start = *self.starts.entry(event.thread.0).or_insert(event.at);
@@ -169,7 +182,7 @@ impl EventWatcher {
         for (event, points) in &self.points {
             all.extend(points.iter().map(|((pattern, context), counts)| CrashPoint {
                 event: event.name().into(),
-                matching: pattern.clone(),
+                matching: counts.pattern_without_token().unwrap_or_else(|| pattern.clone()),
                 following: event.is_file_call().then(|| context.clone()),
                 ..counts.point.clone()
             }));

@@ -369,8 +369,11 @@ fn write_states(world: &tracer::World, with_cores: bool, folder: &runner::Folder
     for node in NodeId::all(world.client_node()) {
         let (index, folder) = (node.index(), folder.node(node));
         std::fs::create_dir_all(&folder)?;
-        std::fs::write(folder.join(RECENT_CALLS_FILE), world.recent_calls(index).join("\n") + "\n")?;
-        std::fs::write(folder.join(runner::logs::STACKS_FILE), world.thread_stacks(index).join("\n") + "\n")?;
+        plan::secret::write_file(&folder.join(RECENT_CALLS_FILE), world.recent_calls(index).join("\n") + "\n")?;
+        plan::secret::write_file(
+            &folder.join(runner::logs::STACKS_FILE),
+            world.thread_stacks(index).join("\n") + "\n",
+        )?;
         with_cores.then(|| world.write_core_files(index, &folder)).transpose()?;
     }
     Ok(())

@@ -68,7 +68,6 @@ pub fn execute_on(
     let _names = request.plan.system.use_node_names();
     let (mut journal, outcome) = run_backend(backend, request, emit)?;
     let folder = journal.folder().clone();
-    let outcome = outcome.map_err(Redact::redacted);
     let saved = journal.save(outcome.as_ref().err());
     let is_interrupted = matches!(outcome, Err(RunError::Interrupted { .. }));
     let has_reports = outcome.is_ok() || is_interrupted || folder.salvage().is_some();
@@ -79,7 +78,7 @@ pub fn execute_on(
         journal.emit(Event::Finished { verdict, exit_code, folder: results.folder.clone() })?;
     }
     // The error that ended the run takes precedence over an error in saving it.
-    let results = outcome.and(analyzed).map_err(|error| with_salvage(error.redacted(), &folder))?;
+    let results = outcome.and(analyzed).map_err(|error| with_salvage(error, &folder))?;
     Ok(results.expect("a run without an error has its reports"))
 }
 
@@ -125,6 +124,7 @@ pub(crate) fn run_backend<'a>(
         let _ = crate::oracles::run_cut_short(&plan, journal.folder());
     }
     let outcome = outcome.and_then(|()| Ok(review(&plan, journal.folder())?));
+    let outcome = outcome.and(journal.redact_again()).map_err(Redact::redacted);
     Ok((journal, outcome))
 }
 

@@ -5,19 +5,24 @@
 //! - `footprints.jsonl`: memory, open files and disk of each node, once a second;
 //! - `agents.json`: the load by agent, if the run had load agents;
 //! - `cut-short.txt`: why the run did not finish, if a signal or an error ended it;
+//! - `has-secrets`: an empty file, if the nodes' logs and data may hold secrets;
 //! - `nodes/n1/`: the log and data of a node;
 //! - `results.json`, `report.html` and `junit.xml`.
 //!
-//! `runs/latest` points to the newest run folder.
+//! `runs/latest` points to the newest run folder. What is written through [`Folder`] is redacted.
 
 use std::fs;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use plan::secret::redact_file;
 use report::Review;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+/// A run folder has this file if the run knew any secret.
+pub const SECRETS_MARKER: &str = "has-secrets";
 
 /// A run folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +49,7 @@ impl Folder {
         }
         let folder = Folder { path: fs::canonicalize(&path).map_err(|error| with_path(error, &path))? };
         folder.write("owner", std::process::id().to_string().as_bytes())?;
+        folder.mark_secrets()?;
         point_latest(runs, &folder)?;
         Ok(folder)
     }
@@ -85,12 +91,18 @@ impl Folder {
     pub fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let file = self.file(name);
         let new = self.path.join(format!(".{name}.new"));
-        let written = fs::write(&new, bytes).and_then(|()| fs::rename(&new, &file));
+        let written = fs::write(&new, redact_file(&file, bytes)).and_then(|()| fs::rename(&new, &file));
         written.map_err(|error| {
             // A partial file would waste space on a full disk.
             let _ = fs::remove_file(&new);
             with_path(error, &file)
         })
+    }
+
+    /// If this process knows a secret, tells later ones that the nodes' files may have it.
+    pub(crate) fn mark_secrets(&self) -> io::Result<()> {
+        let is_due = plan::secret::any_registered() && !self.file(SECRETS_MARKER).exists();
+        if is_due { self.write(SECRETS_MARKER, b"") } else { Ok(()) }
     }
 
     /// Writes a value as indented JSON.
@@ -182,6 +194,7 @@ impl JsonLinesFile {
             serde_json::to_writer(&mut lines, value).map_err(io::Error::other)?;
             lines.push(b'\n');
         }
+        let lines = redact_file(&self.file, &lines);
         self.out.write_all(&lines).map_err(|error| with_path(error, &self.file))?;
         Ok(lines.len())
     }
@@ -214,14 +227,16 @@ pub fn node_logs(log: &Path) -> Vec<PathBuf> {
 pub fn log_tail(log: &Path, start: u64, count: usize) -> Vec<String> {
     const MAX_BYTES: u64 = 16 << 10;
     const MAX_LINE_CHARACTERS: usize = 400;
+    // Reads more than is shown, so that a secret across the start is seen whole.
     let read = || {
         let (mut file, mut bytes) = (fs::File::open(log)?, Vec::new());
         let length = file.metadata()?.len();
-        file.seek(SeekFrom::Start(length.saturating_sub(MAX_BYTES).max(start)))?;
-        file.take(MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+        file.seek(SeekFrom::Start(length.saturating_sub(2 * MAX_BYTES).max(start)))?;
+        file.take(2 * MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
     };
     let bytes = read().unwrap_or_default();
     let text = plan::secret::redact(&String::from_utf8_lossy(&bytes));
+    let text = String::from_utf8_lossy(&text.as_bytes()[text.len().saturating_sub(MAX_BYTES as usize)..]);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(count)..]
         .iter()

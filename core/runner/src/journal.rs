@@ -17,7 +17,7 @@ use crate::plan::RunPlan;
 use crate::record::{
     AdminRecord, CAUSE_FILE, FORMAT, FaultRecord, LeaderRecord, Metrics, NODE_FINDINGS_FILE, NodeProblem, RunRecord,
 };
-use crate::secrets::Redact;
+use crate::secrets::{as_stored, redact_folder};
 
 /// Writes each event and record immediately, so that a kill loses nothing that was reported.
 pub struct Journal<'a> {
@@ -61,7 +61,7 @@ impl<'a> Journal<'a> {
             seed: plan.seed.0,
             system: plan.system.info().name.to_string(),
             nodes: plan.system.nodes(),
-            command,
+            command: command.iter().map(|word| plan::secret::redact(word)).collect(),
             versions,
             machine: crate::machine::describe(),
             started_unix: unix.as_secs(),
@@ -69,7 +69,7 @@ impl<'a> Journal<'a> {
             load_length_ns: plan.phases.load.as_nanos() as u64,
             ..RunRecord::default()
         };
-        folder.write_json("run.json", &record.clone().redacted())?;
+        folder.write_json("run.json", &record)?;
         let (events, faults) = (folder.append("events.jsonl")?, folder.append("faults.jsonl")?);
         let metrics = Metrics::default();
         let (in_force, violations, epoch) = (Vec::new(), 0, Instant::now());
@@ -151,7 +151,7 @@ impl<'a> Journal<'a> {
     pub fn note(&mut self, text: String) -> Result<(), RunError> {
         self.record.notes.push(text.clone());
         self.save_record()?;
-        self.emit(Event::Note { text: plan::secret::redact(&text) })
+        self.emit(Event::Note { text })
     }
 
     /// Records the start of a phase.
@@ -210,7 +210,7 @@ impl<'a> Journal<'a> {
             let tail = |node: NodeId| crate::folder::log_tail(&self.folder.file(&format!("nodes/{node}/log")), 0, 5);
             end.logs = NodeId::all(self.record.nodes).map(|node| (node.to_string(), tail(node))).collect();
         }
-        Ok(self.folder.write_json(end_record::FILE, &end.redacted())?)
+        Ok(self.folder.write_json(end_record::FILE, &end)?)
     }
 
     /// Emits load statistics. `checked` counts the operations checked so far and the violated keys.
@@ -302,7 +302,23 @@ impl<'a> Journal<'a> {
     /// Writes an event to `events.jsonl` and passes it to the caller's callback.
     pub fn emit(&mut self, event: Event) -> Result<(), RunError> {
         self.events.push(&event)?;
-        (self.on_event)(&event);
+        if !plan::secret::any_registered() {
+            (self.on_event)(&event);
+            return Ok(());
+        }
+        self.folder.mark_secrets()?;
+        (self.on_event)(&as_stored(event));
+        Ok(())
+    }
+
+    /// Takes the secrets that the run has learned out of what it wrote before it knew them.
+    pub(crate) fn redact_again(&mut self) -> Result<(), RunError> {
+        if plan::secret::any_registered() {
+            self.folder.mark_secrets()?;
+            let redacted = redact_folder(&self.folder);
+            self.events = self.folder.append("events.jsonl")?;
+            redacted?;
+        }
         Ok(())
     }
 
@@ -315,12 +331,12 @@ impl<'a> Journal<'a> {
         cause.iter().try_for_each(|cause| self.folder.write(CAUSE_FILE, cause.as_bytes()))?;
         self.record.complete = error.is_none();
         self.record.seconds = self.epoch.elapsed().as_secs_f64();
-        self.folder.write_json("metrics.json", &self.metrics.clone().redacted())?;
+        self.folder.write_json("metrics.json", &self.metrics)?;
         self.save_record()
     }
 
     fn save_record(&self) -> Result<(), RunError> {
-        Ok(self.folder.write_json("run.json", &self.record.clone().redacted())?)
+        Ok(self.folder.write_json("run.json", &self.record)?)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Keeps secrets out of a run's output, and decides where a plan may use `{env.NAME}`.
 //!
-//! The workload redacts requests, and its client redacts responses. This module redacts the rest:
-//! notes, errors, and the lines of node logs that a run quotes.
+//! [`plan::secret`] redacts each file as it is written. This module registers the secrets of a plan,
+//! and redacts the errors that the library returns. `late` handles secrets that appear during a run.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -9,16 +9,18 @@ use std::sync::{LazyLock, OnceLock};
 
 use plan::secret::redact;
 use plan::{Diagnostics, Document};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sut::{MessageRecord, RunError};
 
-use crate::end_record::EndRecord;
-use crate::record::{Metrics, RunRecord};
-
 mod compat;
+mod late;
 
 #[doc(hidden)]
 pub use compat::redact_identity_passwords;
+pub use late::may_learn_secrets;
+pub(crate) use late::redact_folder;
 
 /// Resolves `{env.NAME}` in a plan, also in `extra_sections`. Settings that affect checking may not
 /// use variables: a run must be checkable later without them.
@@ -88,6 +90,13 @@ pub fn required_variables(args: &[String]) -> Vec<(String, String)> {
     names.filter_map(|name| Some((name.to_string(), std::env::var(name).ok()?))).collect()
 }
 
+/// A record as a file of the run folder has it: without secrets.
+pub(crate) fn as_stored<T: Serialize + DeserializeOwned>(record: T) -> T {
+    let json = serde_json::to_string(&record).unwrap_or_default();
+    let redacted = plan::secret::redact_output(&json);
+    if redacted == json { record } else { serde_json::from_str(&redacted).unwrap_or(record) }
+}
+
 /// A value that contains free text.
 pub trait Redact {
     /// Returns the value with every registered secret redacted.
@@ -118,31 +127,6 @@ impl Redact for RunError {
             },
             RunError::Interrupted { .. } => self,
         }
-    }
-}
-
-impl Redact for RunRecord {
-    fn redacted(mut self) -> Self {
-        redact_all(self.command.iter_mut().chain(&mut self.notes));
-        redact_all(self.versions.iter_mut().flat_map(|(name, version)| [name, version]));
-        self
-    }
-}
-
-impl Redact for Metrics {
-    fn redacted(mut self) -> Self {
-        redact_all(self.problems.iter_mut().flat_map(|problem| problem.evidence.iter_mut().chain([&mut problem.text])));
-        redact_all(&mut self.may_differ);
-        self
-    }
-}
-
-impl Redact for EndRecord {
-    fn redacted(mut self) -> Self {
-        let reads = &mut self.final_reads;
-        redact_all(reads.nodes.iter_mut().map(|node| &mut node.error).chain([&mut reads.error]));
-        redact_all(self.probes.iter_mut().map(|probe| &mut probe.error));
-        self
     }
 }
 

@@ -7,7 +7,6 @@ use std::time::{Duration, SystemTime};
 use base::Seed;
 use history::Datum;
 use plan::Table;
-use plan::secret::{REDACTED, Secrets};
 use sut::{FurtherHost, RunError, System};
 use workload::scenario::ScenarioLoad;
 use workload::{Generator, Profile, Workload, scenario};
@@ -118,10 +117,9 @@ pub(crate) fn check_own_loads(root: &Table<'_>, loads: &[ScenarioLoad], length: 
 /// Gives the values of the setup to the users of every thread, and registers the secret ones.
 pub(crate) fn share(generator: &mut dyn Generator, setup: &Datum) {
     let [values, redacted] = setup.items() else { return };
-    let mut secrets = Secrets::default();
-    let hidden = redacted.pairs().iter().filter_map(|(name, _)| values.get(name.text()?)?.text());
-    hidden.for_each(|value| secrets.add(value, REDACTED));
-    plan::secret::register(secrets);
+    for value in redacted.pairs().iter().filter_map(|(name, _)| values.get(name.text()?)) {
+        plan::secret::register_token(&value.text().map_or_else(|| value.to_string(), String::from));
+    }
     generator.sessions_mut().into_iter().for_each(|sessions| sessions.share(setup));
     generator.shards().iter_mut().filter_map(|shard| shard.sessions_mut()).for_each(|sessions| sessions.share(setup));
 }

@@ -1,6 +1,6 @@
 //! Records what the nodes write, with its time, for the timeline of a run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -15,9 +15,12 @@ use crate::oracles::ASSERTION_FOLDER;
 
 /// How much of each file is recorded.
 const MAX_BYTES: u64 = 16 << 20;
+/// How long a line waits for the response that shows a word in it to be a token. The end of the run
+/// redacts the file again, so this only protects a run that is killed.
+const TOKEN_DELAY: Duration = Duration::from_secs(5);
 
 /// A line that a program wrote, and when.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct OutputLine {
     pub(crate) at_ns: u64,
     pub(crate) node: String,
@@ -34,9 +37,9 @@ impl OutputLine {
     /// The file of the run folder that has these lines.
     pub const FILE: &str = "said.jsonl";
 
-    /// A line of this node, without secrets.
+    /// A line of this node.
     pub fn new(at: Time, node: String, text: &str) -> OutputLine {
-        OutputLine { at_ns: at.0, node, text: plan::secret::redact(text), uncertainty_ns: None, is_restart: false }
+        OutputLine { at_ns: at.0, node, text: text.into(), uncertainty_ns: None, is_restart: false }
     }
 
     /// A service has ended at this time, and its restart policy applies. `how` is like `with exit code 1`.
@@ -61,6 +64,15 @@ pub struct LogFollower {
     /// The length of each file at the last look, and how much of that was whole lines.
     progress: BTreeMap<PathBuf, (u64, u64)>,
     last_look: Time,
+    /// How long lines are held back before they are written.
+    hold_time: Duration,
+    held: VecDeque<OutputLine>,
+}
+
+impl Drop for LogFollower {
+    fn drop(&mut self) {
+        let _ = self.write_due(Time::MAX);
+    }
 }
 
 impl LogFollower {
@@ -73,7 +85,16 @@ impl LogFollower {
     /// If that cannot be opened.
     pub fn new(folder: &Folder) -> io::Result<LogFollower> {
         let lines = folder.append(OutputLine::FILE)?;
-        Ok(LogFollower { folder: folder.clone(), lines, progress: BTreeMap::new(), last_look: Time::ZERO })
+        let plan = fs::read_to_string(folder.file("plan.toml")).unwrap_or_default();
+        let hold_time = if crate::secrets::may_learn_secrets(&plan) { TOKEN_DELAY } else { Duration::ZERO };
+        Ok(LogFollower {
+            folder: folder.clone(),
+            lines,
+            progress: BTreeMap::new(),
+            last_look: Time::ZERO,
+            hold_time,
+            held: VecDeque::new(),
+        })
     }
 
     /// Records a line whose time is known.
@@ -81,7 +102,8 @@ impl LogFollower {
     /// # Errors
     /// If it cannot be written.
     pub fn push(&mut self, line: &OutputLine) -> io::Result<()> {
-        self.lines.push(line)
+        self.held.push_back(line.clone());
+        self.write_due(Time(line.at_ns))
     }
 
     /// Whether it is time for the next [`look`](Self::look).
@@ -111,9 +133,14 @@ impl LogFollower {
         for (node, file) in files {
             let text = self.new_lines(file).unwrap_or_default();
             let line = |text| OutputLine { uncertainty_ns, ..OutputLine::new(now, node.clone(), text) };
-            self.lines.push_all(&Vec::from_iter(text.lines().map(line)))?;
+            self.held.extend(text.lines().map(line));
         }
-        Ok(())
+        self.write_due(now)
+    }
+
+    fn write_due(&mut self, now: Time) -> io::Result<()> {
+        let due = self.held.iter().take_while(|line| now.since(Time(line.at_ns)) >= self.hold_time).count();
+        self.lines.push_all(&Vec::from_iter(self.held.drain(..due))).map(drop)
     }
 
     fn new_lines(&mut self, file: PathBuf) -> Option<String> {

@@ -9,7 +9,7 @@ use crate::event::Event;
 use crate::execute::{RunRequest, run_backend};
 use crate::record::NodeProblem;
 use crate::registry::Registry;
-use crate::secrets::Redact;
+use crate::secrets::as_stored;
 use crate::tap::Tap;
 pub use crate::tap::{Exchange, Transfer};
 
@@ -40,8 +40,8 @@ pub fn execute(
     let _names = plan.system.use_node_names();
     let (journal, result) = run_backend(&*request.take_backend(registry)?, request, emit)?;
     journal.folder().close();
-    result.map_err(Redact::redacted)?;
-    let problems = journal.metrics.clone().redacted().problems;
+    result?;
+    let problems = as_stored(journal.metrics.problems.clone());
     let trial = Trial { exchanges: tap.take_exchanges(), problems, folder: journal.folder().path().into() };
     if trial.problems.is_empty() && trial.exchanges.iter().all(Exchange::is_success) {
         journal.folder().remove_data();

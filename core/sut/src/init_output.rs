@@ -32,7 +32,7 @@ impl InitOutput {
             *value = find(output, name).filter(|it| !it.is_empty() && !it.contains(char::is_control)).ok_or(format!(
                 "prints no value for `{placeholder}`: it must be one line, and the output JSON or lines like `{name}=VALUE`"
             ))?;
-            secrets.add(value, placeholder);
+            secrets.add_with_items(value, placeholder);
         }
         plan::secret::register(secrets);
         Ok(())

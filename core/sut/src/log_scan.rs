@@ -156,16 +156,11 @@ impl LogScanner {
         let line = line.trim_end();
         // A crash report often spans several lines, which make one finding.
         if let Some(last) = self.findings.last_mut().filter(|last| self.lines - last.line <= CONTEXT_LINES) {
-            return last.context.push(shortened(line, MAX_EXCERPT_CHARS));
+            return last.context.push(excerpt(line));
         }
         let limit = |kind| if kind == FindingKind::Exception { MAX_EXCEPTIONS } else { MAX_FINDINGS };
         if let Some(kind) = classify(line).filter(|kind| self.findings.len() < limit(*kind)) {
-            self.findings.push(Finding {
-                line: self.lines,
-                kind,
-                text: shortened(line, MAX_EXCERPT_CHARS),
-                context: Vec::new(),
-            });
+            self.findings.push(Finding { line: self.lines, kind, text: excerpt(line), context: Vec::new() });
         }
     }
 
@@ -185,6 +180,10 @@ fn classify(line: &str) -> Option<FindingKind> {
         }),
     });
     pattern.map(|(kind, _, _)| *kind)
+}
+
+fn excerpt(line: &str) -> String {
+    shortened(&plan::secret::redact(line), MAX_EXCERPT_CHARS)
 }
 
 #[cfg(test)]

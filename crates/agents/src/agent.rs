@@ -82,11 +82,12 @@ pub fn serve(max_silence: Duration, build: impl FnOnce(Job, Shard) -> Result<Age
         engine.use_unix_sockets(&unix_sockets);
         Ok((StageRunner { engine, generator, profile, shape, error_details }, counters))
     });
-    let readiness: Readiness =
-        built.as_ref().map(|_| protocol::unix_ns(epoch)).map_err(|why| plan::secret::redact(why));
+    let readiness: Readiness = built.as_ref().map(|_| protocol::unix_ns(epoch)).map_err(String::clone);
     protocol::send(channel.sender(), &readiness, &[])?;
     let Ok((mut runner, counters)) = built else { return Ok(()) };
     let ((orders, order_receiver), (end_sender, stage_ends)) = (mpsc::channel(), mpsc::channel());
+    // Starts to collect the tokens for the controller.
+    plan::secret::take_new_tokens();
     let responder = PollResponder {
         outboxes,
         control: Arc::clone(&control),
@@ -123,7 +124,7 @@ impl StageRunner {
         self.engine.set_next_index(order.first_index);
         let report = self.engine.run_from(start, Stage { phase, work, drain: order.drain }, control, |_| {});
         let describe = |error| format!("{}{}", base::io_error::explain(&error), (self.error_details)());
-        let mut report = report.map_err(|error| plan::secret::redact(&describe(error)))?;
+        let mut report = report.map_err(describe)?;
         for time in [&mut report.started, &mut report.ended, &mut report.drained] {
             *time = Time(order.start_ns) + time.since(start);
         }
@@ -199,6 +200,7 @@ impl PollResponder {
             events.push(outbox.events.take());
             reply.ticks.extend(outbox.ticks.drain(..).map(|(tick, latency)| (thread, tick, latency)));
         }
+        reply.tokens = plan::secret::take_new_tokens();
         if reply.end.is_some() || !reply.ticks.is_empty() {
             let mut counters = (self.counters)();
             counters.iter_mut().for_each(|(name, count)| *count -= self.counters_at_start.get(name).unwrap_or(&0));

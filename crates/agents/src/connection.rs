@@ -43,7 +43,7 @@ impl AgentConnection {
     /// The last stderr line of ssh or a remote agent. A local agent shares our stderr.
     pub(crate) fn last_error(&self) -> Option<String> {
         let AgentConnection::Remote(worker) = self else { return None };
-        worker.stderr().lines().last().map(plan::secret::redact)
+        worker.stderr().lines().last().map(String::from)
     }
 
     /// Closes the connection and waits for the agent to exit.

@@ -159,6 +159,7 @@ impl TeamMember {
             self.stage.latency.merge(&latency);
             stage.window.merge(&latency);
         }
+        reply.tokens.iter().for_each(|token| plan::secret::register_token(token));
         if let Some(counters) = reply.counters {
             self.stage.counters = counters;
         }

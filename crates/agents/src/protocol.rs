@@ -70,6 +70,8 @@ pub(crate) struct PollReply {
     pub ticks: Vec<(usize, Tick, Histogram)>,
     /// The counters since the stage began. Sent with ticks and at the end of the stage.
     pub counters: Option<Counters>,
+    /// The secrets that responses have brought. The controller quotes logs that may have them.
+    pub tokens: Vec<String>,
     /// Set once the stage is over.
     pub end: Option<StageEnd>,
 }

@@ -116,7 +116,7 @@ pub fn unwritable(path: &Path, error: std::io::Error) -> CliError {
 }
 
 pub fn write_file(path: &Path, text: impl AsRef<[u8]>) -> CliResult<()> {
-    std::fs::write(path, text).map_err(|error| unwritable(path, error))
+    plan::secret::write_file(path, text).map_err(|error| unwritable(path, error))
 }
 
 /// A flag that Ctrl-C and `kill` set.

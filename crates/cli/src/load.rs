@@ -51,7 +51,8 @@ pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
         eprintln!("note: the first error was: {reason}");
     }
     if let Some(file) = &options.report {
-        let written = std::fs::write(file, url_load::render_page(url, &config, &results, &objectives, series));
+        let written =
+            plan::secret::write_file(file, url_load::render_page(url, &config, &results, &objectives, series));
         written.map_err(|error| Exit::Unavailable.error(base::io_error::at(file, error)))?;
         if !options.json && !options.quiet {
             println!("\nreport  {}", file.display());

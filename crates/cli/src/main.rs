@@ -1,28 +1,25 @@
 //! The binary `assize`: parses the command line, calls the module of the subcommand and turns its
 //! result into an exit code. No library prints.
 
-/// Shadows `print!` with a version that never panics: see [`output`].
+/// Shadows `print!` with a version that redacts secrets and never panics: see [`output`].
 macro_rules! print {
-    ($($part:tt)*) => {{
-        use std::io::Write as _;
-        crate::output::record(write!(std::io::stdout(), $($part)*));
-    }};
+    ($($part:tt)*) => { crate::output::to_stdout(&format!($($part)*)) };
 }
 
 /// Shadows `println!` in the same way.
 macro_rules! println {
-    ($($part:tt)*) => {{
-        use std::io::Write as _;
-        crate::output::record(writeln!(std::io::stdout(), $($part)*));
-    }};
+    () => { crate::output::to_stdout("\n") };
+    ($($part:tt)*) => { crate::output::to_stdout(&(format!($($part)*) + "\n")) };
 }
 
-/// Shadows `eprintln!` with a version that ignores errors.
+/// Shadows `eprint!` with a version that redacts secrets and ignores errors.
+macro_rules! eprint {
+    ($($part:tt)*) => { crate::output::to_stderr(&format!($($part)*)) };
+}
+
+/// Shadows `eprintln!` in the same way.
 macro_rules! eprintln {
-    ($($part:tt)*) => {{
-        use std::io::Write as _;
-        let _ = writeln!(std::io::stderr(), $($part)*);
-    }};
+    ($($part:tt)*) => { crate::output::to_stderr(&(format!($($part)*) + "\n")) };
 }
 
 mod agent;

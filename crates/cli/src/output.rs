@@ -1,13 +1,25 @@
-//! Standard output. A write that fails never panics, because a run must still heal its faults. The
+//! Terminal output, without secrets.
+//!
+//! A write that fails never panics, because a run must still heal its faults. The
 //! command fails when it ends instead, unless only the reader is gone (`assize list | head`).
 
 use std::io::{self, Write};
 use std::sync::OnceLock;
 
+use plan::secret::redact_output;
+
 use crate::exit::{Exit, worse};
 
 /// The error of the first failed write.
 static FAILURE: OnceLock<String> = OnceLock::new();
+
+pub fn to_stdout(text: &str) {
+    record(io::stdout().write_all(redact_output(text).as_bytes()));
+}
+
+pub fn to_stderr(text: &str) {
+    let _ = io::stderr().write_all(redact_output(text).as_bytes());
+}
 
 /// Remembers the error of a write to standard output.
 pub fn record(written: io::Result<()>) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::NodeId;
 use history::{Answer, Datum, ErrorKind, Function, Outcome};
-use plan::secret::{Secrets, is_secret_name, redact};
+use plan::secret::{is_secret_name, redact};
 use run::{Event, PlanSource, RunError, RunRequest};
 use runner::folder::shell_word;
 use runner::folder::{log_tail, short_path};
@@ -32,7 +32,6 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     let servers = Vec::from_iter(nodes.chain(parsed.system.further_hosts.iter().map(|host| host.authority.clone())));
     let (stop, runs) = (stop_on_signals()?, runs.join("try"));
     let trial = runner::trial::execute(&run::REGISTRY, RunRequest::new(parsed, &runs, &stop), &mut show_event)?;
-    register_secrets(&trial);
     trial.exchanges.iter().for_each(|exchange| show_exchange(exchange, &servers));
     for problem in &trial.problems {
         println!("\n{} {}", problem.node, problem.text);
@@ -58,27 +57,6 @@ fn show_event(event: &Event) {
         Event::Note { text } => println!("note: {text}"),
         _ => {}
     }
-}
-
-/// Registers the secrets that only the responses have revealed, such as a session's token: the
-/// texts that the history would not record.
-fn register_secrets(trial: &Trial) {
-    fn compare(real: &Datum, recorded: &Datum, secrets: &mut Secrets) {
-        if let Some(text) = real.text().filter(|_| real != recorded) {
-            secrets.add(text, "[redacted]");
-        }
-        let pairs = real.pairs().iter().filter_map(|(key, value)| Some((value, recorded.get(key.text()?)?)));
-        pairs.for_each(|(real, recorded)| compare(real, recorded, secrets));
-    }
-    let mut secrets = Secrets::default();
-    for answer in trial.exchanges.iter().filter_map(|exchange| exchange.answer.as_ref()) {
-        // With `take_on_error`, an error has its values one level down.
-        let result = answer.body.get("result").filter(|_| !answer.is_ok()).unwrap_or(&answer.body);
-        compare(result, result.recorded(), &mut secrets);
-    }
-    let computed = trial.exchanges.iter().filter_map(|exchange| exchange.invocation.body.get("secrets"));
-    computed.flat_map(Datum::items).filter_map(Datum::text).for_each(|text| secrets.add(text, "[redacted]"));
-    plan::secret::register(secrets);
 }
 
 /// `servers` has the names of the nodes, and after them those of further hosts.

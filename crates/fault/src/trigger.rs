@@ -214,7 +214,8 @@ impl ArmedTriggers {
         for (id, trigger, seen) in self.waiting.iter_mut().filter(|it| it.1.matches(node, event, subject, context)) {
             *seen = seen.saturating_add(1);
             if *seen >= trigger.nth && hit.is_none() {
-                let subject: String = subject.chars().take(MAX_SUBJECT_CHARACTERS).collect();
+                // The ellipsis lets the redactor find a token that is cut before it is known.
+                let subject = base::text::shortened(subject, MAX_SUBJECT_CHARACTERS);
                 let text = format!("{} {node}'s {} `{subject}`", trigger.timing(), event.name());
                 hit = Some(TriggerHit { id: *id, node, before: trigger.before, text });
             }

@@ -77,7 +77,7 @@ impl Document {
                     let message = format!("the environment variable `{name}` is empty");
                     report(Severity::Warning, message, "give it a value, unless that is meant".into());
                 }
-                self.secrets.borrow_mut().add(&value, &format!("{{env.{name}}}"));
+                self.secrets.borrow_mut().add_with_items(&value, &format!("{{env.{name}}}"));
                 environment.values.insert(name.to_string(), value);
             }
         }

@@ -2,23 +2,33 @@
 //!
 //! What assize composes itself (recorded requests, the stored plan) is redacted by origin: the
 //! value is never put in. Text from elsewhere, such as an error page or the end of a node's log, may
-//! quote a secret, and is searched for the known ones. Reading a plan [`register`]s its secrets for
-//! the whole process, so that [`redact`] works wherever such text is written.
+//! quote a secret, and is searched for the known ones.
+//!
+//! - Reading a plan [`register`]s its secrets for the whole process, and clients add the tokens of
+//!   responses with [`register_token`].
+//! - Files pass through [`redact_file`], and terminal output through [`redact_output`].
+//! - [`redact`] is for text that is about to be cut, recorded in the history, or put into a sentence.
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Bound::{Included, Unbounded};
-use std::sync::{Arc, PoisonError, RwLock};
+
+use serde_json::Value;
 
 use crate::escape::Escape;
 
+mod decode;
+mod index;
+mod output;
+mod registry;
+mod search;
+
+use index::{MIN_BYTES, MIN_BYTES_INSIDE_WORD, SecretIndex, SecretKey};
+pub use output::{redact_file, redact_output, write_file};
+pub use registry::{any_registered, hidden_credentials, redact, register, register_token, take_new_tokens};
+use search::SecretSearch;
+
 /// Stands for a secret that has no placeholder.
 pub const REDACTED: &str = "[redacted]";
-
-/// Shorter values are not searched for: they occur in any text.
-const MIN_BYTES: usize = 4;
-/// Shorter values are only found as whole words: the password `test` is not in `latest`.
-const MIN_BYTES_INSIDE_WORD: usize = 8;
 
 /// Whether a header, column, field or parameter with this name holds a credential.
 pub fn is_secret_name(name: &str) -> bool {
@@ -47,6 +57,15 @@ pub fn is_secret_name(name: &str) -> bool {
     PARTS.iter().any(|part| joined.contains(part)) || words().any(|word| WORDS.contains(&word))
 }
 
+/// Whether a value is unlikely to occur by chance, as a word, a number, an address or a path.
+pub fn is_distinctive(value: &str) -> bool {
+    const MIN_WORD_BYTES: usize = 12;
+    let has_letter = value.contains(char::is_alphabetic);
+    let is_word = value.chars().all(|c| c.is_ascii_alphabetic() || " -_./".contains(c));
+    let min_bytes = if has_letter && !is_word { MIN_BYTES_INSIDE_WORD } else { MIN_WORD_BYTES };
+    value.len() >= min_bytes && !value.starts_with('/')
+}
+
 /// A name for a secret value that is equal for equal values, and from which the value cannot be
 /// computed without `key`.
 pub fn pseudonym(key: &str, value: &str) -> String {
@@ -59,133 +78,92 @@ pub fn pseudonym(key: &str, value: &str) -> String {
 /// Secret values, each with the text that replaces it.
 #[derive(Clone, Default)]
 pub struct Secrets {
-    replacements: BTreeMap<Vec<u8>, Arc<str>>,
+    index: SecretIndex,
     /// The variables that stand for credentials in stored plans, with their values.
     pub(crate) credentials: BTreeMap<String, String>,
 }
 
 impl fmt::Debug for Secrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Secrets({})", self.replacements.len())
+        write!(f, "Secrets({})", self.index.len())
     }
 }
 
 impl Secrets {
     /// Adds a value, in every spelling that it can have in a request.
     pub fn add(&mut self, value: &str, replacement: &str) {
-        // Logs are redacted line by line. The frame of a PEM block is no secret.
-        let lines = value
-            .trim()
-            .lines()
-            .filter(|line| line.len() >= 16 && line.len() < value.trim().len() && !line.starts_with("-----"));
-        lines.for_each(|line| self.add(line, replacement));
-        let (value, replacement) = (value.trim(), Arc::<str>::from(replacement));
-        if value.len() < MIN_BYTES {
-            return;
+        for key in spellings(value) {
+            if !self.index.contains(&key) {
+                self.index.insert(key, replacement.into());
+            }
         }
-        let escaped = [Escape::None, Escape::Url, Escape::Header, Escape::JsonString, Escape::Xml];
-        let in_form = Escape::Url.apply(value).replace("%20", "+");
-        let in_html = Escape::Xml.apply(value).replace("&#39;", "&#x27;");
-        for spelling in escaped.iter().map(|escape| escape.apply(value)).chain([in_form, in_html]) {
-            self.replacements.entry(spelling.into_bytes()).or_insert_with(|| Arc::clone(&replacement));
-        }
+    }
+
+    /// Adds a value that may be a list, in JSON or with separators, and each of its items.
+    pub fn add_with_items(&mut self, value: &str, replacement: &str) {
+        self.add(value, replacement);
+        items(value).iter().for_each(|item| self.add(item, REDACTED));
     }
 
     /// Replaces the secrets in `text`, including one that is truncated by `...`.
     pub fn redact(&self, text: &str) -> String {
-        if self.replacements.is_empty() {
-            return text.to_string();
-        }
-        let (mut out, mut at) = (String::with_capacity(text.len()), 0);
-        let mut cuts = text.match_indices("...").map(|(cut, _)| cut).peekable();
-        while let Some(next) = text[at..].chars().next() {
-            while cuts.next_if(|cut| *cut <= at).is_some() {}
-            let cut_off = cuts.peek().and_then(|cut| self.match_truncated(&text.as_bytes()[at..*cut]));
-            if let Some((length, replacement)) = cut_off.or_else(|| self.longest_at(text.as_bytes(), at)) {
-                out.push_str(replacement);
-                at += length;
-            } else {
-                out.push(next);
-                at += next.len_utf8();
-            }
-        }
-        out
-    }
-
-    fn match_truncated(&self, start: &[u8]) -> Option<(usize, &str)> {
-        let (secret, replacement) = self.replacements.range::<[u8], _>((Included(start), Unbounded)).next()?;
-        (start.len() >= MIN_BYTES && secret.starts_with(start)).then_some((start.len(), &**replacement))
-    }
-
-    /// The longest secret that starts at `at`. A prefix of `rest` sorts at or before `rest`; if the
-    /// preceding secret is not a prefix, the search continues with their common prefix.
-    fn longest_at(&self, text: &[u8], at: usize) -> Option<(usize, &str)> {
-        let is_letter = |at: Option<usize>| at.and_then(|at| text.get(at)).is_some_and(u8::is_ascii_alphanumeric);
-        let mut rest = &text[at..];
-        while rest.len() >= MIN_BYTES {
-            let (secret, replacement) = self.replacements.range::<[u8], _>((Unbounded, Included(rest))).next_back()?;
-            let common = secret.iter().zip(rest).take_while(|(one, other)| one == other).count();
-            let is_word = || !is_letter(at.checked_sub(1)) && !is_letter(Some(at + common));
-            if common == secret.len() && (common >= MIN_BYTES_INSIDE_WORD || is_word()) {
-                return Some((common, replacement));
-            }
-            rest = &rest[..common.min(secret.len() - 1)];
-        }
-        None
+        SecretSearch::REQUEST.redact(&self.index, text)
     }
 }
 
-static REGISTERED: RwLock<Secrets> =
-    RwLock::new(Secrets { replacements: BTreeMap::new(), credentials: BTreeMap::new() });
-
-/// From now on [`redact`] removes these secrets too.
-pub fn register(mut secrets: Secrets) {
-    let mut registered = REGISTERED.write().unwrap_or_else(PoisonError::into_inner);
-    registered.replacements.append(&mut secrets.replacements);
-    registered.credentials.append(&mut secrets.credentials);
+/// The password in a URL like `postgres://shop:PASSWORD@db`.
+pub fn password_in_url(url: &str) -> Option<&str> {
+    let authority = url.split_once("://")?.1.split(['/', ' ']).next()?;
+    Some(authority.rsplit_once('@')?.0.split_once(':')?.1)
 }
 
-/// The text without any registered secret.
-pub fn redact(text: &str) -> String {
-    REGISTERED.read().unwrap_or_else(PoisonError::into_inner).redact(text)
+/// The value, and those of its spellings that decoding does not undo.
+fn spellings(value: &str) -> Vec<SecretKey> {
+    let value = value.trim();
+    if value.len() < MIN_BYTES {
+        return Vec::new();
+    }
+    let mut all = vec![value.to_string()];
+    if value.bytes().any(|byte| byte <= b' ') {
+        all.extend([Escape::Header.apply(value), value.replace(' ', "+")]);
+        // Logs are redacted line by line. The frame of a PEM block is no secret.
+        let lines = value.lines().map(str::trim).filter(|line| line.len() >= 16 && !line.starts_with("-----"));
+        all.extend(lines.map(String::from));
+    }
+    all.iter().map(|spelling| SecretKey::new(spelling.as_bytes())).collect()
 }
 
-/// The environment variables that a child process needs to run the stored form of a plan that was
-/// read here: see [`Document::hide_credentials`](crate::Document::hide_credentials).
-pub fn hidden_credentials() -> BTreeMap<String, String> {
-    REGISTERED.read().unwrap_or_else(PoisonError::into_inner).credentials.clone()
+/// The parts of a secret that a program may use by themselves.
+fn items(value: &str) -> Vec<String> {
+    if value.trim_start().starts_with(['[', '{'])
+        && let Ok(json) = serde_json::from_str(value)
+    {
+        return json_items(&json, true);
+    }
+    let parts = value.split([',', ';', ' ', '\n', '"']).filter(|part| is_distinctive(part) && !part.contains("-----"));
+    let mut items = Vec::new();
+    for part in parts.chain(password_in_url(value).filter(|password| is_distinctive(password))) {
+        items.push(part.to_string());
+        // A server decodes its cookies, and the password of a URL.
+        items.push(percent_encoding::percent_decode_str(part).decode_utf8_lossy().into_owned());
+    }
+    items.retain(|item| item != value);
+    items
+}
+
+/// All items of a list. An object also has fields like `"role": "admin"`, which are left out.
+fn json_items(json: &Value, is_secret: bool) -> Vec<String> {
+    match json {
+        Value::Array(items) => items.iter().flat_map(|item| json_items(item, is_secret)).collect(),
+        Value::Object(fields) => {
+            let holds_secret = |name: &str| is_secret_name(name) && !name.to_lowercase().ends_with("type");
+            fields.iter().flat_map(|(name, value)| json_items(value, holds_secret(name))).collect()
+        }
+        Value::String(text) if is_secret || is_distinctive(text) => vec![text.clone()],
+        Value::Number(number) if is_secret => vec![number.to_string()],
+        _ => Vec::new(),
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn secrets_are_found_in_every_spelling_and_short_ones_spare_other_words() {
-        let mut secrets = Secrets::default();
-        for value in ["p&ss \"wörd\"", "test", "test-and-more", "1"] {
-            secrets.add(value, "*");
-        }
-        assert_eq!(secrets.redact("a=p%26ss%20%22w%C3%B6rd%22&b=p%26ss+%22w%C3%B6rd%22"), "a=*&b=*");
-        assert_eq!(secrets.redact(r#"{"a":"p&ss \"wörd\""} <b>p&amp;ss &quot;wörd&quot;"#), r#"{"a":"*"} <b>*"#);
-        assert_eq!(secrets.redact("latest: test, test-and, xtest-and-morex, 1"), "latest: *, *-and, x*x, 1");
-        assert_eq!(secrets.redact("cut off: `p&ss \"w...`"), "cut off: `*...`");
-    }
-
-    #[test]
-    fn names_of_credentials_are_known() {
-        for name in ["Authorization", "X-API-Key", "Set-Cookie", "accessToken", "Password (new)", "user_pw"] {
-            assert!(is_secret_name(name), "{name}");
-        }
-        for name in ["Accept", "Idempotency-Key", "author", "shipping", "passenger", "email"] {
-            assert!(!is_secret_name(name), "{name}");
-        }
-    }
-
-    #[test]
-    fn pseudonyms_are_equal_where_values_are() {
-        assert_eq!(pseudonym("k", "a"), pseudonym("k", "a"));
-        assert_ne!(pseudonym("k", "a"), pseudonym("k", "b"));
-        assert_ne!(pseudonym("k", "a"), pseudonym("other", "a"));
-    }
-}
+mod tests;

@@ -95,7 +95,7 @@ impl<'d> Table<'d> {
 
     /// Adds a value to the [secrets](Document::take_secrets) of the plan.
     pub fn add_secret(&self, value: &str) {
-        self.document.secrets.borrow_mut().add(value, REDACTED);
+        self.document.secrets.borrow_mut().add_with_items(value, REDACTED);
     }
 
     /// Every string in the section and its subsections, unexpanded.

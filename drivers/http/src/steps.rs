@@ -273,6 +273,7 @@ fn words(list: &Datum) -> Vec<&str> {
 impl Exchange for StepExchange {
     fn begin(&mut self, invocation: &Invocation) {
         (self.under_way, self.events) = (false, None);
+        redact::register_sent(&invocation.body);
         self.jar.switch_to(invocation.body.get("session").and_then(Datum::integer));
         if invocation.body.get("new_session").is_some() {
             self.jar.clear();

@@ -126,7 +126,7 @@ impl StdioClient {
             Some("fail") => with_reason(Completion::fail(error.unwrap_or(ErrorKind::Other))),
             Some("info") => with_reason(Completion::info(error.unwrap_or(ErrorKind::Other))),
             _ => {
-                let shown: String = line.trim().chars().take(80).collect();
+                let shown: String = plan::secret::redact(line.trim()).chars().take(80).collect();
                 let reason = format!("the client program printed `{shown}`, which says no `outcome`");
                 Answer { completion: Completion::info(ErrorKind::Malformed), body: Datum::from(&*reason) }
             }

@@ -22,6 +22,7 @@ mod isolation;
 mod program;
 mod project;
 mod reference;
+mod secrets;
 mod selection;
 mod service;
 mod source;

@@ -8,7 +8,6 @@ use std::process::{Command, Output};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use plan::secret::{REDACTED, Secrets, is_secret_name};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -49,11 +48,8 @@ impl ComposeSource {
             output_once(&mut command, &file_contents).map_err(|error| format!("`{name}` does not start: {error}"))?;
         let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
         let config = crate::yaml::parse(&stdout);
-        let is_interpolated = |value: &str| {
-            let is_used = stdout.contains(&value.replace('$', "$$")) || stderr.contains(value);
-            is_used && !String::from_utf8_lossy(&file_contents).contains(value)
-        };
-        self.register_secrets(config.as_ref().unwrap_or(&Value::Null), is_interpolated);
+        let written = String::from_utf8_lossy(&file_contents);
+        crate::secrets::register(&self, &written, config.as_ref().unwrap_or(&Value::Null), &stderr);
         if !output.status.success() {
             return Err(format!("`{name} config` refuses it: {}", stderr.trim()));
         }
@@ -61,28 +57,6 @@ impl ComposeSource {
         let mut project = ComposeProject::from_config(self, &config)?;
         project.warnings = stderr.lines().filter_map(unset_variable).collect();
         Ok(project)
-    }
-
-    /// A secret has a name like `DB_PASSWORD`, and a value that is interpolated, not written in the
-    /// files.
-    fn register_secrets(&self, config: &Value, is_interpolated: impl Fn(&str) -> bool) {
-        let dotenv = fs::read_to_string(self.folder().join(".env")).unwrap_or_default();
-        let dotenv = dotenv.lines().filter_map(|line| line.split_once('='));
-        let dotenv = dotenv.map(|(name, value)| (name, value.trim().trim_matches(['"', '\''])));
-        let inherited: Vec<_> = std::env::vars_os().collect();
-        let inherited = inherited.iter().filter_map(|(name, value)| name.to_str().zip(value.to_str()));
-        let planned = self.env.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let services = config["services"].as_object().into_iter().flat_map(|services| services.values());
-        let passed = services.filter_map(|service| service["environment"].as_object()).flatten();
-        let passed = passed.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)));
-        let mut secrets = Secrets::default();
-        for (name, value) in dotenv.chain(inherited).chain(planned).chain(passed) {
-            // `PWD` and `DB_PASSWORD_FILE` are paths.
-            if is_secret_name(name) && !value.starts_with('/') && is_interpolated(value) {
-                secrets.add(value, REDACTED);
-            }
-        }
-        plan::secret::register(secrets);
     }
 }
 

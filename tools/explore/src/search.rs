@@ -142,8 +142,11 @@ impl<'a> Exploration<'a> {
         let groups = minimize::group(&state.trials, &runner, deadline(self.minimize_time), &mut on_progress)?;
         let mut summary = state.summary(&plan, &folder);
         summary.save_failures(&plan, &folder, &groups)?;
-        fs::write(folder.join("summary.json"), summary.to_json())?;
-        fs::write(folder.join("report.html"), crate::page::render(&summary, &state.trials, &runner.runs))?;
+        plan::secret::write_file(&folder.join("summary.json"), summary.to_json())?;
+        plan::secret::write_file(
+            &folder.join("report.html"),
+            crate::page::render(&summary, &state.trials, &runner.runs),
+        )?;
         Ok(summary)
     }
 
@@ -304,7 +307,8 @@ impl SearchState {
             runner.remove_run(&mut trial);
         }
         self.coverage.add(&mut trial, runner.plan);
-        self.log.write_all((serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n").as_bytes())?;
+        let line = serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n";
+        self.log.write_all(&plan::secret::redact_file(Path::new(TRIALS_FILE), line.as_bytes()))?;
         new.retain(|_| matches!(trial.outcome, Outcome::Failed(_)));
         self.trials.push(trial);
         Ok(new)

@@ -6,6 +6,8 @@ use std::io::{self, Read, Seek};
 use std::os::unix::fs::MetadataExt;
 
 use run_index::RunsFolder;
+use runner::folder::SECRETS_MARKER;
+use runner::secrets::{has_secrets, may_learn_secrets};
 use serde_json::Value;
 
 /// A run's page lists at most this many files: a database may have thousands.
@@ -20,7 +22,7 @@ const KEY_MARK: &str = "PRIVATE KEY-----";
 pub(crate) struct PrivateFiles<'a> {
     runs: &'a RunsFolder,
     folder: &'a str,
-    /// Whether the plan has secrets, or is not known.
+    /// Whether the run had secrets, or its plan is not known.
     pub has_secrets: bool,
     /// The group and other read bits of the run folder.
     read_bits: u32,
@@ -29,7 +31,11 @@ pub(crate) struct PrivateFiles<'a> {
 impl<'a> PrivateFiles<'a> {
     pub fn new(runs: &'a RunsFolder, folder: &'a str) -> PrivateFiles<'a> {
         let plan = ["plan.toml", "search.toml"].iter().find_map(|file| runs.read(&format!("{folder}/{file}")).ok()?);
-        let has_secrets = plan.is_none_or(|plan| runner::secrets::has_secrets(&plan));
+        let has_file = |name| runs.path().join(folder).join(name).exists();
+        // A search does not know its runs' tokens, and a run that has not ended may lack the marker.
+        let may_lack_marker = has_file("search.toml") || has_file("owner");
+        let has_secrets = has_file(SECRETS_MARKER)
+            || plan.is_none_or(|plan| has_secrets(&plan) || (may_lack_marker && may_learn_secrets(&plan)));
         let read_bits = runs.path().join(folder).metadata().map_or(0o044, |folder| folder.mode() & 0o044);
         PrivateFiles { runs, folder, has_secrets, read_bits }
     }

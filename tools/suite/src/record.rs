@@ -340,5 +340,6 @@ pub(crate) fn point_latest(folder: &Path) -> io::Result<()> {
 /// Replaces a file atomically: a kill leaves the old or the new one.
 pub(crate) fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     let (new, file) = (folder.join(format!(".{name}.new")), folder.join(name));
-    fs::write(&new, text).and_then(|()| fs::rename(&new, &file)).map_err(|error| at(&file, error))
+    let content = plan::secret::redact_file(&file, text.as_bytes());
+    fs::write(&new, content).and_then(|()| fs::rename(&new, &file)).map_err(|error| at(&file, error))
 }

@@ -97,7 +97,7 @@ impl RestartProgress {
             self.restart(node, cluster);
         }
         let state = match &self.step {
-            RestartStep::Starting { reason, .. } => format!("{node} is not ready: {}", plan::secret::redact(reason)),
+            RestartStep::Starting { reason, .. } => format!("{node} is not ready: {reason}"),
             _ => format!("{node} was not restarted"),
         };
         self.evidence

@@ -11,6 +11,7 @@ mod audit;
 mod audit_proofs;
 mod bench;
 mod browser;
+mod canaries;
 mod capacity;
 mod causes;
 mod cleanup;

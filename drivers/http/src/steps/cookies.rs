@@ -79,6 +79,11 @@ impl CookieJar {
     /// is valid. `date` is that response's `Date`; `from_node`: `url` has the address of a node.
     pub(super) fn store(&mut self, header: &str, url: &Url, date: Option<&str>, from_node: bool) -> Option<String> {
         let raw = RawCookie::parse(header).ok()?;
+        // PHP ends a session with the value `deleted`.
+        match plan::secret::is_secret_name(raw.name()) && raw.value() != "deleted" {
+            true => plan::secret::register_token(raw.value()),
+            false => super::redact::register_if_distinctive(raw.value()),
+        }
         let expires = self.lifetime(&raw, header, date).map_or(Time::MAX, |lifetime| self.now + lifetime);
         let cookie = Cookie::try_from_raw_cookie(&raw, url).ok()?.into_owned();
         let existing = self.cookies.iter().position(|old| {

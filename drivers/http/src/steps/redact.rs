@@ -3,27 +3,52 @@
 //! The operation's `hide` names the taken values that are secret: with a key if checkers compare
 //! them, so that they get a pseudonym, and with `null` otherwise. All other text of the answer may
 //! quote a secret: one of the plan, a cookie, or one of the `secrets` that the user took earlier.
+//! Logs may quote them too, so they are registered for the whole process.
 
+use std::borrow::Cow;
 use std::cell::OnceCell;
 
+use base::text::shortened;
 use history::Datum;
 use plan::secret::{self, REDACTED, Secrets};
 
 use super::cookies::CookieJar;
 use super::page::ResponseBody;
 
+/// Registers what the user has computed from secrets, and keeps its tokens from being forgotten.
+pub(super) fn register_sent(step: &Datum) {
+    let scalars = step.get("secrets").map_or(&[][..], Datum::items).iter().filter(|value| value.items().is_empty());
+    scalars.for_each(|value| secret::register_token(&plain_text(value)));
+}
+
+/// Registers a value that need not be a credential, unless it is as plain as the cookie `theme=dark`.
+pub(super) fn register_if_distinctive(value: &str) {
+    if secret::is_distinctive(value) {
+        secret::register_token(value);
+    }
+}
+
 /// Redacts the parts of one answer.
 pub(super) struct Redactor<'a> {
     step: &'a Datum,
     jar: &'a CookieJar,
     taken: &'a [(Datum, Option<Datum>)],
-    /// The user's own secrets, gathered when they are first needed.
+    /// The user's cookies and hidden values, also the plain ones, gathered when they are first needed.
     secrets: OnceCell<Secrets>,
 }
 
 impl<'a> Redactor<'a> {
+    /// Registers the secrets among `taken`, whether or not the step succeeds.
     pub(super) fn new(step: &'a Datum, jar: &'a CookieJar, taken: &'a [(Datum, Option<Datum>)]) -> Redactor<'a> {
-        Redactor { step, jar, taken, secrets: OnceCell::new() }
+        let redactor = Redactor { step, jar, taken, secrets: OnceCell::new() };
+        for (name, value) in taken {
+            match (redactor.hidden(name), value) {
+                (Some(Datum::Nil), Some(value)) => secret::register_token(&plain_text(value)),
+                (Some(_), Some(value)) => register_if_distinctive(&plain_text(value)),
+                _ => {}
+            }
+        }
+        redactor
     }
 
     /// Redacts an extracted value.
@@ -43,19 +68,20 @@ impl<'a> Redactor<'a> {
 
     /// Redacts any text of the response.
     pub(super) fn text(&self, text: &str) -> String {
-        secret::redact(&self.secrets.get_or_init(|| self.gather()).redact(text))
+        self.secrets.get_or_init(|| self.gather()).redact(&secret::redact(text))
     }
 
     /// The beginning of the page, for a message.
     pub(super) fn excerpt(&self, page: &ResponseBody<'_>) -> String {
         const MAX_CHARS: usize = 80;
+        /// A secret that begins in the excerpt should be seen whole.
+        const SEARCHED_CHARS: usize = 2000;
         let text = page.text.trim();
-        let quote = |text: &str| format!("`{}`", Vec::from_iter(self.text(text).split_whitespace()).join(" "));
-        match text.char_indices().nth(MAX_CHARS) {
-            _ if text.is_empty() => "it is empty".to_string(),
-            Some((end, _)) => quote(&format!("{}...", &text[..end])),
-            None => quote(text),
+        if text.is_empty() {
+            return "it is empty".to_string();
         }
+        let redacted = self.text(&shortened(text, SEARCHED_CHARS));
+        format!("`{}`", Vec::from_iter(shortened(&redacted, MAX_CHARS).split_whitespace()).join(" "))
     }
 
     fn hidden(&self, name: &Datum) -> Option<&'a Datum> {
@@ -64,11 +90,14 @@ impl<'a> Redactor<'a> {
 
     fn gather(&self) -> Secrets {
         let mut secrets = Secrets::default();
-        self.jar.values().for_each(|value| secrets.add(value, REDACTED));
         let taken = self.taken.iter().filter(|(name, _)| self.hidden(name).is_some()).flat_map(|(_, value)| value);
-        for value in self.step.get("secrets").map_or(&[][..], Datum::items).iter().chain(taken) {
-            secrets.add(&value.text().map_or_else(|| value.to_string(), str::to_string), REDACTED);
-        }
+        let values = taken.map(plain_text).chain(self.jar.values().map(Cow::from));
+        values.for_each(|value| secrets.add(&value, REDACTED));
         secrets
     }
+}
+
+/// A text as it is, and any other value as JSON.
+fn plain_text(value: &Datum) -> Cow<'_, str> {
+    value.text().map_or_else(|| value.to_string().into(), Cow::from)
 }

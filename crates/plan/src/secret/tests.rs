@@ -1,0 +1,127 @@
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+
+use super::*;
+
+fn quoted(secret: &str, text: &str) -> String {
+    let mut secrets = Secrets::default();
+    secrets.add_with_items(secret, "*");
+    SecretSearch::QUOTED_TEXT.redact(&secrets.index, text)
+}
+
+#[test]
+fn secrets_are_found_in_every_spelling_and_short_ones_spare_other_words() {
+    let mut secrets = Secrets::default();
+    for value in ["p&ss \"wörd\"", "test", "test-and-more", "1"] {
+        secrets.add(value, "*");
+    }
+    assert_eq!(secrets.redact("a=p%26ss%20%22w%C3%B6rd%22&b=p%26ss+%22w%C3%B6rd%22"), "a=*&b=*");
+    assert_eq!(secrets.redact(r#"{"a":"p&ss \"wörd\""} <b>p&amp;ss &quot;wörd&quot;"#), r#"{"a":"*"} <b>*"#);
+    assert_eq!(secrets.redact("latest: test, test-and, xtest-and-morex, 1"), "latest: *, *-and, x*x, 1");
+    assert_eq!(secrets.redact("cut off: `p&ss \"w...`"), "cut off: `*...`");
+}
+
+#[test]
+fn names_of_credentials_are_known() {
+    for name in ["Authorization", "X-API-Key", "Set-Cookie", "accessToken", "Password (new)", "user_pw"] {
+        assert!(is_secret_name(name), "{name}");
+    }
+    for name in ["Accept", "Idempotency-Key", "author", "shipping", "passenger", "email"] {
+        assert!(!is_secret_name(name), "{name}");
+    }
+}
+
+#[test]
+fn pseudonyms_are_equal_where_values_are() {
+    assert_eq!(pseudonym("k", "a"), pseudonym("k", "a"));
+    assert_ne!(pseudonym("k", "a"), pseudonym("k", "b"));
+    assert_ne!(pseudonym("k", "a"), pseudonym("other", "a"));
+}
+
+#[test]
+fn it_does_not_matter_which_characters_a_program_escapes() {
+    for spelling in [
+        r"s\u00fc\u00DF/4 <2>\ud83d\ude00",
+        r"süß\/4 \u003c2\u003e😀",
+        r"s\xc3\xbc\303\237/4 <2>\U0001f600",
+        r"s\u{fc}ß/4\ <2>\u{1f600}",
+        "s%c3%bc%C3%9F/4+%3C2%3E😀",
+        "s&uuml;&#223;&#x2F;4 &lt;2&gt;😀",
+        r"s%C3%BCß\/4 &lt;2>😀",
+    ] {
+        assert_eq!(quoted("süß/4 <2>😀", &format!("50% & \\x é{spelling}é")), "50% & \\x é*é", "{spelling}");
+    }
+}
+
+#[test]
+fn a_secret_is_found_under_any_three_encodings_at_any_alignment() {
+    let encodings: [fn(&str) -> String; 6] = [
+        str::to_string,
+        |text| Escape::Url.apply(text),
+        |text| Escape::JsonString.apply(text),
+        |text| Escape::Xml.apply(text),
+        |text| STANDARD.encode(text),
+        |text| URL_SAFE_NO_PAD.encode(text),
+    ];
+    // It looks encoded itself.
+    let secret = r#"a%41\n&lt;"ü???>>>~~~ and a tail beyond the head"#;
+    for choice in 0..6 * 6 * 6 {
+        let layers = [choice % 6, choice / 6 % 6, choice / 36];
+        for prefix in ["", "u", "us"] {
+            let text = layers.iter().fold(format!("{prefix}{secret}"), |text, layer| encodings[*layer](&text));
+            let left = quoted(secret, &format!("/{prefix}{text}"));
+            assert!(left.contains('*') && left.len() < 22, "{layers:?}: {left}");
+        }
+    }
+    assert_eq!(quoted("test", &STANDARD.encode("me:test")), "bWU6*==");
+}
+
+#[test]
+fn each_item_of_a_list_is_a_secret() {
+    for list in [
+        r#"["first-k3y", ["second-k3y"]]"#,
+        "first-k3y, second-k3y",
+        r#"{"a": "first-k3y", "pw": ["second-k3y"], "b": "then"}"#,
+    ] {
+        assert_eq!(quoted(list, "second-k3y then first-k3y"), "[redacted] then [redacted]", "{list}");
+    }
+    assert_eq!(quoted("redis://shop:p%40ssw0rd@db", "shop p@ssw0rd"), "shop [redacted]");
+}
+
+#[test]
+fn similar_text_and_earlier_replacements_stay() {
+    let url = "postgres://a-rather-long-name-of-a-host/one";
+    for (secret, text) in [(url, "postgres is starting..."), (url, &url.replace("one", "two")), ("redacted", REDACTED)]
+    {
+        assert_eq!(quoted(secret, text), text);
+    }
+    assert_eq!(quoted(url, &format!("at {}…", &url[..30])), "at *…");
+}
+
+#[test]
+fn files_keep_their_structure_whatever_the_secrets_are() {
+    for token in ["valid", "text", "1234", "span", "linearizable", "c0ffee42", "k3y\"<end>\\"] {
+        register_token(token);
+    }
+    let check = |name: &str, content: &str, expected: &str| {
+        assert_eq!(String::from_utf8_lossy(&redact_file(Path::new(name), content.as_bytes())), expected);
+    };
+    let own = r#""verdict": "valid", "model": "linearizable", "n": 1234, "digest": "c0ffee42""#;
+    let json = format!(r#"{{{own}, "text": [{{"a": 1}}, "valid"], "new": {{"c0ffee42": "a k3y\"<end>\\"}}}}"#);
+    let redacted = format!(r#"{{{own}, "text": [{{"a": 1}}, "[redacted]"], "new": {{"[redacted]": "a [redacted]"}}}}"#);
+    check("a.json", &json, &redacted);
+    assert_eq!(redact_output(&json), redacted);
+    assert_eq!(redact_output("valid: 1234 with c0ffee42"), "valid: 1234 with [redacted]");
+    check(
+        "a.html",
+        r#"<span class="valid" title="c0ffee42">k3y&quot;&lt;end&gt;\</span>"#,
+        r#"<span class="valid" title="[redacted]">[redacted]</span>"#,
+    );
+    let script = r#"<script type="application/json">["\u003c/script> c0ffee42"]</script>"#;
+    check("a.html", script, &script.replace("c0ffee42", REDACTED));
+    check("a.log", "pin 1234\r\n", "pin [redacted]\r\n");
+    check("plan.toml", "name = 'c0ffee42'", "name = 'c0ffee42'");
+    check("digest", "c0ffee42", "c0ffee42");
+}
