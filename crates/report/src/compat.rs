@@ -51,7 +51,9 @@ macro_rules! frozen_results {
         impl From<Results> for RunResults {
             #[allow(clippy::needless_update)]
             fn from(old: Results) -> RunResults {
-                RunResults { $($field: old.$field,)* ..RunResults::default() }
+                let mut new = RunResults { $($field: old.$field,)* ..RunResults::default() };
+                new.update_implied_findings();
+                new
             }
         }
     };

@@ -28,7 +28,7 @@ impl RunResults {
         reasons.extend(self.faults.iter().filter_map(Fault::finding).map(|finding| finding.title()));
         reasons.extend(self.reasons_of_objectives());
         self.reasons = reasons;
-        self.findings.extend(self.implied_findings(&self.findings));
+        self.update_implied_findings();
     }
 
     /// The verdict as all outputs show it: `valid, without 1 of 3 faults, but 1 objective missed`.

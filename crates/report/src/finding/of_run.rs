@@ -4,6 +4,16 @@
 use super::{Finding, FindingKind};
 use crate::{Check, Fault, Objective, ObjectiveStatus, RunResults, Verdict, checks};
 
+const IMPLIED_KINDS: [FindingKind; 7] = [
+    FindingKind::ModelViolated,
+    FindingKind::CheckFailed,
+    FindingKind::CheckUndecided,
+    FindingKind::AgentFailed,
+    FindingKind::UnprovenFault,
+    FindingKind::ObjectiveMissed,
+    FindingKind::ObjectiveUndecided,
+];
+
 impl RunResults {
     /// Like `findings`, but also for the results of versions that had only text.
     pub fn all_findings(&self) -> Vec<Finding> {
@@ -20,8 +30,14 @@ impl RunResults {
         findings
     }
 
+    /// Replaces the implied findings by those of the present checks, faults and objectives.
+    pub(crate) fn update_implied_findings(&mut self) {
+        self.findings.retain(|finding| !IMPLIED_KINDS.contains(&finding.kind));
+        self.findings.extend(self.implied_findings(&self.findings));
+    }
+
     /// The implied findings that are not among the known ones.
-    pub(crate) fn implied_findings(&self, known: &[Finding]) -> Vec<Finding> {
+    fn implied_findings(&self, known: &[Finding]) -> Vec<Finding> {
         let of_checks = self.checks.iter().filter_map(|check| of_check(check, known));
         let of_faults = self.faults.iter().filter_map(Fault::finding);
         let of_objectives = self.objectives_without_checks().filter_map(Objective::finding);
