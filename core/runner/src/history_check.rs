@@ -166,6 +166,18 @@ impl HistoryChecker {
         }
     }
 
+    /// Whether the run in its [folder](Self::from_folder) has read registers, and never got back a
+    /// whole value that it wrote.
+    pub fn reads_nothing_back(&self) -> bool {
+        let Some(Ok(history)) = self.folder.as_deref().map(History::open) else { return false };
+        let columns = &history.operations;
+        let initial = self.initial.as_ref().and_then(|initial| initial.parse().ok());
+        let is_new = |value: &u64| *value != NIL && Some(*value) != initial;
+        let written: BTreeSet<u64> = columns.argument.iter().copied().filter(is_new).collect();
+        let is_whole = |it: history::Operation| it.completion.is_answer() && written.contains(&it.completion.result);
+        columns.function.contains(&Function::Read) && !columns.iter().any(is_whole)
+    }
+
     /// Whether the reads say nothing about the system, because the plan parses them wrongly.
     pub fn hides_values(&self, history: &History) -> bool {
         self.described && self.never_read_reason(&history.operations).is_some()

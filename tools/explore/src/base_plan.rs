@@ -112,6 +112,7 @@ impl BasePlan {
         let has_free_keys = plan.initial.is_none() && !plan.workload.has_own_driver() && plan.workload.object != "bank";
         let has_client_programs =
             client.get::<String>("kind").is_some_and(|kind| ["python", "stdio"].contains(&&*kind));
+        let sends_padding = plan.system.driver_properties().bare_values_hint.is_none();
         let _names = plan.system.use_node_names();
         let spared = &plan.system.info().spared_nodes;
         let hit = || NodeId::all(plan.system.nodes()).filter(|node| !spared.contains(node)).collect();
@@ -148,7 +149,7 @@ impl BasePlan {
             cheap_processes: Some(plan.client.processes)
                 .filter(|_| matches!(plan.profile, Profile::Open(_)) && !has_client_programs),
             keys: workload.get("keys").filter(|keys| has_free_keys && *keys > 1),
-            value_size: workload.get("value_size").map(|Size(bytes)| bytes),
+            value_size: if sends_padding { workload.get("value_size").map(|Size(bytes)| bytes) } else { None },
             can_vary_length: matches!(workload.get::<String>("kind").as_deref(), Some("register" | "cas-register"))
                 && !plan.settings.has("workload.vary_length"),
         };
@@ -224,12 +225,17 @@ impl BasePlan {
     }
 
     /// The descriptions of the search space, today's first. One must match when a search is resumed.
-    pub(crate) fn descriptions(&self) -> Result<[String; 2], Diagnostics> {
+    pub(crate) fn descriptions(&self) -> Result<Vec<String>, Diagnostics> {
         let plan = self.render(&Case::default())?;
         let describe =
             |kinds: Vec<&&str>| format!("# {:?}\n{plan}", (kinds, &self.targets, self.min_gap_ms, &self.ranges));
         let earlier = self.kinds.iter().filter(|kind| !LATER_FAULTS.contains(kind));
-        Ok([describe(self.kinds.iter().collect()), describe(earlier.collect())])
+        let current = [describe(self.kinds.iter().collect()), describe(earlier.collect())];
+        // Earlier versions had no `workload.padding`, and their products no `client.padded`.
+        let is_new = |line: &str| line.starts_with("padding = ") || line.starts_with("padded = ");
+        let without_padding =
+            current.each_ref().map(|text| String::from_iter(text.split_inclusive('\n').filter(|line| !is_new(line))));
+        Ok([current, without_padding].concat())
     }
 
     /// Sets how long the nodes get to converge after a case's faults, if the model needs that.

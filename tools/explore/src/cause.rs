@@ -91,9 +91,12 @@ impl CauseSearch<'_> {
     fn count_failures(&self, at_us: u64, count: u32) -> Result<Option<u32>, RunError> {
         let (cores, mut outcomes) = (run::search::cores(), Vec::new());
         let is_over = || self.stop.is_set() || Instant::now() >= self.deadline;
+        let replay_settings = run::REGISTRY.replay_settings(&std::fs::read_to_string(self.run.file("plan.toml"))?);
         let fails = |job: &SeedJob<'_>| -> Result<bool, RunError> {
             run::search::pin_to_core(cores[job.worker]);
-            let set = [format!("--set=virtual.fork_at={at_us}us"), format!("--set=virtual.fork_seed={}", job.seed)];
+            let mut set =
+                vec![format!("--set=virtual.fork_at={at_us}us"), format!("--set=virtual.fork_seed={}", job.seed)];
+            set.extend(replay_settings.iter().map(|(key, value)| format!("--set={key}={value}")));
             let must_stop = &mut || StopReason::from_flags(self.stop.is_set(), is_over());
             let child = run::search::run_in_child(
                 self.run.file("plan.toml").as_os_str(),

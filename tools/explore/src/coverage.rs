@@ -1,6 +1,6 @@
 //! What the trials of a search have reached, and what they have cost. Later cases are drawn from that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base::Rng;
 use runner::oracles::AssertionRecord;
@@ -10,6 +10,7 @@ use crate::base_plan::BasePlan;
 use crate::case::Case;
 use crate::crash_points::CrashPoints;
 use crate::trial::{Outcome, Trial};
+use crate::value_size;
 
 /// A setting is given up after this many runs without a verdict, if no run with it had one.
 const MAX_UNDECIDED_RUNS: u32 = 3;
@@ -27,6 +28,8 @@ pub(crate) struct Coverage {
     assertions: BTreeMap<(String, String), AssertionRecord>,
     /// For each value of a setting, the runs without and with a verdict.
     settings: BTreeMap<(String, String), [u32; 2]>,
+    /// The drawn value sizes that the system does not support.
+    pub dropped_sizes: BTreeSet<String>,
     /// In how many new cases each kind of fault was drawn.
     draws: BTreeMap<String, u32>,
     /// The runs and their system calls, by their lower rate; `None` is the plan's own.
@@ -52,6 +55,7 @@ impl Coverage {
             !module.reached.is_empty()
         });
         self.threads = self.threads.max(trial.threads);
+        self.dropped_sizes.extend(trial.dropped_size.clone());
         let is_decided = matches!(trial.outcome, Outcome::Passed | Outcome::Failed(_));
         for (key, value) in &trial.case.settings {
             self.settings.entry((key.clone(), value.clone())).or_default()[usize::from(is_decided)] += 1;
@@ -63,7 +67,7 @@ impl Coverage {
     /// Counts the kinds of the timed faults in a new case.
     pub(crate) fn count_draws(&mut self, case: &Case) {
         let timed = case.faults.iter().filter(|fault| fault.trigger.is_none() && !case.is_aimed);
-        for kind in std::collections::BTreeSet::from_iter(timed.map(|fault| &fault.kind)) {
+        for kind in BTreeSet::from_iter(timed.map(|fault| &fault.kind)) {
             *self.draws.entry(kind.clone()).or_default() += 1;
         }
     }
@@ -74,6 +78,9 @@ impl Coverage {
 
     /// Whether the system seems unable to run with this value, such as values that are too large.
     pub(crate) fn is_unusable(&self, key: &str, value: &str) -> bool {
+        if key == value_size::SETTING && self.dropped_sizes.contains(value) {
+            return true;
+        }
         let runs = self.settings.get(&(key.to_string(), value.to_string()));
         runs.is_some_and(|[undecided, decided]| *undecided >= MAX_UNDECIDED_RUNS && *decided == 0)
     }

@@ -28,6 +28,7 @@ mod summary;
 mod swarm;
 mod symptoms;
 mod trial;
+mod value_size;
 
 pub use cause::find_cause;
 pub use search::{Exploration, ExploreEvent};

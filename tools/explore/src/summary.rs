@@ -58,6 +58,11 @@ pub struct ExploreSummary {
     pub crash_points: BTreeMap<String, (usize, usize)>,
     /// The assertions that should pass at least once, and have in no run.
     pub unreached_assertions: Vec<String>,
+    /// The value sizes that the search drew and gave up, because the system does not support them.
+    pub dropped_value_sizes: Vec<String>,
+    /// The runs that had no verdict for that reason.
+    #[serde(skip)]
+    dropped_runs: usize,
     /// The groups of failed runs.
     pub failures: Vec<Failure>,
 }
@@ -126,6 +131,11 @@ impl ExploreSummary {
             runs_since_new: trials.iter().rev().take_while(|trial| trial.reached() == 0).count(),
             crash_points: coverage.points.counts(),
             unreached_assertions: coverage.unreached_assertions(),
+            dropped_value_sizes: coverage.dropped_sizes.iter().cloned().collect(),
+            dropped_runs: trials
+                .iter()
+                .filter(|it| it.dropped_size.is_some() && it.symptoms().next().is_none())
+                .count(),
             failures: Vec::new(),
         };
         ExploreSummary { verdict: ["valid", "invalid", "unknown"][usize::from(summary.exit_code())].into(), ..summary }
@@ -135,10 +145,14 @@ impl ExploreSummary {
     /// had an effect. Otherwise 2.
     pub fn exit_code(&self) -> u8 {
         match self.failed {
-            0 if self.passed * 2 > self.runs && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
+            0 if self.have_most_passed() && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
             0 => 2,
             _ => 1,
         }
+    }
+
+    fn have_most_passed(&self) -> bool {
+        self.passed * 2 + self.dropped_runs > self.runs
     }
 
     /// The result in a few words.
@@ -147,7 +161,7 @@ impl ExploreSummary {
         match self.exit_code() {
             0 => format!("no failure in {runs}"),
             1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
-            _ if self.passed * 2 > self.runs => format!("undecided: no fault had an effect in {runs}"),
+            _ if self.have_most_passed() => format!("undecided: no fault had an effect in {runs}"),
             _ => format!("undecided: only {} of {runs} had a verdict", self.passed),
         }
     }
@@ -173,6 +187,11 @@ impl ExploreSummary {
         let mut modules = Vec::from_iter(&self.functions);
         modules.sort_by_key(|(_, (reached, _))| std::cmp::Reverse(*reached));
         lines.extend(listed("functions reached", modules.into_iter().take(MAX_LISTED_MODULES).map(share)));
+        for size in &self.dropped_value_sizes {
+            lines.push(format!(
+                "`workload.value_size` of {size} is dropped: even without faults, no such value came back whole"
+            ));
+        }
         lines.extend(self.unreached_assertions.iter().map(|it| format!("never reached or never true: {it}")));
         lines.extend(
             self.undecided

@@ -11,10 +11,10 @@ use base::{Rng, Seed};
 use fault::{FlowFault, SettingRange};
 use plan::FromValue;
 
-use crate::aim;
 use crate::base_plan::{BasePlan, DESTRUCTIVE_FAULTS, EXCLUSIVE_FAULTS};
 use crate::case::{Case, DrawnFault, Failpoint};
 use crate::coverage::Coverage;
+use crate::{aim, value_size};
 
 /// How long faults last, in milliseconds: from a restart within one election to a long outage.
 const LENGTHS: [RangeInclusive<u64>; 4] = [10..=200, 200..=1_000, 1_000..=3_000, 4_000..=10_000];
@@ -82,10 +82,10 @@ impl<'a> Swarm<'a> {
             self.draw_setting(&mut settings, "workload.keys", &counts);
         }
         if plan.value_size.is_some_and(|size| size < 1024) && self.rng.chance(0.5) {
-            self.draw_setting(&mut settings, "workload.value_size", &["1KiB".into(), "16KiB".into()]);
+            self.draw_setting(&mut settings, value_size::SETTING, &["1KiB".into(), "16KiB".into()]);
         }
         // Padding gives all values one length.
-        if plan.can_vary_length && !settings.contains_key("workload.value_size") {
+        if plan.can_vary_length && !settings.contains_key(value_size::SETTING) {
             self.draw_setting(&mut settings, "workload.vary_length", &["true".into()]);
         }
         settings.extend(self.coverage.next_rate(plan).map(|rate| (plan.rate_setting.to_string(), rate)));

@@ -21,7 +21,7 @@ use crate::base_plan::BasePlan;
 use crate::case::{Case, DrawnFault, Failpoint};
 use crate::crash_points::failpoint;
 use crate::spark::SparkExecutors;
-use crate::symptoms;
+use crate::{symptoms, value_size};
 
 /// A run may take this many times as long as the first, and at least [`MIN_TIME_BUDGET`].
 const TIME_BUDGET_FACTOR: f64 = 30.0;
@@ -57,6 +57,9 @@ pub(crate) struct Trial {
     /// If it has failed, a few lines that say how.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<String>,
+    /// Its drawn value size, if the system turned out not to support it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped_size: Option<String>,
     /// The signature of each symptom; empty in the searches of earlier versions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub signatures: Vec<Signature>,
@@ -102,7 +105,7 @@ impl Trial {
     }
 
     /// Withdraws the failures of this kind. If no other is left, the run is undecided for this reason.
-    fn withdraw(&mut self, kind: FindingKind, reason: &str) {
+    pub(crate) fn withdraw(&mut self, kind: FindingKind, reason: &str) {
         self.signatures.retain(|signature| signature.kind != kind);
         self.findings.retain(|finding| finding.kind != kind);
         self.outcome = match self.signatures.is_empty() {
@@ -223,6 +226,7 @@ impl TrialRunner<'_> {
             calls: 0,
             threads: 0,
             evidence: Vec::new(),
+            dropped_size: None,
             signatures: Vec::new(),
             findings: Vec::new(),
         };
@@ -243,14 +247,16 @@ impl TrialRunner<'_> {
         worker: usize,
         is_obsolete: &dyn Fn() -> bool,
     ) -> Result<Option<Trial>, RunError> {
-        let Some(mut trial) = self.run(case, worker, is_obsolete)? else { return Ok(None) };
+        let run = |case| self.run(case, worker, is_obsolete);
+        let Some(trial) = run(case)? else { return Ok(None) };
+        let Some(mut trial) = value_size::drop_if_unsupported(self, trial, &run)? else { return Ok(None) };
         if !trial.has_symptom(FindingKind::NoRecovery) || trial.case.settings.is_empty() {
             return Ok(Some(trial));
         }
         let mut works_without_faults = false;
         if trial.case.effective_faults().next().is_some() {
             let control = Case { faults: Vec::new(), ..trial.case.clone() };
-            let Some(mut control) = self.run(control, worker, is_obsolete)? else { return Ok(None) };
+            let Some(mut control) = run(control)? else { return Ok(None) };
             self.remove_run(&mut control);
             trial.seconds += control.seconds;
             works_without_faults = matches!(control.outcome, Outcome::Passed | Outcome::Failed(_))

@@ -104,3 +104,19 @@ fn the_native_drivers_verify_values() {
     check(&bench, &["workload.kind=cas-register"], 0, &[]);
     check(&bench, &["client.commands.read=GETRANGE {key} 0 99"], 1, CUT_OFF);
 }
+
+#[test]
+fn a_search_drops_only_a_size_that_it_drew_and_that_never_works() {
+    let bench = bench(HTTP);
+    let explore = |settings: &[&str]| {
+        let arguments = ["explore", "plan.toml", "--until-invalid", "--times=8", "--minimize-for=0s"];
+        let settings = [&["workload.value_size=16B", "explore.faults=['pause']"], settings].concat();
+        bench.assize(&with_settings(&arguments, &settings))
+    };
+    explore(&["system.vars.flaw=cuts"]).expect(0).says(&["KiB is dropped"]);
+    explore(&["system.vars.flaw=cuts", "explore.settings.workload.value_size=['1KiB']"])
+        .expect(1)
+        .says(&["corrupt value"]);
+    explore(&["system.vars.flaw=cuts-late"]).expect(1).says(&["corrupt value"]);
+    explore(&["system.vars.flaw=crashes"]).expect(1).says(&["code 3"]);
+}
