@@ -348,7 +348,15 @@ impl LocalNodes for ComposeNodes<'_> {
 
     fn health(&self, node: NodeId) -> Result<(), NotReady> {
         let reason = self.refresh()[node.index()].states.iter().find_map(ContainerState::why_not_ready);
-        reason.map_or(Ok(()), |reason| Err(NotReady::new(reason, None)))
+        if let Some(reason) = reason {
+            return Err(NotReady::new(reason, None));
+        }
+        match self.site.layout.address(node, CLIENT_PORT) {
+            Some(proxy) if proxy.ip().is_loopback() && !self.system.probes.has_ready() => {
+                crate::launcher::stays_connected(proxy)
+            }
+            _ => Ok(()),
+        }
     }
 
     fn traffic(&self) -> Traffic {

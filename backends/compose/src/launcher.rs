@@ -14,7 +14,7 @@ use local_backend::{LocalNodes as _, not_ready};
 use runner::Stop;
 use runner::logs::log_ending;
 use runner::startup::{NodeLauncher, NotReady};
-use sut::{CLIENT_PORT, Deployment as _, ReadinessProbe, RunError};
+use sut::{Deployment as _, ReadinessProbe, RunError};
 
 use crate::containers::ComposeNodes;
 use crate::engine::{self, ContainerState};
@@ -76,9 +76,7 @@ impl NodeLauncher for ComposeLauncher<'_> {
         if let Some(probe) = custom_probe {
             return Ok(probe.run_within(system.info().start_timeout).map_err(not_ready));
         }
-        let proxy = site.layout.address(node, CLIENT_PORT).filter(|address| address.ip().is_loopback());
-        let probed = self.nodes.health(node).and_then(|()| system.poll_ready(node, site).map_err(not_ready));
-        Ok(probed.and_then(|()| proxy.filter(|_| !system.probes.has_ready()).map_or(Ok(()), stays_connected)))
+        Ok(self.nodes.health(node).and_then(|()| system.poll_ready(node, site).map_err(not_ready)))
     }
 
     fn exit_error(&mut self, _awaited: NodeId) -> Option<RunError> {
@@ -166,7 +164,7 @@ impl Drop for ComposeLauncher<'_> {
 }
 
 /// The proxy of a published port accepts every connection, and closes it if nothing listens behind.
-fn stays_connected(address: SocketAddr) -> Result<(), NotReady> {
+pub(crate) fn stays_connected(address: SocketAddr) -> Result<(), NotReady> {
     let read = TcpStream::connect(address).and_then(|mut stream| {
         stream.set_read_timeout(Some(POLL_INTERVAL))?;
         stream.read(&mut [0])

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, Sender};
-use std::thread::JoinHandle;
 use std::time::Instant;
 
 use base::{ByzantineModes, NodeId, Time};
@@ -23,6 +22,7 @@ use crate::command_faults::CommandFaults;
 use crate::commands::ChildCommands;
 use crate::nodes::LocalNodes;
 use crate::processes::failed;
+use crate::readiness::PendingReadiness;
 
 /// Real processes or containers.
 pub(crate) struct LocalCluster<'a> {
@@ -36,7 +36,7 @@ pub(crate) struct LocalCluster<'a> {
     /// The nodes that are Byzantine now.
     pub(crate) byzantine: BTreeMap<NodeId, ByzantineModes>,
     /// The pending readiness probes.
-    pub(crate) readiness: BTreeMap<NodeId, JoinHandle<Result<(), NotReady>>>,
+    pub(crate) readiness: BTreeMap<NodeId, PendingReadiness>,
     pub(crate) mechanisms: FaultMechanisms<Self>,
     pub(crate) commands: ChildCommands,
     /// How often faults have started each node again.
@@ -143,16 +143,11 @@ impl Restartable for LocalCluster<'_> {
     }
 
     fn poll_readiness(&mut self, node: NodeId) -> Option<Result<(), NotReady>> {
-        let probe = self.readiness.entry(node).or_insert_with(|| {
-            let (system, site, clients) = (self.system.clone(), self.deployed.site().clone(), self.deployed.clients());
-            base::thread::spawn(move || {
-                // If entering fails, the probe fails too and reports that.
-                let _ = clients.enter();
-                system.deployment.poll_ready(node, &site).map_err(crate::launcher::not_ready)
-            })
-        });
-        let probed = if probe.is_finished() { self.readiness.remove(&node)?.join().ok() } else { None };
-        Some(probed?.and_then(|()| self.deployed.health(node)))
+        let start = || PendingReadiness::start(node, self.system, self.deployed);
+        if !self.readiness.entry(node).or_insert_with(start).is_finished() {
+            return None;
+        }
+        Some(self.readiness.remove(&node)?.finish(self.deployed))
     }
 }
 

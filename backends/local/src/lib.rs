@@ -26,6 +26,7 @@ mod load_agents;
 mod nodes;
 mod pending_heals;
 mod processes;
+mod readiness;
 mod run;
 mod sampler;
 mod stages;

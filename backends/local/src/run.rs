@@ -429,13 +429,12 @@ impl LocalRun<'_> {
     ) -> Result<(), RunError> {
         self.deployed.load_namespace().enter()?;
         let engine = self.engine(options, recorders)?;
-        let (system, site, epoch) = (self.system, self.deployed.site(), self.epoch);
         let mut stages = LocalStages {
             engine,
             agents,
-            system,
-            site,
-            epoch,
+            system: self.system,
+            deployed: self.deployed,
+            epoch: self.epoch,
             control: &self.control,
             meter: &self.meter,
             sender,

@@ -5,14 +5,17 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use agents::{AgentTeam, TeamProgress};
-use base::Time;
 use base::io_error::explain;
+use base::{NodeId, Time};
 use history::{Answer, Datum, Phase};
 use load::{Control, EngineTeam, Stage, StageReport};
+use runner::startup::NotReady;
 use runner::{EndRecord, Stages};
-use sut::{RunError, Site, System};
+use sut::{RunError, System};
 
 use crate::load_agents::PlanAgents;
+use crate::nodes::LocalNodes;
+use crate::readiness::PendingReadiness;
 use crate::run::{RunMessage, panic_if_requested};
 use crate::usage::UsageMeter;
 
@@ -22,7 +25,7 @@ pub(crate) struct LocalStages<'a> {
     /// If there are agents, they send the load, and `engine` sends only setup, reads and probes.
     pub(crate) agents: Option<PlanAgents>,
     pub(crate) system: &'a System,
-    pub(crate) site: &'a Site,
+    pub(crate) deployed: &'a dyn LocalNodes,
     pub(crate) epoch: Instant,
     pub(crate) control: &'a Control,
     pub(crate) meter: &'a UsageMeter<'a>,
@@ -41,7 +44,7 @@ impl LocalStages<'_> {
     fn team(&mut self) -> Result<Option<&mut AgentTeam>, RunError> {
         let Some(agents) = &mut self.agents else { return Ok(None) };
         if agents.team.is_none() {
-            agents.team = Some(agents.start(self.system, self.site, self.epoch)?);
+            agents.team = Some(agents.start(self.system, self.deployed.site(), self.epoch)?);
         }
         Ok(agents.team.as_mut())
     }
@@ -117,6 +120,23 @@ impl Stages for LocalStages<'_> {
         self.engine.stop_recording();
     }
 
+    fn set_recording(&mut self, is_on: bool) -> bool {
+        self.engine.set_recording(is_on);
+        true
+    }
+
+    fn probe_readiness(&mut self, node: NodeId, limit: Duration) -> Result<Result<(), NotReady>, RunError> {
+        let probe = PendingReadiness::start(node, self.system, self.deployed);
+        let deadline = self.now() + limit;
+        while !probe.is_finished() {
+            if self.now() >= deadline || self.is_stopped() {
+                return Ok(Err(NotReady::new("its readiness probe gets no answer".into(), None)));
+            }
+            self.idle(runner::POLL_INTERVAL)?;
+        }
+        Ok(probe.finish(self.deployed))
+    }
+
     fn wait_healed(&mut self) -> Result<(), RunError> {
         // If the main thread is gone, there is nothing to wait for.
         let _ = self.healed.recv();
@@ -131,8 +151,8 @@ impl Stages for LocalStages<'_> {
         Ok(())
     }
 
-    fn read_replica(&mut self, node: base::NodeId) -> Result<Option<Result<String, String>>, RunError> {
-        Ok(self.system.read_replica(node, self.site).map(|call| call.run(&mut || self.control.is_stopped())))
+    fn read_replica(&mut self, node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        Ok(self.system.read_replica(node, self.deployed.site()).map(|call| call.run(&mut || self.control.is_stopped())))
     }
 
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {

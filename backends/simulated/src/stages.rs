@@ -119,6 +119,11 @@ impl Stages for SimulatedRun<'_, '_> {
         self.recording = false;
     }
 
+    fn set_recording(&mut self, is_on: bool) -> bool {
+        self.recording = is_on;
+        true
+    }
+
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
         self.journal.ended(record)
     }

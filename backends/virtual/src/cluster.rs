@@ -257,7 +257,7 @@ impl<'a> VirtualCluster<'a> {
         let exit = logged.as_ref().filter(|it| it.kind == FindingKind::NodeExit).and_then(|it| it.field("exit"));
         let finding = match exit {
             Some(exit) => Finding::new(FindingKind::NodeExit).with("exit", exit),
-            None => Finding::new(FindingKind::ProcessCrash).with("cause", &crash.cause),
+            None => Finding::new(FindingKind::ProcessCrash).with("cause", crash.cause),
         };
         let finding = finding
             .with("node", node)

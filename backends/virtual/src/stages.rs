@@ -8,11 +8,12 @@ use base::io_error::explain;
 use base::{NodeId, Time};
 use history::{Answer, Phase, Recorder};
 use load::{Control, Engine, Stage};
+use runner::startup::NotReady;
 use runner::{Cluster as _, EndRecord, POLL_INTERVAL, Stages};
 use sut::RunError;
 
 use crate::event_loop::VirtualRun;
-use crate::probes::PendingCall;
+use crate::probes::{PendingCall, PendingReadiness};
 use crate::transport::LoadTransport;
 
 /// The load engine and the run that it drives.
@@ -97,6 +98,18 @@ impl Stages for VirtualStages<'_, '_, '_> {
 
     fn stop_recording(&mut self) {
         self.engine.stop_recording();
+    }
+
+    fn set_recording(&mut self, is_on: bool) -> bool {
+        self.engine.set_recording(is_on);
+        true
+    }
+
+    fn probe_readiness(&mut self, node: NodeId, limit: Duration) -> Result<Result<(), NotReady>, RunError> {
+        let run_state = &mut *self.run_state.borrow_mut();
+        let mut probe = PendingReadiness::new(&run_state.nodes, node, None);
+        probe.command_timeout = limit;
+        run_state.wait_for(|nodes| probe.poll(nodes))
     }
 
     fn wait_healed(&mut self) -> Result<(), RunError> {

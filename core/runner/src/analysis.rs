@@ -153,10 +153,8 @@ impl StoredRun {
             false => History::default(),
         };
         let faults = folder.read_lines("faults.jsonl").into_iter();
-        let is_optional = |fault: &FaultRecord| {
-            plan.fault_policy.optional || plan.faults.iter().any(|it| it.id == fault.id && it.spec().optional)
-        };
-        let (dropped, faults): (Vec<_>, _) = faults.partition(|fault| was_idle(fault) && is_optional(fault));
+        let (dropped, faults): (Vec<_>, _) =
+            faults.partition(|fault| was_idle(fault) && plan.is_optional_fault(fault.id));
         let admin = folder.read_lines("admin.jsonl");
         let metrics = folder.read_json("metrics.json");
         let end = folder.read_json(end_record::FILE);
@@ -204,6 +202,7 @@ impl StoredRun {
             }
             self.conclude(&mut results, evidence.checks);
             self.add_timeline(&mut results, &[], None);
+            drop_untested_faults(&mut results, &evidence.untested_faults);
             return Ok(results);
         }
         let checked = self.check_models(cached_report)?;
@@ -240,6 +239,7 @@ impl StoredRun {
         let witnesses =
             Vec::from_iter(lost.finding().map(|_| first_loss.unwrap_or_default()).into_iter().chain(anomalies));
         self.add_timeline(&mut results, &witnesses, None);
+        drop_untested_faults(&mut results, &evidence.untested_faults);
         Ok(results)
     }
 
@@ -585,7 +585,7 @@ impl StoredRun {
         if !self.dropped_faults.is_empty() {
             notes.push(format!("optional faults that were skipped or had no effect: {}", self.dropped_faults.len()));
         }
-        let missed = self.faults.iter().filter(|fault| fault.nodes.is_empty() && fault.start_ns == fault.end_ns);
+        let missed = self.faults.iter().filter(|fault| !fault.has_begun());
         notes.extend(missed.map(|fault| format!("fault #{}: {}", fault.id, fault.evidence.join("; "))));
         let (sent, answered) = metrics.final_reads;
         if answered < sent && self.end.is_none() {
@@ -632,6 +632,16 @@ impl StoredRun {
             proven: fault.proven,
             ..report::Fault::default()
         }
+    }
+}
+
+/// A pass does not claim the optional faults that no work has met. A failure keeps them, because they
+/// may be its cause.
+fn drop_untested_faults(results: &mut RunResults, untested: &[u32]) {
+    if results.verdict == Verdict::Valid && !untested.is_empty() {
+        results.faults.retain(|fault| !untested.contains(&fault.id));
+        results.dropped_faults.extend(untested);
+        results.notes.push(format!("optional faults that met no work: {}", untested.len()));
     }
 }
 

@@ -280,6 +280,18 @@ pub trait Stages {
     /// Leaves the operations of later stages out of the history.
     fn stop_recording(&mut self);
 
+    /// Pauses or resumes the recording. Returns false if the backend cannot, and then the final reads
+    /// wait for no late write.
+    fn set_recording(&mut self, _is_on: bool) -> bool {
+        false
+    }
+
+    /// Sends a node's readiness probe once, and waits for it at most this long. A failed probe is the
+    /// inner `Err`. By default a node is ready as soon as it has started.
+    fn probe_readiness(&mut self, _node: NodeId, _limit: Duration) -> Result<Result<(), NotReady>, RunError> {
+        Ok(Ok(()))
+    }
+
     /// Waits until every fault is healed and every admin operation is complete.
     fn wait_healed(&mut self) -> Result<(), RunError>;
 

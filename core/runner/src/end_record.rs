@@ -21,6 +21,63 @@ pub struct EndRecord {
     pub logs: Vec<(String, Vec<String>)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) replicas: Option<ReplicasRecord>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unready: Vec<UnreadyNode>,
+    /// The probes of scenarios.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) steps: Vec<StepProbeRecord>,
+}
+
+/// A node whose readiness probe has not succeeded since the faults.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct UnreadyNode {
+    /// Counted from 0.
+    pub node: u16,
+    pub error: String,
+}
+
+/// What the probes have shown of a step that worked before the faults.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct StepProbeRecord {
+    /// Its index among the workload's steps.
+    pub step: usize,
+    pub outcome: StepOutcome,
+    pub error: String,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum StepOutcome {
+    Recovered,
+    /// The application works, but stock or test data has run out.
+    Refused,
+    /// It still failed after `recovery.timeout`.
+    Failed,
+    /// It failed, but its data may have run out, or it was not reached again in the end.
+    Undecided,
+    /// Conditions or earlier steps kept every probe from reaching it.
+    #[default]
+    NotSent,
+}
+
+impl StepOutcome {
+    pub fn is_failure(self) -> bool {
+        matches!(self, StepOutcome::Failed | StepOutcome::Undecided)
+    }
+}
+
+/// A final read that was retried and never succeeded on any node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct FailedRead {
+    pub key: u32,
+    /// Its argument, if it has one.
+    pub text: String,
+    pub error: String,
+    /// Whether a node answered it with an error.
+    pub is_refused: bool,
 }
 
 /// The comparison of the nodes' own copies.
@@ -50,6 +107,8 @@ pub struct FinalReadsRecord {
     pub error: String,
     /// Nodes that failed reads which other nodes answered.
     pub nodes: Vec<NodeFailure>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) failed: Vec<FailedRead>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,12 +123,12 @@ pub struct NodeFailure {
     pub refused: bool,
 }
 
-/// All attempts to write, or all attempts to read.
+/// All attempts to write, to read, or to invoke one function.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct ProbeRecord {
-    /// `write` or `read`.
+    /// `write`, `read`, or the name of the function.
     pub access: String,
     /// The function that was sent last: `enqueue`, `txn`.
     pub function: String,
@@ -82,14 +141,19 @@ pub struct ProbeRecord {
 }
 
 impl EndRecord {
-    pub(crate) fn has_failures(&self) -> bool {
-        self.final_reads.unanswered > 0
-            || !self.final_reads.nodes.is_empty()
-            || self.probes.iter().any(|probe| !probe.succeeded)
-    }
-}
-
-impl EndRecord {
     /// Its file in the run folder.
     pub const FILE: &str = FILE;
+
+    pub(crate) fn has_failures(&self) -> bool {
+        !self.system_works() || !self.final_reads.nodes.is_empty() || !self.unready.is_empty()
+    }
+
+    /// Whether some node has served each final read and each probe.
+    pub(crate) fn system_works(&self) -> bool {
+        self.final_reads.unanswered == 0 && self.probes_succeeded()
+    }
+
+    pub(crate) fn probes_succeeded(&self) -> bool {
+        self.probes.iter().all(|probe| probe.succeeded) && !self.steps.iter().any(|step| step.outcome.is_failure())
+    }
 }

@@ -108,6 +108,7 @@ pub(crate) fn run_backend<'a>(
     if let Some(snapshot) = &plan.system.fixture.restore {
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
+    plan.folder = Some(journal.folder().clone());
     let _lock = crate::test_commands::lock_shared_files(&plan, stop, &mut journal)?;
     let outcome = backend.run(&mut plan, stop, &mut journal).map_err(|error| with_client_log(error, journal.folder()));
     let outcome = match outcome {

@@ -1,7 +1,7 @@
 //! Tracks the final reads after the load. The workload decides what to read, and the driver from
 //! which nodes. Failed reads are retried until none has succeeded for a while.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::NodeId;
@@ -10,7 +10,7 @@ use proto::Target;
 use sut::System;
 use workload::Generator;
 
-use crate::end_record::{FinalReadsRecord, NodeFailure};
+use crate::end_record::{FailedRead, FinalReadsRecord, NodeFailure};
 
 /// The pause before a retry.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -147,7 +147,28 @@ impl FinalReads {
             unanswered: self.answered.iter().filter(|answered| !**answered).count() as u64,
             error: error.unwrap_or_default(),
             nodes: nodes.into_values().collect(),
+            failed: self.failed_reads(),
         }
+    }
+
+    /// The unanswered reads that the system is to blame for. A response that was not understood may be
+    /// a mistake in the plan.
+    fn failed_reads(&self) -> Vec<FailedRead> {
+        let untried = BTreeSet::from_iter(self.pending.iter().filter(|it| it.failure.is_none()).map(|it| it.id));
+        let mut failed = BTreeMap::new();
+        for read in self.pending.iter().filter(|read| !self.answered[read.id] && !untried.contains(&read.id)) {
+            let Some(ReadFailure::Error(answer)) = &read.failure else { continue };
+            let error = answer.completion.error;
+            if error.is_bad_response() || read.was_redirected() || !read.may_repeat() {
+                continue;
+            }
+            let key = read.invocation.request.key;
+            let body = read.invocation.body.recorded();
+            let text = if body.is_nil() { String::new() } else { crate::oracles::excerpt(&body.to_string()) };
+            let record = FailedRead { key, text: text.clone(), error: read.error(), is_refused: is_refusal(error) };
+            failed.entry((key, text)).or_insert(record);
+        }
+        failed.into_values().collect()
     }
 }
 
@@ -160,7 +181,8 @@ impl FinalRead {
     fn may_repeat(&self) -> bool {
         let may_have_happened =
             matches!(&self.failure, Some(ReadFailure::Error(answer)) if answer.completion.outcome == Outcome::Info);
-        !(may_have_happened && self.invocation.request.function == Function::Submit)
+        let is_step = self.invocation.object == workload::scenario::OBJECT;
+        !(may_have_happened && is_step && self.invocation.request.function == Function::Submit)
     }
 
     /// Whether the node refused the read because it is not the leader.

@@ -8,7 +8,7 @@ use check::{AnomalyType, CheckError, CheckRequest, Model, Options, Report, Verdi
 use history::event::{EventKind, Events, Value};
 use history::{Columns, Function, History, NIL, Outcome, Phase};
 
-use crate::end_record;
+use crate::end_record::EndRecord;
 use crate::evidence::answers;
 use crate::folder::Folder;
 use crate::plan::RunPlan;
@@ -36,7 +36,7 @@ pub struct HistoryChecker {
     pub workload: Option<&'static check::Workload>,
     /// The model that the plan names.
     pub model: Option<String>,
-    /// Whether the run was cut short before the end of its final reads.
+    /// Whether final reads are missing: the plan has none, some failed, or the run was cut short.
     lacks_end: bool,
     /// The run folder, which has the bytes of damaged values.
     folder: Option<PathBuf>,
@@ -45,12 +45,13 @@ pub struct HistoryChecker {
 impl HistoryChecker {
     /// The checker for a plan.
     pub fn from_plan(plan: &RunPlan) -> HistoryChecker {
-        HistoryChecker::new(
+        let checker = HistoryChecker::new(
             plan.workload,
             &plan.objectives,
             plan.initial,
             plan.system.driver_properties().is_user_defined,
-        )
+        );
+        HistoryChecker { lacks_end: !plan.phases.final_reads, ..checker }
     }
 
     /// The checker for a workload, its objectives and its initial value.
@@ -73,8 +74,11 @@ impl HistoryChecker {
 
     /// Adapts the checker to the run in this folder, which may have been cut short.
     pub(crate) fn for_run(self, folder: &Path) -> HistoryChecker {
-        let record = Folder::open(folder).ok().and_then(|folder| folder.read_json::<RunRecord>("run.json"));
-        let lacks_end = record.is_some_and(|record| !record.complete) && !folder.join(end_record::FILE).exists();
+        let lacks_reads = |run: Folder| match run.read_json::<EndRecord>(EndRecord::FILE) {
+            Some(end) => end.final_reads.unanswered > 0,
+            None => run.read_json::<RunRecord>("run.json").is_some_and(|record| !record.complete),
+        };
+        let lacks_end = self.lacks_end || Folder::open(folder).is_ok_and(lacks_reads);
         HistoryChecker { lacks_end, folder: Some(folder.into()), ..self }
     }
 
@@ -176,6 +180,14 @@ impl HistoryChecker {
         let written: BTreeSet<u64> = columns.argument.iter().copied().filter(is_new).collect();
         let is_whole = |it: history::Operation| it.completion.is_answer() && written.contains(&it.completion.result);
         columns.function.contains(&Function::Read) && !columns.iter().any(is_whole)
+    }
+
+    /// The writes of registers that the final reads contradict.
+    pub(crate) fn lost_writes(&self, history: &History) -> Vec<check::LostWrite> {
+        match &self.initial {
+            Some(initial) => check::lost_writes(&history.with_initial_value(initial)),
+            None => check::lost_writes(history),
+        }
     }
 
     /// Whether the reads say nothing about the system, because the plan parses them wrongly.

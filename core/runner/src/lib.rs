@@ -43,6 +43,7 @@ pub mod logs;
 pub mod machine;
 mod mechanism;
 pub mod online;
+mod operation_tally;
 pub mod oracles;
 mod phases;
 mod plan;

@@ -1,6 +1,5 @@
-//! The phases of a run, which are the same on every backend: warm-up, load with faults, heal,
-//! settle, final reads, recovery probes and the comparison of replicas. Test commands come before,
-//! with and after them.
+//! The phases of a run, which are the same on every backend: warm-up, load with faults, heal, and the
+//! steps of its `end`. Test commands come before, with and after them.
 
 use std::time::Duration;
 
@@ -10,16 +9,22 @@ use load::{Limit, Stage, TargetPolicy, Work};
 use proto::Target;
 use proto::client::SETUP;
 use sut::{RunError, System};
-use workload::{Access, Generator, LoadShape, PROBE_SPACING, Profile};
+use workload::{Generator, LoadShape, Profile};
 
 use crate::backend::Stages;
-use crate::end_record::{EndRecord, ProbeRecord};
 use crate::final_reads::{FinalReads, RETRY_PAUSE, describe_error};
+use crate::folder::Folder;
+use crate::history_check::HistoryChecker;
 use crate::plan::test_commands::{TestProgress, TestStage};
 use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
 use crate::tap::Tap;
 
+mod end;
+mod late_writes;
+mod probes;
+mod readiness;
 mod replicas;
+mod scenario_probes;
 mod setup;
 mod trial;
 
@@ -27,6 +32,9 @@ mod trial;
 const LOAD_DRAIN: Duration = Duration::from_secs(1);
 /// The time limit for sending one batch of reads or probes.
 const BATCH_LIMIT: Duration = Duration::from_secs(5);
+
+/// Gets each read that has succeeded, its answer, and the time.
+type OnRead<'f> = &'f mut dyn FnMut(&(Invocation, Target), &Answer, Time);
 
 /// Takes a backend through the phases of a plan.
 pub struct PhaseRunner<'a> {
@@ -44,12 +52,25 @@ pub struct PhaseRunner<'a> {
     has_load: bool,
     /// Set if the plan has test commands.
     tests: Option<TestProgress>,
+    checks_end: bool,
+    checker: HistoryChecker,
+    /// The run folder, which has the history and the faults so far.
+    folder: Option<Folder>,
+    /// How long the nodes took to start.
+    start_time: Duration,
+    /// Whether a step of the end has waited for all of `recovery.timeout`.
+    has_timed_out: bool,
+    /// The operation index of the next probe, and how many processes the probes have used.
+    probe_index: u64,
+    probe_processes: u32,
 }
 
 impl<'a> PhaseRunner<'a> {
     /// Returns the phase runner, and a borrow of the plan's system for the caller.
     pub fn new(plan: &'a mut RunPlan) -> (PhaseRunner<'a>, &'a System) {
-        let (system, generator) = (&plan.system, &mut *plan.generator);
+        let checker = HistoryChecker::from_plan(plan);
+        let checks_end = plan.checks_end();
+        let system = &plan.system;
         (
             PhaseRunner {
                 phases: plan.phases,
@@ -57,13 +78,20 @@ impl<'a> PhaseRunner<'a> {
                 client: plan.client,
                 profile: &plan.profile,
                 shape: &plan.shape,
-                generator,
+                generator: &mut *plan.generator,
                 system,
                 announced_recovery: false,
                 tap: plan.tap.clone(),
                 stops_after_setup: plan.fixture.stops_after_setup,
                 has_load: plan.has_load,
                 tests: (!plan.tests.is_empty()).then(|| plan.test_progress.clone()),
+                checks_end,
+                checker,
+                folder: plan.folder.clone(),
+                start_time: Duration::ZERO,
+                has_timed_out: false,
+                probe_index: 0,
+                probe_processes: 0,
             },
             system,
         )
@@ -77,6 +105,7 @@ impl<'a> PhaseRunner<'a> {
         if self.stops_after_setup {
             return Ok(());
         }
+        self.start_time = stages.now().since(Time::ZERO);
         self.run_tests(TestStage::Before, "first tests", stages)?;
         if self.system.driver_properties().needs_setup && self.has_load {
             self.set_up(stages)?;
@@ -102,17 +131,7 @@ impl<'a> PhaseRunner<'a> {
         self.load(Phase::Load, self.phases.load, if runs_jobs { self.client.timeout } else { LOAD_DRAIN }, stages)?;
         stages.wait_healed()?;
         self.run_tests(TestStage::Drain, "waiting for tests", stages)?;
-        // A run at rate 0 only watches the nodes.
-        let reads = self.phases.final_reads && stages.next_index() > 0;
-        if (reads || self.tests.is_some()) && !stages.is_stopped() {
-            stages.enter("settle")?;
-            stages.idle(self.phases.settle)?;
-            if reads {
-                stages.enter("final reads")?;
-                let record = self.run_final_phase(stages)?;
-                stages.ended(record)?;
-            }
-        }
+        self.run_end(stages)?;
         self.run_tests(TestStage::After, "last tests", stages)
     }
 
@@ -186,31 +205,19 @@ impl<'a> PhaseRunner<'a> {
         stages.run(Stage { phase, work, drain }).map(drop)
     }
 
-    /// The final reads, then the probes. If the system works, its replicas are compared.
-    fn run_final_phase(&mut self, stages: &mut dyn Stages) -> Result<EndRecord, RunError> {
-        let mut reads = FinalReads::after_load(&*self.generator, self.system, stages.next_index());
-        self.read_all(&mut reads, Phase::Final, stages)?;
-        let mut record = EndRecord { final_reads: reads.summary(), ..EndRecord::default() };
-        if self.recovery.required {
-            stages.stop_recording();
-            // If no final read was answered, the recovery timeout has already passed.
-            let is_down = record.final_reads.sent > 0 && record.final_reads.complete == 0;
-            let deadline = stages.now() + if is_down { Duration::ZERO } else { self.recovery.timeout };
-            let mut index = stages.next_index();
-            for access in [Access::Write, Access::Read] {
-                record.probes.extend(self.probe(access, &mut index, deadline, stages)?);
-            }
-        }
-        record.ended_ns = stages.now().nanos();
-        if record.final_reads.unanswered == 0 && record.probes.iter().all(|probe| probe.succeeded) {
-            record.replicas = replicas::compare(self.system.nodes(), self.recovery, stages)?;
-        }
-        Ok(record)
-    }
-
     /// Sends reads until all have succeeded, or none has for `recovery.timeout`.
     fn read_all(&mut self, reads: &mut FinalReads, phase: Phase, stages: &mut dyn Stages) -> Result<(), RunError> {
-        let mut deadline = stages.now() + self.recovery.timeout;
+        self.read_all_with(reads, phase, stages, &mut |_, _, _| {})
+    }
+
+    fn read_all_with(
+        &mut self,
+        reads: &mut FinalReads,
+        phase: Phase,
+        stages: &mut dyn Stages,
+        on_read: OnRead<'_>,
+    ) -> Result<(), RunError> {
+        let mut deadline = self.retry_deadline(stages.now());
         loop {
             let batch = reads.batch(self.recovery.every_node);
             if batch.is_empty() || stages.is_stopped() {
@@ -219,50 +226,18 @@ impl<'a> PhaseRunner<'a> {
             if reads.is_retry() {
                 self.pause(phase, stages)?;
             }
-            if reads.record(self.send(&batch, phase, stages)?, &*self.generator) {
-                deadline = stages.now() + self.recovery.timeout;
-            } else if stages.now() >= deadline {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Sends operations of one kind until one succeeds or the deadline has passed. `None` if the
-    /// workload has no such operation.
-    fn probe(
-        &mut self,
-        access: Access,
-        index: &mut u64,
-        deadline: Time,
-        stages: &mut dyn Stages,
-    ) -> Result<Option<ProbeRecord>, RunError> {
-        let mut record = ProbeRecord { access: access.name().into(), ..ProbeRecord::default() };
-        let processes = match self.profile {
-            Profile::Closed { processes, .. } => *processes,
-            Profile::Open(_) => self.client.processes,
-        };
-        loop {
-            let mut batch = Vec::new();
-            for target in self.targets(processes) {
-                // A process that took no part in the load holds no lock.
-                let process = (self.client.processes + batch.len()) as u32 + record.attempts as u32;
-                batch.extend(self.generator.probe(access, *index, process).map(|probe| (probe, target)));
-                *index += PROBE_SPACING;
-            }
-            let Some((first, _)) = batch.first() else { return Ok((record.attempts > 0).then_some(record)) };
-            record.function = first.request.function.name().into();
-            for answer in self.send(&batch, Phase::Final, stages)?.into_iter().flatten() {
-                record.attempts += 1;
-                record.succeeded |= answer.is_ok();
-                if !answer.is_ok() {
-                    record.error = describe_error(&answer);
-                    record.malformed = answer.completion.error.is_bad_response();
+            let answers = self.send(&batch, phase, stages)?;
+            for (read, answer) in batch.iter().zip(&answers) {
+                if let Some(answer) = answer.as_ref().filter(|answer| answer.is_ok()) {
+                    on_read(read, answer, stages.now());
                 }
             }
-            if record.succeeded || stages.now() >= deadline || stages.is_stopped() {
-                return Ok(Some(record));
+            if reads.record(answers, &*self.generator) {
+                deadline = self.retry_deadline(stages.now());
+            } else if stages.now() >= deadline {
+                self.has_timed_out = true;
+                return Ok(());
             }
-            self.pause(Phase::Final, stages)?;
         }
     }
 
@@ -274,7 +249,7 @@ impl<'a> PhaseRunner<'a> {
         stages.idle(RETRY_PAUSE)
     }
 
-    /// The targets of this many processes. A probe succeeds if any of them serves it.
+    /// The targets of this many processes.
     fn targets(&self, processes: usize) -> Vec<Target> {
         let (nodes, direct) =
             (self.system.info().serving_nodes(), if self.client.redirects { Target::Node } else { Target::Only });

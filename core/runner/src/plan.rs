@@ -13,6 +13,7 @@ use workload::{Generator, LoadShape, Profile, Workload};
 
 use self::test_commands::{PlannedTest, TestProgress};
 use crate::extension::ExtensionSettings;
+use crate::folder::Folder;
 use crate::tap::Tap;
 
 mod admin;
@@ -53,6 +54,10 @@ pub struct RunPlan {
     pub profile: Profile,
     /// False if the plan has only test commands.
     pub(crate) has_load: bool,
+    /// Whether `phases.final_reads` is off only because there is no load, or no way to read.
+    pub(crate) has_nothing_to_read: bool,
+    /// The run folder, once the run has begun.
+    pub(crate) folder: Option<Folder>,
     pub(crate) tests: Vec<PlannedTest>,
     pub(crate) test_progress: TestProgress,
     /// What the nodes' clocks show at the start. A backend with a virtual clock sets it.
@@ -180,6 +185,15 @@ impl RunPlan {
         options.connect_timeout += self.client_round_trip();
         options.seed = self.seed.derive("targets");
         options
+    }
+
+    /// Whether the plan wants final reads, probes and the comparison of replicas.
+    pub(crate) fn checks_end(&self) -> bool {
+        self.phases.final_reads || self.has_nothing_to_read
+    }
+
+    pub(crate) fn is_optional_fault(&self, id: u32) -> bool {
+        self.fault_policy.optional || self.faults.iter().any(|fault| fault.id == id && fault.spec().optional)
     }
 
     /// The services in which its tests run.

@@ -287,8 +287,9 @@ impl Registry {
         system.padding = padding::read(&root.section("workload"), &system, &*generator, backend);
         system.padding.initial = load.initial;
         check_faults(&root.section("faults"), &system, &schedule.faults);
-        load.phases.final_reads &=
-            load.is_sent && (!workload.is_of_registers() || can_read(&root, &system, &*generator));
+        let has_reads = load.is_sent && (!workload.is_of_registers() || can_read(&root, &system, &*generator));
+        let has_nothing_to_read = load.phases.final_reads && !has_reads;
+        load.phases.final_reads &= has_reads;
         let check = checks.online.for_workload(&root.section("check"), workload, &checks.objectives);
         let (client, make_generator) = (load.client?, || Some(read_workload(&root, seed, backend)?.1));
         Some(RunPlan {
@@ -306,6 +307,8 @@ impl Registry {
             workload,
             profile: load.profile?,
             has_load: load.is_sent,
+            has_nothing_to_read,
+            folder: None,
             tests,
             test_progress: TestProgress::default(),
             start_date: None,

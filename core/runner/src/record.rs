@@ -84,6 +84,13 @@ pub struct FaultRecord {
     pub proven: bool,
 }
 
+impl FaultRecord {
+    /// False if it was skipped, or its event never came.
+    pub(crate) fn has_begun(&self) -> bool {
+        !self.nodes.is_empty() || self.start_ns < self.end_ns
+    }
+}
+
 /// A line of `admin.jsonl`: one admin operation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct AdminRecord {

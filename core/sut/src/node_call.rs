@@ -28,14 +28,15 @@ impl NodeCall {
     /// The limit of a command's output.
     pub const MAX_OUTPUT_BYTES: usize = 64 << 20;
 
-    /// The text of a command's output.
+    /// The text of a command's output. A byte that is no UTF-8 becomes U+FFFD and two hex digits, so
+    /// that different outputs stay different.
     ///
     /// # Errors
     /// If there is too much of it.
     pub fn text(output: &[u8]) -> Result<String, String> {
         match output.len() > NodeCall::MAX_OUTPUT_BYTES {
             true => Err(format!("it prints more than {} MiB", NodeCall::MAX_OUTPUT_BYTES >> 20)),
-            false => Ok(String::from_utf8_lossy(output).into_owned()),
+            false => Ok(with_escaped_bytes(output)),
         }
     }
 
@@ -50,6 +51,15 @@ impl NodeCall {
             NodeCall::Done(text) => Ok(text),
         }
     }
+}
+
+fn with_escaped_bytes(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().iter().map(|byte| format!("\u{fffd}{byte:02x}")));
+    }
+    text
 }
 
 fn run_command(line: String, must_stop: &mut dyn FnMut() -> bool) -> std::io::Result<Result<String, String>> {

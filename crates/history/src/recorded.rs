@@ -53,6 +53,33 @@ pub fn is_of_registers(path: &Path) -> Result<bool, OpenError> {
 /// # Errors
 /// If a segment or its side file cannot be read.
 pub fn events(path: &Path) -> Result<Events, OpenError> {
+    events_with(path, &[])
+}
+
+/// An operation that has succeeded, and is in no segment.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct UnrecordedOperation {
+    /// Its fixed-size part.
+    pub operation: Operation,
+    /// The body of its invocation.
+    pub argument: Datum,
+    /// The body of its answer.
+    pub result: Datum,
+}
+
+impl UnrecordedOperation {
+    /// Keeps the forms of the bodies that a recorder would write.
+    pub fn new(operation: Operation, argument: &Datum, result: &Datum) -> UnrecordedOperation {
+        UnrecordedOperation { operation, argument: argument.recorded().clone(), result: result.recorded().clone() }
+    }
+}
+
+/// Like [`events`], as if these operations had been recorded too.
+///
+/// # Errors
+/// As [`events`].
+pub fn events_with(path: &Path, unrecorded: &[UnrecordedOperation]) -> Result<Events, OpenError> {
     let (dir, paths) = segments(path)?;
     let mut builder = EventsBuilder::new();
     let mut bodies = BTreeMap::new();
@@ -70,7 +97,40 @@ pub fn events(path: &Path) -> Result<Events, OpenError> {
             builder.operation(&visible, BodyOffsets { result, ..offsets }, &bodies[&writer])?;
         }
     }
+    for UnrecordedOperation { operation, argument, result } in unrecorded {
+        let offsets =
+            BodyOffsets { argument: (!argument.is_nil()).then_some(0), result: (!result.is_nil()).then_some(1) };
+        builder.operation(operation, offsets, &[argument.to_string(), result.to_string()])?;
+    }
     Ok(builder.finish())
+}
+
+/// Where the bodies of operations are, as JSON.
+trait BodySource {
+    fn body(&self, offset: u64) -> Result<&str, OpenError>;
+
+    fn error(&self, offset: u64, message: String) -> OpenError;
+}
+
+impl BodySource for Bodies {
+    fn body(&self, offset: u64) -> Result<&str, OpenError> {
+        self.get(offset)
+    }
+
+    fn error(&self, offset: u64, message: String) -> OpenError {
+        self.malformed(offset, message)
+    }
+}
+
+/// The argument and the result of one operation.
+impl BodySource for [String; 2] {
+    fn body(&self, offset: u64) -> Result<&str, OpenError> {
+        Ok(&self[offset as usize])
+    }
+
+    fn error(&self, _offset: u64, message: String) -> OpenError {
+        OpenError::Unrecognised { path: "history".into(), message }
+    }
 }
 
 struct EventsBuilder {
@@ -91,7 +151,12 @@ impl EventsBuilder {
         EventsBuilder { events, intervals: Vec::new(), rows: Vec::new(), node, phase, keyed: false }
     }
 
-    fn operation(&mut self, operation: &Operation, offsets: BodyOffsets, bodies: &Bodies) -> Result<(), OpenError> {
+    fn operation(
+        &mut self,
+        operation: &Operation,
+        offsets: BodyOffsets,
+        bodies: &impl BodySource,
+    ) -> Result<(), OpenError> {
         if operation.was_never_sent() {
             return Ok(());
         }
@@ -129,7 +194,7 @@ impl EventsBuilder {
             match offsets.result {
                 Some(offset) => {
                     let reason =
-                        Datum::parse(bodies.get(offset)?).map_err(|error| bodies.malformed(offset, error.message))?;
+                        Datum::parse(bodies.body(offset)?).map_err(|error| bodies.error(offset, error.message))?;
                     self.events.arena.string(&format!("{error}: {}", reason.text().unwrap_or_default()));
                 }
                 None => self.events.arena.word(error.name()),
@@ -146,11 +211,11 @@ impl EventsBuilder {
         self.events.arena.mark().ok_or_else(|| OpenError::Unrecognised { path: "history".into(), message: message() })
     }
 
-    fn text(&mut self, bodies: &Bodies, offset: u64) -> Result<ArenaPos, OpenError> {
-        let text = bodies.get(offset)?;
+    fn text(&mut self, bodies: &impl BodySource, offset: u64) -> Result<ArenaPos, OpenError> {
+        let text = bodies.body(offset)?;
         let mark = self.mark()?;
         let mut scanner = Scanner::new(text, Notation::Json);
-        scanner.value(&mut self.events.arena).map_err(|error| bodies.malformed(offset, error.message))?;
+        scanner.value(&mut self.events.arena).map_err(|error| bodies.error(offset, error.message))?;
         Ok(mark)
     }
 

@@ -225,7 +225,12 @@ impl<W: Transport> Engine<W> {
 
     /// Leaves the operations of later stages out of the history.
     pub fn stop_recording(&mut self) {
-        self.recording = false;
+        self.set_recording(false);
+    }
+
+    /// Sets whether the operations of later stages go into the history.
+    pub fn set_recording(&mut self, is_on: bool) {
+        self.recording = is_on;
     }
 
     /// The number of processes.

@@ -207,7 +207,12 @@ impl EngineTeam {
 
     /// As [`Engine::stop_recording`].
     pub fn stop_recording(&mut self) {
-        self.engines.iter_mut().for_each(Engine::stop_recording);
+        self.set_recording(false);
+    }
+
+    /// As [`Engine::set_recording`].
+    pub fn set_recording(&mut self, is_on: bool) {
+        self.engines.iter_mut().for_each(|engine| engine.set_recording(is_on));
     }
 
     /// Closes all connections and returns the recorders.

@@ -66,12 +66,38 @@ pub fn placeholders(text: &str) -> impl Iterator<Item = Placeholder<'_>> {
     })
 }
 
+/// Other calls in braces are text, for example JavaScript's.
+const SCENARIO_FUNCTIONS: [&str; 20] = [
+    "add",
+    "sub",
+    "mul",
+    "div",
+    "mod",
+    "round",
+    "pad",
+    "date",
+    "random_text",
+    "hash",
+    "hmac",
+    "base64",
+    "base64url",
+    "base64_decode",
+    "url_encode",
+    "url_decode",
+    "count",
+    "item",
+    "upper",
+    "lower",
+];
+
 /// Whether it is `random 1..9` or a call like `fn.date("%H:%M")`. Scenarios evaluate these, so
 /// doubled braces must be able to escape them.
 fn is_scenario_expression(name: &str) -> bool {
     let is_range =
         |range: &str| range.contains("..") && range.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | '-'));
-    let is_call = |call: &str| call.ends_with(')') && call.split_once('(').is_some_and(|(name, _)| is_name(name));
+    let is_call = |call: &str| {
+        call.ends_with(')') && call.split_once('(').is_some_and(|(name, _)| SCENARIO_FUNCTIONS.contains(&name))
+    };
     name.strip_prefix("random ").is_some_and(is_range) || name.strip_prefix("fn.").is_some_and(is_call)
 }
 

@@ -7,7 +7,7 @@ use crate::results::{Check, Verdict};
 
 /// The run was not cut short. Only a run that fails this check has it.
 pub const FINISHED: &str = "runs to its end";
-/// A write and a read succeeded after all faults had healed.
+/// What worked before the faults worked again after they had healed.
 pub const RECOVERY: &str = "works at the end";
 /// Acknowledged writes were looked for.
 pub const FINAL_READS: &str = "final reads answered";
@@ -15,7 +15,8 @@ pub const FINAL_READS: &str = "final reads answered";
 pub const REPLICAS: &str = "replicas converge";
 /// Another node took over after each fault that has `failover = true`.
 pub const FAILOVER: &str = "failover happened";
-/// Work overlapped each fault, or later work looked for what was written before it.
+/// Work overlapped each fault, or later work looked for what was written before it. Only a run that
+/// fails this check has it.
 pub const TESTED_FAULTS: &str = "faults are tested";
 /// Every step of every scenario succeeded at least once.
 pub const STEPS: &str = "every step succeeds";

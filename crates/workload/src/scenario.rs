@@ -45,7 +45,7 @@ mod values;
 
 pub use flow::StepSchedule;
 pub use load::ScenarioLoad;
-pub use sessions::Sessions;
+pub use sessions::{ProbeUser, ScenarioOutline, Sessions};
 pub use values::Calendar;
 
 pub(crate) use reference::SECTIONS;

@@ -190,6 +190,10 @@ impl StepExchange {
         if !is_expected && is_polled_status != Some(false) {
             let excerpt = redactor.excerpt(&response.page);
             let mut answer = failure(invocation, error, &format!("was answered with status {status}: {excerpt}"));
+            // The runner tells refusals from failures by the status. gRPC's 0 is neither.
+            if u64::from(status) != POLL_PENDING {
+                answer.completion.result = u64::from(status);
+            }
             if step.get("take_on_error").is_some() {
                 answer.body = Datum::map([("result", success(&taken, None, &redactor).body)]).recorded_as(answer.body);
             }

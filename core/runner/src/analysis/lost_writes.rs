@@ -42,10 +42,7 @@ impl StoredRun {
         if self.record.stopped_ns.is_some() || self.checker.hides_values(&self.history) {
             return None;
         }
-        let lost = || match &self.checker.initial {
-            Some(initial) => check::lost_writes(&self.history.with_initial_value(initial)),
-            None => check::lost_writes(&self.history),
-        };
+        let lost = || self.checker.lost_writes(&self.history);
         let lost = (self.uses_registers() && (sent == 0 || answered > 0)).then(lost)?;
         (!lost.is_empty() || self.read_everything()).then_some(lost)
     }

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use base::NodeId;
-use history::{AdminAction, Outcome, Phase};
+use history::{Outcome, Phase};
 use load::TargetPolicy;
 use report::checks::FINAL_READS;
-use report::{Finding, FindingKind, Verdict};
+use report::{Finding, FindingKind};
 
-use super::{Evidence, EvidenceSource};
+use super::{Evidence, EvidenceSource, unreadable_keys};
 use crate::end_record::{FinalReadsRecord, NodeFailure};
 use crate::final_reads::is_refusal;
 
@@ -22,13 +22,10 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     if record.reads == 0 {
         return;
     }
-    let mut reasons = Vec::new();
-    if record.unanswered > 0 {
-        let FinalReadsRecord { unanswered, reads, error, .. } = record;
-        let error = if error.is_empty() { String::new() } else { format!(" ({error})") };
-        reasons.push(format!(
-            "{unanswered} of {reads} final reads did not succeed, so acknowledged writes may be lost{error}"
-        ));
+    let mut findings = Vec::from_iter(unreadable_keys::finding(run));
+    if record.unanswered > 0 && findings.is_empty() {
+        let finding = Finding::new(FindingKind::FinalReadsFailed).with("count", record.unanswered);
+        findings.push(finding.with("reads", record.reads).with("error", &record.error));
     }
     for failure in &record.nodes {
         let node = NodeId(failure.node).to_string();
@@ -40,33 +37,19 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         }
         let hint =
             "If it needs longer, raise `recovery.timeout`. If it need not serve reads, set `recovery.nodes = \"any\"`.";
-        let finding = Finding::new(FindingKind::NodeServesNoReads).with("node", &node);
-        evidence.findings.push(finding.with_evidence([hint]).with_evidence(run.log_lines(|name| name == node)));
-        reasons.push(text);
+        let finding = Finding::new(FindingKind::NodeServesNoReads).with("node", &node).with_detail(text);
+        findings.push(finding.with_evidence([hint]).with_evidence(run.log_lines(|name| name == node)));
     }
-    match reasons.is_empty() {
-        true => evidence.pass(FINAL_READS),
-        false => evidence.fail(FINAL_READS, Verdict::Unknown, reasons.join("; ")),
-    }
+    evidence.report(FINAL_READS, findings);
 }
 
 /// Why a node is exempt from the final reads that other nodes answered; `None` if it is not.
 fn excuse(run: &EvidenceSource<'_>, failure: &NodeFailure) -> Option<&'static str> {
     let node = NodeId(failure.node);
-    let is_member = run.metrics.gauges.get(&node.to_string()).and_then(|gauges| gauges.get("member")) != Some(&0);
-    // A node that was removed may never learn of it.
-    let last_members = run.plan.admin.iter().rev().find_map(|planned| match planned.action {
-        AdminAction::Members(members) => Some(members),
-        _ => None,
-    });
-    let is_member = is_member && last_members.is_none_or(|members| members.contains(node));
-    let was_wiped = run.faults.iter().any(|fault| fault.kind == "wipe" && fault.nodes.contains(&node.to_string()));
     if !run.plan.recovery.every_node {
         Some("`recovery.nodes` is `any`")
-    } else if !is_member {
-        Some("it is not a member of the cluster")
-    } else if was_wiped {
-        Some("a node that lost its disk may need an operator to rejoin")
+    } else if let Some(exemption) = run.exemption(node) {
+        Some(exemption)
     } else if !run.plan.system.driver_properties().is_user_defined {
         None
     } else if !is_target(&run.plan.client, node) && !run.load().any(|operation| operation.node == node) {

@@ -1,59 +1,123 @@
-//! Checks that the system has recovered: a write probe and a read probe must succeed after the
-//! final reads. If no probes were sent, the load itself must not end in a streak of failures.
+//! Checks that the system has recovered: its nodes are ready, and the probes of its functions and
+//! scenarios have succeeded. What got no probe must not end the load in a streak of failures.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use base::Time;
-use history::{Function, Operation, Outcome, Phase};
+use base::{NodeId, Time};
+use history::{Function, Outcome};
 use report::checks::RECOVERY;
-use report::{EvidenceLine, Finding, FindingKind, Verdict};
+use report::{EvidenceLine, Finding, FindingKind};
 
-use super::{Evidence, EvidenceSource};
-use crate::end_record::{EndRecord, ProbeRecord};
+use super::{Evidence, EvidenceSource, failure_streaks};
+use crate::end_record::{EndRecord, ProbeRecord, StepOutcome, UnreadyNode};
+use crate::operation_tally::{OperationKind, is_pending_poll, is_success};
 use crate::timeline::OutputLine;
 
-/// Fewer failures in a row than this, or than this share of the load phase, may be chance.
-const MIN_FAILURES: u64 = 5;
-const MIN_SHARE: f64 = 0.1;
-
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
-    match run.end {
-        _ if !run.plan.recovery.required => {}
-        Some(end) if !end.probes.is_empty() => check_probes(run, end, evidence),
-        _ => check_end_of_load(run, evidence),
+    if !run.plan.recovery.required {
+        return;
+    }
+    let no_end = EndRecord::default();
+    let end = run.end.unwrap_or(&no_end);
+    let mut findings = Vec::from_iter(failed_functions(run, end));
+    findings.extend(failed_scenarios(run, end));
+    if !findings.iter().any(Finding::is_failure) {
+        findings.extend(end.unready.iter().filter_map(|unready| unready_node(run, end, unready)));
+    }
+    if findings.is_empty() && end.probes.is_empty() {
+        findings.extend(failure_streaks::finding(run, |kind| has_recovered(end, kind)));
+    }
+    if !findings.is_empty() || !end.probes.is_empty() || !end.steps.is_empty() {
+        evidence.report(RECOVERY, findings);
     }
 }
 
-fn check_probes(run: &EvidenceSource<'_>, end: &EndRecord, evidence: &mut Evidence) {
+fn has_recovered(end: &EndRecord, kind: OperationKind) -> bool {
+    end.steps.iter().any(|probe| OperationKind::Step(probe.step) == kind && probe.outcome == StepOutcome::Recovered)
+}
+
+fn failed_functions(run: &EvidenceSource<'_>, end: &EndRecord) -> Option<Finding> {
     let failed: Vec<(&ProbeRecord, Option<Time>)> =
         end.probes.iter().filter(|probe| !probe.succeeded).map(|probe| (probe, last_success(run, probe))).collect();
-    if failed.is_empty() {
-        return evidence.pass(RECOVERY);
-    }
+    let (first, _) = failed.first()?;
     let describe = |(probe, since): &(&ProbeRecord, Option<Time>)| match since {
         Some(since) => format!("no {} has succeeded since {:.1} s ({})", probe.access, since.seconds(), probe.error),
         None => format!("no {} ever succeeded ({})", probe.access, probe.error),
     };
     let failures = failed.iter().map(describe).collect::<Vec<_>>().join("; ");
-    // A probe that never worked or cannot be parsed may be a mistake in the plan, and a full disk
-    // is this machine's fault.
+    // A probe that never worked or cannot be parsed may be a mistake in the plan.
     let may_be_plan_error = failed.iter().all(|(probe, since)| since.is_none() || probe.malformed);
-    if may_be_plan_error || run.metrics.problems.iter().any(|problem| problem.starved) {
-        return evidence.fail(RECOVERY, Verdict::Unknown, failures);
+    let finding = if may_be_plan_error {
+        Finding::new(FindingKind::RecoveryNotShown)
+    } else {
+        no_recovery(run, end, failed.iter().filter_map(|(_, since)| *since).min().unwrap_or(Time::ZERO))
+    };
+    let function = if failed.len() == 1 { first.function.as_str() } else { "" };
+    Some(finding.with("function", function).with_detail(failures))
+}
+
+/// A finding for each scenario that has a failing step.
+fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
+    let names = run.plan.generator.steps();
+    let mut failed = Vec::from_iter(end.steps.iter().filter(|probe| probe.outcome.is_failure()));
+    failed.sort_by_key(|probe| probe.outcome != StepOutcome::Failed);
+    let mut scenarios = BTreeSet::new();
+    let mut findings = Vec::new();
+    for probe in failed {
+        let Some(name) = names.get(probe.step) else { continue };
+        if !scenarios.insert(&name.scenario) {
+            continue;
+        }
+        let since = last_success_of_step(run, probe.step);
+        let detail = format!("`{}` has not succeeded since {:.1} s ({})", name.step, since.seconds(), probe.error);
+        let finding = if probe.outcome == StepOutcome::Failed {
+            no_recovery(run, end, since).with_detail(detail)
+        } else {
+            let hint = "if that says that its data has run out, list the status under `refused`";
+            Finding::new(FindingKind::RecoveryNotShown).with_detail(format!("{detail}; {hint}"))
+        };
+        findings.push(finding.with("scenario", &name.scenario));
     }
+    findings
+}
+
+/// A node that no fault has hit may only have another role now, which its probe does not expect.
+fn unready_node(run: &EvidenceSource<'_>, end: &EndRecord, unready: &UnreadyNode) -> Option<Finding> {
+    let node = NodeId(unready.node);
+    let is_one_enough = !run.plan.recovery.every_node && end.unready.len() < run.plan.system.nodes();
+    if is_one_enough || run.exemption(node).is_some() {
+        return None;
+    }
+    let finding = match run.faults.iter().find(|fault| fault.nodes.contains(&node.to_string())) {
+        Some(fault) => no_recovery(run, end, Time(fault.start_ns)),
+        None => Finding::new(FindingKind::RecoveryNotShown),
+    };
+    let detail = format!("it is not ready ({}); if it need not be, set `recovery.nodes = \"any\"`", unready.error);
+    Some(finding.with("node", node).with_detail(detail))
+}
+
+/// The finding for something that has not worked since this time, with the nodes' logs and stacks.
+fn no_recovery(run: &EvidenceSource<'_>, end: &EndRecord, since: Time) -> Finding {
+    if run.disk_was_full() {
+        return Finding::new(FindingKind::RecoveryNotShown);
+    }
+    let ended = Time(end.ended_ns).seconds();
     let healed = run.faults.iter().map(|fault| Time(fault.end_ns)).max();
     let healed = healed.map(|at| format!("the last fault was healed at {:.1} s; ", at.seconds())).unwrap_or_default();
     let mut lines = vec![EvidenceLine::from(format!(
-        "{healed}the last attempt failed at {:.1} s. If the system needs longer, raise `recovery.timeout`.",
-        Time(end.ended_ns).seconds()
+        "{healed}the last attempt failed at {ended:.1} s. If the system needs longer, raise `recovery.timeout`."
     ))];
-    let new_lines = new_log_lines(run, failed.iter().filter_map(|(_, since)| *since).min().unwrap_or(Time::ZERO));
+    let new_lines = new_log_lines(run, since);
     lines.extend(if new_lines.is_empty() { run.log_lines(|_| true) } else { new_lines });
     let stacks = std::fs::read_to_string(run.folder.file(crate::logs::STACKS_FILE)).unwrap_or_default();
-    lines.extend(stacks.lines().map(EvidenceLine::from));
-    let finding = Finding::new(FindingKind::NoRecovery).with_detail(failures).with_time(Time(end.ended_ns).seconds());
-    evidence.report(RECOVERY, vec![finding.with_evidence(lines)]);
+    lines.extend(stacks.lines().map(EvidenceLine::stack));
+    Finding::new(FindingKind::NoRecovery).with_time(ended).with_evidence(lines)
+}
+
+fn last_success_of_step(run: &EvidenceSource<'_>, step: usize) -> Time {
+    let of_step = run.history.iter().filter(|operation| operation.request.key as usize == step);
+    let succeeded = of_step.filter(|it| is_success(&it.completion) && !is_pending_poll(&it.completion));
+    succeeded.map(|operation| operation.done).max().unwrap_or(Time::ZERO)
 }
 
 /// The last log lines of each node that, apart from their numbers, it had not written before this time.
@@ -95,41 +159,4 @@ fn last_success(run: &EvidenceSource<'_>, probe: &ProbeRecord) -> Option<Time> {
     }
     let same_function = run.history.iter().filter(|operation| operation.request.function == function);
     same_function.filter(|operation| operation.completion.outcome == Outcome::Ok).map(|operation| operation.done).max()
-}
-
-/// Operations of one kind that have all failed since the last one was answered.
-struct FailureStreak {
-    since: Time,
-    /// The failures of operations that were sent after the faults were healed.
-    failures: u64,
-    last: Operation,
-}
-
-fn check_end_of_load(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
-    let healed = run.faults.iter().map(|fault| Time(fault.end_ns) + run.plan.phases.settle).max().unwrap_or(Time::ZERO);
-    let steps = run.plan.generator.steps();
-    let mut streaks: BTreeMap<(Function, u32), FailureStreak> = BTreeMap::new();
-    for operation in run.history.iter().filter(|operation| operation.phase != Phase::Final) {
-        let kind = (operation.request.function, if steps.is_empty() { 0 } else { operation.request.key });
-        if operation.completion.is_answer() {
-            streaks.insert(kind, FailureStreak { since: operation.done, failures: 0, last: operation });
-        } else if let Some(streak) = streaks.get_mut(&kind).filter(|_| operation.sent >= healed) {
-            (streak.failures, streak.last) = (streak.failures + 1, operation);
-        }
-    }
-    let min_length: Duration = run.span.length().mul_f64(MIN_SHARE);
-    let is_lasting =
-        |streak: &FailureStreak| streak.failures >= MIN_FAILURES && streak.last.sent.since(streak.since) >= min_length;
-    let lasting = streaks.into_iter().filter(|(_, streak)| is_lasting(streak));
-    if let Some(((function, key), FailureStreak { since, failures, last })) =
-        lasting.min_by_key(|(_, streak)| streak.since)
-    {
-        let name = steps.get(key as usize).map_or(function.name(), |name| &name.step);
-        let reason = format!(
-            "did not recover while the load ran: `{name}` has not succeeded since {:.1} s, and failed the last {failures} times ({})",
-            since.seconds(),
-            last.completion.error
-        );
-        evidence.fail(RECOVERY, Verdict::Unknown, reason);
-    }
 }

@@ -1,25 +1,28 @@
 //! Checks that the replicas have converged, if the system can list each node's own copy.
 
 use report::checks::REPLICAS;
-use report::{Finding, FindingKind, Verdict};
+use report::{Check, Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource};
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     let Some(record) = run.end.and_then(|end| end.replicas.as_ref()) else { return };
+    let not_compared = |why: &str| Finding::new(FindingKind::ReplicasNotCompared).with_detail(why);
     match (&record.error, record.examples.first()) {
-        (Some(error), _) => evidence.fail(REPLICAS, Verdict::Unknown, error.clone()),
+        (Some(error), _) => evidence.report(REPLICAS, vec![not_compared(error)]),
         (None, Some(example)) => {
-            let (title, count) = ("replicas differ", format!("{} of {} keys", record.differing, record.keys));
-            evidence.fail(REPLICAS, Verdict::Invalid, format!("{title} in {count}; {example}"));
+            let count = format!("{} of {} keys", record.differing, record.keys);
             let summary = format!("{count} have not converged. If the system needs longer, raise `recovery.timeout`.");
-            let lines = [vec![summary], record.examples.clone()].concat();
-            let finding = Finding::new(FindingKind::ReplicasDiffer).with("count", record.differing);
-            evidence.findings.push(finding.with("keys", record.keys).with_evidence(lines));
+            let finding =
+                Finding::new(FindingKind::ReplicasDiffer).with("count", record.differing).with("keys", record.keys);
+            let reason = format!("{} in {count}; {example}", finding.title());
+            let mut findings = [finding.with_evidence([summary]).with_evidence(record.examples.clone())];
+            evidence.checks.push(Check { reason, ..Check::from_findings(REPLICAS, &mut findings) });
+            evidence.findings.extend(findings);
         }
         (None, None) if record.keys == 0 => {
-            evidence.fail(REPLICAS, Verdict::Unknown, "`system.replica` lists no key on any node".into());
+            evidence.report(REPLICAS, vec![not_compared("`system.replica` lists no key on any node")]);
         }
-        (None, None) => evidence.pass(REPLICAS),
+        (None, None) => evidence.report(REPLICAS, Vec::new()),
     }
 }

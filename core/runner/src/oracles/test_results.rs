@@ -241,7 +241,7 @@ fn read_faults(folder: &Folder) -> Vec<FaultRecord> {
             faults.push(FaultRecord { id, text: fault, start_ns, end_ns: u64::MAX, ..FaultRecord::default() });
         }
     }
-    faults.retain(|fault| !fault.nodes.is_empty() || fault.start_ns < fault.end_ns);
+    faults.retain(FaultRecord::has_begun);
     faults
 }
 

@@ -71,7 +71,11 @@ pub(super) fn compare(
 /// Reads a JSON object, or lines whose key ends at the first tab, or else at the first space.
 fn parse(text: &str) -> Copy {
     if let Ok(serde_json::Value::Object(object)) = serde_json::from_str(text) {
-        return object.into_iter().map(|(key, value)| (key, value.to_string())).collect();
+        let canonical = |(key, mut value): (String, serde_json::Value)| {
+            value.sort_all_objects();
+            (key, value.to_string())
+        };
+        return object.into_iter().map(canonical).collect();
     }
     let mut copy = Copy::new();
     for line in text.lines().filter(|line| !line.is_empty()) {

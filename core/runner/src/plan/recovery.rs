@@ -33,8 +33,8 @@ impl RecoverySettings {
 pub(crate) const SECTION: Section = Section {
     when: None,
     path: "recovery",
-    about: "What the system must do once all faults are healed: answer the final reads, then accept one more write and answer one more read \
-        of the workload ([what a pass needs](reports.md#what-a-pass-needs)).",
+    about: "What the system must do once all faults are healed: get ready, answer the final reads, and serve each function and scenario \
+        again ([how a run ends](reports.md#how-a-run-ends)).",
     fields: &[
         field(
             "required",
@@ -46,13 +46,13 @@ pub(crate) const SECTION: Section = Section {
             "timeout",
             "duration",
             "`system.start_limit`; `\"5s\"` for endpoints",
-            "how long final reads and probes are retried while none succeeds",
+            "how long nodes may take to get ready, final reads and probes to succeed, and late writes to appear",
         ),
         field(
             "nodes",
             "`all` or `any`",
             "`\"all\"`",
-            "whether every node must answer the final reads, or one is enough",
+            "whether every node must get ready and answer the final reads, or one is enough",
         ),
     ],
 };

@@ -103,7 +103,7 @@ pub(super) const PHASES: Section = Section {
             "final_reads",
             "true or false",
             "`true`",
-            "whether everything is read again at the end, on every node; `false` also sends no recovery probes",
+            "whether everything is read again at the end, on every node; `false` also sends no recovery probes, and compares no replicas",
         ),
     ],
 };

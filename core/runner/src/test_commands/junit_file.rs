@@ -16,6 +16,8 @@ use crate::plan::test_commands::{JUNIT_PLACEHOLDER, JunitSource, PlannedTest};
 use crate::stop::Stop;
 use crate::test_formats::junit::{self, JunitCase};
 
+const LOCK_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(10);
+
 const FILE: &str = "junit.xml";
 const MAX_BYTES: u64 = 16 << 20;
 
@@ -67,7 +69,7 @@ pub(crate) fn lock_shared_files(
     if is_taken() {
         journal.emit(Event::Note { text: "waiting for another run that may write the same JUnit file".into() })?;
         while is_taken() && !stop.is_set() {
-            std::thread::sleep(crate::faults::POLL_INTERVAL);
+            std::thread::sleep(LOCK_POLL_INTERVAL);
         }
     }
     Ok(Some(folder))

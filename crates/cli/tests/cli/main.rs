@@ -21,6 +21,7 @@ mod commands;
 mod compare;
 mod compose;
 mod compose_virtual;
+mod endings;
 mod exhaustive;
 mod explore;
 mod fault_table;

@@ -32,7 +32,7 @@ fn an_error_is_a_failure_only_if_the_command_cannot_have_written() {
         (Request::read(0), "-ERR upstream timed out", "fail other"),
         (Request::read(0), "$2\r\n42", "ok 42"),
         (Request::read(0), "$-1", "ok null"),
-        (Request::read(0), "$2\r\n4x", "fail malformed"),
+        (Request::read(0), "$2\r\n4x", "fail foreign-value"),
         (script, "$-1", "fail precondition-failed"),
         (script, ":7", "info malformed"),
         (script, "-WRONGTYPE Operation against a key script: 1f, on @user_script:1.", "info other"),

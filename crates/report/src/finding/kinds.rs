@@ -105,14 +105,14 @@ macro_rules! finding_kinds {
 finding_kinds! {
     // The end of a run.
 
-    /// A function, scenario or test command that worked before the faults still fails after
-    /// `recovery.timeout`.
+    /// A function, scenario, test command or readiness probe that worked before the faults still fails
+    /// after `recovery.timeout`.
     NoRecovery = "no-recovery", Failure {
-        fields: [function, scenario, test],
+        fields: [function, scenario, test, node],
         title: [
             "the test `{test}` does not pass again after the faults",
             "the scenario `{scenario}` did not recover",
-            "`{function}` did not recover",
+            "{node} did not recover",
             "did not recover",
         ],
         signature: ["the test `{test}` does not pass again after the faults", "did not recover"],
@@ -127,6 +127,34 @@ finding_kinds! {
     ReplicasDiffer = "replicas-differ", Data {
         fields: [count, keys],
         title: ["replicas differ"],
+    }
+    /// A probe failed at the end, but the plan, its data or this machine's disk may be the cause.
+    RecoveryNotShown = "recovery-not-shown", Undecided {
+        fields: [function, scenario, node],
+        title: [
+            "not known whether the scenario `{scenario}` has recovered",
+            "not known whether {node} has recovered",
+            "not known whether the system works at the end",
+        ],
+    }
+    /// A function or step kept failing until the load ended, and no probe has shown that it works.
+    LoadEndsInFailures = "load-ends-in-failures", Undecided {
+        fields: [operation],
+        title: ["did not recover while the load ran"],
+    }
+    /// No node answered some of the final reads.
+    FinalReadsFailed = "final-reads-failed", Undecided {
+        fields: [count, reads, error],
+        title: [
+            "{count} of {reads} final reads did not succeed, so acknowledged writes may be lost ({error})",
+            "{count} of {reads} final reads did not succeed, so acknowledged writes may be lost",
+        ],
+        signature: ["final reads did not succeed"],
+    }
+    /// A node's own copy of the data could not be read, or all copies are empty.
+    ReplicasNotCompared = "replicas-not-compared", Undecided {
+        fields: [],
+        title: ["the replicas were not compared"],
     }
     /// A node did not answer final reads that other nodes answered.
     NodeServesNoReads = "node-serves-no-reads", Undecided {
@@ -330,6 +358,11 @@ finding_kinds! {
             "no evidence that fault #{id} ({fault} {target}) took effect",
             "no evidence that fault #{id} ({fault}) took effect",
         ],
+    }
+    /// No work overlapped a fault, and no later work looked for what was written before it.
+    UntestedFault = "untested-fault", Undecided {
+        fields: [id, fault],
+        title: ["fault #{id} ({fault}) was not tested"],
     }
     /// The service had not returned to its level before a fault when the load ended.
     SlowRecovery = "slow-recovery", Warning {

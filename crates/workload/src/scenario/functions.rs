@@ -244,3 +244,13 @@ fn encode(bytes: &[u8], encoding: &[&str]) -> Option<String> {
         _ => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn doubled_braces_can_escape_each_function() {
+        for (name, _) in super::FUNCTIONS {
+            assert_eq!(plan::template::placeholders(&format!("{{fn.{name}(\"a\")}}")).count(), 1, "{name}");
+        }
+    }
+}

@@ -17,6 +17,10 @@ use super::values::{Bindings, Calendar};
 use crate::mix::unit;
 use crate::{Access, Continuation, Generator, StepName};
 
+mod probes;
+
+pub use probes::{ProbeUser, ScenarioOutline};
+
 /// The consistency model for plans whose steps have no `means`: only the responses are checked.
 const RESPONSE_CHECK_MODEL: &str = "expected-answers";
 
@@ -304,7 +308,7 @@ impl Generator for Sessions {
         (!self.script.steps.iter().any(|step| step.has_meaning())).then_some(RESPONSE_CHECK_MODEL)
     }
 
-    /// No recovery probes: a step may have side effects, such as a payment or an email.
+    /// No step is a probe by itself: see [`begin_probe`](Sessions::begin_probe).
     fn probe(&mut self, _access: Access, _index: u64, _process: u32) -> Option<Invocation> {
         None
     }

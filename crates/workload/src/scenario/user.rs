@@ -124,6 +124,12 @@ impl User {
         self.step = None;
     }
 
+    /// Takes over the `once` steps that another user has done, with their values.
+    pub(super) fn restore_session(&mut self, other: &User) {
+        self.done_once.clone_from(&other.done_once);
+        self.kept_values.clone_from(&other.kept_values);
+    }
+
     /// Extends the pause after an iteration to what the scenario's `pacing` leaves of it.
     fn pace(&mut self, script: &Script) {
         let Some(pacing) = script.scenarios[self.iteration.scenario].pacing.filter(|_| self.index.is_some()) else {

@@ -1,0 +1,108 @@
+//! What each function and each step of a scenario has achieved in a history. The end of a run probes
+//! those that worked once, and have not been seen to work since the faults.
+
+use std::collections::BTreeMap;
+
+use base::Time;
+use history::{Completion, ErrorKind, Function, History, Operation, Outcome, Request};
+use workload::scenario::POLL_PENDING;
+
+use crate::record::FaultRecord;
+
+/// After this many failures in a row without a fault, an operation has stopped working by itself.
+const MIN_EARLY_FAILURES: u64 = 3;
+
+/// The unit that must recover by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum OperationKind {
+    Function(Function),
+    /// By its index among the workload's steps.
+    Step(usize),
+}
+
+impl OperationKind {
+    pub fn from_request(request: &Request, has_steps: bool) -> OperationKind {
+        if has_steps { OperationKind::Step(request.key as usize) } else { OperationKind::Function(request.function) }
+    }
+}
+
+/// From the start of the first fault to the last heal.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FaultPeriod {
+    pub start: Time,
+    pub healed: Time,
+}
+
+impl FaultPeriod {
+    /// `None` if no fault has begun.
+    pub fn from_faults(faults: &[FaultRecord]) -> Option<FaultPeriod> {
+        let begun = || faults.iter().filter(|fault| fault.has_begun());
+        let start = begun().map(|fault| Time(fault.start_ns)).min()?;
+        let healed = begun().map(|fault| Time(fault.end_ns)).max()?;
+        Some(FaultPeriod { start, healed })
+    }
+}
+
+/// The operations of one kind.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OperationTally {
+    pub sent: u64,
+    pub succeeded: u64,
+    /// Whether the last one was sent after the last heal, and was served.
+    pub works_at_end: bool,
+    /// The failures since the last success that had ended before any fault.
+    early_failures: u64,
+}
+
+pub(crate) type Tallies = BTreeMap<OperationKind, OperationTally>;
+
+impl OperationTally {
+    pub fn by_kind(history: &History, has_steps: bool, faults: FaultPeriod) -> Tallies {
+        let mut tallies = Tallies::new();
+        for operation in history.iter() {
+            let kind = OperationKind::from_request(&operation.request, has_steps);
+            tallies.entry(kind).or_default().add(&operation, has_steps, faults);
+        }
+        tallies
+    }
+
+    /// Whether it has worked, and had not stopped before the faults.
+    pub fn has_worked(&self) -> bool {
+        self.succeeded > 0 && self.early_failures < MIN_EARLY_FAILURES
+    }
+
+    pub fn needs_probe(&self) -> bool {
+        self.has_worked() && !self.works_at_end
+    }
+
+    fn add(&mut self, operation: &Operation, is_step: bool, faults: FaultPeriod) {
+        let completion = &operation.completion;
+        if is_step && is_pending_poll(completion) {
+            return;
+        }
+        self.sent += 1;
+        self.works_at_end = completion.is_answer() && operation.sent >= faults.healed;
+        if is_success(completion) {
+            self.succeeded += 1;
+            self.early_failures = 0;
+        } else if !completion.is_answer() && has_failed_before(operation, faults.start) {
+            self.early_failures += 1;
+        }
+    }
+}
+
+/// An operation of unknown outcome has no end. If its status was 4xx, no later fault has caused
+/// that.
+fn has_failed_before(operation: &Operation, time: Time) -> bool {
+    let has_client_error = (400..500).contains(&operation.completion.result);
+    operation.done < time || (has_client_error && operation.sent < time)
+}
+
+pub(crate) fn is_success(completion: &Completion) -> bool {
+    completion.outcome == Outcome::Ok && completion.error != ErrorKind::Unexpected
+}
+
+/// Whether a step polls, and its condition does not hold yet.
+pub(crate) fn is_pending_poll(completion: &Completion) -> bool {
+    completion.outcome == Outcome::Ok && completion.result == POLL_PENDING
+}
