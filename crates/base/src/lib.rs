@@ -12,6 +12,7 @@
 //! - [`named_enum!`]: an enum whose variants have names in plans and reports.
 //! - [`Fingerprint`]: a 64-bit hash that is the same on every machine and in every run.
 //! - [`io_error`]: I/O errors with a path and a hint.
+//! - [`logging`]: the virtual time of log lines.
 //! - [`ByzantineMode`], [`ByzantineModes`]: the ways in which a Byzantine node misbehaves.
 //! - [`StableMap`]: a deterministic hash map that is only used for lookups.
 //! - [`delta_debug`]: shrinks a failing list to the items that the failure needs.
@@ -26,6 +27,7 @@ mod field;
 mod fingerprint;
 mod id;
 pub mod io_error;
+pub mod logging;
 mod named_enum;
 mod naming;
 mod node_set;
