@@ -15,7 +15,7 @@ use crate::plan::RunPlan;
 use crate::record::RunRecord;
 use crate::registry::Registry;
 
-pub(crate) mod corrupt_values;
+mod corrupt_values;
 mod gaps;
 mod request;
 

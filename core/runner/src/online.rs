@@ -13,8 +13,6 @@ use base::Time;
 use check::stream::{Alarm, OnlineChecker, Ticket};
 use history::{Datum, ErrorKind, InitialValue, Request, TailEvent};
 
-use crate::history_check::corrupt_values;
-
 mod tails;
 
 pub use tails::MergedTails;
@@ -111,7 +109,12 @@ impl CheckerFeed {
                     && !std::mem::replace(&mut self.has_seen_corrupt_value, true)
                 {
                     let because = body.text().unwrap_or("the value is not whole").to_string();
-                    report(OnlineFinding::Violation(Violation { at, key, title: corrupt_values::TITLE, because }));
+                    report(OnlineFinding::Violation(Violation {
+                        at,
+                        key,
+                        title: check::AnomalyType::CorruptValue.title(),
+                        because,
+                    }));
                 }
                 let alarm = ticket.and_then(|(request, ticket)| {
                     let adjusted = self.initial.map(|initial| initial.of_completion(request.function, &completion));

@@ -191,14 +191,16 @@ pub fn is_binary(bytes: &[u8]) -> bool {
     String::from_utf8_lossy(bytes).contains(is_binary)
 }
 
-/// Quotes bytes for a message, with escapes like `\x00`. Of many, it shows both ends and the count.
+/// Quotes bytes for a message, with escapes like `\x00`. Of many, it shows the start and the count.
 pub fn show(bytes: &[u8]) -> String {
-    if bytes.len() <= 2 * MAX_SHOWN_BYTES {
-        return format!("`{}`", bytes.escape_ascii());
-    }
-    let head = bytes[..MAX_SHOWN_BYTES].escape_ascii();
-    let tail = bytes[bytes.len() - MAX_SHOWN_BYTES..].escape_ascii();
-    format!("`{head}…{tail}` ({} bytes)", bytes.len())
+    let start = show_start(bytes, 2 * MAX_SHOWN_BYTES);
+    if bytes.len() <= 2 * MAX_SHOWN_BYTES { start } else { format!("{start} ({} bytes)", bytes.len()) }
+}
+
+/// The redactor finds a secret that an ellipsis cuts off, but not the end of one.
+fn show_start(bytes: &[u8], limit: usize) -> String {
+    let ellipsis = if bytes.len() > limit { "…" } else { "" };
+    format!("`{}{ellipsis}`", bytes[..bytes.len().min(limit)].escape_ascii())
 }
 
 #[cold]
@@ -206,7 +208,7 @@ fn describe_difference(number: u64, found: &[u8], written: &[u8]) -> String {
     let Some(at) = found.iter().zip(written).position(|(found, written)| found != written) else {
         return format!("value {number} is cut off after {} of {} bytes: {}", found.len(), written.len(), show(found));
     };
-    let from_there = |bytes: &[u8]| show(&bytes[at..bytes.len().min(at + MAX_SHOWN_BYTES / 2)]);
+    let from_there = |bytes: &[u8]| show_start(&bytes[at..], MAX_SHOWN_BYTES / 2);
     format!(
         "value {number} is torn at byte {at} of {}: it has {} instead of {}",
         written.len(),

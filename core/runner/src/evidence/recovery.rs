@@ -22,7 +22,13 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     let mut findings = Vec::from_iter(failed_functions(run, end));
     findings.extend(failed_scenarios(run, end));
     if !findings.iter().any(Finding::is_failure) {
-        findings.extend(end.unready.iter().filter_map(|unready| unready_node(run, end, unready)));
+        for unready in &end.unready {
+            let node = NodeId(unready.node);
+            match readiness_excuse(run, end, node) {
+                Some(excuse) => evidence.notes.push(format!("{node} is not ready ({}), but {excuse}", unready.error)),
+                None => findings.push(unready_node(run, end, unready)),
+            }
+        }
     }
     if findings.is_empty() && end.probes.is_empty() {
         findings.extend(failure_streaks::finding(run, |kind| has_recovered(end, kind)));
@@ -81,19 +87,34 @@ fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
     findings
 }
 
-/// A node that no fault has hit may only have another role now, which its probe does not expect.
-fn unready_node(run: &EvidenceSource<'_>, end: &EndRecord, unready: &UnreadyNode) -> Option<Finding> {
-    let node = NodeId(unready.node);
-    let is_one_enough = !run.plan.recovery.every_node && end.unready.len() < run.plan.system.nodes();
-    if is_one_enough || run.exemption(node).is_some() {
-        return None;
+/// Why a node need not be ready at the end. A probe may hold only for the first start, or for a role.
+fn readiness_excuse(run: &EvidenceSource<'_>, end: &EndRecord, node: NodeId) -> Option<&'static str> {
+    let healed = run.faults.iter().map(|fault| Time(fault.end_ns)).max().unwrap_or(Time::ZERO);
+    let successes = || run.history.iter().filter(|operation| is_success(&operation.completion));
+    let leaders = BTreeSet::from_iter(run.metrics.leaders.iter().map(|leader| &leader.node));
+    let info = run.plan.system.info();
+    let writers = successes().filter(|operation| operation.request.function.is_mutation());
+    let writing_roles = BTreeSet::from_iter(writers.filter_map(|write| Some(&info.role_of(write.node)?.name)));
+    if !run.plan.recovery.every_node && end.unready.len() < run.plan.system.nodes() {
+        Some("`recovery.nodes` is `any`")
+    } else if successes().any(|operation| operation.node == node && operation.sent >= healed) {
+        Some("it serves its clients")
+    } else if writing_roles.len() > 1 || (info.roles.len() > 1 && leaders.len() > 1) {
+        Some("a failover may have changed its role")
+    } else {
+        run.exemption(node)
     }
+}
+
+/// A node that no fault has hit may only be waiting for another.
+fn unready_node(run: &EvidenceSource<'_>, end: &EndRecord, unready: &UnreadyNode) -> Finding {
+    let node = NodeId(unready.node);
     let finding = match run.faults.iter().find(|fault| fault.nodes.contains(&node.to_string())) {
         Some(fault) => no_recovery(run, end, Time(fault.start_ns)),
         None => Finding::new(FindingKind::RecoveryNotShown),
     };
     let detail = format!("it is not ready ({}); if it need not be, set `recovery.nodes = \"any\"`", unready.error);
-    Some(finding.with("node", node).with_detail(detail))
+    finding.with("node", node).with_detail(detail)
 }
 
 /// The finding for something that has not worked since this time, with the nodes' logs and stacks.

@@ -15,7 +15,7 @@ use history::{Columns, ErrorKind, Function, History, NIL, Operation, Outcome};
 use crate::evidence::answers::{error_text, node};
 
 /// The name of the anomaly.
-pub(crate) const TITLE: &str = "corrupt value";
+const TITLE: &str = "corrupt value";
 
 /// One defect usually damages many keys alike, so only the first few are shown.
 const MAX_ANOMALIES: usize = 3;

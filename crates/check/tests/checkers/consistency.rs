@@ -69,7 +69,9 @@ fn is_minimal((name, brute): Pair, anomaly: &check::Anomaly) {
 
 /// Whether every value that is seen of a key and not the initial one has a write to that key.
 fn closed(operations: &[Operation]) -> bool {
-    let happened = |op: &&Operation| op.completion.outcome != Outcome::Fail;
+    // A compare-and-set of a value by itself is not where that value comes from.
+    let happened =
+        |op: &&Operation| op.completion.outcome != Outcome::Fail && op.request.argument != op.request.expected;
     let made: Vec<(u32, u64)> =
         operations.iter().filter(happened).map(|op| (op.request.key, op.request.argument)).collect();
     let seen = |op: &Operation| [op.completion.result, op.request.expected].map(|value| (op.request.key, value));

@@ -180,6 +180,7 @@ fn a_node_that_never_gets_ready_did_not_recover() {
     let visit = scenario("step = [{ request = 'GET /set' }]");
     check(&bench, &visit, "never-ready", &["system.nodes=2"], 1, "n1 did not recover");
     check(&bench, &visit, "never-ready", &["system.nodes=2", "recovery.nodes=any"], 0, "VALID");
+    check(&bench, SET, "none", &["system.ready=sleep 1; mkdir {dir}/once"], 0, "n1 is not ready");
 }
 
 #[test]
