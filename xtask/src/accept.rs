@@ -47,7 +47,7 @@ const STEPS: &[Step] = &[
     },
     Step {
         name: "outside",
-        promise: "the fuzz targets, the benches and the Rust examples outside the workspace compile",
+        promise: "the fuzz targets and the Rust examples outside the workspace compile",
         runs: 1,
         run: outside,
     },
@@ -86,18 +86,6 @@ const STEPS: &[Step] = &[
         promise: "our store acknowledges more puts than etcd, three nodes each, both durable",
         runs: DEFAULT_RUNS,
         run: bench,
-    },
-    Step {
-        name: "speed",
-        promise: "1 000 000 register operations by 20 processes are checked in 50 ms on one core",
-        runs: DEFAULT_RUNS,
-        run: speed,
-    },
-    Step {
-        name: "propose",
-        promise: "our Raft agrees on more values a CPU-second than openraft, raft-rs and omnipaxos at every point",
-        runs: DEFAULT_RUNS,
-        run: propose,
     },
     Step {
         name: "build",
@@ -431,24 +419,6 @@ fn compare_with_raft(acceptance: &mut Acceptance, etcd: &str, pairs: u64, set: &
     let ratio = rate.and_then(|rate| rate["found"]["ratio"].as_f64()).ok_or("the comparison names no rate")?;
     acceptance.expect(output.status.success(), || format!("`assize compare` ended with {}", output.status));
     acceptance.expect(ratio > 1.0, || format!("our rate is {ratio:.2} times etcd's"));
-    Ok(())
-}
-
-fn speed(acceptance: &mut Acceptance) -> Result<(), String> {
-    // The first history of this benchmark has a million operations by 20 processes on one register.
-    let arguments = ["run", "--release", "--quiet", "--package", "assize-bench", "--example", "check_cost", "0"];
-    let line = output("cargo", &arguments, &root())?;
-    eprint!("{line}");
-    // Nanoseconds per operation are milliseconds per million.
-    let number = line.split_once(" ns and ").and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok());
-    let milliseconds: f64 = number.ok_or("the benchmark names no time per operation")?;
-    acceptance.expect(milliseconds <= 50.0, || format!("a million operations take {milliseconds:.1} ms"));
-    Ok(())
-}
-
-fn propose(acceptance: &mut Acceptance) -> Result<(), String> {
-    let arguments = ["run", "--release", "--quiet", "--manifest-path", "benches/propose/Cargo.toml", "--", "--check"];
-    acceptance.expect_cargo(&arguments, &[]);
     Ok(())
 }
 

@@ -27,12 +27,11 @@ usage: cargo xtask COMMAND
   search               a seed search in every reference protocol, 90 seconds in all: after a change of a protocol
   accept [NAME...] [--times N]
                        the long acceptance runs that CI has no time for: the suites of suites/accept (green, red, power, ...), and
-                       api, outside, kill, truth, bench, speed, propose, build, fixes, protocols, load, choice, ...; without a name,
+                       api, outside, kill, truth, bench, build, fixes, protocols, load, choice, ...; without a name,
                        all of them; NAME/PART for a part of one; --times N runs of each kind
   fuzz [SECONDS] [TARGET]
                        coverage-guided fuzzing of our parsers: every target of fuzz/src/main.rs or one, 10 seconds each without a number
-  pgo [WHAT]           builds what is named for speed, guided by the profile of a training run: assize, or one of the benchmarks
-                       messages and propose, which are then run; needs `rustup component add llvm-tools`
+  pgo                  builds assize for speed, guided by the profile of a training run; needs `rustup component add llvm-tools`
   dist                 what is installed without Rust, in target/dist: an archive, a Debian package, a wheel
   docs [--check]       write the reference pages from the registries; --check fails if they are out of date
   docs --site          build the manual as a site with search, in target/site, and check its links
@@ -48,7 +47,7 @@ fn main() -> ExitCode {
         Some("search" | "hunt") => test::search(),
         Some("accept") => accept::run(rest),
         Some("fuzz") => fuzz::run(rest),
-        Some("pgo") => pgo::run(rest.first().map_or("assize", String::as_str)),
+        Some("pgo") => pgo::run(),
         Some("dist") => dist::run(),
         Some("docs") if rest.iter().any(|argument| argument == "--site") => site::run(true),
         Some("docs") if rest.iter().any(|argument| argument == "--pictures") => pictures::run(),
