@@ -22,11 +22,9 @@ pub enum InitialSetting {
 impl InitialSetting {
     /// The setting as the user must write it.
     pub fn syntax(self, value: &str) -> String {
-        let plain = |c: char| c.is_alphanumeric() || "-_.:/".contains(c);
         match self {
             InitialSetting::Plan => format!("workload.initial = {value}"),
-            InitialSetting::Option if value.chars().all(plain) => format!("--set initial={value}"),
-            InitialSetting::Option => format!("--set 'initial={}'", value.replace('\'', "'\\''")),
+            InitialSetting::Option => format!("--set {}", base::escape::shell_word(&format!("initial={value}"))),
         }
     }
 

@@ -16,6 +16,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+pub use base::escape::shell_word;
 use plan::secret::redact_file;
 use report::Review;
 use serde::Serialize;
@@ -207,14 +208,6 @@ pub fn short_path(path: &Path) -> String {
     short.unwrap_or_else(|| path.to_path_buf()).display().to_string()
 }
 
-/// A path or other argument as one word of a command that can be pasted into a shell.
-pub fn shell_word(text: &str) -> String {
-    match sut::shell::quote_after("", text) == text {
-        true => text.to_string(),
-        false => format!("'{}'", sut::shell::quote_after("'", text)),
-    }
-}
-
 /// A node's main log, followed by those of its further programs.
 pub fn node_logs(log: &Path) -> Vec<PathBuf> {
     let further = fs::read_dir(log.with_file_name("logs")).into_iter().flatten().flatten();
@@ -300,7 +293,7 @@ mod tests {
     #[test]
     fn a_word_is_quoted_only_if_the_shell_would_change_it() {
         let words = ["runs/a-1.x", "my runs/a", "it's $HOME"].map(shell_word);
-        assert_eq!(words, ["runs/a-1.x", "'my runs/a'", r"'it'\''s $HOME'"]);
+        assert_eq!(words, ["runs/a-1.x", "'my runs/a'", r#""it's "'$HOME'"#]);
     }
 
     #[test]

@@ -23,6 +23,16 @@ pub fn printable(c: char) -> char {
     if c.is_control() || reorders || matches!(c, '\u{fffe}' | '\u{ffff}') { '\u{fffd}' } else { c }
 }
 
+/// An argument as one word of a command that can be pasted into a shell.
+pub fn shell_word(text: &str) -> String {
+    // `shlex` also quotes `key=value`, which is special only before a command's name.
+    let is_plain = |c: char| c.is_alphanumeric() || "_-./:,=@%+".contains(c);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.into();
+    }
+    shlex::Quoter::new().allow_nul(true).quote(text).expect("only a zero byte is an error").into()
+}
+
 fn push_xml(out: &mut String, c: char) {
     match c {
         '&' => out.push_str("&amp;"),

@@ -7,7 +7,7 @@
 //! - [`Time`]: a point in time, in nanoseconds of one clock domain.
 //! - [`Seed`], [`Rng`]: the only source of randomness. Streams are derived, never shared.
 //! - [`units`]: parsing and formatting of durations, rates, sizes and percentages.
-//! - [`escape`]: escaping of text for HTML, XML and terminals.
+//! - [`escape`]: escaping of text for HTML, XML, terminals and shells.
 //! - [`Field`]: the documentation of a setting, for the reference pages.
 //! - [`named_enum!`]: an enum whose variants have names in plans and reports.
 //! - [`Fingerprint`]: a 64-bit hash that is the same on every machine and in every run.

@@ -449,7 +449,7 @@ impl Document {
 
 /// The path of `key` in the table at `path`.
 pub(crate) fn join(path: &str, key: &str) -> String {
-    let key = crate::effective::key(key);
+    let key = crate::toml_text::key(key);
     if path.is_empty() { key } else { format!("{path}.{key}") }
 }
 

@@ -2,6 +2,7 @@
 //! It is stored in the run folder as TOML, so that the run can be repeated.
 
 use crate::document::{Document, KeyRole, KnownKey, element, join};
+use crate::toml_text::{key, string};
 use crate::tree::{self, Entry, Item, Span, TableNode, Value};
 use std::collections::BTreeMap;
 
@@ -48,30 +49,6 @@ pub(crate) fn write(root: &TableNode, known_keys: &BTreeMap<String, Vec<KnownKey
     let mut writer = EffectivePlanWriter { known_keys, out: String::new() };
     writer.table(Some(root), "", "", false);
     writer.out
-}
-
-/// Formats a key as TOML, quoted only if necessary.
-pub(crate) fn key(key: &str) -> String {
-    let bare = !key.is_empty() && key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_' || b == b'-');
-    if bare { key.to_owned() } else { string(key) }
-}
-
-/// Formats text as a TOML basic string.
-pub(crate) fn string(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 2);
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\t' => out.push_str("\\t"),
-            c if c.is_control() => out.push_str(&format!("\\u{:04X}", u32::from(c))),
-            c => out.push(c),
-        }
-    }
-    out.push('"');
-    out
 }
 
 struct EffectivePlanWriter<'a> {

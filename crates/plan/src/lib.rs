@@ -40,6 +40,7 @@ mod table;
 pub mod template;
 #[cfg(test)]
 mod tests;
+pub mod toml_text;
 mod tree;
 mod value;
 

@@ -33,7 +33,7 @@ pub fn default_of<T: FromValue>(fields: &[Field], key: &str) -> T {
 fn default_item(fields: &[Field], key: &str) -> Item {
     let field = fields.iter().find(|field| field.key == key).unwrap_or_else(|| panic!("`{key}` is not declared"));
     let text = field.default.split(';').next().unwrap_or_default().trim_matches('`');
-    tree::literal(text).or_else(|| tree::literal(&crate::effective::string(text))).expect("a string is TOML")
+    tree::literal(text).or_else(|| tree::literal(&crate::toml_text::string(text))).expect("a string is TOML")
 }
 
 /// The reference of these sections, in Markdown.

@@ -1,7 +1,7 @@
 //! Converts TOML values to the types of settings (numbers, durations, rates, sizes), and writes
 //! them back for the effective plan.
 
-use crate::effective::string;
+use crate::toml_text::string;
 use crate::tree::{Item, Span, Value};
 use base::{NodeId, units};
 use std::collections::BTreeMap;
@@ -326,7 +326,7 @@ impl<T: FromValue> FromValue for BTreeMap<String, T> {
 
     fn literal(&self) -> String {
         let pairs: Vec<String> =
-            self.iter().map(|(key, value)| format!("{} = {}", crate::effective::key(key), value.literal())).collect();
+            self.iter().map(|(key, value)| format!("{} = {}", crate::toml_text::key(key), value.literal())).collect();
         if pairs.is_empty() { "{}".to_owned() } else { format!("{{ {} }}", pairs.join(", ")) }
     }
 }

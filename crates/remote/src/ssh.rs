@@ -78,7 +78,8 @@ impl fmt::Display for SshHost {
 }
 
 fn quote(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
+    // A zero byte is refused when the command starts.
+    shlex::Quoter::new().allow_nul(true).quote(word).expect("only a zero byte is an error").into()
 }
 
 #[cfg(test)]

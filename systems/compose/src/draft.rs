@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use serde_json::json;
+use plan::toml_text::{list, string};
 
 use self::shape::Shape;
 use crate::isolation::violations;
@@ -48,8 +48,8 @@ pub fn draft_from_config(config: &str) -> Result<String, String> {
 pub(crate) fn draft(name: &str, mut project: ComposeProject, folder: &Path) -> String {
     let files: Vec<String> =
         project.source.files.iter().map(|file| relative(file, folder).display().to_string()).collect();
-    let file = if let [file] = &files[..] { json!(file).to_string() } else { list(&files) };
-    let head = format!("{HEAD}name = {}\n\n[system]\nkind = \"compose\"\nfile = {file}\n", json!(name));
+    let file = if let [file] = &files[..] { string(file) } else { list(&files) };
+    let head = format!("{HEAD}name = {}\n\n[system]\nkind = \"compose\"\nfile = {file}\n", string(name));
     let skip = skip_refused(&mut project);
     let shape = Shape::of(&project);
     let client = client(&project, &shape);
@@ -108,12 +108,12 @@ fn client(project: &ComposeProject, shape: &Shape) -> String {
         Some(_) => "# TODO: put the password into the variable POSTGRES_PASSWORD.\n",
         None => "# ",
     };
-    let login = format!("user = {}\ndatabase = {}\n{password}", json!(user), json!(database));
+    let login = format!("user = {}\ndatabase = {}\n{password}", string(user), string(database));
     let registers = if template.contains("[workload]") { "" } else { REGISTERS };
     let is_alone = shape.endpoints.len() == 1;
     let lines = template.lines().filter(|line| !(is_alone && line.starts_with("leader = \"docker")));
     let path = shape.endpoints.first().and_then(|endpoint| healthcheck_path(project, endpoint));
-    let request = json!(format!("GET {}", path.unwrap_or("/"))).to_string();
+    let request = string(&format!("GET {}", path.unwrap_or("/")));
     lines.map(|line| line.replace("REQUEST", &request).replace("LOGIN ", &login) + "\n").collect::<String>() + registers
 }
 
@@ -133,14 +133,14 @@ fn healthcheck_path<'a>(project: &'a ComposeProject, endpoint: &ServiceEndpoint)
 /// A cluster is killed, paused and partitioned. Each dependency of an application is killed, and the
 /// first with a volume also gets slow and loses its connections.
 fn load_and_faults(project: &ComposeProject, shape: &Shape, has_leader: bool) -> String {
-    let fault = |kind: &str, target: &str| format!("kind = \"{kind}\"\ntarget = {}\n", json!(target));
+    let fault = |kind: &str, target: &str| format!("kind = \"{kind}\"\ntarget = {}\n", string(target));
     let mut faults = Vec::new();
     if shape.is_application {
         faults.extend(shape.services.iter().take(MAX_BROKEN_DEPENDENCIES).map(|service| fault("kill", service)));
         let has_volume = |name: &&String| project.services.get(*name).is_some_and(|it| it.spec["volumes"].is_array());
         let first = shape.services.iter().find(has_volume).unwrap_or(&shape.services[0]);
         let port = shape::port_of(project, first).map(|port| format!("port = {port}\n"));
-        let link = port.or(shape.endpoints.first().map(|it| format!("from = {}\n", json!(it.service))));
+        let link = port.or(shape.endpoints.first().map(|it| format!("from = {}\n", string(&it.service))));
         // Without a real workload, the link may have no traffic.
         faults.extend(link.map(|link| fault("delay", first) + &link + "delay = \"300ms\"\noptional = true\n"));
         faults.push(fault("reset", first) + "optional = true\n");
@@ -176,10 +176,6 @@ fn skip_refused(project: &mut ComposeProject) -> String {
     }
     project.services.retain(|_, service| !refused.contains_key(&service.written_as));
     format!("{comments}skip = {}\n", list(&Vec::from_iter(refused.into_keys())))
-}
-
-fn list(texts: &[String]) -> String {
-    format!("[{}]", texts.iter().map(|text| json!(text).to_string()).collect::<Vec<_>>().join(", "))
 }
 
 /// The path of a file from a folder, unless they have only the root in common.

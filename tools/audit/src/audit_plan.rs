@@ -42,7 +42,7 @@ pub(crate) type ClientEdit = (String, Option<String>);
 
 /// Sets a setting of `[client]`, or takes it out.
 pub(crate) fn client_edit(key: &str, text: Option<&str>) -> ClientEdit {
-    (key.into(), text.map(to_toml))
+    (key.into(), text.map(plan::toml_text::string))
 }
 
 impl<'a> AuditPlan<'a> {
@@ -160,13 +160,8 @@ impl<'a> AuditPlan<'a> {
         let kept = self.texts_in("client.headers[").filter(|line| !removed.contains(&format!("{}:", name(line))));
         let lines = [&removed[..], &Vec::from_iter(kept.map(String::from)), lines].concat();
         let edits = others.iter().map(|it| client_edit(&it.key, Some(&credentials::remove(&it.text, &it.credentials))));
-        edits.chain([("headers".into(), Some(to_toml(&lines)))]).collect()
+        edits.chain([("headers".into(), Some(plan::toml_text::list(&lines)))]).collect()
     }
-}
-
-/// A text or a list of texts as TOML. JSON writes them alike.
-pub(crate) fn to_toml(value: &(impl serde::Serialize + ?Sized)) -> String {
-    serde_json::to_string(value).expect("texts are JSON")
 }
 
 /// Shorter values would match unrelated text.

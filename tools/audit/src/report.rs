@@ -250,8 +250,5 @@ fn repeat_command(request: &AuditRequest<'_>, seed: u64, check: &str, finding: &
     let mut words = [request.command.clone(), vec!["--seed".into(), seed.to_string()]].concat();
     words.extend(["--only".into(), check.into()].into_iter().filter(|_| check != WORKLOAD.0));
     words.extend(finding.settings.iter().flat_map(|setting| ["--set".into(), setting.clone()]));
-    let is_plain = |word: &str| word.chars().all(|c| c.is_alphanumeric() || "-_./=:,+%@".contains(c));
-    let quote =
-        |word: &String| if is_plain(word) { word.clone() } else { format!("'{}'", word.replace('\'', r"'\''")) };
-    plan::secret::redact(&words.iter().map(quote).collect::<Vec<_>>().join(" "))
+    plan::secret::redact(&words.iter().map(|word| base::escape::shell_word(word)).collect::<Vec<_>>().join(" "))
 }

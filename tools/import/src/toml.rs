@@ -2,6 +2,9 @@
 
 use std::fmt::Write;
 
+pub(crate) use plan::toml_text::key;
+use plan::toml_text::{multiline_string, readable_string};
+
 /// Longer lists get a line for each element, and longer tables a line for each key.
 const MAX_LINE: usize = 110;
 
@@ -57,7 +60,7 @@ impl Value {
 
     fn inline(&self, edit: Edit<'_>) -> String {
         match self {
-            Value::Text(text) => quoted(&edit(text)),
+            Value::Text(text) => readable_string(&edit(text)),
             Value::Number(number) => number.to_string(),
             Value::Bool(value) => value.to_string(),
             Value::List(items) => format!("[{}]", Vec::from_iter(items.iter().map(|it| it.inline(edit))).join(", ")),
@@ -73,7 +76,9 @@ impl Value {
         let inline = self.inline(edit);
         let fits = path.len() + inline.len() <= MAX_LINE;
         match self {
-            Value::Text(text) if text.trim_end().contains('\n') => _ = writeln!(out, "{path} = {}", block(&edit(text))),
+            Value::Text(text) if text.trim_end().contains('\n') => {
+                _ = writeln!(out, "{path} = {}", multiline_string(&edit(text)))
+            }
             Value::List(items) if !fits && items.iter().all(|item| !matches!(item, Value::Number(_))) => {
                 let lines: String = items.iter().map(|item| format!("  {},\n", item.inline(edit))).collect();
                 _ = writeln!(out, "{path} = [\n{lines}]");
@@ -142,42 +147,5 @@ pub(crate) fn duration(ms: u64) -> String {
         _ if ms > 0 && ms.is_multiple_of(60_000) => format!("{}m", ms / 60_000),
         _ if ms.is_multiple_of(1000) => format!("{}s", ms / 1000),
         _ => format!("{ms}ms"),
-    }
-}
-
-pub(crate) fn key(name: &str) -> String {
-    let is_bare = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
-    if is_bare { name.into() } else { quoted(name) }
-}
-
-/// A text of several lines, which stay lines.
-fn block(text: &str) -> String {
-    if !text.contains("'''") && !text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t')) {
-        return format!("'''\n{text}'''");
-    }
-    let is_plain = |c: char| matches!(c, '\n' | '\t') || (c == '"' && !text.contains(r#"""""#));
-    let mut out = String::new();
-    text.chars().for_each(|c| if is_plain(c) { out.push(c) } else { escape(&mut out, c) });
-    format!("\"\"\"\n{out}\"\"\"")
-}
-
-fn quoted(text: &str) -> String {
-    if text.contains(['"', '\\']) && !text.contains(char::is_control) && !text.contains("'''") {
-        let quote = if text.contains('\'') { "'''" } else { "'" };
-        return format!("{quote}{text}{quote}");
-    }
-    let mut out = String::from('"');
-    text.chars().for_each(|c| escape(&mut out, c));
-    out + "\""
-}
-
-fn escape(out: &mut String, c: char) {
-    match c {
-        '"' | '\\' => out.extend(['\\', c]),
-        '\n' => out.push_str("\\n"),
-        '\r' => out.push_str("\\r"),
-        '\t' => out.push_str("\\t"),
-        _ if c.is_control() => _ = write!(out, "\\u{:04X}", u32::from(c)),
-        _ => out.push(c),
     }
 }

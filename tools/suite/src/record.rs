@@ -157,7 +157,11 @@ impl CaseRecord {
 
     /// The command line's overrides as shell-quoted ` --set KEY=VALUE` flags.
     pub fn set_flags(&self) -> String {
-        self.options.set.iter().map(|(key, value)| format!(" --set {}", quote(&format!("{key}={value}")))).collect()
+        self.options
+            .set
+            .iter()
+            .map(|(key, value)| format!(" --set {}", base::escape::shell_word(&format!("{key}={value}"))))
+            .collect()
     }
 
     /// Whether it passed only when it was retried.
@@ -173,12 +177,7 @@ impl CaseRecord {
 
 /// A command of assize as it is typed in a shell.
 pub(crate) fn command_line(arguments: &[String]) -> String {
-    format!("assize {}", arguments.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" "))
-}
-
-fn quote(word: &str) -> String {
-    let is_plain = !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || "-_.+=:/,%".contains(c));
-    if is_plain { word.into() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    format!("assize {}", arguments.iter().map(|word| base::escape::shell_word(word)).collect::<Vec<_>>().join(" "))
 }
 
 /// Whether `id` is the case itself or one of its repetitions (`case/3`).

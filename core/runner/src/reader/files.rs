@@ -31,7 +31,7 @@ fn attach_proto(document: &mut Document, plan: &str) -> Vec<(String, String)> {
     let Some(file) = client.get("proto").as_ref().map(locate) else { return Vec::new() };
     let folders: Vec<PathBuf> = client.get::<Vec<String>>("proto_path").iter().flatten().map(locate).collect();
     document.attach("client.proto", sut::proto_files::bundle(&file, &folders));
-    let quoted = |path: &PathBuf| toml_string(&path.display().to_string());
+    let quoted = |path: &PathBuf| plan::toml_text::string(&path.display().to_string());
     let list = format!("[{}]", folders.iter().map(quoted).collect::<Vec<_>>().join(", "));
     let list = (!folders.is_empty()).then(|| ("client.proto_path".to_string(), list));
     list.into_iter().chain([("client.proto".to_string(), quoted(&file))]).collect()
@@ -68,7 +68,7 @@ fn attach_data(document: &mut Document, plan: &str) -> Vec<(String, String)> {
         let read = |table: Table<'_>| {
             let name: String = table.get("file")?;
             let content = match datasets.iter().find(|dataset| dataset.placeholder() == name) {
-                Some(dataset) => (generate(dataset), toml_string(&name)),
+                Some(dataset) => (generate(dataset), plan::toml_text::string(&name)),
                 None => read_file(plan, &name, &table),
             };
             Some((format!("{}.file", table.path()), content))
@@ -153,7 +153,7 @@ fn read_file(plan: &str, name: &str, section: &Table<'_>) -> (Result<String, Str
         std::fs::read(&file).and_then(base::text::decode).map_err(|error| base::io_error::at(&file, error).to_string());
     let file = std::fs::canonicalize(&file).unwrap_or(file);
     let unexpanded = section.unexpanded().get::<String>("file").filter(|unexpanded| unexpanded != name);
-    (text, toml_string(&unexpanded.unwrap_or_else(|| file.display().to_string())))
+    (text, plan::toml_text::string(&unexpanded.unwrap_or_else(|| file.display().to_string())))
 }
 
 fn is_trace(section: &Table<'_>) -> bool {
@@ -168,10 +168,6 @@ fn is_of_kind(section: &Table<'_>, name: &str) -> bool {
 fn find(plan: &str, name: &str) -> PathBuf {
     let beside = Path::new(plan).parent().unwrap_or(Path::new("")).join(name);
     if beside.exists() { beside } else { PathBuf::from(name) }
-}
-
-fn toml_string(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
 /// The load profile of a trace. Reports an error if the plan also sets a rate or a warm-up.

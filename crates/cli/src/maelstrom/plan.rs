@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use ::maelstrom::{LatencyDistribution, MaelstromWorkload, Topology, nemesis};
 use check::txn::Level;
+use plan::toml_text;
 
 use super::options::MaelstromOptions;
 
@@ -88,17 +89,17 @@ impl PlanWriter<'_> {
     fn system(&mut self, kinds: &[&str]) -> Result<(), String> {
         let options = self.options;
         let (workload, testbed) =
-            (quoted(&options.workload), if self.uses_real_clock() { "loopback" } else { "virtual" });
+            (toml_text::string(&options.workload), if self.uses_real_clock() { "loopback" } else { "virtual" });
         self.line(format!("name = {workload}\ntestbed = \"{testbed}\"\n\n[system]\nkind = \"maelstrom\""));
-        self.line(format!("workload = {workload}\nbin = {}", quoted(&options.bin)));
-        self.line(format!("args = {}\nnames = {}", list(&options.arguments), list(&self.names)));
+        self.line(format!("workload = {workload}\nbin = {}", toml_text::string(&options.bin)));
+        self.line(format!("args = {}\nnames = {}", toml_text::list(&options.arguments), toml_text::list(&self.names)));
         choice("latency distribution", &options.latency_dist, LatencyDistribution::NAMES)?;
         self.line(format!("latency = \"{}us\"", (options.latency * 1000.0).round()));
-        self.line(format!("latency_dist = {}", quoted(&options.latency_dist)));
+        self.line(format!("latency_dist = {}", toml_text::string(&options.latency_dist)));
         if let Some(topology) = &options.topology {
             choice("topology", topology, Topology::NAMES)?;
             match self.dialect {
-                MaelstromWorkload::Broadcast => self.line(format!("topology = {}", quoted(topology))),
+                MaelstromWorkload::Broadcast => self.line(format!("topology = {}", toml_text::string(topology))),
                 _ => self.ignore_for_workload("--topology"),
             }
         }
@@ -213,9 +214,9 @@ impl PlanWriter<'_> {
             }
         }
         if let Some((model, others)) = strongest(models).split_first() {
-            self.line(format!("\n[objectives]\nmodel = {}", quoted(model)));
+            self.line(format!("\n[objectives]\nmodel = {}", toml_text::string(model)));
             if !others.is_empty() {
-                self.line(format!("other_models = {}", list(others)));
+                self.line(format!("other_models = {}", toml_text::list(others)));
             }
         }
         Ok(())
@@ -313,15 +314,6 @@ fn choice<T: Copy>(what: &str, name: &str, known: &[(&str, T)]) -> Result<T, Str
         let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
         format!("there is no {what} `{name}`; choose one of {}", names.join(", "))
     })
-}
-
-/// A TOML string. JSON's escapes are TOML's, except that TOML also wants one for DEL.
-fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
-}
-
-fn list(texts: &[String]) -> String {
-    format!("[{}]", texts.iter().map(|text| quoted(text)).collect::<Vec<_>>().join(", "))
 }
 
 fn milliseconds(seconds: f64) -> u64 {

@@ -14,7 +14,6 @@ use runner::folder::short_path;
 use self::health::{Harm, Health, Symptom};
 use self::samples::{Input, Samples};
 use super::{Check, CheckResult, Stage};
-use crate::audit_plan::to_toml;
 use crate::operations::Keys;
 use crate::outcome::{Finding, Outcome, Severity, count};
 use crate::target::{Login, Target};
@@ -153,8 +152,10 @@ impl Campaign<'_> {
         match files.map(|files| Vec::from_iter(files.iter().map(|file| short_path(file)))) {
             Ok(files) if files.len() == 1 => {
                 evidence.push(format!("kept in {}", files[0]));
-                settings =
-                    vec!["security.malformed.count=0".into(), format!("security.malformed.inputs={}", to_toml(&files))];
+                settings = vec![
+                    "security.malformed.count=0".into(),
+                    format!("security.malformed.inputs={}", plan::toml_text::list(&files)),
+                ];
             }
             Ok(files) => evidence.push(format!("kept in {} and beside it", files[0])),
             Err(error) => evidence.push(format!("it cannot be kept: {error}")),
