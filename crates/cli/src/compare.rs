@@ -142,7 +142,7 @@ impl<'a> CompareRequest<'a> {
         let runs = shell_word(&folder.to_string_lossy());
         let hint = format!("record some with the old build: `assize run {plan} --times 10 --runs {runs}`");
         let baseline =
-            BaselineRuns::read(folder, &entries[0].plan.read(0)?.effective).map_err(|error| match error {
+            BaselineRuns::read_matching(folder, &entries[0].plan.read(0)?.settings).map_err(|error| match error {
                 RunError::NotFound(text) => RunError::NotFound(format!("{text}; {hint}")),
                 other => other,
             })?;

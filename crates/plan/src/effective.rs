@@ -41,6 +41,32 @@ impl EffectivePlan {
         self.document().edit_strings(&mut |setting, _, text| texts.push((setting.to_string(), text.clone())));
         texts
     }
+
+    /// Every setting by its path. A string stands for itself, and any other value is TOML.
+    pub fn values(&self) -> BTreeMap<String, String> {
+        let mut values = BTreeMap::new();
+        for entry in &self.root.entries {
+            collect_values(&entry.item, key(&entry.key), &mut values);
+        }
+        values
+    }
+}
+
+fn collect_values(item: &Item, path: String, values: &mut BTreeMap<String, String>) {
+    match &item.value {
+        Value::Table(table) => {
+            for entry in &table.entries {
+                collect_values(&entry.item, join(&path, &entry.key), values);
+            }
+        }
+        Value::Array(items) if is_section(item) => {
+            for (index, item) in items.iter().enumerate() {
+                collect_values(item, element(&path, index), values);
+            }
+        }
+        Value::Text(text) => _ = values.insert(path, text.clone()),
+        _ => _ = values.insert(path, inline(item)),
+    }
 }
 
 /// Writes the explicit settings and then the defaults, with values before sections as TOML

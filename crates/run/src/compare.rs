@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use plan::{Document, EffectivePlan};
 use report::RunResults;
 
 #[doc(hidden)]
@@ -88,11 +89,19 @@ impl BaselineRuns {
     /// # Errors
     /// If there are no such runs, or they come from several builds.
     pub fn read(folder: &Path, effective_plan: &str) -> Result<BaselineRuns, RunError> {
+        BaselineRuns::read_matching(folder, &Document::parse("plan.toml", effective_plan)?.effective_plan())
+    }
+
+    /// Like [`read`](Self::read), for the settings of a plan that has been read.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read).
+    pub fn read_matching(folder: &Path, settings: &EffectivePlan) -> Result<BaselineRuns, RunError> {
         let all = results_in(folder)?;
-        let current = settings(effective_plan);
+        let current = settings.values();
         let (mut runs, mut builds, mut mismatches) = (Vec::new(), BTreeSet::new(), Vec::new());
         for results in all {
-            let stored = settings(&with_current_defaults(&results.plan));
+            let stored = stored_settings(&results.plan).values();
             match difference(&stored, &current) {
                 None => {
                     builds.insert(
@@ -148,27 +157,13 @@ fn results_in(folder: &Path) -> Result<Vec<RunResults>, RunError> {
     Ok(paths.iter().filter_map(|path| read(path)).collect())
 }
 
-/// A stored plan with the defaults that this version of assize adds.
-fn with_current_defaults(plan: &str) -> String {
-    let source = PlanSource { name: "plan.toml", text: plan, ..PlanSource::default() };
-    crate::read_plan(&source).map_or_else(|_| plan.to_string(), |plan| plan.effective)
-}
-
-/// Parses an effective plan (one setting per line) into a map such as `phases.load` -> `10s`.
-fn settings(effective: &str) -> BTreeMap<String, String> {
-    let (mut section, mut tables) = (String::new(), 0);
-    let mut settings = BTreeMap::new();
-    for line in effective.lines() {
-        if let Some(name) = line.strip_prefix("[[").and_then(|line| line.strip_suffix("]]")) {
-            tables += 1;
-            section = format!("{name}[{tables}].");
-        } else if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
-            section = format!("{name}.");
-        } else if let Some((key, value)) = line.split_once(" = ") {
-            settings.insert(format!("{section}{key}"), value.trim_matches('"').to_string());
-        }
+/// The settings of a stored plan, with the defaults of this version if it can run here.
+fn stored_settings(text: &str) -> EffectivePlan {
+    let source = PlanSource { name: "plan.toml", text, ..PlanSource::default() };
+    match crate::read_plan(&source) {
+        Ok(plan) => plan.settings,
+        Err(_) => Document::parse(source.name, text).map(|document| document.effective_plan()).unwrap_or_default(),
     }
-    settings
 }
 
 /// Describes the first setting in which the two plans differ.
@@ -222,7 +217,8 @@ mod tests {
     fn runs_of_this_plan_are_found_among_others() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path();
-        let read = |plan: &RunPlan| BaselineRuns::read(path, &plan.effective).map_err(|error| error.to_string());
+        let read =
+            |plan: &RunPlan| BaselineRuns::read_matching(path, &plan.settings).map_err(|error| error.to_string());
         assert!(read(&plan(&[])).is_err_and(|error| error.contains("no finished run")));
         save_run(path, "1", &plan(&[("phases.load", "5s")]), "Z80");
         save_run(path, "2", &plan(&[("seed", "9")]), "Z80");
