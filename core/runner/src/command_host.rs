@@ -56,7 +56,10 @@ pub struct HostCommand {
 
 impl HostCommand {
     /// A command beside the clients. Creates its output file, which only the owner can read.
-    pub(crate) fn new(words: Vec<String>, output: PathBuf) -> std::io::Result<HostCommand> {
+    ///
+    /// # Errors
+    /// If that file cannot be created.
+    pub fn new(words: Vec<String>, output: PathBuf) -> std::io::Result<HostCommand> {
         use std::os::unix::fs::OpenOptionsExt as _;
         output.parent().map(std::fs::create_dir_all).transpose()?;
         std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&output)?;

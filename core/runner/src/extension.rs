@@ -1,20 +1,27 @@
-//! An [`Extension`] is how a tool or a backend adds a section to plans and results to runs. The
-//! runner knows extensions only from the registry.
+//! An [`Extension`] is how a tool or a backend adds a section to plans, actions to runs and results
+//! to reports. The runner knows extensions only from the registry.
 
 use std::any::Any;
 use std::io;
+use std::time::Duration;
 
+use base::Seed;
 use plan::Table;
 use plan::reference::Section;
 use report::Review;
+use sut::System;
 
 use crate::folder::Folder;
+use crate::hook::RunHook;
 
 /// The settings that an extension has read. Their type identifies them.
 pub(crate) type AnySettings = Box<dyn Any + Send + Sync>;
 
 /// Returns results for a run whose nodes have stopped.
 type ReviewRun = fn(&ExtensionSettings, &Folder) -> io::Result<Review>;
+
+/// Returns the hook for one run; `None` if the plan gives it nothing to do.
+type StartHook = fn(&HookInput<'_>) -> Option<Box<dyn RunHook>>;
 
 /// The registry entry of a top-level section of the plan that the runner does not know.
 #[derive(Clone, Copy)]
@@ -34,12 +41,14 @@ pub struct Extension {
     /// Adds checks, tables and notes to every run that finishes. They are stored in the run folder,
     /// and the checks count for the verdict.
     pub review: Option<ReviewRun>,
+    /// Lets it act during every run.
+    pub hook: Option<StartHook>,
 }
 
 impl Extension {
     /// An extension with plain texts, without documented settings or results.
     pub const fn new(name: &'static str, read: fn(&ExtensionInput<'_>) -> AnySettings) -> Extension {
-        Extension { name, sections: &[], read, text_kind: |_| None, takes_secrets: false, review: None }
+        Extension { name, sections: &[], read, text_kind: |_| None, takes_secrets: false, review: None, hook: None }
     }
 
     /// The kind of the string setting at these keys, which start at the plan's root.
@@ -57,6 +66,27 @@ pub struct ExtensionInput<'a> {
     pub root: Table<'a>,
     /// How many nodes the system has; more than any plan has if the system is unknown.
     pub nodes: usize,
+    /// The system, unless its section has an error.
+    pub system: Option<&'a System>,
+    /// Whether the testbed's nodes are state machines inside assize, which no command can reach.
+    pub simulates_nodes: bool,
+}
+
+/// The input of an extension's `hook` function.
+#[non_exhaustive]
+pub struct HookInput<'a> {
+    /// The settings that the extensions have read.
+    pub settings: &'a ExtensionSettings,
+    /// The run's seed, to derive others from.
+    pub seed: Seed,
+    /// Whether the plan sends operations.
+    pub has_load: bool,
+    /// `phases.settle`.
+    pub settle: Duration,
+    /// `recovery.required`.
+    pub requires_recovery: bool,
+    /// `recovery.timeout`.
+    pub recovery_timeout: Duration,
 }
 
 /// How the text of a setting is treated before it is read and stored. In every kind, `{plan_dir}`
@@ -92,6 +122,10 @@ impl ExtensionSettings {
     pub fn take<T: Any>(&mut self) -> Option<T> {
         let index = self.0.iter().position(|(_, settings)| settings.is::<T>())?;
         self.0.remove(index).1.downcast().ok().map(|settings| *settings)
+    }
+
+    pub(crate) fn hooks(&self, input: &HookInput<'_>) -> Vec<Box<dyn RunHook>> {
+        self.0.iter().filter_map(|(extension, _)| extension.hook?(input)).collect()
     }
 
     /// Stores the results of each extension in the run folder.

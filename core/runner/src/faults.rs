@@ -1,6 +1,6 @@
 //! The fault scheduler (Jepsen's nemesis). It starts and heals the plan's faults and sends its
 //! admin operations at their times or events, and records evidence that each fault took effect. It
-//! also polls the plan's commands, which must know of the faults.
+//! also polls the hooks of extensions, which must know of the faults.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -18,10 +18,10 @@ use self::events::EventFaults;
 use self::rolling_restart::RestartProgress;
 use crate::backend::{Cluster, FaultEvidence, PacketTraffic, ResolvedFault, Restartable, Traffic};
 use crate::event::Event;
+use crate::hook::{HookContext, Outages, RunHooks};
 use crate::journal::Journal;
 use crate::plan::{AdminStep, RunPlan};
 use crate::record::{AdminRecord, FaultRecord, LeaderRecord};
-use crate::test_commands::{Outages, TestScheduler};
 
 mod after_start;
 mod compat;
@@ -63,8 +63,8 @@ pub struct FaultScheduler {
     /// After an interrupt: the nodes that are not ready yet, each with its deadline.
     restarting: Vec<(NodeId, Time)>,
     is_interrupted: bool,
-    hooks: RestartHooks,
-    tests: Option<TestScheduler>,
+    after_start: RestartHooks,
+    hooks: RunHooks,
     /// The ends of the faults that are over.
     outages: Outages,
 }
@@ -117,18 +117,18 @@ impl FaultScheduler {
             has_teardown: false,
             restarting: Vec::new(),
             is_interrupted: false,
-            hooks: RestartHooks::default(),
-            tests: None,
+            after_start: RestartHooks::default(),
+            hooks: RunHooks::default(),
             outages: Outages::default(),
         }
     }
 
-    /// The scheduler of a plan's faults and admin operations, with its `faults.max_down`.
+    /// The scheduler of a plan's faults and admin operations, with its `faults.max_down` and its hooks.
     pub fn from_plan(plan: &RunPlan) -> FaultScheduler {
         FaultScheduler {
             down_limit: DownLimit::new(plan.fault_policy.max_down),
             has_teardown: !plan.system.fixture.teardown.is_empty(),
-            tests: TestScheduler::from_plan(plan),
+            hooks: plan.start_hooks(),
             ..FaultScheduler::new(&plan.faults, &plan.admin)
         }
     }
@@ -162,7 +162,7 @@ impl FaultScheduler {
     pub fn is_over(&self) -> bool {
         let is_healed = self.transitions.is_empty() && self.open.is_empty() && self.restarting.is_empty();
         is_healed
-            && (self.is_interrupted || self.hooks.is_idle())
+            && (self.is_interrupted || self.after_start.is_idle())
             && self.planned.is_empty()
             && self.admin.is_empty()
             && self.pending_admin.is_none()
@@ -190,7 +190,8 @@ impl FaultScheduler {
             self.restarting
                 .retain(|(node, until)| now < *until && !matches!(cluster.poll_readiness(*node), Some(Ok(()))));
             self.administer(cluster, journal)?;
-            self.poll_commands(cluster, journal)?;
+            self.poll_after_start(cluster, journal)?;
+            self.call_hooks(RunHooks::poll, cluster, journal)?;
             self.advance_restarts(cluster, journal)?;
             self.healing.clone().into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
         }
@@ -210,19 +211,26 @@ impl FaultScheduler {
         Ok(())
     }
 
-    fn poll_commands(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
+    fn poll_after_start(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
         let now = cluster.now();
-        let outages = self.current_outages();
-        let Some(host) = cluster.as_command_host() else {
-            return self
-                .tests
-                .as_ref()
-                .map_or(Ok(()), |_| Err(RunError::Unavailable("this testbed runs no tests".into())));
+        cluster.as_command_host().map_or(Ok(()), |host| self.after_start.poll(now, host, journal))
+    }
+
+    fn call_hooks(
+        &self,
+        call: fn(&RunHooks, &mut HookContext<'_>) -> Result<(), RunError>,
+        cluster: &mut dyn Cluster,
+        journal: &mut Journal<'_>,
+    ) -> Result<(), RunError> {
+        let mut context = HookContext {
+            now: cluster.now(),
+            outages: &self.current_outages(),
+            commands: cluster.as_command_host(),
+            folder: journal.folder(),
+            progress: Vec::new(),
         };
-        self.hooks.poll(now, host, journal)?;
-        let Some(tests) = &mut self.tests else { return Ok(()) };
-        tests.poll(now, &outages, host, journal.folder())?;
-        tests.take_progress(now).into_iter().try_for_each(|text| journal.emit(Event::Note { text }))
+        call(&self.hooks, &mut context)?;
+        context.progress.into_iter().try_for_each(|text| journal.emit(Event::Note { text }))
     }
 
     fn current_outages(&self) -> Outages {
@@ -240,16 +248,11 @@ impl FaultScheduler {
         self.transitions.clear();
         self.admin.clear();
         self.pending_admin = None;
-        let now = cluster.now();
-        let outages = self.current_outages();
-        let recorded = match self.tests.as_mut().zip(cluster.as_command_host()) {
-            Some((tests, host)) => tests.cancel(now, &outages, host, journal.folder()),
-            None => Ok(()),
-        };
+        let cancelled = self.call_hooks(RunHooks::cancel, cluster, journal);
         let active_ids: Vec<u32> =
             self.open.keys().copied().chain(self.events.waiting().iter().map(|it| it.id)).collect();
         active_ids.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
-        Ok(recorded?)
+        cancelled
     }
 
     /// As [`cancel`](Self::cancel), for a run that is interrupted. Call [`run_due`](Self::run_due)
@@ -446,8 +449,7 @@ impl FaultScheduler {
         record.end_ns = cluster.now().nanos();
         self.outages.add(taken_down(&actions), cluster.now());
         // The schedule is not over while a restart needs its command.
-        let now = cluster.now();
-        cluster.as_command_host().into_iter().try_for_each(|host| self.hooks.poll(now, host, journal))?;
+        self.poll_after_start(cluster, journal)?;
         record.evidence.extend(elections_since(&journal.metrics.leaders, record.start_ns));
         journal.fault_ended(&record)
     }

@@ -4,7 +4,8 @@
 //! - [`Registry::read_plan`] gives a [`RunPlan`]; [`execute`] runs it and emits [`Event`]s.
 //! - [`Backend`]: where the nodes run. A backend lets the [`PhaseRunner`] drive its [`Stages`] and
 //!   the [`FaultScheduler`] its [`Cluster`], and writes to the [`Journal`].
-//! - [`Extension`]: the plan section and the results of a tool or a backend.
+//! - [`Extension`]: the plan section and the results of a tool or a backend; with a [`RunHook`] it
+//!   also acts during the run.
 //! - [`FaultMechanism`]: how a backend injects a fault that needs more than actions.
 //! - [`Folder`]: the run folder; [`record`]: what a run writes about itself.
 //! - [`analysis`]: from a run folder to results, the same now and later.
@@ -37,6 +38,7 @@ pub mod fixture;
 mod flows;
 pub mod folder;
 mod history_check;
+mod hook;
 mod journal;
 pub mod leader;
 pub mod logs;
@@ -80,12 +82,13 @@ pub use end_record::EndRecord;
 pub use event::{Event, Tick};
 pub use evidence::load::TOO_FEW_CLIENTS;
 pub use execute::{RunRequest, execute, execute_on};
-pub use extension::{Extension, ExtensionInput, ExtensionSettings, TextKind};
+pub use extension::{Extension, ExtensionInput, ExtensionSettings, HookInput, TextKind};
 pub use fault_support::{Unsupported, leave_out};
 pub use faults::{FaultScheduler, POLL_INTERVAL};
 pub use flows::{FlowFaults, FlowNetwork};
 pub use folder::Folder;
 pub use history_check::HistoryChecker;
+pub use hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
 pub use journal::{Journal, tick_event};
 pub use leader::LeaderTracker;
 pub use mechanism::{FaultMechanism, FaultMechanisms};

@@ -84,7 +84,7 @@ fn read_records(plan: &RunPlan, folder: &Folder) -> io::Result<OracleFindings> {
         found.extend(undecided.map(|why| Finding::new(FindingKind::MissingAssertions).with_detail(why)));
         add(&mut findings, ASSERTIONS, found);
     }
-    if !plan.tests.is_empty() {
+    if !plan.tests().is_empty() {
         let tests = test_results::TestResults::read(plan, folder);
         add(&mut findings, TESTS, tests.findings());
         findings.notes.extend(tests.notes());

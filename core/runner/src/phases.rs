@@ -1,5 +1,5 @@
 //! The phases of a run, which are the same on every backend: warm-up, load with faults, heal, and the
-//! steps of its `end`. Test commands come before, with and after them.
+//! steps of its `end`. The hooks of extensions act before, during and after them.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::backend::Stages;
 use crate::final_reads::{FinalReads, RETRY_PAUSE, describe_error};
 use crate::folder::Folder;
 use crate::history_check::HistoryChecker;
-use crate::plan::test_commands::{TestProgress, TestStage};
+use crate::hook::{HookStage, RunHooks};
 use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
 use crate::tap::Tap;
 
@@ -50,8 +50,7 @@ pub struct PhaseRunner<'a> {
     tap: Option<Tap>,
     stops_after_setup: bool,
     has_load: bool,
-    /// Set if the plan has test commands.
-    tests: Option<TestProgress>,
+    hooks: RunHooks,
     checks_end: bool,
     checker: HistoryChecker,
     /// The run folder, which has the history and the faults so far.
@@ -84,7 +83,7 @@ impl<'a> PhaseRunner<'a> {
                 tap: plan.tap.clone(),
                 stops_after_setup: plan.fixture.stops_after_setup,
                 has_load: plan.has_load,
-                tests: (!plan.tests.is_empty()).then(|| plan.test_progress.clone()),
+                hooks: plan.hooks.clone(),
                 checks_end,
                 checker,
                 folder: plan.folder.clone(),
@@ -106,7 +105,7 @@ impl<'a> PhaseRunner<'a> {
             return Ok(());
         }
         self.start_time = stages.now().since(Time::ZERO);
-        self.run_tests(TestStage::Before, "first tests", stages)?;
+        self.run_hooks(HookStage::Before, stages)?;
         if self.system.driver_properties().needs_setup && self.has_load {
             self.set_up(stages)?;
         }
@@ -127,20 +126,23 @@ impl<'a> PhaseRunner<'a> {
             if runs_jobs { self.run_baseline(stages) } else { self.warm_up(stages) }?;
         }
         stages.begin_load()?;
-        self.tests.iter().for_each(|tests| tests.request(TestStage::During));
+        self.hooks.request(HookStage::During);
         self.load(Phase::Load, self.phases.load, if runs_jobs { self.client.timeout } else { LOAD_DRAIN }, stages)?;
         stages.wait_healed()?;
-        self.run_tests(TestStage::Drain, "waiting for tests", stages)?;
+        self.run_hooks(HookStage::Drain, stages)?;
         self.run_end(stages)?;
-        self.run_tests(TestStage::After, "last tests", stages)
+        self.run_hooks(HookStage::After, stages)
     }
 
-    /// Waits until the fault scheduler has taken the test commands through a stage.
-    fn run_tests(&self, stage: TestStage, phase: &'static str, stages: &mut dyn Stages) -> Result<(), RunError> {
-        let Some(tests) = self.tests.as_ref().filter(|_| !stages.is_stopped()) else { return Ok(()) };
+    /// Waits until the fault scheduler has taken the hooks through a stage.
+    fn run_hooks(&self, stage: HookStage, stages: &mut dyn Stages) -> Result<(), RunError> {
+        if stages.is_stopped() {
+            return Ok(());
+        }
+        let Some(phase) = self.hooks.phase_name(stage) else { return Ok(()) };
         stages.enter(phase)?;
-        tests.request(stage);
-        while tests.pending().is_some() && !stages.is_stopped() {
+        self.hooks.request(stage);
+        while self.hooks.is_busy() && !stages.is_stopped() {
             stages.idle(crate::faults::POLL_INTERVAL)?;
         }
         Ok(())

@@ -11,9 +11,10 @@ use measure::Objective;
 use sut::{Site, System};
 use workload::{Generator, LoadShape, Profile, Workload};
 
-use self::test_commands::{PlannedTest, TestProgress};
-use crate::extension::ExtensionSettings;
+use self::test_commands::PlannedTest;
+use crate::extension::{ExtensionSettings, HookInput};
 use crate::folder::Folder;
+use crate::hook::RunHooks;
 use crate::tap::Tap;
 
 mod admin;
@@ -58,8 +59,8 @@ pub struct RunPlan {
     pub(crate) has_nothing_to_read: bool,
     /// The run folder, once the run has begun.
     pub(crate) folder: Option<Folder>,
-    pub(crate) tests: Vec<PlannedTest>,
-    pub(crate) test_progress: TestProgress,
+    /// Empty until the fault scheduler has started them.
+    pub(crate) hooks: RunHooks,
     /// What the nodes' clocks show at the start. A backend with a virtual clock sets it.
     pub start_date: Option<std::time::SystemTime>,
     /// The load agents, if the plan has any.
@@ -196,9 +197,26 @@ impl RunPlan {
         self.fault_policy.optional || self.faults.iter().any(|fault| fault.id == id && fault.spec().optional)
     }
 
+    /// Creates the hooks of the extensions for a new run.
+    pub(crate) fn start_hooks(&self) -> RunHooks {
+        self.hooks.start(self.extensions.hooks(&HookInput {
+            settings: &self.extensions,
+            seed: self.seed,
+            has_load: self.has_load,
+            settle: self.phases.settle,
+            requires_recovery: self.recovery.required,
+            recovery_timeout: self.recovery.timeout,
+        }));
+        self.hooks.clone()
+    }
+
+    pub(crate) fn tests(&self) -> &[PlannedTest] {
+        self.extensions.get::<Vec<PlannedTest>>().map_or(&[], Vec::as_slice)
+    }
+
     /// The services in which its tests run.
     pub fn test_services(&self) -> Vec<&str> {
-        self.tests.iter().flat_map(|test| &test.services).filter_map(Option::as_deref).collect()
+        self.tests().iter().flat_map(|test| &test.services).filter_map(Option::as_deref).collect()
     }
 
     /// The longest round trip between the clients' region and a node.

@@ -16,7 +16,7 @@ use workload::{Arrivals, Generator, LoadShape, Profile, RateStep, Shape, Spacing
 
 use self::reference::{CHECK, PHASES};
 use crate::extension::{AnySettings, Extension, ExtensionInput, ExtensionSettings, TextKind};
-use crate::plan::test_commands::{PlannedTest, TestProgress};
+use crate::hook::RunHooks;
 use crate::plan::{
     AdminStep, FaultPolicy, OnlineCheck, OracleSettings, PhaseSettings, RecoverySettings, RunPlan, model,
     online_checker_for,
@@ -274,8 +274,7 @@ impl Registry {
         let schedule = self.read_schedule(&root, seed, &topology, &mut load, backend);
         let checks = CheckSections::read(&root, system.as_ref(), &load, backend);
         let fault_policy = FaultPolicy::from_plan(&root.section("faults"));
-        let extensions = self.read_extensions(&root, topology.nodes, read_extension);
-        let tests = PlannedTest::all_from_plan(&root, system.as_ref(), !backend.simulates_nodes);
+        let extensions = self.read_extensions(&root, system.as_ref(), topology.nodes, backend, read_extension);
 
         let (mut system, (workload, generator)) = (system?, load.workload?);
         crate::plan::test_commands::check_endpoints(&root, &system, load.is_sent);
@@ -309,8 +308,7 @@ impl Registry {
             has_load: load.is_sent,
             has_nothing_to_read,
             folder: None,
-            tests,
-            test_progress: TestProgress::default(),
+            hooks: RunHooks::default(),
             start_date: None,
             shape: load.shape,
             attached: load.agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
@@ -367,8 +365,21 @@ impl Registry {
         ScheduleSections { faults, failovers, regions, admin }
     }
 
-    fn read_extensions(&self, root: &Table<'_>, nodes: usize, read: ReadExtension<'_>) -> ExtensionSettings {
-        let input = |name| ExtensionInput { section: root.section(name), root: root.clone(), nodes };
+    fn read_extensions(
+        &self,
+        root: &Table<'_>,
+        system: Option<&System>,
+        nodes: usize,
+        backend: &BackendKind,
+        read: ReadExtension<'_>,
+    ) -> ExtensionSettings {
+        let input = |name| ExtensionInput {
+            section: root.section(name),
+            root: root.clone(),
+            nodes,
+            system,
+            simulates_nodes: backend.simulates_nodes,
+        };
         ExtensionSettings(self.all_extensions().map(|it| (it, read(it, &input(it.name)))).collect())
     }
 }

@@ -42,9 +42,13 @@ impl Registry {
         Registry { systems, drivers, backends, extensions, load_plan }
     }
 
-    /// The extensions of the backends, then those of the tools.
+    /// The extensions of the backends, those of the tools, and the one that every registry has.
     pub(crate) fn all_extensions(&self) -> impl Iterator<Item = &'static Extension> {
-        self.backends.iter().filter_map(|kind| kind.extension).chain(self.extensions)
+        self.backends
+            .iter()
+            .filter_map(|kind| kind.extension)
+            .chain(self.extensions)
+            .chain([&crate::test_commands::EXTENSION])
     }
 
     /// The first backend of each name.

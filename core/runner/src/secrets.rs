@@ -29,11 +29,9 @@ pub(crate) fn read_environment(
     extra_sections: &[&str],
     lookup: &dyn Fn(&str) -> Option<String>,
 ) {
-    let mut paths = [
-        &["system", "client", "fixture", "tests", "faults.commands", "workload.file", "workload.data"],
-        extra_sections,
-    ]
-    .concat();
+    let mut paths =
+        [&["system", "client", "fixture", "faults.commands", "workload.file", "workload.data"], extra_sections]
+            .concat();
     // If a data file is named `env`, `{env.COLUMN}` refers to its columns.
     if !document.has("workload.data.env") {
         paths.extend(["workload.scenario", "workload.audit", "workload.setup", "workload.hosts"]);

@@ -1,4 +1,5 @@
-//! Runs the plan's `[tests]` on a [`CommandHost`], and records each run for the oracle.
+//! The extension for `[tests]`. Its hook runs the commands on a [`CommandHost`], and records each run
+//! for the oracle.
 //!
 //! - `lanes`: which commands there are, and which may start next.
 //! - `running`: one process, and its time limits.
@@ -8,11 +9,10 @@
 //!
 //! Lanes of the stage `During` run side by side. Those of other stages run one after another.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use base::{NodeId, Seed, Time};
+use base::{Seed, Time};
 use sut::RunError;
 
 pub(crate) use self::junit_file::lock_shared_files;
@@ -23,11 +23,12 @@ use self::running::RunningTest;
 pub use self::sdk::SdkMount;
 use self::sdk::SdkOutput;
 use crate::command_host::{CommandHost, HostCommand, in_shell};
+use crate::extension::{Extension, HookInput, TextKind};
 use crate::folder::Folder;
+use crate::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
 use crate::oracles::test_cases;
 use crate::oracles::test_runs::{TestOutcome, TestRecord, TestRun};
-use crate::plan::test_commands::{PlannedTest, TestProgress, TestSource, TestStage};
-use crate::plan::{RecoverySettings, RunPlan};
+use crate::plan::test_commands::{PlannedTest, SECTION, TestSource};
 
 mod junit_file;
 mod lanes;
@@ -39,33 +40,29 @@ mod sdk;
 const SDK_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// When faults have ended. [`Time::MAX`] stands for one that is in force.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Outages {
-    last_fault: Option<Time>,
-    /// Of the faults that took each node down.
-    nodes: BTreeMap<NodeId, Time>,
-}
+/// The entry for `[tests]`, which every registry has.
+pub(crate) static EXTENSION: Extension = {
+    let mut extension = Extension::new("tests", |input| Box::new(PlannedTest::all_from_plan(input)));
+    extension.sections = &[SECTION];
+    extension.takes_secrets = true;
+    extension.text_kind = |keys| match keys {
+        [_, "command"] => Some(TextKind::Command),
+        [_, "template"] => Some(TextKind::File),
+        _ => None,
+    };
+    extension.hook = Some(|input| Some(Box::new(TestScheduler::from_input(input)?)));
+    extension
+};
 
-impl Outages {
-    pub fn add(&mut self, down: impl Iterator<Item = NodeId>, end: Time) {
-        self.last_fault = self.last_fault.max(Some(end));
-        self.nodes.extend(down.map(|node| (node, end)));
-    }
-
-    fn of_service(&self, command: &TestCommand) -> Option<Time> {
-        self.nodes.get(&command.node?).copied()
-    }
-}
-
-pub(crate) struct TestScheduler {
+struct TestScheduler {
     tests: Vec<PlannedTest>,
-    progress: TestProgress,
     seed: Seed,
-    recovery: RecoverySettings,
+    requires_recovery: bool,
+    recovery_timeout: Duration,
     settle: Duration,
     /// The stage at the last poll, and when it began.
-    stage: (TestStage, Time),
+    stage: Option<HookStage>,
+    stage_start: Time,
     is_cancelled: bool,
     /// Both are empty until the templates have been read.
     commands: Vec<TestCommand>,
@@ -87,17 +84,52 @@ struct PollContext<'a> {
     folder: &'a Folder,
 }
 
+impl<'a> PollContext<'a> {
+    fn from_hook(context: &'a mut HookContext<'_>) -> Option<PollContext<'a>> {
+        let host = context.commands.as_deref_mut()?;
+        Some(PollContext { now: context.now, outages: context.outages, host, folder: context.folder })
+    }
+
+    /// When the last fault ended that took the command's service down.
+    fn outage(&self, command: &TestCommand) -> Option<Time> {
+        self.outages.of_node(command.node?)
+    }
+}
+
+impl RunHook for TestScheduler {
+    fn phase_name(&self, stage: HookStage) -> &'static str {
+        match stage {
+            HookStage::Before => "first tests",
+            HookStage::During | HookStage::Drain => "waiting for tests",
+            HookStage::After => "last tests",
+        }
+    }
+
+    fn poll(&mut self, stage: Option<HookStage>, context: &mut HookContext<'_>) -> Result<HookStatus, RunError> {
+        let no_host = || RunError::Unavailable("this testbed runs no tests".into());
+        let status = self.advance(stage, &mut PollContext::from_hook(context).ok_or_else(no_host)?)?;
+        context.progress.extend(self.take_progress(context.now));
+        Ok(status)
+    }
+
+    fn cancel(&mut self, context: &mut HookContext<'_>) -> Result<(), RunError> {
+        let Some(mut context) = PollContext::from_hook(context) else { return Ok(()) };
+        Ok(self.kill_all(&mut context)?)
+    }
+}
+
 impl TestScheduler {
     /// `None` if the plan has no tests.
-    pub fn from_plan(plan: &RunPlan) -> Option<TestScheduler> {
-        plan.test_progress.request(TestStage::Idle);
-        (!plan.tests.is_empty()).then(|| TestScheduler {
-            tests: plan.tests.clone(),
-            progress: plan.test_progress.clone(),
-            seed: plan.seed.derive("tests"),
-            recovery: plan.recovery,
-            settle: plan.phases.settle,
-            stage: (TestStage::Idle, Time::ZERO),
+    fn from_input(input: &HookInput<'_>) -> Option<TestScheduler> {
+        let tests = input.settings.get::<Vec<PlannedTest>>()?;
+        (!tests.is_empty()).then(|| TestScheduler {
+            tests: tests.clone(),
+            seed: input.seed.derive("tests"),
+            requires_recovery: input.requires_recovery,
+            recovery_timeout: input.recovery_timeout,
+            settle: input.settle,
+            stage: None,
+            stage_start: Time::ZERO,
             is_cancelled: false,
             commands: Vec::new(),
             lanes: Vec::new(),
@@ -106,46 +138,36 @@ impl TestScheduler {
             services: Vec::new(),
             next_sdk_poll: Time::ZERO,
             passed: 0,
-            next_progress: if plan.has_load { Time::MAX } else { Time::ZERO + PROGRESS_INTERVAL },
+            next_progress: if input.has_load { Time::MAX } else { Time::ZERO + PROGRESS_INTERVAL },
         })
     }
 
     /// Records the commands that have ended, and starts those that are due.
-    pub fn poll(
-        &mut self,
-        now: Time,
-        outages: &Outages,
-        host: &mut dyn CommandHost,
-        folder: &Folder,
-    ) -> Result<(), RunError> {
-        let context = &mut PollContext { now, outages, host, folder };
+    fn advance(&mut self, stage: Option<HookStage>, context: &mut PollContext<'_>) -> Result<HookStatus, RunError> {
+        let PollContext { now, folder, .. } = *context;
         if now >= self.next_sdk_poll {
             self.next_sdk_poll = now + SDK_POLL_INTERVAL;
             self.running.iter_mut().try_for_each(|test| test.sdk.collect(folder))?;
             self.services.iter_mut().try_for_each(|service| service.collect(folder))?;
         }
-        let Some(stage) = self.progress.pending() else { return Ok(()) };
-        if self.is_cancelled {
-            self.progress.finish(stage);
-            return Ok(());
-        }
-        if stage != self.stage.0 {
+        let Some(stage) = stage else { return Ok(HookStatus::Finished) };
+        if self.stage != Some(stage) {
             self.enter(stage, context)?;
         }
         if self.commands.is_empty() && !self.read_commands(context)? {
-            return Ok(());
+            return Ok(HookStatus::Busy);
         }
         self.reap(context)?;
         self.start_due(context)?;
-        if stage != TestStage::During && self.running.is_empty() && self.current_lanes().next().is_none() {
+        if stage != HookStage::During && self.running.is_empty() && self.current_lanes().next().is_none() {
             self.services.iter_mut().try_for_each(|service| service.collect(folder))?;
-            self.progress.finish(stage);
+            return Ok(HookStatus::Finished);
         }
-        Ok(())
+        Ok(HookStatus::Busy)
     }
 
     /// A line about the runs so far, if one is due.
-    pub fn take_progress(&mut self, now: Time) -> Option<String> {
+    fn take_progress(&mut self, now: Time) -> Option<String> {
         (now >= self.next_progress && self.started > 0).then(|| {
             self.next_progress = now + PROGRESS_INTERVAL;
             format!("tests: {} started, {} passed, {} running", self.started, self.passed, self.running.len())
@@ -153,33 +175,27 @@ impl TestScheduler {
     }
 
     /// Kills the commands, records what they have reported so far, and starts no more.
-    pub fn cancel(
-        &mut self,
-        now: Time,
-        outages: &Outages,
-        host: &mut dyn CommandHost,
-        folder: &Folder,
-    ) -> io::Result<()> {
+    fn kill_all(&mut self, context: &mut PollContext<'_>) -> io::Result<()> {
         self.is_cancelled = true;
-        let context = &mut PollContext { now, outages, host, folder };
         for test in std::mem::take(&mut self.running) {
             let command = &self.commands[test.command];
             // Containers are removed soon, and a kill in one takes long.
             if let (Ok(id), None) = (&test.id, &command.service) {
                 context.host.kill_command(*id);
             }
-            let end = test.early_end(outages.of_service(command));
+            let end = test.early_end(context.outage(command));
             self.record(test, &end, context)?;
         }
-        self.services.iter_mut().try_for_each(|service| service.collect(folder))
+        self.services.iter_mut().try_for_each(|service| service.collect(context.folder))
     }
 
-    fn enter(&mut self, stage: TestStage, context: &mut PollContext<'_>) -> Result<(), RunError> {
-        self.stage = (stage, context.now);
-        let recovers_from = if self.recovery.required { context.outages.last_fault } else { None };
+    fn enter(&mut self, stage: HookStage, context: &mut PollContext<'_>) -> Result<(), RunError> {
+        self.stage = Some(stage);
+        self.stage_start = context.now;
+        let recovers_from = if self.requires_recovery { context.outages.last_fault() } else { None };
         match stage {
-            TestStage::Before => self.services = SdkOutput::of_services(context.folder),
-            TestStage::Drain => {
+            HookStage::Before => self.services = SdkOutput::of_services(context.folder),
+            HookStage::Drain => {
                 let ends_early =
                     |test: usize| self.lanes.iter().any(|it| it.test == test && it.kind == LaneKind::Eventually);
                 for test in self.running.iter_mut().filter(|it| ends_early(self.commands[it.command].test)) {
@@ -187,22 +203,22 @@ impl TestScheduler {
                     test.kill(CommandEnd::Interrupted(reason.into()), context.now);
                 }
                 if recovers_from.is_some() {
-                    let recovered = context.now + self.settle + self.recovery.timeout;
+                    let recovered = context.now + self.settle + self.recovery_timeout;
                     for test in &mut self.running {
                         test.recovery_deadline = self.commands[test.command].latest_end(recovered);
                     }
                 }
             }
-            TestStage::After => {
+            HookStage::After => {
                 lanes::skip_finally(&mut self.lanes, &mut self.commands);
                 if let Some(healed) = recovers_from {
-                    let deadline = context.now + self.recovery.timeout;
+                    let deadline = context.now + self.recovery_timeout;
                     let retries = lanes::retries(&self.lanes, &self.commands, &self.tests, healed, deadline);
                     self.lanes.splice(..0, retries);
                 }
                 self.write_records(context.folder)?;
             }
-            TestStage::Idle | TestStage::During => {}
+            HookStage::During => {}
         }
         Ok(())
     }
@@ -212,7 +228,7 @@ impl TestScheduler {
         let waiting =
             self.tests.iter().find(|it| matches!(it.source, TestSource::Templates { awaits_setup: true, .. }));
         if let Some(test) = waiting.filter(|_| !self.services.iter().any(|service| service.has_completed_setup)) {
-            if context.now < self.stage.1 + context.host.deployed().0.info().start_timeout {
+            if context.now < self.stage_start + context.host.deployed().0.info().start_timeout {
                 return Ok(false);
             }
             let hint = format!("if none is meant to, set `tests.{}.setup_complete = false`", test.name);
@@ -234,7 +250,7 @@ impl TestScheduler {
             meets_faults: self
                 .lanes
                 .iter()
-                .any(|lane| lane.stage == TestStage::During && lane.commands.contains(&index)),
+                .any(|lane| lane.stage == HookStage::During && lane.commands.contains(&index)),
         };
         folder.write_json(TestRecord::FILE, &Vec::from_iter(self.commands.iter().enumerate().map(record)))
     }
@@ -242,14 +258,14 @@ impl TestScheduler {
     /// The indexes of the stage's lanes that have commands running or left to start.
     fn current_lanes(&self) -> impl Iterator<Item = usize> {
         let is_busy = |index: usize| self.lanes[index].has_next() || self.running.iter().any(|test| test.lane == index);
-        (0..self.lanes.len()).filter(move |index| self.lanes[*index].stage == self.stage.0 && is_busy(*index))
+        (0..self.lanes.len()).filter(move |index| Some(self.lanes[*index].stage) == self.stage && is_busy(*index))
     }
 
     fn start_due(&mut self, context: &mut PollContext<'_>) -> Result<(), RunError> {
-        let at_once = if self.stage.0 == TestStage::During { usize::MAX } else { 1 };
+        let at_once = if self.stage == Some(HookStage::During) { usize::MAX } else { 1 };
         for lane in Vec::from_iter(self.current_lanes().take(at_once)) {
             let running = Vec::from_iter(self.running.iter().filter(|test| test.lane == lane).map(|test| test.command));
-            let is_up = |command: &TestCommand| context.outages.of_service(command) != Some(Time::MAX);
+            let is_up = |command: &TestCommand| context.outage(command) != Some(Time::MAX);
             if let Some(command) = self.lanes[lane].take_next(context.now, &running, &self.commands, &is_up) {
                 let test = self.start(lane, command, context)?;
                 self.running.push(test);
@@ -286,7 +302,7 @@ impl TestScheduler {
             timeout: planned.timeout,
             deadline: context.now + planned.timeout,
             recovery_deadline: match self.lanes[lane].kind {
-                LaneKind::Retry { .. } => command.latest_end(context.now + self.recovery.timeout),
+                LaneKind::Retry { .. } => command.latest_end(context.now + self.recovery_timeout),
                 _ => Time::MAX,
             },
             output: start.output,
@@ -297,7 +313,7 @@ impl TestScheduler {
 
     fn reap(&mut self, context: &mut PollContext<'_>) -> io::Result<()> {
         for mut test in std::mem::take(&mut self.running) {
-            let outage = context.outages.of_service(&self.commands[test.command]);
+            let outage = context.outage(&self.commands[test.command]);
             match test.poll(context.now, outage, context.host) {
                 Some(end) => self.record(test, &end, context)?,
                 None => self.running.push(test),
@@ -324,7 +340,7 @@ impl TestScheduler {
             report.add_junit(&cases);
             test_cases::record(context.folder, &run, &cases.unwrap_or_default())?;
         }
-        let has_had_faults = context.outages.last_fault.is_some();
+        let has_had_faults = context.outages.last_fault().is_some();
         report.decide(&mut run, end, if has_had_faults { command.baseline } else { None });
 
         lane.pause_until(context.now + planned.pause);

@@ -21,8 +21,8 @@ use proto::{Target, Token};
 use report::{Check, Review, Verdict};
 use runner::{
     Backend, BackendKind, Cluster, EndRecord, Extension, FaultEvidence, FaultMechanism, FaultMechanisms,
-    FaultScheduler, HealResult, Journal, PhaseRunner, PlanSource, Registry, ResolvedFault, RunPlan, RunRequest, Stages,
-    Stop, TextKind,
+    FaultScheduler, HealResult, HookContext, HookStage, HookStatus, Journal, PhaseRunner, PlanSource, Registry,
+    ResolvedFault, RunHook, RunPlan, RunRequest, Stages, Stop, TextKind,
 };
 use sut::{
     Deployment, DeploymentInfo, Driver, DriverKind, Launch, Layout, NodeSpec, ReadinessProbe, RunError, Servers, Site,
@@ -43,7 +43,7 @@ static BACKENDS: &[BackendKind] = &[
     BackendKind::new("plain", "the same, without faults of its own", read_backend),
 ];
 static REGISTRY: Registry =
-    Registry::from_lists(SYSTEMS, DRIVERS, BACKENDS, &[BUDGET], |_, name| Err(format!("no plan `{name}`")));
+    Registry::from_lists(SYSTEMS, DRIVERS, BACKENDS, &[BUDGET, WATCHER], |_, name| Err(format!("no plan `{name}`")));
 
 #[test]
 fn a_new_backend_and_a_new_driver_need_no_change_to_the_core() {
@@ -115,6 +115,68 @@ fn a_new_tool_brings_its_section_and_its_result() {
 
     let wrong = read("operation = 10").err().expect("no such setting").to_string();
     assert!(wrong.contains("did you mean `operations`?"), "{wrong}");
+}
+
+/// A tool that acts during the run: it takes some time for each stage, and reports what it sees.
+const WATCHER: Extension = {
+    let mut extension = Extension::new("watcher", |input| Box::new(input.section.get("span").map(Watcher::new)));
+    extension.hook = Some(|input| Some(Box::new((*input.settings.get::<Option<Watcher>>()?)?)));
+    extension
+};
+
+#[derive(Clone, Copy)]
+struct Watcher {
+    span: Duration,
+    until: Option<Time>,
+}
+
+impl Watcher {
+    fn new(span: Duration) -> Watcher {
+        Watcher { span, until: None }
+    }
+}
+
+impl RunHook for Watcher {
+    fn phase_name(&self, _stage: HookStage) -> &'static str {
+        "watching"
+    }
+
+    fn poll(&mut self, stage: Option<HookStage>, context: &mut HookContext<'_>) -> Result<HookStatus, RunError> {
+        let Some(stage) = stage else { return Ok(HookStatus::Finished) };
+        if context.now < *self.until.get_or_insert(context.now + self.span) {
+            return Ok(HookStatus::Busy);
+        }
+        self.until = None;
+        let is_down = context.outages.of_node(NodeId(0)) == Some(Time::MAX);
+        context.progress.push(format!("{stage:?}: {}", if is_down { "down" } else { "up" }));
+        Ok(HookStatus::Finished)
+    }
+}
+
+#[test]
+fn a_new_tool_acts_in_each_stage_and_any_registry_has_test_commands() {
+    let run = |section: &str| {
+        let text = format!(
+            "system.kind = 'toy'\nload.rate = '100/s'\nphases = {{ warmup = '0s', load = '6s' }}\n\
+             faults.at = [{{ at = '1s', lasts = '2s', kind = 'kill', target = 'n1' }}]\n{section}"
+        );
+        let plan = REGISTRY.read_plan(&PlanSource { name: "toy.toml", text: &text, set: &[], seed: Some(1) })?;
+        let runs = tempfile::tempdir()?;
+        let mut seen = Vec::new();
+        runner::execute(&REGISTRY, RunRequest::new(plan, runs.path(), &Stop::default()), &mut |event| {
+            if let runner::Event::Note { text } | runner::Event::Phase { phase: text, .. } = event {
+                seen.push(text.clone());
+            }
+        })?;
+        Ok::<_, RunError>(seen.join(", "))
+    };
+    assert_eq!(
+        run("watcher.span = '2s'").unwrap(),
+        "watching, Before: up, load, During: down, watching, Drain: up, settle, final reads, watching, After: up, check"
+    );
+    assert_eq!(run("").unwrap(), "load, settle, final reads, check");
+    let error = run("tests.api.command = 'true'").unwrap_err().to_string();
+    assert!(error.contains("this testbed runs no tests"), "{error}");
 }
 
 /// A fault that no action expresses: the server loses its values, and goes on.
@@ -270,7 +332,7 @@ impl Backend for ToyBackend {
         let mechanisms = FaultMechanisms::new(vec![Box::new(Forgetting::default())]);
         let server =
             Server { now: Time::ZERO, down: false, durable: self.durable, values: BTreeMap::new(), mechanisms };
-        let faults = FaultScheduler::new(&plan.faults, &[]);
+        let faults = FaultScheduler::from_plan(plan);
         let state = Rc::new(RefCell::new(ToyRun { server, faults, journal }));
         let engine = Engine::with_transport(
             ToyNetwork { state: state.clone(), replies: BTreeMap::new(), ready: BTreeSet::new() },

@@ -18,7 +18,7 @@ const MAX_GAP: Duration = Duration::from_secs(1);
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     // A run at rate 0 watches what the nodes do by themselves.
-    if run.faults.is_empty() || (run.history.is_empty() && run.plan.tests.is_empty()) {
+    if run.faults.is_empty() || (run.history.is_empty() && run.plan.tests().is_empty()) {
         return;
     }
     let work = WorkTimes::from_run(run);

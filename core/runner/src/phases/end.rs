@@ -30,7 +30,7 @@ impl PhaseRunner<'_> {
         let faults = self.fault_period();
         let has_operations = stages.next_index() > 0;
         // A run at rate 0 only watches the nodes.
-        let settles = (self.checks_end && has_operations) || self.tests.is_some();
+        let settles = (self.checks_end && has_operations) || !self.hooks.is_empty();
         let has_steps = settles || (self.checks_end && faults.is_some());
         if !has_steps || stages.is_stopped() {
             return Ok(());

@@ -1,14 +1,15 @@
 //! Reads `[tests]`: the user's own commands and Antithesis test templates.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base::NodeId;
-use base::thread::lock;
 use plan::Table;
 use plan::reference::{Section, field};
 use regex_lite::Regex;
 use sut::{NodeTemplates, System, Transport};
+
+use crate::extension::ExtensionInput;
+use crate::hook::HookStage;
 
 pub(crate) const SECTION: Section = Section {
     when: None,
@@ -106,55 +107,15 @@ pub(crate) enum JunitSource {
 
 #[derive(Clone, Debug)]
 pub(crate) enum TestSource {
-    Command { line: String, when: TestStage, repeats: bool },
+    Command { line: String, when: HookStage, repeats: bool },
     Templates { names: Vec<String>, awaits_setup: bool },
 }
 
-/// The stages of the tests, in their order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum TestStage {
-    /// The nodes start.
-    #[default]
-    Idle,
-    Before,
-    During,
-    /// The faults are healed, and no command starts.
-    Drain,
-    After,
-}
-
-/// Connects the phases, which request stages, with the scheduler, which may be on another thread.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct TestProgress(Arc<Mutex<RequestedStage>>);
-
-#[derive(Debug, Default)]
-struct RequestedStage {
-    stage: TestStage,
-    is_done: bool,
-}
-
-impl TestProgress {
-    pub fn request(&self, stage: TestStage) {
-        *lock(&self.0) = RequestedStage { stage, is_done: false };
-    }
-
-    /// The requested stage, unless it is done.
-    pub fn pending(&self) -> Option<TestStage> {
-        let requested = lock(&self.0);
-        (!requested.is_done && requested.stage != TestStage::Idle).then_some(requested.stage)
-    }
-
-    pub fn finish(&self, stage: TestStage) {
-        let mut requested = lock(&self.0);
-        requested.is_done |= requested.stage == stage;
-    }
-}
-
 impl PlannedTest {
-    /// `has_commands`: the backend can run any.
-    pub fn all_from_plan(root: &Table<'_>, system: Option<&System>, has_commands: bool) -> Vec<PlannedTest> {
-        let Some(tests) = root.table("tests") else { return Vec::new() };
-        if !has_commands || system.is_some_and(|system| system.transport() == Transport::Stdio) {
+    pub fn all_from_plan(input: &ExtensionInput<'_>) -> Vec<PlannedTest> {
+        let Some(tests) = input.root.table("tests") else { return Vec::new() };
+        let system = input.system;
+        if input.simulates_nodes || system.is_some_and(|system| system.transport() == Transport::Stdio) {
             tests.error("", "no command can reach these nodes", "take `[tests]` out, or choose another `testbed`");
         }
         let read = |name| PlannedTest::from_plan(name, &tests.section(name), system);
@@ -197,7 +158,7 @@ impl PlannedTest {
 
     /// Whether both may write to one JUnit file at the same time.
     fn shares_junit_file(&self, other: &PlannedTest) -> bool {
-        let is_during = |test: &PlannedTest| matches!(test.source, TestSource::Command { when: TestStage::During, .. });
+        let is_during = |test: &PlannedTest| matches!(test.source, TestSource::Command { when: HookStage::During, .. });
         let overlaps = if self.name == other.name { self.copies > 1 } else { is_during(self) && is_during(other) };
         let is_same_path = matches!(self.junit, Some(JunitSource::Path(_))) && self.junit == other.junit;
         overlaps && is_same_path && self.services.iter().any(|service| other.services.contains(service))
@@ -233,9 +194,9 @@ impl TestSource {
                     table.error("command", error.message, error.help);
                 }
                 let stages =
-                    [("before", TestStage::Before), ("during", TestStage::During), ("after", TestStage::After)];
+                    [("before", HookStage::Before), ("during", HookStage::During), ("after", HookStage::After)];
                 let when = table.choice_or_declared(SECTION.fields, "when", &stages);
-                let repeats = table.get_or_declared(SECTION.fields, "repeat") && when == TestStage::During;
+                let repeats = table.get_or_declared(SECTION.fields, "repeat") && when == HookStage::During;
                 Some(TestSource::Command { line, when, repeats })
             }
             (None, names) if !names.is_empty() => {

@@ -23,9 +23,8 @@ pub(super) fn fill_text(text: &str, used: &mut Vec<String>) -> String {
 pub(super) fn fill(document: &mut Document, extra_sections: &[&str]) -> BTreeMap<String, String> {
     let (mut originals, mut used) = (BTreeMap::new(), Vec::new());
     document.edit_strings(&mut |setting, _, text| {
-        let takes_secrets = |(section, _)| {
-            ["system", "client", "fixture", "tests"].iter().chain(extra_sections).any(|it| *it == section)
-        };
+        let takes_secrets =
+            |(section, _)| ["system", "client", "fixture"].iter().chain(extra_sections).any(|it| *it == section);
         if text.contains("{secret.") && setting.split_once('.').is_some_and(takes_secrets) {
             let filled = fill_text(text, &mut used);
             originals.insert(setting.to_string(), std::mem::replace(text, filled));

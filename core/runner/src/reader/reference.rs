@@ -17,7 +17,6 @@ pub(super) const SECTIONS: &[Section] = &[
             ),
         ],
     },
-    crate::plan::test_commands::SECTION,
     FIXTURE,
     crate::coverage::SECTION,
     PHASES,

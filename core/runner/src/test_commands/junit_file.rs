@@ -10,7 +10,6 @@ use sut::RunError;
 use super::sdk::SdkOutput;
 use crate::event::Event;
 use crate::folder::shell_word;
-use crate::journal::Journal;
 use crate::plan::RunPlan;
 use crate::plan::test_commands::{JUNIT_PLACEHOLDER, JunitSource, PlannedTest};
 use crate::stop::Stop;
@@ -58,16 +57,16 @@ pub(super) fn read(output: &SdkOutput) -> Result<Vec<JunitCase>, String> {
 pub(crate) fn lock_shared_files(
     plan: &RunPlan,
     stop: &Stop,
-    journal: &mut Journal<'_>,
+    emit: impl FnOnce(Event) -> Result<(), RunError>,
 ) -> Result<Option<File>, RunError> {
     let is_shared = |test: &PlannedTest| matches!(test.junit, Some(JunitSource::Path(_))) && test.services == [None];
-    if !plan.tests.iter().any(is_shared) {
+    if !plan.tests().iter().any(is_shared) {
         return Ok(None);
     }
     let folder = File::open(".")?;
     let is_taken = || matches!(folder.try_lock(), Err(TryLockError::WouldBlock));
     if is_taken() {
-        journal.emit(Event::Note { text: "waiting for another run that may write the same JUnit file".into() })?;
+        emit(Event::Note { text: "waiting for another run that may write the same JUnit file".into() })?;
         while is_taken() && !stop.is_set() {
             std::thread::sleep(LOCK_POLL_INTERVAL);
         }

@@ -19,7 +19,8 @@ use sut::RunError;
 use super::outcome::Omissions;
 use crate::command_host::CommandHost;
 use crate::folder::Folder;
-use crate::plan::test_commands::{PlannedTest, TestSource, TestStage};
+use crate::hook::HookStage;
+use crate::plan::test_commands::{PlannedTest, TestSource};
 
 const TEMPLATES: &str = "/opt/antithesis/test/v1";
 
@@ -91,7 +92,7 @@ impl TestCommand {
 /// A sequence of commands, of which `copies` run at once.
 pub(super) struct Lane {
     pub test: usize,
-    pub stage: TestStage,
+    pub stage: HookStage,
     pub kind: LaneKind,
     /// The indexes of the commands in one round.
     pub commands: Vec<usize>,
@@ -117,7 +118,7 @@ pub(super) enum LaneKind {
 }
 
 impl Lane {
-    fn new(test: usize, stage: TestStage, kind: LaneKind, commands: Vec<usize>, copies: usize, rng: &mut Rng) -> Lane {
+    fn new(test: usize, stage: HookStage, kind: LaneKind, commands: Vec<usize>, copies: usize, rng: &mut Rng) -> Lane {
         let mut rng = Seed(rng.below(u64::MAX)).rng();
         let mut round = commands.clone();
         rng.shuffle(&mut round);
@@ -217,7 +218,7 @@ pub(super) fn from_tests(
                     }
                     let kinds = Vec::from_iter((start..commands.len()).map(|it| (it, commands[it].kind)));
                     let timeline = timeline(index, &kinds, test.copies, rng);
-                    if !timeline.iter().any(|lane| lane.stage == TestStage::During) {
+                    if !timeline.iter().any(|lane| lane.stage == HookStage::During) {
                         let text = format!(
                             "`tests.{}` finds no driver and no `anytime_` command in the template `{template}`",
                             test.name
@@ -285,15 +286,15 @@ fn timeline(test: usize, commands: &[(usize, CommandKind)], copies: usize, rng: 
     let in_round = |(index, kind)| vec![index; if kind == Parallel { 2 * copies } else { 1 }];
     let round = |kinds| Vec::from_iter(all(kinds).into_iter().flat_map(in_round));
     let mut lanes = vec![
-        (TestStage::Before, LaneKind::Once, Vec::from_iter(first.map(|(index, _)| index)), 1),
+        (HookStage::Before, LaneKind::Once, Vec::from_iter(first.map(|(index, _)| index)), 1),
         match driver {
-            Some((index, Singleton)) => (TestStage::During, LaneKind::Once, vec![index], 1),
-            _ => (TestStage::During, LaneKind::Repeated, round(&[Parallel, Serial]), copies),
+            Some((index, Singleton)) => (HookStage::During, LaneKind::Once, vec![index], 1),
+            _ => (HookStage::During, LaneKind::Repeated, round(&[Parallel, Serial]), copies),
         },
     ];
-    lanes.extend(all(&[Anytime]).into_iter().map(|(index, _)| (TestStage::During, LaneKind::Repeated, vec![index], 1)));
+    lanes.extend(all(&[Anytime]).into_iter().map(|(index, _)| (HookStage::During, LaneKind::Repeated, vec![index], 1)));
     lanes.extend(last.map(|(index, kind)| {
-        (TestStage::After, if kind == Finally { LaneKind::Finally } else { LaneKind::Eventually }, vec![index], 1)
+        (HookStage::After, if kind == Finally { LaneKind::Finally } else { LaneKind::Eventually }, vec![index], 1)
     }));
     lanes.retain(|(_, _, commands, _)| !commands.is_empty());
     lanes
@@ -330,7 +331,7 @@ pub(super) fn retries(
     let lane = |index: usize| {
         Lane::new(
             commands[index].test,
-            TestStage::After,
+            HookStage::After,
             LaneKind::Retry { deadline },
             vec![index],
             1,
