@@ -11,7 +11,7 @@ use base::NodeId;
 use base::thread::{in_parallel, lock};
 use compose_system::{ComposeProject, ComposeSystem};
 use fault::{FaultAction, Flow, Injection, Requirement};
-use local_backend::{LocalNodes, Services};
+use local_backend::{DelayedLogs, FlowControl, HealthChecks, LinkTraffic, LocalNodes, ResourceMeter, Services};
 use runner::folder::short_path;
 use runner::startup::{NotReady, start_cluster};
 use runner::{FaultEvidence, Folder, RunPlan, Stop, Traffic};
@@ -346,26 +346,51 @@ impl LocalNodes for ComposeNodes<'_> {
         self.start(&[node])
     }
 
-    fn health(&self, node: NodeId) -> Result<(), NotReady> {
-        let reason = self.refresh()[node.index()].states.iter().find_map(ContainerState::why_not_ready);
-        if let Some(reason) = reason {
-            return Err(NotReady::new(reason, None));
-        }
-        match self.site.layout.address(node, CLIENT_PORT) {
-            Some(proxy) if proxy.ip().is_loopback() && !self.system.probes.has_ready() => {
-                crate::launcher::stays_connected(proxy)
-            }
-            _ => Ok(()),
-        }
+    fn finish(&self) {
+        self.save_logs();
+        drop(self.refresh());
     }
 
+    fn unexpected_exit(&self, node: NodeId) -> Option<String> {
+        let (tracked, node_service) = (lock(&self.tracked), &self.system.selection.nodes[node.index()]);
+        let mut states = self.services[node.index()].iter().zip(&tracked[node.index()].states);
+        states.find_map(|(service, state)| match service == node_service {
+            true => state.exit(),
+            false => Some(format!("{} of its service `{service}`", state.exit()?)),
+        })
+    }
+
+    fn as_link_traffic(&self) -> Option<&dyn LinkTraffic> {
+        Some(self)
+    }
+
+    fn as_flow_control(&self) -> Option<&dyn FlowControl> {
+        Some(self)
+    }
+
+    fn as_delayed_logs(&self) -> Option<&dyn DelayedLogs> {
+        Some(self)
+    }
+
+    fn as_resource_meter(&self) -> Option<&dyn ResourceMeter> {
+        Some(self)
+    }
+
+    fn as_health_checks(&self) -> Option<&dyn HealthChecks> {
+        Some(self)
+    }
+}
+
+impl LinkTraffic for ComposeNodes<'_> {
     fn traffic(&self) -> Traffic {
         let dropped = in_parallel((0..).map(NodeId).zip(lock(&self.tracked).iter_mut()), |(to, node)| {
             node.filter.dropped().into_iter().map(move |(from, count)| ((from, to), count))
         });
         dropped.into_iter().flatten().collect()
     }
+}
 
+impl FlowControl for ComposeNodes<'_> {
     fn port(&self, node: NodeId, name: &str) -> Option<u16> {
         let endpoint = self.system.selection.endpoints.get(node.index()).filter(|_| name == CLIENT_PORT);
         endpoint.map(|endpoint| endpoint.port).or(self.system.ports.get(name).copied())
@@ -383,20 +408,9 @@ impl LocalNodes for ComposeNodes<'_> {
     fn end_flow(&self, fault: u32, flow: &Flow) -> Result<u64, String> {
         self.change_filter(flow.to, |filter| filter.end_flow(fault))
     }
+}
 
-    fn cpu(&self, node: NodeId) -> Option<Duration> {
-        let tracked = &mut lock(&self.tracked)[node.index()];
-        tracked.footprint(node);
-        tracked.meter.cpu()
-    }
-
-    fn footprints(&self) -> Vec<Footprint> {
-        // A filter that cannot be entered fails the next fault.
-        drop(self.follow_restarts());
-        let mut tracked = lock(&self.tracked);
-        NodeId::all(tracked.len()).filter_map(|node| tracked[node.index()].footprint(node)).collect()
-    }
-
+impl DelayedLogs for ComposeNodes<'_> {
     fn log_delay(&self) -> Option<Duration> {
         None
     }
@@ -412,19 +426,39 @@ impl LocalNodes for ComposeNodes<'_> {
             }
         }
     }
+}
 
-    fn finish(&self) {
-        self.save_logs();
-        drop(self.refresh());
+impl ResourceMeter for ComposeNodes<'_> {
+    fn cpu(&self, node: NodeId) -> Option<Duration> {
+        let tracked = &mut lock(&self.tracked)[node.index()];
+        tracked.footprint(node);
+        tracked.meter.cpu()
     }
 
-    fn unexpected_exit(&self, node: NodeId) -> Option<String> {
-        let (tracked, node_service) = (lock(&self.tracked), &self.system.selection.nodes[node.index()]);
-        let mut states = self.services[node.index()].iter().zip(&tracked[node.index()].states);
-        states.find_map(|(service, state)| match service == node_service {
-            true => state.exit(),
-            false => Some(format!("{} of its service `{service}`", state.exit()?)),
-        })
+    fn footprints(&self) -> Vec<Footprint> {
+        // A filter that cannot be entered fails the next fault.
+        drop(self.follow_restarts());
+        let mut tracked = lock(&self.tracked);
+        NodeId::all(tracked.len()).filter_map(|node| tracked[node.index()].footprint(node)).collect()
+    }
+
+    fn disk_bytes(&self, node: NodeId) -> Option<u64> {
+        local_backend::folder_size(&self.site.node_folder(node).join("data"))
+    }
+}
+
+impl HealthChecks for ComposeNodes<'_> {
+    fn health(&self, node: NodeId) -> Result<(), NotReady> {
+        let reason = self.refresh()[node.index()].states.iter().find_map(ContainerState::why_not_ready);
+        if let Some(reason) = reason {
+            return Err(NotReady::new(reason, None));
+        }
+        match self.site.layout.address(node, CLIENT_PORT) {
+            Some(proxy) if proxy.ip().is_loopback() && !self.system.probes.has_ready() => {
+                crate::launcher::stays_connected(proxy)
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -37,7 +37,10 @@ mod usage;
 pub use compat::*;
 pub use launcher::{exit_hint, not_ready};
 pub use load_agents::{AGENT_KIND, serve_as_agent};
-pub use nodes::{LocalNodes, Services};
+pub use nodes::{
+    ClientPlacement, DelayedLogs, FlowControl, HealthChecks, HostProcesses, LinkTraffic, LocalNodes, ResourceMeter,
+    Services,
+};
 pub use pending_heals::{HealCommand, PendingHeal};
 pub use run::run_nodes;
 pub use sampler::folder_size;

@@ -11,7 +11,7 @@ use testbed::{ClientNamespace, Evidence, Footprint, LinkChange, RunTag, Testbed}
 
 use crate::deploy::DeployedSystem;
 use crate::launcher::LocalLauncher;
-use crate::nodes::LocalNodes;
+use crate::nodes::{ClientPlacement, FlowControl, HostProcesses, LinkTraffic, LocalNodes, ResourceMeter};
 
 const ATTACHED: &str = "an attached system cannot be harmed";
 
@@ -22,14 +22,6 @@ impl LocalNodes for DeployedSystem {
 
     fn run_tag(&self) -> Option<RunTag> {
         Some(self.tag.clone())
-    }
-
-    fn clients(&self) -> ClientNamespace {
-        self.clients.clone()
-    }
-
-    fn load_namespace(&self) -> ClientNamespace {
-        self.testbed().map(|testbed| testbed.load_namespace()).unwrap_or_default()
     }
 
     fn is_attached(&self) -> bool {
@@ -72,6 +64,46 @@ impl LocalNodes for DeployedSystem {
         vec![self.apply_to_process(system, &FaultAction::Start(node))]
     }
 
+    fn finish(&self) {
+        self.heal();
+    }
+
+    fn unexpected_exit(&self, node: NodeId) -> Option<String> {
+        DeployedSystem::unexpected_exit(self, node)
+    }
+
+    fn as_client_placement(&self) -> Option<&dyn ClientPlacement> {
+        Some(self)
+    }
+
+    fn as_link_traffic(&self) -> Option<&dyn LinkTraffic> {
+        Some(self)
+    }
+
+    fn as_flow_control(&self) -> Option<&dyn FlowControl> {
+        Some(self)
+    }
+
+    fn as_host_processes(&self) -> Option<&dyn HostProcesses> {
+        Some(self)
+    }
+
+    fn as_resource_meter(&self) -> Option<&dyn ResourceMeter> {
+        Some(self)
+    }
+}
+
+impl ClientPlacement for DeployedSystem {
+    fn clients(&self) -> ClientNamespace {
+        self.clients.clone()
+    }
+
+    fn load_namespace(&self) -> ClientNamespace {
+        self.testbed().map(|testbed| testbed.load_namespace()).unwrap_or_default()
+    }
+}
+
+impl LinkTraffic for DeployedSystem {
     fn traffic(&self) -> Traffic {
         let counted = self.testbed().and_then(|testbed| testbed.link_counters().ok());
         counted.unwrap_or_default().into_iter().map(|(from, to, counters)| ((from, to), counters)).collect()
@@ -82,6 +114,13 @@ impl LocalNodes for DeployedSystem {
         counted.unwrap_or_default().into_iter().map(|(from, to, counters)| ((from, to), counters)).collect()
     }
 
+    fn messages(&self) -> u64 {
+        let has_relays = self.name == crate::LOOPBACK.name;
+        if has_relays { LinkTraffic::traffic(self).values().map(|counters| counters.forwarded).sum() } else { 0 }
+    }
+}
+
+impl FlowControl for DeployedSystem {
     fn begin_flow(&self, fault: u32, flow: &Flow) -> Result<(), String> {
         self.testbed().ok_or(ATTACHED)?.begin_flow(fault, flow).map_err(|error| error.to_string())
     }
@@ -90,11 +129,12 @@ impl LocalNodes for DeployedSystem {
         self.testbed().ok_or(ATTACHED)?.end_flow(fault, flow).map_err(|error| error.to_string())
     }
 
-    fn messages(&self) -> u64 {
-        let has_relays = self.name == crate::LOOPBACK.name;
-        if has_relays { self.traffic().values().map(|counters| counters.forwarded).sum() } else { 0 }
+    fn port(&self, node: NodeId, name: &str) -> Option<u16> {
+        Some(self.site.layout.address(node, name)?.port())
     }
+}
 
+impl HostProcesses for DeployedSystem {
     fn process_ids(&self, node: NodeId) -> Vec<u32> {
         self.testbed().map_or(Vec::new(), |mut testbed| testbed.nodes().process_ids(node))
     }
@@ -102,7 +142,9 @@ impl LocalNodes for DeployedSystem {
     fn network(&self, node: NodeId) -> Option<ClientNamespace> {
         self.testbed()?.nodes().network(node)
     }
+}
 
+impl ResourceMeter for DeployedSystem {
     fn cpu(&self, node: NodeId) -> Option<Duration> {
         Some(self.testbed()?.cpu(node))
     }
@@ -111,12 +153,8 @@ impl LocalNodes for DeployedSystem {
         self.testbed().map_or(Vec::new(), |mut testbed| testbed.footprints())
     }
 
-    fn finish(&self) {
-        self.heal();
-    }
-
-    fn unexpected_exit(&self, node: NodeId) -> Option<String> {
-        DeployedSystem::unexpected_exit(self, node)
+    fn disk_bytes(&self, node: NodeId) -> Option<u64> {
+        crate::folder_size(&self.site.node_folder(node).join("data"))
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use base::NodeId;
 use base::thread::{in_parallel, lock};
 use fault::FaultAction;
-use local_backend::LocalNodes;
+use local_backend::{DelayedLogs, LinkTraffic, LocalNodes, ResourceMeter};
 use runner::startup::{NotReady, StartHistory, start_cluster};
 use runner::{FaultEvidence, RunPlan, Stop, Traffic};
 use serde::de::DeserializeOwned;
@@ -136,10 +136,6 @@ impl LocalNodes for RemoteNodes {
         &self.site
     }
 
-    fn log_delay(&self) -> Option<Duration> {
-        Some(crate::host::LOG_INTERVAL)
-    }
-
     fn run_tag(&self) -> Option<RunTag> {
         Some(self.tag.clone())
     }
@@ -194,6 +190,30 @@ impl LocalNodes for RemoteNodes {
         vec![self.start(node)]
     }
 
+    fn finish(&self) {
+        self.call_all::<()>(&Request::Fetch(FetchScope::Logs));
+    }
+
+    fn unexpected_exit(&self, node: NodeId) -> Option<String> {
+        let state = self.inspect(node).ok()?;
+        let program = state.ended_program.map(|(name, exit)| format!("{exit} of its program `{name}`"));
+        program.or_else(|| state.exit.filter(|_| !state.is_running).map(|exit| exit.to_string()))
+    }
+
+    fn as_link_traffic(&self) -> Option<&dyn LinkTraffic> {
+        Some(self)
+    }
+
+    fn as_delayed_logs(&self) -> Option<&dyn DelayedLogs> {
+        Some(self)
+    }
+
+    fn as_resource_meter(&self) -> Option<&dyn ResourceMeter> {
+        Some(self)
+    }
+}
+
+impl LinkTraffic for RemoteNodes {
     fn traffic(&self) -> Traffic {
         let mut traffic = Traffic::new();
         for count in self.gather::<LinkCount>(&Request::CountLinks) {
@@ -204,7 +224,15 @@ impl LocalNodes for RemoteNodes {
         }
         traffic
     }
+}
 
+impl DelayedLogs for RemoteNodes {
+    fn log_delay(&self) -> Option<Duration> {
+        Some(crate::host::LOG_INTERVAL)
+    }
+}
+
+impl ResourceMeter for RemoteNodes {
     fn cpu(&self, node: NodeId) -> Option<Duration> {
         Some(self.inspect(node).ok()?.cpu)
     }
@@ -219,16 +247,6 @@ impl LocalNodes for RemoteNodes {
 
     fn disk_bytes(&self, node: NodeId) -> Option<u64> {
         *lock(&self.disk_bytes).get(&node)?
-    }
-
-    fn finish(&self) {
-        self.call_all::<()>(&Request::Fetch(FetchScope::Logs));
-    }
-
-    fn unexpected_exit(&self, node: NodeId) -> Option<String> {
-        let state = self.inspect(node).ok()?;
-        let program = state.ended_program.map(|(name, exit)| format!("{exit} of its program `{name}`"));
-        program.or_else(|| state.exit.filter(|_| !state.is_running).map(|exit| exit.to_string()))
     }
 }
 

@@ -1,0 +1,115 @@
+//! What only some [`LocalNodes`](super::LocalNodes) can do.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use base::NodeId;
+use fault::Flow;
+use runner::startup::NotReady;
+use runner::{HostCommand, PacketTraffic, Traffic};
+use testbed::{ClientNamespace, Footprint};
+
+/// Nodes whose clients have network namespaces of their own.
+pub trait ClientPlacement {
+    /// The network namespace of their clients.
+    fn clients(&self) -> ClientNamespace;
+
+    /// The network namespace of the load, which may be in a region of its own.
+    fn load_namespace(&self) -> ClientNamespace;
+}
+
+/// Nodes whose links are counted, as the evidence for network faults.
+pub trait LinkTraffic {
+    /// The traffic on the links so far.
+    fn traffic(&self) -> Traffic;
+
+    /// As [`Cluster::packet_traffic`](runner::Cluster::packet_traffic).
+    fn packet_traffic(&self) -> PacketTraffic {
+        PacketTraffic::new()
+    }
+
+    /// How many messages the nodes have sent each other; 0 if they cannot all be seen.
+    fn messages(&self) -> u64 {
+        0
+    }
+}
+
+/// Nodes that can have a fault on one link.
+pub trait FlowControl {
+    /// As [`FlowNetwork::port`](runner::FlowNetwork::port).
+    fn port(&self, node: NodeId, name: &str) -> Option<u16>;
+
+    /// As [`FlowNetwork::begin_flow`](runner::FlowNetwork::begin_flow).
+    ///
+    /// # Errors
+    /// Why the fault could not be applied.
+    fn begin_flow(&self, fault: u32, flow: &Flow) -> Result<(), String>;
+
+    /// As [`FlowNetwork::end_flow`](runner::FlowNetwork::end_flow).
+    ///
+    /// # Errors
+    /// Why the fault could not be ended.
+    fn end_flow(&self, fault: u32, flow: &Flow) -> Result<u64, String>;
+}
+
+/// Nodes whose logs are not written straight into the run folder.
+pub trait DelayedLogs {
+    /// How long a line may take to reach a node's log in the run folder. `None` if the logs come only
+    /// at the end, through [`timed_logs`](Self::timed_logs).
+    fn log_delay(&self) -> Option<Duration>;
+
+    /// Passes on all log lines, with their times since `epoch`.
+    fn timed_logs(&self, _epoch: Instant, _record: &mut dyn FnMut(runner::OutputLine)) {}
+}
+
+/// Nodes that are processes of this machine.
+pub trait HostProcesses {
+    /// The ids of a node's processes, if they can be seen.
+    fn process_ids(&self, node: NodeId) -> Vec<u32>;
+
+    /// A node's own network namespace, if the run has made one.
+    fn network(&self, node: NodeId) -> Option<ClientNamespace>;
+}
+
+/// Nodes whose use of resources can be measured.
+pub trait ResourceMeter {
+    /// The CPU time of a node since its first start, if it can be seen.
+    fn cpu(&self, node: NodeId) -> Option<Duration>;
+
+    /// The resource usage of each node that runs.
+    fn footprints(&self) -> Vec<Footprint>;
+
+    /// The size of a node's data folder. It is called after [`footprints`](Self::footprints).
+    fn disk_bytes(&self, node: NodeId) -> Option<u64>;
+}
+
+/// Nodes that have a condition of readiness beside the system's own probe.
+pub trait HealthChecks {
+    /// Checks it once.
+    ///
+    /// # Errors
+    /// Why the node does not meet it.
+    fn health(&self, node: NodeId) -> Result<(), NotReady>;
+}
+
+/// Nodes in which the plan's commands can run.
+pub trait Services {
+    /// A command of this machine that runs `command` in a service, with its output and exit code.
+    fn exec(&self, service: &str, id: usize, command: &HostCommand) -> Command;
+
+    /// Begins to kill the processes of the command with this id.
+    fn kill(&self, service: &str, id: usize);
+
+    /// As [`CommandHost::copy_from_service`](runner::CommandHost::copy_from_service).
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    fn copy(&self, service: &str, folder: &str, to: &Path) -> Result<bool, String>;
+
+    /// As [`CommandHost::node_of`](runner::CommandHost::node_of).
+    fn node_of(&self, service: &str) -> Option<NodeId>;
+
+    /// How often the engine has started a node again by itself.
+    fn restarts_by_policy(&self, node: NodeId) -> u64;
+}
