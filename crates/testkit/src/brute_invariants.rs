@@ -179,8 +179,8 @@ pub fn log(history: &Objects) -> bool {
             .is_none_or(|previous| previous < poll.offset && !skips_record(previous))
     };
     // Topological sort: what remains is in or behind a cycle.
-    let mut unsorted: Vec<usize> = ops().filter(|index| committed(*index)).collect();
-    let depends_on = |a: usize, b: usize| polled_from(a, b) || calls[b].completed < calls[a].invoked;
+    let mut unsorted: Vec<usize> = ops().filter(|index| calls[*index].may_have_happened()).collect();
+    let depends_on = |a: usize, b: usize| (committed(a) && polled_from(a, b)) || calls[b].completed < calls[a].invoked;
     while let Some(first) = unsorted.iter().position(|&a| unsorted.iter().all(|&b| !depends_on(a, b))) {
         unsorted.remove(first);
     }
