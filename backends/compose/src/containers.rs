@@ -451,6 +451,7 @@ impl HealthChecks for ComposeNodes<'_> {
     fn health(&self, node: NodeId) -> Result<(), NotReady> {
         let reason = self.refresh()[node.index()].states.iter().find_map(ContainerState::why_not_ready);
         if let Some(reason) = reason {
+            log::debug!("the containers of {node} are not healthy");
             return Err(NotReady::new(reason, None));
         }
         match self.site.layout.address(node, CLIENT_PORT) {

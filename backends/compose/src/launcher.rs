@@ -94,6 +94,7 @@ impl<'a> ComposeLauncher<'a> {
     }
 
     fn spawn_up(&mut self) -> std::io::Result<()> {
+        log::debug!("starting the containers");
         let (docker, source) = (self.nodes.tools.docker, &self.nodes.project.source);
         let mut command = docker.adopt(source.program.command());
         command.args(["--project-name", docker.name(), "--file", "-", "--project-directory"]).arg(source.folder());

@@ -47,6 +47,7 @@ impl NetworkShell {
 
     /// Runs `nft` commands as one transaction, and returns the JSON that they print.
     pub fn nft(&mut self, script: &str) -> Result<String, String> {
+        log::debug!("nft: {}", script.replace('\n', "; "));
         let nft = sut::find_program("nft").unwrap_or_default();
         let [nft, script] = [&nft.to_string_lossy(), script].map(|word| quote_after("'", word));
         // If the shell is gone, its output says why.

@@ -63,6 +63,7 @@ impl Cluster for LocalCluster<'_> {
     }
 
     fn apply(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
+        actions.iter().for_each(|action| log::debug!("applying {action:?}"));
         for action in actions {
             if let FaultAction::Kill(node) | FaultAction::Pause(node) = action {
                 self.leaders.set_down(*node, true);
@@ -127,6 +128,7 @@ impl Cluster for LocalCluster<'_> {
 
 impl Restartable for LocalCluster<'_> {
     fn begin_stop(&mut self, node: NodeId) -> Vec<FaultEvidence> {
+        log::debug!("stopping {node}");
         self.leaders.set_down(node, true);
         vec![self.deployed.terminate(node)]
     }
@@ -136,6 +138,7 @@ impl Restartable for LocalCluster<'_> {
     }
 
     fn start_again(&mut self, node: NodeId, bin: Option<&str>) -> Vec<FaultEvidence> {
+        log::debug!("starting {node} again");
         let evidence = self.deployed.restart(self.system, node, bin);
         *self.restarts.entry(node).or_default() += 1;
         self.leaders.set_down(node, false);
@@ -157,6 +160,7 @@ impl FlowNetwork for LocalCluster<'_> {
     }
 
     fn begin_flow(&mut self, fault: u32, flow: &Flow) -> Result<(), String> {
+        log::debug!("fault #{fault} applies {flow:?}");
         self.deployed.begin_flow(fault, flow)
     }
 

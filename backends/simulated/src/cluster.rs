@@ -84,6 +84,7 @@ impl Cluster for SimulatedCluster {
     }
 
     fn apply(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
+        actions.iter().for_each(|action| log::debug!("applying {action:?}"));
         actions.iter().for_each(|action| self.world.inject(action));
         actions.iter().filter_map(|action| self.observe(action)).collect()
     }

@@ -40,6 +40,7 @@ struct ConnectionState {
 impl HostConnection {
     /// Starts assize on the host. The files that it sends go to `nodes_folder`.
     pub fn open(host: &SshHost, max_silence: Duration, nodes_folder: PathBuf) -> Result<HostConnection, String> {
+        log::debug!("connecting to {host}");
         let worker = Worker::start(host, &["host", &max_silence.as_millis().to_string()], max_silence)?;
         let sender = Some(worker.channel.sender().clone());
         let state = Arc::new(Mutex::new(ConnectionState { sender, ..ConnectionState::default() }));
@@ -68,6 +69,7 @@ impl HostConnection {
 
     /// Copies a file, or creates a folder, below the host's `files`.
     pub fn upload(&self, path: &Path) -> Result<(), String> {
+        log::debug!("uploading `{}`", path.display());
         let sender = lock(&self.state).sender.clone().ok_or_else(|| self.lost().unwrap_or_default())?;
         let sent = transfer::send(&sender, path, path.strip_prefix("/").unwrap_or(path), 0);
         sent.map(drop).map_err(|error| format!("cannot copy `{}` to `{}`: {error}", path.display(), self.name))

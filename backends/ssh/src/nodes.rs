@@ -97,6 +97,7 @@ impl RemoteNodes {
     }
 
     pub fn start(&self, node: NodeId) -> FaultEvidence {
+        log::debug!("starting {node} on its host");
         let (host, context) = (self.host(node), lock(&self.starts).next_start(node));
         let programs = self.system.node_programs(node, &host.site, &context);
         self.control(node, ProcessAction::Start(programs.into_iter().map(|it| host.program(it)).collect()))
@@ -120,6 +121,7 @@ impl RemoteNodes {
     }
 
     fn apply_to_node(&self, node: NodeId, actions: &[FaultAction]) -> Vec<FaultEvidence> {
+        log::debug!("the host of {node} gets {actions:?}");
         let apply = |action: &FaultAction| match *action {
             FaultAction::Start(target) if target == node => Some(self.start(node)),
             FaultAction::Kill(target) if target == node => Some(self.control(node, ProcessAction::Kill)),

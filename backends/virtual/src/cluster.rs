@@ -395,6 +395,7 @@ impl Cluster for VirtualCluster<'_> {
     }
 
     fn apply(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
+        actions.iter().for_each(|action| log::debug!("applying {action:?}"));
         let mut evidence = Vec::new();
         for action in actions {
             match *action {

@@ -109,8 +109,10 @@ pub(crate) fn run_backend<'a>(
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
     plan.folder = Some(journal.folder().clone());
+    log::debug!("the run `{}` begins on the testbed `{}`", journal.folder().id(), plan.testbed);
     let _lock = crate::test_commands::lock_shared_files(&plan, stop, |event| journal.emit(event))?;
     let outcome = backend.run(&mut plan, stop, &mut journal).map_err(|error| with_client_log(error, journal.folder()));
+    base::logging::clear_virtual_time();
     let outcome = match outcome {
         // Ctrl-C also reaches commands that the run has started, and they fail.
         Err(error) if stop.is_set() && !matches!(error, RunError::Interrupted { .. }) => {

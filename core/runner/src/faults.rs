@@ -275,6 +275,7 @@ impl FaultScheduler {
     /// Arms a fault's trigger. If the event does not occur in time, the fault is recorded as
     /// missed.
     fn arm(&mut self, injection: Injection, trigger: Trigger, cluster: &mut dyn Cluster, journal: &Journal<'_>) {
+        log::debug!("fault #{} waits for its event", injection.id);
         self.schedule_deadline(injection.clone());
         self.events.arm(injection, trigger, cluster, journal.folder());
     }
@@ -324,6 +325,7 @@ impl FaultScheduler {
         let began = if elapsed > injection.at + POLL_INTERVAL / 2 { elapsed } else { injection.at };
         let end = began.saturating_add(injection.lasts);
         self.schedule(FaultTransition { at: end, begins: false, injection: injection.clone(), hit: None });
+        log::debug!("fault #{} begins: {} {}", injection.id, injection.spec().kind_name(), injection.spec().target);
         let mut active = self.inject(&injection, actions, cluster);
         if let Some(TriggerHit { text, .. }) = hit {
             active.record.evidence.insert(0, format!("it began {text}"));
@@ -451,6 +453,7 @@ impl FaultScheduler {
         // The schedule is not over while a restart needs its command.
         self.poll_after_start(cluster, journal)?;
         record.evidence.extend(elections_since(&journal.metrics.leaders, record.start_ns));
+        log::debug!("fault #{id} is healed; proven: {}", record.proven);
         journal.fault_ended(&record)
     }
 

@@ -104,6 +104,7 @@ impl<'a> Journal<'a> {
 
     /// Sets the time of a run whose clock is virtual.
     pub fn set_now(&mut self, now: Time) {
+        base::logging::set_virtual_time(now);
         self.virtual_now = Some(now);
     }
 
@@ -156,12 +157,14 @@ impl<'a> Journal<'a> {
 
     /// Records the start of a phase.
     pub fn phase(&mut self, name: &str) -> Result<(), RunError> {
+        log::debug!("phase: {name}");
         let at = self.now().seconds();
         self.emit(Event::Phase { at, phase: name.to_string() })
     }
 
     /// Records the start of the load phase, where measuring begins.
     pub fn load_began(&mut self, at: Time) -> Result<(), RunError> {
+        log::debug!("phase: load");
         self.record.load_start_ns = Some(at.nanos());
         self.save_record()?;
         self.emit(Event::Phase { at: at.seconds(), phase: "load".into() })

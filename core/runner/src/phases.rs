@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use history::{Answer, Datum, ErrorKind, Function, Invocation, Phase};
+use history::{Answer, Datum, ErrorKind, Function, Invocation, Phase, Request};
 use load::{Limit, Stage, TargetPolicy, Work};
 use proto::Target;
 use proto::client::SETUP;
@@ -270,6 +270,12 @@ impl<'a> PhaseRunner<'a> {
         stages: &mut dyn Stages,
     ) -> Result<Vec<Option<Answer>>, RunError> {
         let work = Work::Invocations { invocations: batch, within: BATCH_LIMIT };
-        stages.run(Stage { phase, work, drain: self.client.timeout })
+        let answers = stages.run(Stage { phase, work, drain: self.client.timeout })?;
+        for ((invocation, target), answer) in batch.iter().zip(&answers) {
+            let Some(Answer { completion, .. }) = answer else { continue };
+            let Request { function, key, .. } = invocation.request;
+            log::debug!("{function} of key {key} to {target:?}: {}, error: {}", completion.outcome, completion.error);
+        }
+        Ok(answers)
     }
 }

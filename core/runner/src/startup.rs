@@ -104,6 +104,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
     let has_early_hooks = info.starts_sequentially && system.lifecycle().cluster_init(site).is_none();
     for group in nodes.chunks(if info.starts_sequentially { 1 } else { nodes.len().max(1) }) {
         startup.deadline = startup.launcher.now() + info.start_timeout;
+        group.iter().for_each(|node| log::debug!("starting {node}"));
         startup.launcher.start(group, startup.deadline)?;
         if info.starts_sequentially {
             startup.run_after_start(system, site, if has_early_hooks { group } else { &[] })?;
@@ -199,6 +200,8 @@ impl Startup<'_> {
                 Ok(result) => return Ok(result),
                 Err(failure) => failure,
             };
+            // The reason may quote a secret of `system.init` that is not known yet.
+            log::debug!("a probe or a setup command of {node} has failed; exit code: {code:?}");
             if let Some(error) = self.launcher.exit_error(node) {
                 return Err(error);
             }

@@ -278,6 +278,7 @@ impl TestScheduler {
         self.started += 1;
         let command = &self.commands[index];
         let planned = &self.tests[command.test];
+        ::log::debug!("starting the test `{}`", command.name);
         let (system, site) = context.host.deployed();
         let (sdk, own_folder) = SdkOutput::for_command(context.folder, site, command, self.started)?;
         let words = match &command.program {
@@ -343,6 +344,7 @@ impl TestScheduler {
         let has_had_faults = context.outages.last_fault().is_some();
         report.decide(&mut run, end, if has_had_faults { command.baseline } else { None });
 
+        ::log::debug!("the test `{}` has ended: {:?}", command.name, run.outcome);
         lane.pause_until(context.now + planned.pause);
         command.was_interrupted |= run.outcome == TestOutcome::Interrupted;
         if run.outcome == TestOutcome::Passed {

@@ -42,6 +42,7 @@ mod help;
 mod import;
 mod list;
 mod load;
+mod logging;
 mod maelstrom;
 mod memory;
 mod new;
@@ -87,6 +88,7 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|panic| {
         eprintln!("assize failed: {panic}\nThis is a bug in assize. Please report it with what was printed above.");
     }));
+    logging::init();
     let may_inject = matches!(
         arguments.command,
         Some(Command::Run { .. } | Command::Suite(_) | Command::Compare { .. } | Command::Capacity { .. })

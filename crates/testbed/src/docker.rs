@@ -148,6 +148,8 @@ impl DockerProject {
 /// Its standard error, if it fails.
 pub fn command_output(command: &mut Command) -> Result<String> {
     let program = command.get_program().display().to_string();
+    // Further arguments may be secret.
+    log::debug!("running `{program} {}`", command.get_args().next().unwrap_or_default().display());
     let output = command.output().context(|| format!("run `{program}`"))?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());

@@ -274,6 +274,7 @@ impl Nodes {
     }
 
     fn command(&self, node: NodeId, spec: &NodeSpec, starts: u32) -> Result<Command> {
+        log::debug!("{node} runs `{}`", spec.program.display());
         let missing = || Error::MissingProgram {
             program: spec.program.display().to_string(),
             package: None,

@@ -35,6 +35,7 @@ impl VirtualCluster<'_> {
     ///
     /// [`finish_setups`]: Self::finish_setups
     pub(crate) fn start(&mut self, node: NodeId) -> Result<(), RunError> {
+        log::debug!("starting {node}");
         if self.process_count(node) > 0 {
             self.stop_programs(node, ProgramHost::kill);
         }
@@ -130,6 +131,7 @@ impl VirtualCluster<'_> {
     }
 
     fn spawn(&mut self, node: NodeId, name: Option<String>, spec: NodeSpec) -> Result<(), RunError> {
+        log::debug!("{node} runs `{}`", spec.program.display());
         let log = self.real_path(&spec.log);
         let env = [spec.env, runner::secrets::required_variables(&spec.args)].concat();
         let program = Program { program: spec.program, args: spec.args, env, dir: spec.dir, log };

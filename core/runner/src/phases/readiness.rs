@@ -53,6 +53,7 @@ fn probe(
     for node in nodes {
         let limit = deadline.since(stages.now()).max(MIN_PROBE_TIME);
         if let Err(failure) = stages.probe_readiness(node, limit)? {
+            log::debug!("{node} is not ready");
             unready.push(UnreadyNode { node: node.0, error: excerpt(&failure.reason) });
         }
     }

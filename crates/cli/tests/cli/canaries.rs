@@ -101,7 +101,9 @@ fn planted() -> Bench {
 
 /// Runs a command that knows the secrets, and searches its output.
 fn run_with_secrets(bench: &Bench, arguments: &[&str]) -> CommandOutput {
-    let output = CommandOutput::of(bench.command(arguments).envs(ENVIRONMENT).output().expect("it runs"));
+    let output = CommandOutput::of(
+        bench.command(arguments).envs(ENVIRONMENT).env("ASSIZE_LOG", "trace").output().expect("it runs"),
+    );
     assert_clean(bench, arguments[0], &format!("{}{}", output.out, output.err));
     output
 }

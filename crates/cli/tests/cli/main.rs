@@ -39,6 +39,7 @@ mod killed;
 mod limits;
 mod load;
 mod load_shapes;
+mod logging;
 mod maelstrom;
 mod maelstrom_options;
 mod manual;
