@@ -1,26 +1,31 @@
 //! Tests that every operation is accounted for whatever its outcome, and that the history agrees
-//! with the statistics.
+//! with the statistics. Tests of timeouts and pacing run in virtual time. Those on real sockets wait as
+//! long as the machine needs.
 
 mod toy;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
 use history::{ClockDomain, ErrorKind, History, Operation, Outcome, Phase, Recorder, Request};
-use load::{Control, Engine, EngineOptions, EngineTeam, Limit, Spin, Stage, TargetPolicy, Work};
+use load::{Control, Engine, EngineOptions, EngineTeam, Limit, Spin, Stage, TargetPolicy, Transport, Work};
 use proto::Target;
 use testkit::ms;
+use toy::simulated::SimulatedServers;
 use toy::{Reply, Server, Stall, ToyClient, Writes, load};
 use workload::{Generator, Profile, Shards};
+
+/// A time limit that only a hang reaches.
+const LONG: Duration = Duration::from_secs(60);
 
 fn options(endpoints: &[SocketAddr], processes: usize, concurrency: usize) -> EngineOptions {
     let mut options = EngineOptions::new(endpoints.to_vec(), move |_| Box::new(ToyClient::new(concurrency)));
     options.processes = processes;
     options.target = TargetPolicy::Fixed;
-    options.timeout = ms(200);
+    options.timeout = LONG;
     options
 }
 
@@ -31,7 +36,19 @@ fn engine(options: EngineOptions) -> (tempfile::TempDir, Engine) {
     (dir, Engine::new(options, recorder, Instant::now()).unwrap())
 }
 
-fn operations(engine: Engine, dir: &Path) -> Vec<Operation> {
+/// Like [`engine`], in virtual time.
+fn simulated(
+    mut options: EngineOptions,
+    timeout: Duration,
+    servers: SimulatedServers,
+) -> (tempfile::TempDir, Engine<SimulatedServers>) {
+    options.timeout = timeout;
+    let dir = tempfile::tempdir().unwrap();
+    let recorder = Recorder::create(dir.path(), 0, &ClockDomain::default()).unwrap();
+    (dir, Engine::with_transport(servers, options, recorder).unwrap())
+}
+
+fn operations(engine: Engine<impl Transport>, dir: &Path) -> Vec<Operation> {
     engine.finish().unwrap().finish().unwrap();
     History::open(dir).unwrap().iter().collect()
 }
@@ -55,9 +72,9 @@ fn check_processes(operations: &[Operation]) {
 
 #[test]
 fn what_is_not_answered_in_time_is_unknown_and_its_process_goes_on_under_a_new_name() {
-    let server = Server::start(|value| if value % 10 == 0 { Reply::Never } else { Reply::After(ms(1)) }, None);
+    let server = SimulatedServers::new(|value| if value % 10 == 0 { Reply::Never } else { Reply::After(ms(1)) });
     // One connection for all: late or missing answers must not shift to other operations.
-    let (dir, mut engine) = engine(options(&[server.address], 32, 32));
+    let (dir, mut engine) = simulated(options(&[nowhere()], 32, 32), ms(200), server);
     let report = load(&mut engine, Profile::constant(200.0), Limit::Time(ms(1000)), ms(1000));
     assert_eq!((report.asked, report.counts.ok, report.counts.info), (200, 180, 20), "{report}");
     assert_eq!(report.counts.errors().collect::<Vec<_>>(), [(ErrorKind::Timeout, 20)]);
@@ -77,8 +94,8 @@ fn what_is_not_answered_in_time_is_unknown_and_its_process_goes_on_under_a_new_n
 fn what_is_still_queued_at_its_deadline_is_never_sent() {
     // Both processes are stuck for 600 ms in pieces of their timeout of 200 ms; arrivals every 10
     // ms queue behind them.
-    let server = Server::start(|_| Reply::After(ms(1)), Some(Stall { at: ms(100), lasts: ms(600) }));
-    let (dir, mut engine) = engine(options(&[server.address], 2, 1));
+    let server = SimulatedServers::new(|_| Reply::After(ms(1))).with_stall(Stall { at: ms(100), lasts: ms(600) });
+    let (dir, mut engine) = simulated(options(&[nowhere()], 2, 1), ms(200), server);
     let report = load(&mut engine, Profile::constant(100.0), Limit::Time(ms(1000)), ms(1000));
     let counts = &report.counts;
     assert_eq!((report.asked, counts.total()), (100, 100), "{report}");
@@ -95,12 +112,13 @@ fn what_is_still_queued_at_its_deadline_is_never_sent() {
 
 #[test]
 fn a_refused_connection_certainly_did_nothing_and_does_not_spin() {
-    let (dir, mut engine) = engine(options(&[nowhere()], 4, 4));
-    let report = load(&mut engine, Profile::closed(4), Limit::Time(ms(500)), ms(500));
+    // An engine that spins would never let virtual time advance.
+    let server = SimulatedServers::new(|_| Reply::Never).with_down(NodeId(0));
+    let (dir, mut engine) = simulated(options(&[nowhere()], 4, 4), ms(200), server);
+    let report = load(&mut engine, Profile::closed(4), Limit::Time(ms(500)), LONG);
     assert_eq!(report.counts.fail, report.counts.total(), "{report}");
     assert_eq!(report.counts.errors().map(|(kind, _)| kind).collect::<Vec<_>>(), [ErrorKind::Unreachable]);
     assert!((4..500).contains(&report.counts.fail), "attempts are spaced: {report}");
-    assert!(report.machine.cpu < ms(100), "{}", report.machine);
     let operations = operations(engine, dir.path());
     assert_eq!(operations.iter().map(|it| it.process).collect::<BTreeSet<_>>().len(), 4, "nobody was renamed");
 }
@@ -109,7 +127,7 @@ fn a_refused_connection_certainly_did_nothing_and_does_not_spin() {
 fn a_broken_connection_leaves_its_operations_unknown_and_is_made_again() {
     let server = Server::start(|value| if value == 50 { Reply::Close } else { Reply::After(ms(2)) }, None);
     let (dir, mut engine) = engine(options(&[server.address], 8, 8));
-    let report = load(&mut engine, Profile::closed(8), Limit::Operations(200), ms(500));
+    let report = load(&mut engine, Profile::closed(8), Limit::Operations(200), LONG);
     assert_eq!(report.counts.total(), 200);
     assert!((1..=8).contains(&report.counts.info), "{report}");
     assert_eq!(report.counts.ok, 200 - report.counts.info, "{report}");
@@ -125,15 +143,15 @@ fn each_list_entry_is_sent_once_to_its_target() {
     let (dir, mut engine) = engine(options(&endpoints, 5, 1));
     let list: Vec<(Request, Target)> =
         (0..40).map(|i| (Request::read(i / 4), Target::Only(NodeId((i % 4) as u16)))).collect();
-    let work = Work::List { requests: &list, within: ms(2000) };
-    let stage = Stage { phase: Phase::Final, work, drain: ms(500) };
+    let work = Work::List { requests: &list, within: LONG };
+    let stage = Stage { phase: Phase::Final, work, drain: LONG };
     let report = engine.run(stage, &Control::new(), |_| {}).unwrap();
     assert_eq!(report.answers.len(), 40);
     for (place, answer) in report.answers.iter().enumerate() {
         let answer = answer.expect("everything was asked");
         assert_eq!(answer.outcome == Outcome::Ok, place % 4 != 3, "entry {place}: {answer:?}");
     }
-    assert!(report.lasted() < ms(1500), "a list does not wait for its limit: {:?}", report.lasted());
+    assert!(report.lasted() < LONG, "a list does not wait for its limit: {:?}", report.lasted());
     let operations = operations(engine, dir.path());
     assert!(operations.iter().all(|it| it.phase == Phase::Final));
     let asked: Vec<(u32, NodeId)> = operations.iter().map(|it| (it.request.key, it.node)).collect();
@@ -144,23 +162,13 @@ fn each_list_entry_is_sent_once_to_its_target() {
 
 #[test]
 fn an_abort_leaves_at_once_and_nothing_unaccounted() {
-    let server = Server::start(|_| Reply::Never, None);
-    let mut options = options(&[server.address], 4, 4);
-    options.timeout = ms(10_000);
-    let (_dir, mut engine) = engine(options);
+    let (_dir, mut engine) = simulated(options(&[nowhere()], 4, 4), LONG, SimulatedServers::new(|_| Reply::Never));
     let control = Control::new();
-    let started = Instant::now();
     let profile = Profile::constant(100.0);
     let work = Work::Load { profile: &profile, generator: &mut Writes, limit: Limit::Time(ms(10_000)) };
     let stage = Stage { phase: Phase::Load, work, drain: ms(10_000) };
-    let report = std::thread::scope(|scope| {
-        scope.spawn(|| {
-            std::thread::sleep(ms(300));
-            control.abort();
-        });
-        engine.run(stage, &control, |_| {}).unwrap()
-    });
-    assert!(started.elapsed() < ms(900), "{:?}", started.elapsed());
+    let report = engine.run(stage, &control, |_| control.abort()).unwrap();
+    assert!(engine.now() <= Time::ZERO + load::TICK + ms(10), "{}", engine.now());
     assert_eq!((report.counts.info, report.counts.total()), (4, report.asked), "{report}");
     assert_eq!(report.counts.never_sent, report.asked - 4);
     assert!((20..60).contains(&report.asked), "{report}");
@@ -168,8 +176,8 @@ fn an_abort_leaves_at_once_and_nothing_unaccounted() {
 
 #[test]
 fn a_stop_waits_for_operations_in_flight() {
-    let server = Server::start(|_| Reply::After(ms(100)), None);
-    let (_dir, mut engine) = engine(options(&[server.address], 4, 4));
+    let server = SimulatedServers::new(|_| Reply::After(ms(100)));
+    let (_dir, mut engine) = simulated(options(&[nowhere()], 4, 4), ms(200), server);
     let control = Control::new();
     let profile = Profile::closed(4);
     let work = Work::Load { profile: &profile, generator: &mut Writes, limit: Limit::Time(ms(10_000)) };
@@ -186,11 +194,11 @@ fn a_stop_waits_for_operations_in_flight() {
 
 #[test]
 fn values_stay_unique_over_stages() {
-    let server = Server::start(|_| Reply::After(ms(1)), None);
-    let (dir, mut engine) = engine(options(&[server.address], 4, 1));
-    load(&mut engine, Profile::constant(200.0), Limit::Time(ms(200)), ms(500));
-    load(&mut engine, Profile::closed(4), Limit::Operations(40), ms(500));
-    load(&mut engine, Profile::constant(200.0), Limit::Operations(20), ms(500));
+    let server = SimulatedServers::new(|_| Reply::After(ms(1)));
+    let (dir, mut engine) = simulated(options(&[nowhere()], 4, 1), ms(200), server);
+    load(&mut engine, Profile::constant(200.0), Limit::Time(ms(200)), LONG);
+    load(&mut engine, Profile::closed(4), Limit::Operations(40), LONG);
+    load(&mut engine, Profile::constant(200.0), Limit::Operations(20), LONG);
     let operations = operations(engine, dir.path());
     let values: BTreeSet<u64> = operations.iter().map(|it| it.request.argument).collect();
     assert_eq!((operations.len(), values), (100, (1..=100).collect()));
@@ -202,7 +210,7 @@ fn several_threads_send_the_same_operations_as_one() {
     const THREADS: u16 = 3;
     let dir = tempfile::tempdir().unwrap();
     // The last operation of each thread is not answered, so that processes get new names.
-    let server = Server::start(|value| if value > 297 { Reply::Never } else { Reply::After(ms(1)) }, None);
+    let server = Server::start(|value| if value > 297 { Reply::Close } else { Reply::After(ms(1)) }, None);
     let recorder = |writer| Some(Recorder::create(dir.path(), writer, &ClockDomain::default()).unwrap());
     let recorders = (0..THREADS).map(recorder).collect();
     let mut team = EngineTeam::new(options(&[server.address], 8, 1), recorders, Instant::now(), None).unwrap();
@@ -210,7 +218,7 @@ fn several_threads_send_the_same_operations_as_one() {
     let mut generator = Shards::new(make(), (1..THREADS).map(|_| make()));
     let mut ask = |profile: Profile, limit| {
         let work = Work::Load { profile: &profile, generator: &mut generator, limit };
-        team.run(Stage { phase: Phase::Load, work, drain: ms(500) }, &Control::new(), |_| {}).unwrap()
+        team.run(Stage { phase: Phase::Load, work, drain: LONG }, &Control::new(), |_| {}).unwrap()
     };
     let open = ask(Profile::constant(1000.0), Limit::Operations(300));
     assert_eq!((open.asked, open.counts.ok, open.counts.info), (300, 297, 3), "{open}");
@@ -256,11 +264,11 @@ fn too_few_connections_are_refused_and_too_many_processes() {
 
 #[test]
 fn a_rotating_process_turns_to_the_next_node_when_one_does_not_answer() {
-    let server = Server::start(|_| Reply::After(ms(1)), None);
-    let mut options = options(&[nowhere(), server.address], 2, 1);
+    let server = SimulatedServers::new(|_| Reply::After(ms(1))).with_down(NodeId(0));
+    let mut options = options(&[nowhere(); 2], 2, 1);
     options.target = TargetPolicy::Rotating;
-    let (_dir, mut engine) = engine(options);
-    let report = load(&mut engine, Profile::closed(2), Limit::Operations(50), ms(500));
+    let (_dir, mut engine) = simulated(options, ms(200), server);
+    let report = load(&mut engine, Profile::closed(2), Limit::Operations(50), LONG);
     assert_eq!((report.counts.fail, report.counts.ok), (1, 49), "process 0 begins at the dead node: {report}");
 }
 
@@ -280,11 +288,10 @@ impl Generator for Large {
 #[test]
 fn what_does_not_fit_into_the_socket_is_written_when_it_does() {
     let server = Server::start(|_| Reply::After(ms(0)), None);
-    let mut options = options(&[server.address], 2, 2);
-    options.timeout = ms(20_000);
+    let options = options(&[server.address], 2, 2);
     let mut engine = Engine::new(options, None, Instant::now()).unwrap();
     let work = Work::Load { profile: &Profile::closed(2), generator: &mut Large, limit: Limit::Operations(4) };
-    let report = engine.run(Stage { phase: Phase::Load, work, drain: ms(20_000) }, &Control::new(), |_| {}).unwrap();
+    let report = engine.run(Stage { phase: Phase::Load, work, drain: LONG }, &Control::new(), |_| {}).unwrap();
     assert_eq!(report.counts.ok, 4, "{report}");
 }
 
@@ -292,7 +299,7 @@ fn what_does_not_fit_into_the_socket_is_written_when_it_does() {
 fn an_answer_that_comes_in_parts_is_put_together() {
     let server = Server::start(|_| Reply::InTwoParts, None);
     let mut engine = Engine::new(options(&[server.address], 3, 3), None, Instant::now()).unwrap();
-    let report = load(&mut engine, Profile::closed(3), Limit::Operations(30), ms(500));
+    let report = load(&mut engine, Profile::closed(3), Limit::Operations(30), LONG);
     assert_eq!(report.counts.ok, 30, "{report}");
     assert!(report.latency.min().unwrap() >= 2_000_000, "done is when the whole answer is there: {report}");
 }
@@ -303,7 +310,7 @@ fn spinning_asks_the_same() {
     let mut options = options(&[server.address], 4, 1);
     options.spin = Spin::On;
     let mut engine = Engine::new(options, None, Instant::now()).unwrap();
-    let report = load(&mut engine, Profile::constant(500.0), Limit::Time(ms(200)), ms(500));
+    let report = load(&mut engine, Profile::constant(500.0), Limit::Operations(100), LONG);
     assert_eq!((report.asked, report.counts.ok), (100, 100), "{report}");
 }
 

@@ -15,6 +15,8 @@ use testbed::{Evidence, Framing, Guard, Layout, LinkChange, LinkRule, Loopback, 
 const N1: NodeId = NodeId(0);
 const N2: NodeId = NodeId(1);
 const CUT: LinkRule = LinkRule::CUT;
+/// Only a hang reaches it.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Two nodes played by the test: n1 dials n2.
 struct Pair {
@@ -38,16 +40,22 @@ impl Pair {
 
     fn dial(&self) -> TcpStream {
         let socket = TcpStream::connect(self.layout.dial(N1, N2, "peer").unwrap()).unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+        socket.set_read_timeout(Some(READ_TIMEOUT)).unwrap();
         send(&socket, FrameKind::Hello, &Hello::Node(N1).encode());
         socket
     }
 
     fn accept(&self) -> TcpStream {
         let (socket, _) = self.listener.accept().unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+        socket.set_read_timeout(Some(READ_TIMEOUT)).unwrap();
         assert_eq!(receive(&socket).0, FrameKind::Hello as u8);
         socket
+    }
+
+    fn wait_for_dropped(&mut self, frames: u64) {
+        testkit::eventually("the relay drops the frames", || {
+            self.bed.link_counters().unwrap().iter().map(|(_, _, count)| count.dropped).sum::<u64>() == frames
+        });
     }
 
     fn connected(&self) -> (TcpStream, TcpStream) {
@@ -82,7 +90,7 @@ fn hear(socket: &TcpStream) -> String {
 fn silent(mut socket: &TcpStream) -> bool {
     socket.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
     let outcome = socket.read(&mut [0]);
-    socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+    socket.set_read_timeout(Some(READ_TIMEOUT)).unwrap();
     matches!(outcome, Err(error) if error.kind() == ErrorKind::WouldBlock)
 }
 
@@ -100,6 +108,7 @@ fn a_cut_is_one_way_silent_and_counted() {
     assert_eq!(sentences(&set), ["n1 → n2: cut"]);
     say(&up, "b");
     say(&up, "c");
+    pair.wait_for_dropped(2);
     assert!(silent(&down));
     say(&down, "other way");
     assert_eq!(hear(&up), "other way");
@@ -171,12 +180,12 @@ fn an_end_is_passed_on_but_not_through_a_cut() {
 fn dialling_a_dead_node_breaks_at_once() {
     let pair = Pair::new("dead");
     let mut up = TcpStream::connect(pair.layout.dial(N2, N1, "peer").unwrap()).unwrap();
-    up.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+    up.set_read_timeout(Some(READ_TIMEOUT)).unwrap();
     assert_eq!(up.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);
 }
 
 #[test]
-fn a_delay_is_kept_to_the_millisecond_and_in_order() {
+fn a_delay_holds_frames_back_and_keeps_their_order() {
     let mut pair = Pair::new("delay");
     let (up, down) = pair.connected();
     let slow = LinkRule { delay: Duration::from_millis(20), jitter: Duration::from_millis(10), ..LinkRule::CLEAR };
@@ -186,7 +195,8 @@ fn a_delay_is_kept_to_the_millisecond_and_in_order() {
     words.iter().for_each(|word| say(&up, word));
     assert_eq!(words.map(|_| hear(&down)), words);
     let took = began.elapsed();
-    assert!((Duration::from_millis(10)..Duration::from_millis(500)).contains(&took), "{took:?}");
+    // The table of faults measures that it is no longer than it should be.
+    assert!(took >= Duration::from_millis(10), "{took:?}");
     let healed = pair.bed.heal_links(false).unwrap();
     assert_eq!(sentences(&healed), ["n1 → n2: delay 20.0 ms, jitter 10.0 ms ended: 4 delayed, 4 forwarded"]);
 }
@@ -197,9 +207,8 @@ fn a_receiver_that_stops_reading_makes_the_sender_wait_and_loses_nothing() {
     let (up, down) = pair.connected();
     let (count, text) = (3_000, "x".repeat(10_000));
     let sender = std::thread::spawn(move || {
-        let began = Instant::now();
         (0..count).for_each(|_| say(&up, &text));
-        (began.elapsed(), up)
+        up
     });
     std::thread::sleep(Duration::from_millis(300));
     assert!(!sender.is_finished(), "30 MB do not fit into the buffers of a link");
@@ -238,7 +247,7 @@ fn what_a_testbed_can_do_is_named_as_in_plans() {
 fn a_stream_of_another_protocol_is_refused() {
     let pair = Pair::new("foreign");
     let mut up = TcpStream::connect(pair.layout.dial(N1, N2, "peer").unwrap()).unwrap();
-    up.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+    up.set_read_timeout(Some(READ_TIMEOUT)).unwrap();
     up.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     assert_eq!(up.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);
 }

@@ -7,7 +7,8 @@ use base::{Rng, Seed};
 use check::workload::{CheckRequest, Workload};
 use check::{Options, Report, Verdict};
 use history::import::{self, Format};
-use testkit::cpu_seconds;
+
+use crate::work::Work;
 
 /// What the clients do.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -213,15 +214,15 @@ impl Load {
     }
 }
 
-/// Reads and checks a history as `assize check` does. Returns the CPU seconds too.
-fn timed_check(load: Load, model: &str, text: &str) -> (Report, f64) {
+/// Reads and checks a history as `assize check` does.
+fn measured_check(load: Load, model: &str, text: &str) -> (Report, Work) {
     let bound = (model == "bounded-staleness").then(|| ("max-versions".to_string(), "1".to_string()));
     let options = Options { recheck: true, ..Options::default() };
     let request = CheckRequest { model: Some(model.to_string()), settings: bound.into_iter().collect(), options };
-    let start = cpu_seconds();
-    let events = import::read(text.as_bytes(), Format::JsonLines).expect("a history");
-    let report = load.workload().check(&events, &request).expect("a report");
-    (report, cpu_seconds() - start)
+    Work::measure(|| {
+        let events = import::read(text.as_bytes(), Format::JsonLines).expect("a history");
+        load.workload().check(&events, &request).expect("a report")
+    })
 }
 
 /// The most operations in a counterexample.
@@ -230,11 +231,9 @@ const HANDFUL: usize = 12;
 /// Prints the rows that are `wanted`, by number and name, and returns those that cost too much or
 /// have a large counterexample.
 fn excesses(loads: &[Load], operations: u64, wanted: impl Fn(usize, &str) -> bool) -> Vec<String> {
-    // The half second that is always allowed is that of a release build.
-    let floor = if cfg!(debug_assertions) { 1.5 } else { 0.5 };
     let (mut excesses, mut row, mut invalid) = (Vec::new(), 0, 0);
     for &load in loads {
-        let (report, valid) = timed_check(load, load.models()[0], &history(load, operations, Bug::Garbage, 0));
+        let (report, valid) = measured_check(load, load.models()[0], &history(load, operations, Bug::Garbage, 0));
         assert_eq!(report.verdict, Verdict::Valid, "{load:?}");
         for (bug, losses) in BUGS.into_iter().flat_map(|bug| [(bug, 5), (bug, operations / 10)]) {
             let text = std::cell::LazyCell::new(|| history(load, operations, bug, losses));
@@ -244,16 +243,16 @@ fn excesses(loads: &[Load], operations: u64, wanted: impl Fn(usize, &str) -> boo
                 if !wanted(row, &name) {
                     continue;
                 }
-                let (report, cost) = timed_check(load, model, &text);
+                let (report, cost) = measured_check(load, model, &text);
                 let found = report.isolation.iter().flat_map(|isolation| &isolation.found);
                 let anomalies = report.anomalies.iter().chain(found.filter_map(|found| found.witness.as_ref()));
                 let largest = anomalies.map(|anomaly| anomaly.indices.len()).max().unwrap_or(0);
                 let verdict = report.verdict.name();
-                let line = format!("{name}: {verdict}, {cost:.3} s (valid {valid:.3} s), {largest} in a witness");
+                let line = format!("{name}: {verdict}, {cost} (valid: {valid}), {largest} in a witness");
                 println!("{line}");
                 assert!(!report.verdict.is_bug(), "{name}: {}", report.verdict);
                 invalid += usize::from(report.verdict == Verdict::Invalid);
-                if largest > HANDFUL || cost > f64::max(10.0 * valid, floor) && report.verdict == Verdict::Invalid {
+                if largest > HANDFUL || cost.exceeds(valid) && report.verdict == Verdict::Invalid {
                     excesses.push(line);
                 }
             }

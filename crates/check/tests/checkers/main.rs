@@ -30,3 +30,4 @@ mod txn_planted;
 mod txn_solve;
 mod unknown_outcomes;
 mod witnesses;
+mod work;

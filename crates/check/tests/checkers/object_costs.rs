@@ -3,9 +3,9 @@
 
 use base::Seed;
 use check::{CheckRequest, Options, Report, Verdict, WORKLOADS, Workload};
-use testkit::cpu_seconds;
 
 use crate::simulated::{FAULTS, Simulation, events, text};
+use crate::work::Work;
 
 /// Registers and transactions have tests of their own.
 fn workloads() -> impl Iterator<Item = &'static Workload> {
@@ -15,15 +15,16 @@ fn workloads() -> impl Iterator<Item = &'static Workload> {
     WORKLOADS.iter().copied().filter(move |workload| !others.contains(&workload.name) && is_chosen(workload.name))
 }
 
-/// Reads and checks a history as `assize check` does. Also returns the CPU time, in seconds.
-fn check(workload: &Workload, model: &str, text: &str) -> (Report, f64) {
+/// Reads and checks a history as `assize check` does.
+fn check(workload: &Workload, model: &str, text: &str) -> (Report, Work) {
     let options = Options { recheck: true, ..Options::default() };
     let request = CheckRequest { model: Some(model.to_string()), options, ..CheckRequest::default() };
-    let start = cpu_seconds();
-    let events = events(text);
-    let report = workload.check(&events, &request).expect("a report");
-    check::losses(&events, workload.name);
-    (report, cpu_seconds() - start)
+    Work::measure(|| {
+        let events = events(text);
+        let report = workload.check(&events, &request).expect("a report");
+        check::losses(&events, workload.name);
+        report
+    })
 }
 
 /// What is wrong with the report of a history with faults.
@@ -35,7 +36,7 @@ fn flaw(report: &Report) -> Option<String> {
 }
 
 #[test]
-fn a_broken_history_costs_at_most_ten_valid_ones_or_half_a_second() {
+fn a_broken_history_costs_little_more_than_a_valid_one() {
     let size = std::env::var("ASSIZE_OPERATIONS").ok().and_then(|text| text.parse().ok());
     let valid = Simulation { operations: size.unwrap_or(5_000), late: true, ..Simulation::default() };
     let few = 12.0 / valid.operations as f64;
@@ -51,11 +52,11 @@ fn a_broken_history_costs_at_most_ten_valid_ones_or_half_a_second() {
         for model in workload.models {
             let (report, base) = check(workload, model, &unbroken);
             assert_eq!(report.verdict, Verdict::Valid, "{} {model}: {:?}", workload.name, report.anomalies);
-            let mut row = format!("{:16} {model:14} {base:.3} s:", workload.name);
+            let mut row = format!("{:16} {model:14} {base}:", workload.name);
             for (fault, history) in &broken {
                 let (report, cost) = check(workload, model, history);
-                row += &format!(" {cost:.2}{}", if report.verdict == Verdict::Invalid { "!" } else { " " });
-                let slow = (cost > (10.0 * base).max(0.5)).then(|| format!("{cost:.2} s instead of {base:.3} s"));
+                row += &format!(" {cost}{}", if report.verdict == Verdict::Invalid { "!" } else { " " });
+                let slow = cost.exceeds(base).then(|| format!("{cost} instead of {base}"));
                 let flaws = slow.into_iter().chain(flaw(&report));
                 wrong.extend(flaws.map(|flaw| format!("{} {model} {fault:?}: {flaw}", workload.name)));
             }

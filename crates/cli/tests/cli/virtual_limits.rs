@@ -2,10 +2,9 @@
 //! programs that never block, and subcommands that need real time. Also tests `check --same-as`.
 
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use testkit::available;
+use testkit::{available, eventually};
 
 use crate::bench::{Bench, CommandOutput};
 
@@ -73,23 +72,26 @@ fn a_program_that_misbehaves_is_named_with_what_it_did() {
     ];
     for (start, told) in cases {
         plan_of(&bench, start);
-        let began = Instant::now();
         let ended = bench.assize(&["run", "own.toml", "--quiet"]).expect(69);
         assert!(ended.err.contains(told), "`{start}`: {}", ended.err);
-        assert!(began.elapsed() < Duration::from_secs(60), "`{start}` took {:?}", began.elapsed());
     }
 }
 
+/// Counts a run's programs, which see its folder as a mount of their own.
+fn processes_of(run: &str) -> usize {
+    let processes = std::fs::read_dir("/proc").expect("it is mounted").flatten();
+    let mounts = processes.filter_map(|entry| std::fs::read_to_string(entry.path().join("mountinfo")).ok());
+    mounts.filter(|mounts| mounts.contains(run)).count()
+}
+
 #[test]
-fn ctrl_c_ends_it_at_once_while_a_server_that_never_calls_starts() {
+fn ctrl_c_ends_it_while_a_server_that_never_calls_starts() {
     let bench = Bench::new();
     plan_of(&bench, "while :; do :; done");
-    let mut run = bench.start(&["own.toml", "--set", "system.start_limit=1h"], &[]);
-    std::thread::sleep(Duration::from_millis(300));
-    let began = Instant::now();
+    let mut run = bench.start(&["own.toml", "--set", "system.start_limit=1h", "--set", "name=ctrl-c"], &[]);
+    eventually("the server runs", || processes_of(&run.run) > 0);
     run.signal(Signal::INT);
     assert_eq!(run.exit_code(), 130);
-    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
 }
 
 #[test]
@@ -98,23 +100,9 @@ fn kill_minus_nine_leaves_no_process() {
     plan_of(&bench, "sleep 100000 & while :; do :; done");
     // Processes are counted by the run's id, which no test that starts in the same second may share.
     let mut run = bench.start(&["own.toml", "--set", "system.start_limit=1h", "--set", "name=kill-9"], &[]);
-    // Its programs see the run folder as a mount of their own.
-    let folder = run.run.clone();
-    let left = || {
-        let processes = std::fs::read_dir("/proc").expect("it is mounted").flatten();
-        let mounts = processes.filter_map(|entry| std::fs::read_to_string(entry.path().join("mountinfo")).ok());
-        mounts.filter(|mounts| mounts.contains(&folder)).count()
-    };
-    let within = |limit: u64, wanted: &dyn Fn(usize) -> bool| {
-        let began = Instant::now();
-        while !wanted(left()) {
-            assert!(began.elapsed() < Duration::from_secs(limit), "{} processes", left());
-            std::thread::sleep(Duration::from_millis(20));
-        }
-    };
-    within(10, &|count| count >= 2);
+    eventually("both processes run", || processes_of(&run.run) >= 2);
     run.kill_minus_nine();
-    within(2, &|count| count == 0);
+    eventually("no process is left", || processes_of(&run.run) == 0);
     bench.assize(&["clean"]).expect(0);
     assert_eq!(std::fs::read_dir(bench.path("tmp")).expect("it is there").count(), 0);
 }

@@ -18,6 +18,8 @@ use proto::client::{Client, Effects};
 use proto::{Target, Token};
 use workload::Profile;
 
+pub mod simulated;
+
 /// Asks with `id argument\n` and expects `id\n`.
 pub struct ToyClient {
     next: u64,
