@@ -1,11 +1,10 @@
 //! Installs the Debian packages that the tests need.
 
-use std::path::Path;
 use std::process::Command;
 
 use testkit::on_path;
 
-use crate::step;
+use crate::{output, root, step};
 
 /// Program (or file) to look for, and the package that brings it.
 const NEEDS: &[(&str, &str)] = &[
@@ -41,50 +40,55 @@ const NEEDS: &[(&str, &str)] = &[
     ("curl", "curl"),
 ];
 
-/// Installs the packages whose program is missing.
+/// Installs its arguments. Meanwhile a policy keeps packages from starting their services: a
+/// distribution's etcd would take the default port. The policy removes itself if the script was killed.
+const SCRIPT: &str = r#"
+set -e
+policy=/usr/sbin/policy-rc.d
+if [ ! -e $policy ]; then
+    trap 'rm -f $policy' EXIT
+    trap 'exit 130' HUP INT TERM
+    printf '#!/bin/sh\n[ -d /proc/%s ] && exit 101\nrm "$0"\n' $$ >$policy
+    chmod 755 $policy
+fi
+export DEBIAN_FRONTEND=noninteractive
+apt-get update -qq
+apt-get install -y -qq --no-install-recommends "$@"
+"#;
+
+/// Prints the packages whose program is missing, and returns the command that installs them. `sudo`
+/// asks for its password here, before the build writes over the prompt.
 ///
 /// # Errors
-/// If apt is missing or refuses; the message says what to install by hand.
-pub fn install() -> Result<(), String> {
+/// If this user cannot install packages.
+pub fn prepare() -> Result<Option<Command>, String> {
     let packages: Vec<&str> = missing().into_iter().map(|(_, package)| package).collect();
     if packages.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
+    eprintln!("\nsome tests need these Debian packages: {}", packages.join(" "));
     if !on_path("apt-get") {
-        return Err(format!("no apt-get here; install these by hand: {}", packages.join(" ")));
+        return Err("there is no apt-get".into());
     }
-    let _policy = NoServices::enforce();
-    let quiet = [("DEBIAN_FRONTEND", "noninteractive")];
-    step("apt-get", &["update", "-qq"], &quiet)?;
-    let mut arguments = vec!["install", "-y", "-qq", "--no-install-recommends"];
-    arguments.extend(&packages);
-    step("apt-get", &arguments, &quiet)
+    let is_root = output("id", &["-u"], &root())?.trim() == "0";
+    if !is_root && !on_path("sudo") {
+        return Err("you are not root, and there is no sudo".into());
+    }
+    if !is_root {
+        step("sudo", &["true"], &[])?;
+    }
+    let mut command = Command::new(if is_root { "env" } else { "sudo" });
+    command.args(["sh", "-c", SCRIPT, "install"]).args(packages);
+    Ok(Some(command))
+}
+
+/// Runs the command from [`prepare`].
+pub fn run(mut command: Command) -> Result<(), String> {
+    let status = command.status().map_err(|error| format!("apt-get does not start: {error}"))?;
+    if status.success() { Ok(()) } else { Err(format!("apt-get ended with {status}")) }
 }
 
 /// The missing programs, with their packages.
-pub fn missing() -> Vec<(&'static str, &'static str)> {
+fn missing() -> Vec<(&'static str, &'static str)> {
     NEEDS.iter().copied().filter(|(program, _)| !on_path(program)).collect()
-}
-
-/// A guard that stops package installs from starting services: a distribution's etcd would take the
-/// default port.
-struct NoServices(Option<&'static Path>);
-
-impl NoServices {
-    fn enforce() -> NoServices {
-        let policy = Path::new("/usr/sbin/policy-rc.d");
-        if policy.exists() || std::fs::write(policy, "#!/bin/sh\nexit 101\n").is_err() {
-            return NoServices(None);
-        }
-        let _ = Command::new("chmod").arg("755").arg(policy).status();
-        NoServices(Some(policy))
-    }
-}
-
-impl Drop for NoServices {
-    fn drop(&mut self) {
-        if let Some(policy) = self.0 {
-            let _ = std::fs::remove_file(policy);
-        }
-    }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::step;
+use crate::{skips, step};
 
 const SCRIPTS: &str = "crates/report/src/html";
 /// The scripts that have types.
@@ -10,8 +10,7 @@ const TYPED: &str = "crates/report/src/html/timeline.js";
 
 pub fn lint() -> Result<(), String> {
     if !["/usr/bin/eslint", "/usr/bin/tsc"].iter().all(|program| Path::new(program).exists()) {
-        eprintln!("skipped: ESLint and TypeScript; `cargo xtask test --install` installs them");
-        return Ok(());
+        return skips::add("ESLint and TypeScript", "needs the Debian packages eslint and node-typescript");
     }
     // A Node.js that is not Debian's does not look there.
     let modules = [("NODE_PATH", "/usr/share/nodejs:/usr/lib/nodejs")];

@@ -11,6 +11,7 @@ mod pgo;
 mod pictures;
 mod python;
 mod site;
+mod skips;
 mod test;
 
 use std::collections::BTreeSet;
@@ -22,7 +23,7 @@ use serde_json::Value;
 const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
-  test [--install]     format, lints, all tests; --install first installs what they need (Debian, as root)
+  test [--install]     format, lints, all tests; --install first installs what they need (Debian, with sudo)
   test --quick         format, clippy and the unit tests
   search               a seed search in every reference protocol, 90 seconds in all: after a change of a protocol
   accept [NAME...] [--times N]
@@ -49,7 +50,7 @@ fn main() -> ExitCode {
         Some("fuzz") => fuzz::run(rest),
         Some("pgo") => pgo::run(),
         Some("dist") => dist::run(),
-        Some("docs") if rest.iter().any(|argument| argument == "--site") => site::run(true),
+        Some("docs") if rest.iter().any(|argument| argument == "--site") => site::run(),
         Some("docs") if rest.iter().any(|argument| argument == "--pictures") => pictures::run(),
         Some("docs") => docs(rest.iter().any(|argument| argument == "--check")),
         _ => {

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use crate::{root, step};
+use crate::{root, skips, step};
 
 /// Pinned, so that a new release of either cannot fail an unchanged checkout. Flask is there for its types.
 const TOOLS: [&str; 3] = ["ruff==0.14.0", "mypy==1.18.2", "flask==3.1.2"];
@@ -12,13 +12,15 @@ const ENVIRONMENT: &str = "target/python-tools";
 /// With `with_install`, first installs both tools into a virtual environment under `target`.
 pub fn lint(with_install: bool) -> Result<(), String> {
     let tool = |name: &str| root().join(ENVIRONMENT).join("bin").join(name).display().to_string();
-    if with_install {
+    let install = || {
         step("python3", &["-m", "venv", ENVIRONMENT], &[])?;
-        step(&tool("pip"), &[&["install", "--quiet", "--disable-pip-version-check"], &TOOLS[..]].concat(), &[])?;
+        step(&tool("pip"), &[&["install", "--quiet", "--disable-pip-version-check"], &TOOLS[..]].concat(), &[])
+    };
+    if with_install && let Err(why) = install() {
+        return skips::add("ruff and mypy", &why);
     }
     let Ok(listed) = Command::new(tool("ruff")).args(["check", "--show-files"]).current_dir(root()).output() else {
-        eprintln!("skipped: ruff and mypy; `cargo xtask test --install` installs them");
-        return Ok(());
+        return skips::add("ruff and mypy", "`cargo xtask test --install` installs them");
     };
     step(&tool("ruff"), &["check", "--no-cache"], &[])?;
     let (files, prefix) = (String::from_utf8_lossy(&listed.stdout), root().display().to_string());

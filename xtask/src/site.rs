@@ -9,7 +9,7 @@ use std::path::{Component, Path, PathBuf};
 
 use testkit::on_path;
 
-use crate::{error_at, read, root, step, text, write};
+use crate::{error_at, read, root, skips, step, text, write};
 
 const TOOLS: &str = "target/site-tools";
 const SOURCES: &str = "target/site-sources";
@@ -23,11 +23,20 @@ build = { build-dir = "../site", create-missing = false, use-default-preprocesso
 output.html = { no-section-label = true, smart-punctuation = false, print.enable = false, playground.runnable = false }
 "#;
 
-pub fn run(with_install: bool) -> Result<(), String> {
-    let Some(mdbook) = mdbook(with_install)? else {
-        eprintln!("skipped: the site of the manual; `cargo xtask docs --site` installs mdBook");
-        return Ok(());
-    };
+pub fn run() -> Result<(), String> {
+    build(&mdbook(true)?.ok_or("mdBook was not installed")?)
+}
+
+/// Like [`run`], as a test that is skipped without mdBook.
+pub fn check(with_install: bool) -> Result<(), String> {
+    match mdbook(with_install) {
+        Ok(Some(mdbook)) => build(&mdbook),
+        Ok(None) => skips::add("the site of the manual", "`cargo xtask docs --site` installs mdBook"),
+        Err(why) => skips::add("the site of the manual", &why),
+    }
+}
+
+fn build(mdbook: &str) -> Result<(), String> {
     let book = root().join(SOURCES);
     let _ = fs::remove_dir_all(&book);
     let mut summary = summary(&read(&root().join(INDEX))?);
@@ -43,7 +52,7 @@ pub fn run(with_install: bool) -> Result<(), String> {
     }
     write(&book.join("src/SUMMARY.md"), &summary)?;
     write(&book.join("book.toml"), SETTINGS)?;
-    step(&mdbook, &["build", SOURCES], &[])?;
+    step(mdbook, &["build", SOURCES], &[])?;
     files.iter().filter(|file| is_page(file)).try_for_each(|page| check_links(&page.with_extension("html")))?;
     eprintln!("the site is {SITE}/index.html");
     Ok(())

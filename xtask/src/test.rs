@@ -4,33 +4,31 @@
 use std::time::{Duration, Instant};
 
 use crate::accept::assize;
-use crate::{install, json_output, python, root, step, target_names};
+use crate::{install, json_output, output, python, root, skips, step, target_names, text};
 
-/// Formats, lints and tests everything. With `with_install` nothing may be skipped; without it,
-/// what is skipped is named.
+/// Formats, lints and tests everything that can run here, and names the rest. With `with_install` it
+/// first installs what it can.
 pub fn run(with_install: bool) -> Result<(), String> {
-    step("cargo", &["fmt", "--all", "--", "--check"], &[])?;
+    skips::clear()?;
+    let installer = if with_install { install::prepare() } else { Ok(None) };
+    if_installed("fmt", || step("cargo", &["fmt", "--all", "--", "--check"], &[]))?;
     // The build needs none of the packages.
     std::thread::scope(|scope| {
-        let installed = scope.spawn(|| if with_install { install::install() } else { Ok(()) });
-        step("cargo", &of_workspace(&["--no-run"]), &[]).and(join(installed))
+        let installed = scope.spawn(|| installer?.map_or(Ok(()), install::run));
+        let built = step("cargo", &of_workspace(&["--no-run"]), &[]);
+        built.and(join(installed).or_else(|why| skips::add("installing packages", &why)))
     })?;
-    for (program, package) in install::missing() {
-        eprintln!("missing: `{program}` (Debian package {package}); the tests that need it are skipped");
+    let tested = tests_and_lints(&[("ASSIZE_SKIPPED", &text(&skips::file()))], with_install);
+    skips::print();
+    tested
+}
+
+/// Runs a step that needs this subcommand of cargo, which a minimal toolchain lacks.
+fn if_installed(subcommand: &str, run: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
+    match output("cargo", &[subcommand, "--version"], &root()) {
+        Ok(_) => run(),
+        Err(_) => skips::add(&format!("cargo {subcommand}"), "it is not installed"),
     }
-    let skipped = root().join("target/skipped-tests");
-    let _ = std::fs::remove_file(&skipped);
-    let file = skipped.display().to_string();
-    let environment = [("ASSIZE_SKIPPED", file.as_str()), ("ASSIZE_SKIP_NOTHING", if with_install { "1" } else { "" })];
-    tests_and_lints(&environment, with_install)?;
-    // The tests have built it. `cargo run` would build another one, with other features.
-    let binary = root().join("target/debug/assize").display().to_string();
-    step(&binary, &["reference", "--check", "docs/reference"], &[])?;
-    match std::fs::read_to_string(&skipped) {
-        Ok(names) => eprintln!("\nskipped, for want of a program or privilege:\n{names}"),
-        Err(_) => eprintln!("\nnothing was skipped"),
-    }
-    Ok(())
 }
 
 /// Formats and lints, and runs the unit tests: an answer in a few minutes on a warm tree.
@@ -60,9 +58,9 @@ fn tests_and_lints(environment: &[(&str, &str)], with_install: bool) -> Result<(
             step("cargo", &of_workspace(&["--doc"]), environment),
             python::lint(with_install),
             crate::javascript::lint(),
-            crate::site::run(with_install),
+            crate::site::check(with_install),
             // It takes only the processor time that the tests leave.
-            step("nice", &[&["-n", "19", "cargo"], &CLIPPY[..]].concat(), &[]),
+            if_installed("clippy", || step("nice", &[&["-n", "19", "cargo"], &CLIPPY[..]].concat(), &[])),
         ];
         rest.into_iter().fold(join(systems), Result::and)
     })

@@ -33,10 +33,11 @@ fn report_missing(test: &str, missing: &[String]) -> bool {
     let line = format!("{test}: needs {}", missing.join(", "));
     let strict = std::env::var_os("ASSIZE_SKIP_NOTHING").is_some_and(|value| !value.is_empty());
     assert!(!strict, "{line}");
-    eprintln!("SKIPPED {line}");
+    // The harness would swallow what `eprintln!` writes for a test that passes.
+    let _ = writeln!(std::io::stderr(), "SKIPPED {line}");
     if let Some(path) = std::env::var_os("ASSIZE_SKIPPED") {
         let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
-        let _ = file.and_then(|mut file| writeln!(file, "  {line}"));
+        let _ = file.and_then(|mut file| file.write_all(format!("  {line}\n").as_bytes()));
     }
     false
 }
