@@ -3,7 +3,7 @@
 use crate::input::Target;
 
 #[allow(dead_code)]
-#[path = "../../crates/tracer/src/x86_64/symbols.rs"]
+#[path = "../../crates/tracer/src/inspect/symbols.rs"]
 mod symbols;
 
 /// Executables and libraries.

@@ -37,13 +37,43 @@
 //! - Inside [`World::run_until`] the tracer's own `cpuid` faults, so code that runs there must not
 //!   use a crate that detects CPU features by itself.
 
+#[cfg(can_trace)]
+mod arch;
 mod compat;
+#[cfg(can_trace)]
+mod control;
 mod data;
+#[cfg(can_trace)]
+mod disk;
+#[cfg(can_trace)]
+mod handlers;
+#[cfg(can_trace)]
+mod identity;
+#[cfg(can_trace)]
+mod inspect;
+#[cfg(can_trace)]
+mod kernel;
+#[cfg(can_trace)]
+mod machine;
+#[cfg(can_trace)]
+mod network;
 mod probe;
-#[cfg(not(all(target_arch = "x86_64", not(assize_foreign))))]
+#[cfg(can_trace)]
+mod process;
+#[cfg(can_trace)]
+mod scheduler;
+#[cfg(can_trace)]
+mod setup_error;
+#[cfg(can_trace)]
+mod spawn;
+#[cfg(can_trace)]
+mod syscall;
+#[cfg(can_trace)]
+mod time;
+#[cfg(not(can_trace))]
 mod unsupported;
-#[cfg(all(target_arch = "x86_64", not(assize_foreign)))]
-mod x86_64;
+#[cfg(can_trace)]
+mod world;
 
 #[doc(hidden)]
 pub use compat::*;
@@ -54,7 +84,7 @@ pub use data::{
     address, name,
 };
 pub use probe::try_world;
-#[cfg(not(all(target_arch = "x86_64", not(assize_foreign))))]
+#[cfg(not(can_trace))]
 pub use unsupported::{World, setup_hint};
-#[cfg(all(target_arch = "x86_64", not(assize_foreign)))]
-pub use x86_64::{World, setup_hint};
+#[cfg(can_trace)]
+pub use {setup_error::setup_hint, world::World};

@@ -1,0 +1,1 @@
+pub(crate) mod x86_64;

@@ -1,0 +1,3 @@
+pub(crate) mod exec;
+pub(crate) mod lifecycle;
+pub(crate) mod signals;

@@ -1,0 +1,5 @@
+pub(crate) mod clocks;
+pub(crate) mod futex;
+pub(crate) mod open;
+pub(crate) mod poll;
+pub(crate) mod timers;

@@ -1,0 +1,132 @@
+//! Finds the functions of an ELF file: those with symbols, and those that only its unwind table lists.
+
+use std::collections::BTreeSet;
+
+use object::elf::STT_FUNC;
+use object::read::elf::ElfFile64;
+use object::{Endianness, Object, ObjectSection, ObjectSegment, ObjectSymbol};
+
+/// An executable or a shared library.
+#[derive(Default)]
+pub struct Module {
+    /// The name of its file.
+    pub name: String,
+    /// Sorted by offset.
+    pub functions: Vec<Function>,
+}
+
+pub struct Function {
+    /// Where it begins in the file, and in the program if that is loaded at address 0.
+    pub offset: u64,
+    address: u64,
+    pub first_byte: u8,
+    /// Its mangled names.
+    symbols: Vec<Box<str>>,
+}
+
+/// The start of an `.eh_frame_hdr` as all linkers write it: version 1, and numbers of four bytes.
+const UNWIND_TABLE_HEADER: [u8; 4] = [1, 0x1b, 0x03, 0x3b];
+
+/// Compilers add these to the name of a function that they have specialised.
+const CLONE_SUFFIXES: [&str; 4] = [".isra.", ".constprop.", ".lto_priv.", ".llvm."];
+
+impl Module {
+    /// Reads a file. One that is not ELF has no functions.
+    pub fn parse(name: &str, data: &[u8]) -> Module {
+        Module { name: name.into(), functions: functions(data).unwrap_or_default() }
+    }
+
+    /// The index of the function that begins at this offset.
+    pub fn find(&self, offset: u64) -> Option<usize> {
+        self.functions.binary_search_by_key(&offset, |function| function.offset).ok()
+    }
+
+    /// The name of a function as plans write it: its path, or `MODULE+0xADDRESS` if it has no symbol.
+    pub fn show(&self, function: &Function) -> String {
+        function.symbols.first().map_or_else(|| format!("{}+{:#x}", self.name, function.address), |it| demangle(it))
+    }
+
+    /// The indices of the functions with this name. A path may leave out its first segments.
+    pub fn named(&self, name: &str) -> BTreeSet<usize> {
+        let address =
+            name.strip_prefix(&self.name).and_then(|it| u64::from_str_radix(it.strip_prefix("+0x")?, 16).ok());
+        // Demangling is slow, and a plain last segment is in the mangled name too.
+        let last = name.rsplit("::").next().filter(|it| it.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'));
+        let is_named = |symbol: &str| {
+            let has_path = || demangle(symbol).strip_suffix(name).is_some_and(|it| it.is_empty() || it.ends_with("::"));
+            symbol == name || (symbol.contains(last.unwrap_or_default()) && has_path())
+        };
+        let matches = |function: &Function| match address {
+            Some(address) => function.address == address,
+            None => !name.contains("+0x") && function.symbols.iter().any(|symbol| is_named(symbol)),
+        };
+        (0..self.functions.len()).filter(|index| matches(&self.functions[*index])).collect()
+    }
+}
+
+fn functions(data: &[u8]) -> Option<Vec<Function>> {
+    let file = ElfFile64::<Endianness>::parse(data).ok()?;
+    let symbols = file.symbols().chain(file.dynamic_symbols()).filter(|it| it.elf_symbol().st_type() == STT_FUNC);
+    let named = symbols.filter(ObjectSymbol::is_definition).map(|it| (it.address(), it.name().ok()));
+    // V8 copies these to where no breakpoint would be recognised.
+    let named =
+        named.filter(|(_, name)| name.is_none_or(|it| !it.starts_with("Builtins_") && !it.contains("embedded_blob")));
+    let mut starts: Vec<(u64, Option<&str>)> = named.collect();
+    if let Some(section) = file.section_by_name(".eh_frame_hdr")
+        && let Some(table) = section.data().ok()?.strip_prefix(&UNWIND_TABLE_HEADER).and_then(|rest| rest.get(8..))
+    {
+        // Each entry has the distances from the section to a function and to its unwind rules.
+        let distances = table.as_chunks::<4>().0.iter().step_by(2).map(|bytes| i32::from_le_bytes(*bytes));
+        starts.extend(distances.map(|distance| (section.address().wrapping_add_signed(distance.into()), None)));
+    }
+    starts.sort_unstable();
+    starts.dedup();
+    let segments: Vec<(u64, (u64, u64))> = file.segments().map(|it| (it.address(), it.file_range())).collect();
+    let function = |names: &[(u64, Option<&str>)]| {
+        let address = names[0].0;
+        let in_file = |&(start, (offset, size)): &(u64, (u64, u64))| {
+            address.checked_sub(start).filter(|distance| *distance < size)?.checked_add(offset)
+        };
+        let offset = segments.iter().find_map(in_file)?;
+        let symbols = names.iter().filter_map(|(_, name)| name.map(Box::from)).collect();
+        Some(Function { offset, address, first_byte: *data.get(offset as usize)?, symbols })
+    };
+    let mut functions: Vec<Function> = starts.chunk_by(|a, b| a.0 == b.0).filter_map(function).collect();
+    functions.sort_by_key(|function| function.offset);
+    Some(functions)
+}
+
+/// The path of a function of C, C++ or Rust, without its parameters and its hash.
+pub fn demangle(symbol: &str) -> String {
+    let symbol = CLONE_SUFFIXES.iter().fold(symbol, |name, suffix| name.split(suffix).next().unwrap_or(name));
+    if let Ok(path) = rustc_demangle::try_demangle(symbol) {
+        return format!("{path:#}");
+    }
+    let options = cpp_demangle::DemangleOptions::new().no_params().no_return_type();
+    let parsed = symbol.starts_with("_Z").then(|| cpp_demangle::Symbol::new(symbol).ok()).flatten();
+    parsed.and_then(|parsed| parsed.demangle(&options).ok()).unwrap_or_else(|| symbol.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_lose_their_parameters_hashes_and_suffixes() {
+        assert_eq!(demangle("_ZN5store3Log6AppendEPKcm"), "store::Log::Append");
+        assert_eq!(demangle("_ZN5store3log6append17h0123456789abcdefE"), "store::log::append");
+        assert_eq!(demangle("append.isra.0"), "append");
+    }
+
+    #[test]
+    fn a_function_is_found_by_the_end_of_its_path_and_by_its_address() {
+        let module = Module::parse("tests", &std::fs::read("/proc/self/exe").unwrap());
+        let found = module.named("symbols::demangle");
+        let function = &module.functions[*found.first().unwrap()];
+        assert_eq!(module.show(function), "tracer::inspect::symbols::demangle");
+        assert_eq!(module.named(&format!("tests+{:#x}", function.address)), found);
+        assert!(
+            module.named("ymbols::demangle").is_empty() && Module::parse("text", b"#!/bin/sh").functions.is_empty()
+        );
+    }
+}

@@ -1,0 +1,111 @@
+//! Carries out a program's mounts between `fork` and `exec`, where nothing may be allocated.
+
+use std::ffi::{CStr, CString};
+use std::io;
+use std::path::Path;
+use std::ptr::null;
+
+use crate::spawn::mounts::Mount;
+use crate::spawn::plan::text;
+
+/// The descriptors of [`Mount::Open`] begin here. They close on `exec`.
+const FIRST_SLOT: i32 = 400;
+
+/// A [`Mount`], ready for its system calls.
+pub struct MountCall {
+    action: MountAction,
+    /// The path that it changes or opens.
+    pub path: CString,
+}
+
+enum MountAction {
+    /// The source also names the file system, if one is needed.
+    Mount {
+        source: CString,
+        flags: libc::c_ulong,
+        options: &'static CStr,
+        is_optional: bool,
+    },
+    PivotRoot,
+    Open(i32),
+    Attach(i32),
+    ReadOnly {
+        flags: i32,
+    },
+    Folder,
+    File,
+    Link(CString),
+}
+
+impl MountCall {
+    /// Keeps the later mounts from propagating to other namespaces.
+    pub fn make_private() -> MountCall {
+        MountCall { action: mount(c"none".into(), libc::MS_REC | libc::MS_PRIVATE, c"", false), path: c"/".into() }
+    }
+
+    pub fn new(step: &Mount) -> io::Result<MountCall> {
+        let (action, path) = match step {
+            Mount::Bind(from, to) => (mount(text(from)?, libc::MS_BIND | libc::MS_REC, c"", false), text(to)?),
+            Mount::Proc => (mount(c"proc".into(), 0, c"", false), c"/proc".into()),
+            Mount::Sysfs => (mount(c"sysfs".into(), libc::MS_RDONLY, c"", true), c"/sys".into()),
+            Mount::Terminals => (mount(c"devpts".into(), 0, c"ptmxmode=0666", true), c"/dev/pts".into()),
+            Mount::Tmpfs(path) => {
+                // In a sticky folder, `O_CREAT` is refused for devices of another user.
+                let options = if path == Path::new("/dev") { c"mode=755" } else { c"" };
+                (mount(c"tmpfs".into(), libc::MS_NOSUID, options, false), text(path)?)
+            }
+            Mount::Root(folder) => (MountAction::PivotRoot, text(folder)?),
+            Mount::Open(path, slot) => (MountAction::Open(FIRST_SLOT + *slot as i32), text(path)?),
+            Mount::Attach(slot, path) => (MountAction::Attach(FIRST_SLOT + *slot as i32), text(path)?),
+            Mount::ReadOnly { target, with_submounts } => {
+                (MountAction::ReadOnly { flags: if *with_submounts { libc::AT_RECURSIVE } else { 0 } }, text(target)?)
+            }
+            Mount::Folder(path) => (MountAction::Folder, text(path)?),
+            Mount::File(path) => (MountAction::File, text(path)?),
+            Mount::Link(target, link) => (MountAction::Link(text(target)?), text(link)?),
+        };
+        Ok(MountCall { action, path })
+    }
+
+    /// Returns whether the setup can go on. A mount point that is missing fails its mount.
+    pub fn run(&self) -> bool {
+        let (path, here) = (self.path.as_ptr(), c".".as_ptr());
+        // SAFETY: system calls on strings and numbers that live on.
+        unsafe {
+            match &self.action {
+                MountAction::Mount { source, flags, options, is_optional } => {
+                    let options = if options.is_empty() { null() } else { options.as_ptr().cast() };
+                    libc::mount(source.as_ptr(), path, source.as_ptr(), *flags, options) == 0 || *is_optional
+                }
+                // The old root ends up on top of the new one, see pivot_root(2).
+                MountAction::PivotRoot => {
+                    libc::chdir(path) == 0
+                        && libc::syscall(libc::SYS_pivot_root, here, here) == 0
+                        && libc::umount2(here, libc::MNT_DETACH) == 0
+                }
+                MountAction::Open(slot) => {
+                    let flags = libc::OPEN_TREE_CLONE | libc::OPEN_TREE_CLOEXEC | libc::AT_RECURSIVE as u32;
+                    let tree = libc::syscall(libc::SYS_open_tree, libc::AT_FDCWD, path, flags) as i32;
+                    tree >= 0 && libc::dup3(tree, *slot, libc::O_CLOEXEC) >= 0 && libc::close(tree) == 0
+                }
+                MountAction::Attach(slot) => {
+                    let flags = libc::MOVE_MOUNT_F_EMPTY_PATH | libc::MOVE_MOUNT_T_SYMLINKS;
+                    libc::syscall(libc::SYS_move_mount, *slot, c"".as_ptr(), libc::AT_FDCWD, path, flags) == 0
+                }
+                MountAction::ReadOnly { flags } => {
+                    // struct mount_attr: what is set, what is cleared, the propagation, a user namespace
+                    let attributes = [libc::MOUNT_ATTR_RDONLY, 0, 0, 0];
+                    libc::syscall(libc::SYS_mount_setattr, libc::AT_FDCWD, path, *flags, attributes.as_ptr(), 32usize)
+                        == 0
+                }
+                MountAction::Folder => libc::mkdir(path, 0o755) <= 0,
+                MountAction::File => libc::close(libc::open(path, libc::O_CREAT | libc::O_NONBLOCK, 0o644)) <= 0,
+                MountAction::Link(target) => libc::symlink(target.as_ptr(), path) <= 0,
+            }
+        }
+    }
+}
+
+fn mount(source: CString, flags: libc::c_ulong, options: &'static CStr, is_optional: bool) -> MountAction {
+    MountAction::Mount { source, flags, options, is_optional }
+}

@@ -1,0 +1,163 @@
+//! Computes a program's mounts. It sees the machine's files, with the run folder at [`HOME`] and
+//! with its own `/proc`, `/tmp` and `/dev/shm`.
+//!
+//! A project may itself lie in a folder that is covered in this way. What the program needs of that
+//! folder is then bound into the replacement, so that all paths keep their meaning.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::world::about;
+use crate::{HOME, Program};
+
+/// Programs see this folder empty, because the limits and the usage in it are those of assize.
+const CONTROL_GROUPS: &str = "/sys/fs/cgroup";
+
+/// One step towards a program's view of the files.
+pub enum Mount {
+    /// Shows a file or folder, with the mounts below it, at a second path.
+    Bind(PathBuf, PathBuf),
+    /// Makes a folder the root.
+    Root(PathBuf),
+    Proc,
+    /// A new `/sys` without the mounts below it, if the machine allows that.
+    Sysfs,
+    /// A new `/dev/pts`, if the machine allows that.
+    Terminals,
+    Tmpfs(PathBuf),
+    /// Keeps a file or folder, with the mounts below it, under a number.
+    Open(PathBuf, usize),
+    /// Shows what was kept under this number.
+    Attach(usize, PathBuf),
+    ReadOnly {
+        target: PathBuf,
+        with_submounts: bool,
+    },
+    /// These create a path unless it exists.
+    Folder(PathBuf),
+    File(PathBuf),
+    /// The target, and the link.
+    Link(PathBuf, PathBuf),
+}
+
+/// The mounts of a program on the node `host`, in order. Creates their mount points.
+pub fn mounts(
+    folder: &Path,
+    host: &str,
+    program: &Program,
+    inherited: &BTreeMap<OsString, OsString>,
+) -> io::Result<Vec<Mount>> {
+    let (about, home) = (about(folder), Path::new(HOME));
+    let mut mounts = Vec::new();
+    if !home.is_dir() {
+        // The tracer cannot create `HOME`, so the program gets a mirror of the root that includes
+        // it.
+        let root = about.join("root");
+        std::fs::create_dir_all(root.join(HOME.trim_start_matches('/')))?;
+        mounts.push(Mount::Bind(root.clone(), root.clone()));
+        mounts.extend(mirror(entries(Path::new("/")).into_values().filter(|path| path != home), &root)?);
+        mounts.push(Mount::Root(root));
+    }
+    mounts.push(Mount::Proc);
+    mounts.extend(["hosts", "passwd", "group"].map(|name| Mount::Bind(about.join(name), Path::new("/etc").join(name))));
+    if Path::new(CONTROL_GROUPS).is_dir() {
+        std::fs::create_dir_all(about.join("empty"))?;
+        mounts.push(Mount::Bind(about.join("empty"), CONTROL_GROUPS.into()));
+    }
+    mounts.extend(home_mounts(folder)?);
+    let words = words(program, inherited);
+    for (shared, private) in [("/tmp", ".tmp"), ("/dev/shm", ".shm")] {
+        let private = Path::new("nodes").join(host).join(private);
+        std::fs::create_dir_all(folder.join(&private))?;
+        let Some(needed) = needed_below(Path::new(shared), program, &words) else { continue };
+        for name in needed {
+            std::fs::create_dir_all(folder.join(&private).join(&name))?;
+            mounts.push(Mount::Bind(Path::new(shared).join(&name), home.join(&private).join(&name)));
+        }
+        mounts.push(Mount::Bind(home.join(private), shared.into()));
+    }
+    Ok(mounts)
+}
+
+/// Shows the run folder at [`HOME`], beside whatever the machine has there.
+fn home_mounts(folder: &Path) -> io::Result<Vec<Mount>> {
+    let mut machine = entries(Path::new(HOME));
+    if machine.is_empty() {
+        return Ok(vec![Mount::Bind(folder.into(), HOME.into())]);
+    }
+    machine.remove(&OsString::from("nodes"));
+    let (merged, mut combined) = (about(folder).join("home"), entries(folder));
+    combined.extend(machine);
+    std::fs::create_dir_all(&merged)?;
+    let mut mounts = mirror(combined.into_values(), &merged)?;
+    mounts.push(Mount::Bind(merged, HOME.into()));
+    Ok(mounts)
+}
+
+/// The paths in a folder by their names; none if it cannot be read.
+fn entries(folder: &Path) -> BTreeMap<OsString, PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| (entry.file_name(), entry.path())).collect()
+}
+
+/// Shows files and folders under their names in another folder.
+fn mirror(sources: impl Iterator<Item = PathBuf>, folder: &Path) -> io::Result<Vec<Mount>> {
+    let mut mounts = Vec::new();
+    for source in sources {
+        let (Some(name), Ok(metadata)) = (source.file_name(), source.symlink_metadata()) else { continue };
+        let target = folder.join(name);
+        match target.symlink_metadata() {
+            Ok(_) => {}
+            Err(_) if metadata.is_symlink() => std::os::unix::fs::symlink(source.read_link()?, &target)?,
+            Err(_) if metadata.is_dir() => std::fs::create_dir(&target)?,
+            Err(_) => std::fs::write(&target, "")?,
+        }
+        if !metadata.is_symlink() {
+            mounts.push(Mount::Bind(source, target));
+        }
+    }
+    Ok(mounts)
+}
+
+/// The characters at which a path in a command or a variable may end.
+const DELIMITERS: [char; 11] = [':', ';', ',', '\'', '"', '=', '(', ')', ' ', '\t', '\n'];
+
+/// The texts that may contain paths which a program needs, also behind symbolic links.
+fn words(program: &Program, inherited: &BTreeMap<OsString, OsString>) -> Vec<String> {
+    let text = |path: &Path| path.to_string_lossy().into_owned();
+    let arguments = program.args.iter().map(|argument| argument.replace('\\', ""));
+    let variables = program.env.iter().map(|(_, value)| value.clone()).chain(std::env::var("PATH"));
+    let mut words: Vec<String> =
+        arguments.chain(variables).chain([text(&program.program), text(&program.dir)]).collect();
+    let paths = words.iter().flat_map(|word| word.split(DELIMITERS)).collect::<BTreeSet<_>>();
+    let resolved: Vec<PathBuf> =
+        paths.into_iter().filter_map(|path| program.dir.join(path).canonicalize().ok()).collect();
+    words.extend(resolved.iter().map(|path| text(path)));
+    words.extend(inherited.values().map(|value| text(Path::new(value))));
+    words
+}
+
+/// The direct subfolders of a shared folder that these words name. `None` if the program runs in
+/// the folder itself or names a file in it, since it may then need that file's siblings.
+fn needed_below(shared: &Path, program: &Program, words: &[String]) -> Option<BTreeSet<String>> {
+    if program.dir == shared {
+        return None;
+    }
+    let (prefix, mut needed) = (format!("{}/", shared.display()), BTreeSet::new());
+    for rest in words.iter().flat_map(|word| word.split(&prefix).skip(1)) {
+        let rest = rest.split('/').next().unwrap_or_default();
+        // A name may contain delimiters.
+        let ends = rest.match_indices(DELIMITERS).map(|(at, _)| at).chain([rest.len()]);
+        for name in ends.map(|end| &rest[..end]) {
+            match shared.join(name).metadata() {
+                Ok(metadata) if metadata.is_dir() && !name.is_empty() => _ = needed.insert(name.to_string()),
+                Ok(_) => return None,
+                // The program will create it.
+                Err(_) => {}
+            }
+        }
+    }
+    Some(needed)
+}

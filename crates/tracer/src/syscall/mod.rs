@@ -1,0 +1,3 @@
+pub(crate) mod execution;
+pub(crate) mod transfer;
+pub(crate) mod waiting;
