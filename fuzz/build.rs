@@ -11,7 +11,7 @@ const ITEMS: &[(&str, &[&str])] = &[
     ("crates/testbed/src/namespaces/netlink.rs", &["fn attributes(", "fn take_value<"]),
     ("crates/testbed/src/nodes/footprint.rs", &["fn field("]),
     ("crates/testbed/src/process.rs", &["struct Process ", "fn parse_stat(", "fn parse_ticks("]),
-    ("crates/tracer/src/machine/files.rs", &["fn replace_fields(", "fn zero_numbers("]),
+    ("crates/tracer/src/machine/text.rs", &["fn replace_fields(", "fn zero_numbers("]),
     ("crates/tracer/src/network/dns.rs", &["fn parse_query("]),
     ("tools/audit/src/checks/lock.rs", &["const HEADER:", "fn read_lock("]),
     ("tools/audit/src/checks/plaintext.rs", &["fn parse_packet("]),

@@ -50,9 +50,13 @@ mod handlers;
 #[cfg(can_trace)]
 mod identity;
 #[cfg(can_trace)]
+mod ids;
+#[cfg(can_trace)]
 mod inspect;
 #[cfg(can_trace)]
 mod kernel;
+#[cfg(can_trace)]
+mod legacy;
 #[cfg(can_trace)]
 mod machine;
 #[cfg(can_trace)]

@@ -1,1 +1,82 @@
-pub(crate) mod x86_64;
+//! All that depends on the processor. A port adds a folder beside `x86_64` with the items that are
+//! exported here, and its name in `build.rs`.
+
+#[cfg(target_arch = "x86_64")]
+mod x86_64;
+
+#[cfg(target_arch = "x86_64")]
+use x86_64 as native;
+
+pub(crate) use native::instructions::{Processor, trap_counter_reads};
+pub(crate) use native::registers::{LoopState, Registers};
+pub(crate) use native::{ELF_MACHINE, PAGE_BYTES, RED_ZONE_BYTES, breakpoint, frames, nr, vdso};
+
+/// A system call as the kernel gets it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Request {
+    /// One of [`nr`].
+    pub number: i64,
+    pub args: [u64; 6],
+}
+
+impl Request {
+    pub fn new(number: i64, args: [u64; 6]) -> Request {
+        Request { number, args }
+    }
+
+    /// The same call with one argument replaced.
+    pub fn with_argument(mut self, position: usize, value: u64) -> Request {
+        self.args[position] = value;
+        self
+    }
+
+    pub fn name(&self) -> &'static str {
+        syscalls::Sysno::new(self.number as usize).map_or("unknown", |call| call.name())
+    }
+}
+
+/// What an instruction did that faulted and was emulated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EmulatedInstruction {
+    /// It asked for the processor's features.
+    FeatureQuery,
+    /// It read the processor's clock.
+    CounterRead,
+}
+
+/// The registers by which a stack is unwound.
+#[derive(Clone, Copy)]
+pub(crate) struct StackFrame {
+    pub instruction_pointer: u64,
+    pub stack_pointer: u64,
+    pub frame_pointer: u64,
+}
+
+/// The page that the [`vdso`] of every program reads the time from.
+#[repr(C)]
+pub(crate) struct ClockPage {
+    /// True time, in nanoseconds.
+    pub now: i64,
+    /// The reads that are left until one makes a system call, at which the thread can be preempted.
+    pub reads_left: i64,
+}
+
+/// The page with the skew of a node's clocks:
+/// `monotonic = now + (now - since) * drift_ppm / 10^6 + shift`, and `realtime = monotonic + epoch`.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub(crate) struct SkewPage {
+    pub drift_ppm: i64,
+    pub since: i64,
+    pub shift: i64,
+    pub epoch: i64,
+    /// How often the node's clocks were read.
+    pub reads: u64,
+}
+
+/// Where the code and the [`SkewPage`] are in a program, counted from the [`ClockPage`].
+pub(crate) const CLOCK_CODE_OFFSET: u64 = PAGE_BYTES;
+pub(crate) const SKEW_PAGE_OFFSET: u64 = 2 * PAGE_BYTES;
+
+/// Each read of the clock takes this long, so that a busy wait on it ends.
+const CLOCK_READ_COST_NS: i64 = 50;

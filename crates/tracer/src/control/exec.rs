@@ -1,72 +1,163 @@
-//! Prepares a program that has just been executed, and emulates the instructions that would show it
-//! the real time or processor.
+//! Follows a thread through `exec`, and connects the new program to the virtual clock and the seed.
 
-use crate::kernel::{self, Registers};
-use crate::scheduler::watchdog::Stop;
-use crate::time::clock;
-use crate::world::World;
+use std::mem::offset_of;
+use std::time::Instant;
 
-impl World {
-    /// Redirects the new program's vDSO to the virtual clock, and seeds its `AT_RANDOM` bytes.
-    pub(crate) fn prepare_program(&mut self, index: usize) {
-        let (tid, _, node) = self.ids(index);
-        self.roots[self.threads[index].root].begun = true;
-        let Some(registers) = kernel::registers(tid) else { return };
-        let word = |at: u64| kernel::read_words(tid, at).map_or(0, |[word]| word);
-        // The stack holds argc, the arguments, null, the environment, null, and the auxiliary vector.
-        let mut at = registers.rsp + 8 * (word(registers.rsp) + 2);
-        while word(at) != 0 {
-            at += 8;
+use object::read::elf::ElfFile64;
+use object::{Endianness, Object, ObjectSymbol};
+
+use super::lifecycle::{MAX_EXIT_WAIT, release_vfork_parent, remove_thread, wake_changed_futexes};
+use crate::arch::{PAGE_BYTES, Processor, Registers, Request, vdso};
+use crate::ids::ThreadId;
+use crate::kernel::ptrace::{self, Stop};
+use crate::kernel::{Memory, Plain, signals};
+use crate::process::{Processes, Thread};
+use crate::scheduler::{Scheduler, Watchdog};
+use crate::time::Clock;
+
+const MAX_VDSO_PAGES: u64 = 4;
+const POINTER_BYTES: u64 = size_of::<usize>() as u64;
+
+/// `Elf64_auxv_t`: what the kernel passes to a new program, see getauxval(3).
+#[derive(Clone, Copy)]
+#[repr(C)]
+struct AuxiliaryEntry {
+    key: u64,
+    value: u64,
+}
+
+// SAFETY: two words.
+unsafe impl Plain for AuxiliaryEntry {}
+
+/// Lets the kernel run a thread's `execve`, and returns the stop after it. On success the kernel
+/// kills the other threads, and this one takes the id of the main thread.
+pub(crate) fn execute(
+    processes: &mut Processes,
+    scheduler: &mut Scheduler,
+    watchdog: &Watchdog,
+    thread: ThreadId,
+) -> Stop {
+    let Thread { tid, node, .. } = processes[thread];
+    let siblings: Vec<ThreadId> = processes.siblings(thread).map(|other| other.id).collect();
+    ptrace::finish_call(tid);
+    let stop =
+        if siblings.is_empty() { watchdog.wait_for_call(tid, node) } else { wait_with_siblings(processes, thread) };
+    if stop == Stop::Exec {
+        for sibling in siblings {
+            remove_thread(processes, scheduler, sibling);
         }
-        at += 8;
-        while let Some([key @ (1..), value]) = kernel::read_words(tid, at) {
-            if key == libc::AT_RANDOM {
-                let _ = self.fill_random(index, &[(value, 16)]);
-            } else if key == libc::AT_SYSINFO_EHDR && !clock::redirect(tid, value, node, || self.run_to_trap(index)) {
-                kernel::write_words(tid, at, &[libc::AT_IGNORE as i64]);
-            }
-            at += 16;
+        processes.executed(thread);
+        release_vfork_parent(processes, scheduler, thread);
+        wake_changed_futexes(processes, scheduler, node);
+    }
+    stop
+}
+
+/// The call completes only when the other threads have been reaped.
+fn wait_with_siblings(processes: &Processes, thread: ThreadId) -> Stop {
+    let Thread { tid, process, .. } = processes[thread];
+    let start = Instant::now();
+    while start.elapsed() < MAX_EXIT_WAIT {
+        for sibling in processes.siblings(thread).filter(|sibling| !sibling.is_main()) {
+            ptrace::try_wait(sibling.tid);
+        }
+        let stop = match ptrace::try_wait(tid) {
+            Some(Stop::Exited(None)) => ptrace::try_wait(process.into()),
+            stop => stop,
+        };
+        match stop {
+            None | Some(Stop::Exited(None)) => std::thread::yield_now(),
+            Some(stop) => return stop,
         }
     }
+    Stop::Exited(None)
+}
 
-    /// Runs injected code up to its `int3`. A signal that comes first is sent again afterwards.
-    fn run_to_trap(&mut self, index: usize) -> bool {
-        let (tid, mut deferred_signals) = (self.threads[index].tid, Vec::new());
-        loop {
-            kernel::resume(tid, 0);
-            let Stop::Stopped(status) = self.next_stop(index) else { return false };
-            match (status >> 16, status >> 8 & 255) {
-                (0, libc::SIGTRAP) => break,
-                (0, signal) => deferred_signals.push(signal),
-                _ => {}
+/// Redirects a new program's vDSO to the virtual clock, and replaces its `AT_RANDOM` bytes.
+/// `random_bytes` draws so many.
+pub(crate) fn prepare_program(thread: &Thread, watchdog: &Watchdog, mut random_bytes: impl FnMut(u64) -> Vec<u8>) {
+    let Some(registers) = Registers::read(thread.tid) else { return };
+    let memory = thread.memory();
+    let mut address = auxiliary_vector(memory, registers.frame().stack_pointer);
+    while let Ok(AuxiliaryEntry { key, value }) = memory.read(address) {
+        match key {
+            libc::AT_NULL => break,
+            libc::AT_RANDOM => _ = memory.write_bytes(value, &random_bytes(16)),
+            libc::AT_SYSINFO_EHDR if !redirect_vdso(thread, watchdog, value) => {
+                log::debug!("{thread}: gets no vDSO, and reads clocks by system calls");
+                let _ = memory.write(address + offset_of!(AuxiliaryEntry, key) as u64, &libc::AT_IGNORE);
             }
+            _ => {}
         }
-        deferred_signals.into_iter().for_each(|signal| _ = kernel::signal(tid, signal));
-        true
+        address += size_of::<AuxiliaryEntry>() as u64;
     }
+}
 
-    /// `rdtsc`, `rdtscp` and `cpuid` fault, and are emulated here. Returns false for any other instruction.
-    pub(crate) fn emulate_instruction(&mut self, index: usize) -> bool {
-        let (tid, _, node) = self.ids(index);
-        let Some(mut registers) = kernel::registers(tid) else { return false };
-        let mut code = [0; 3];
-        kernel::read(tid, registers.rip, &mut code);
-        match code {
-            [0x0f, 0xa2, _] => {
-                let [rax, rbx, rcx, rdx] = self.cpuid.result(registers.rax as u32, registers.rcx as u32).map(u64::from);
-                kernel::set_registers(tid, &Registers { rax, rbx, rcx, rdx, rip: registers.rip + 2, ..registers });
-                return true;
-            }
-            [0x0f, 0x31, _] => registers.rip += 2,
-            [0x0f, 0x01, 0xf9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
-            _ => return false,
-        }
-        let now = self.clock.monotonic(node, self.clock.now()) as u64;
-        (registers.rax, registers.rdx) = (now & 0xffff_ffff, now >> 32);
-        kernel::set_registers(tid, &registers);
-        self.spend_call(index);
-        self.idle_call(index);
-        self.count_idle_calls(index);
-        true
+/// The stack holds argc, the arguments, null, the environment, null, and the auxiliary vector.
+fn auxiliary_vector(memory: Memory, stack: u64) -> u64 {
+    let word = |address| memory.read::<u64>(address).unwrap_or(0);
+    let argument_count = word(stack);
+    let mut variable = stack + (1 + argument_count + 1) * POINTER_BYTES;
+    while word(variable) != 0 {
+        variable += POINTER_BYTES;
     }
+    variable + POINTER_BYTES
+}
+
+/// Maps the clock into a program, and patches its vDSO to read that. Returns false on failure.
+fn redirect_vdso(thread: &Thread, watchdog: &Watchdog, start: u64) -> bool {
+    let functions = vdso_functions(thread.memory(), start);
+    let Some(&(_, scratch)) = functions.iter().find(|(name, _)| name == "clock_gettime") else { return false };
+    inject(thread, watchdog, scratch, Processor::AFTER_EXEC);
+    for mmap in Clock::map_requests(thread.node) {
+        let [address, ..] = mmap.args;
+        if inject(thread, watchdog, scratch, mmap) != Some(address as i64) {
+            return false;
+        }
+    }
+    for (name, address) in &functions {
+        ptrace::poke(thread.tid, *address, &vdso::patch(name));
+    }
+    true
+}
+
+/// The name and address of each function of the vDSO.
+fn vdso_functions(memory: Memory, start: u64) -> Vec<(String, u64)> {
+    let read_page = |index: u64| memory.read_bytes(start + index * PAGE_BYTES, PAGE_BYTES as usize).ok();
+    let image = Vec::from_iter((0..MAX_VDSO_PAGES).map_while(read_page)).concat();
+    let Ok(file) = ElfFile64::<Endianness>::parse(&image) else { return Vec::new() };
+    let functions = file.dynamic_symbols().filter_map(|symbol| {
+        let name = symbol.name().ok()?.strip_prefix(vdso::SYMBOL_PREFIX)?;
+        Some((name.to_string(), start + symbol.address()))
+    });
+    functions.collect()
+}
+
+/// Makes a system call in a thread right after `exec`, by overwriting the code at `scratch`.
+fn inject(thread: &Thread, watchdog: &Watchdog, scratch: u64, request: Request) -> Option<i64> {
+    let tid = thread.tid;
+    ptrace::poke(tid, scratch, &vdso::call_and_trap(request.number));
+    let before = Registers::read(tid)?;
+    before.with_request(request).without_call().with_instruction_pointer(scratch).write(tid);
+    let after = run_to_trap(thread, watchdog)?;
+    before.write(tid);
+    Some(after.result())
+}
+
+/// Runs injected code up to its trap. A signal that comes first is sent again afterwards.
+fn run_to_trap(thread: &Thread, watchdog: &Watchdog) -> Option<Registers> {
+    let mut deferred_signals = Vec::new();
+    loop {
+        ptrace::resume(thread.tid, None);
+        match watchdog.wait_for_call(thread.tid, thread.node) {
+            Stop::Signal(libc::SIGTRAP) => break,
+            Stop::Signal(signal) => deferred_signals.push(signal),
+            Stop::Exited(_) => return None,
+            _ => {}
+        }
+    }
+    for signal in deferred_signals {
+        signals::send(thread.process, signal);
+    }
+    Registers::read(thread.tid)
 }

@@ -15,13 +15,12 @@ use super::content::{MAX_TRANSFER_BYTES, OpenFile};
 use super::pages::{PAGE, WHOLE_FILE, descriptor_path, reopen};
 use super::syncs::DiskRequest;
 use crate::DiskModel;
-use crate::handlers::clocks::read_timespec;
-use crate::kernel::{self, Registers};
-use crate::process::thread::ThreadState;
-use crate::syscall::execution::{CallResult, Outcome, failure};
-use crate::syscall::transfer::read_iovecs;
-use crate::syscall::waiting::{Wait, Waited, WakeOn};
-use crate::time::clock::Deadline;
+use crate::legacy as kernel;
+use crate::legacy::Deadline;
+use crate::legacy::read_iovecs;
+use crate::legacy::read_timespec;
+use crate::legacy::{CallResult, Outcome, failure};
+use crate::legacy::{Wait, Waited, WakeOn};
 use crate::world::World;
 
 pub const SYS_IO_PGETEVENTS: i64 = 333;
@@ -88,7 +87,7 @@ impl Ring {
 
 impl World {
     pub(crate) fn io_setup(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, process, call) = (thread.tid, thread.process, thread.registers);
         let events = u64::from(call.rdi as u32);
         match kernel::read_words(tid, call.rsi).ok_or(Errno::FAULT)? {
@@ -99,40 +98,39 @@ impl World {
         let size = ((2 * events + 3) * SLOT_BYTES).next_multiple_of(PAGE);
         let (rdx, r10) =
             ((libc::PROT_READ | libc::PROT_WRITE) as u64, (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64);
-        let mmap =
-            Registers { orig_rax: libc::SYS_mmap as u64, rdi: 0, rsi: size, rdx, r10, r8: u64::MAX, r9: 0, ..call };
+        let mmap = kernel::other_call(call, libc::SYS_mmap, [0, size, rdx, r10, u64::MAX, 0]);
         let result = self.execute_as(index, &mmap);
         let Some(ring @ 1..) = result else { return Ok(result.into()) };
         let slots = size / SLOT_BYTES - 1;
         // Pairs of: id and slots, head and tail, magic and features, more features and the header's size.
         let header = [slots << 32, 0, RING_MAGIC | 1 << 32, SLOT_BYTES << 32];
         kernel::write_words(tid, ring as u64, &header.map(|word| word as i64));
-        let contexts = &mut self.processes.get_mut(&process).ok_or(Errno::INVAL)?.aio_contexts;
+        let contexts = self.legacy.aio.entry(process).or_default();
         contexts.insert(ring as u64, AioContext { slots, in_flight: 0 });
         kernel::write_words(tid, call.rsi, &[ring]).then_some(Outcome::Return(0)).ok_or(Errno::FAULT)
     }
 
     pub(crate) fn io_destroy(&mut self, index: usize) -> CallResult {
-        let (process, call) = (self.threads[index].process, self.threads[index].registers);
+        let (process, call) = (self.processes[index].process, self.processes[index].registers);
         let size = (self.ring(process, call.rdi)?.slots + 1) * SLOT_BYTES;
         let is_own = |request: &DiskRequest| matches!(request, DiskRequest::Aio(it) if (it.process, it.ring) == (process, call.rdi));
         let last = self.storage.requests.iter().rfind(|(_, request)| is_own(request)).map(|((due, _), _)| *due);
         self.storage.requests.retain(|_, request| !is_own(request));
-        self.processes.get_mut(&process).map(|process| process.aio_contexts.remove(&call.rdi));
+        self.legacy.aio.get_mut(&process).map(|process| process.remove(&call.rdi));
         self.wake_aio_waiters(process, call.rdi);
-        let result = self.execute_as(index, &Registers { orig_rax: libc::SYS_munmap as u64, rsi: size, ..call });
+        let result = self.execute_as(index, &kernel::other_call(call, libc::SYS_munmap, [call.rdi, size, 0, 0, 0, 0]));
         Ok(last.filter(|_| result.is_some()).map_or(result.into(), |due| self.wait_for_disk(index, due, 0)))
     }
 
     /// Linux cannot cancel requests for files either.
     pub(crate) fn io_cancel(&mut self, index: usize) -> CallResult {
-        kernel::read_u32(self.threads[index].tid, self.threads[index].registers.rsi).ok_or(Errno::FAULT)?;
+        kernel::read_u32(self.processes[index].tid, self.processes[index].registers.rsi).ok_or(Errno::FAULT)?;
         Err(Errno::INVAL)
     }
 
     pub(crate) fn io_submit(&mut self, index: usize) -> CallResult {
-        let [ring, count, list, ..] = self.threads[index].arguments();
-        let slots = self.ring(self.threads[index].process, ring)?.slots;
+        let [ring, count, list, ..] = self.processes[index].arguments();
+        let slots = self.ring(self.processes[index].process, ring)?.slots;
         let count = u64::try_from(count as i64).map_err(|_| Errno::INVAL)?.min(slots);
         for submitted in 0..count {
             if let Err(error) = self.submit(index, ring, list.wrapping_add(8 * submitted)) {
@@ -169,13 +167,13 @@ impl World {
     /// a disk whose cache flush blocks other commands. InnoDB relies on that: it takes a write that
     /// completes during an `fdatasync` for synced.
     fn direct_io_end(&self, index: usize, file: &OpenFile) -> Option<i64> {
-        let disk = &self.storage.disks[self.threads[index].node];
+        let disk = &self.storage.disks[self.processes[index].node];
         let queued_until = if disk.cache.model == DiskModel::Ext4 { disk.busy_until } else { 0 };
         file.flags.contains(OFlags::DIRECT).then(|| self.clock.now().max(queued_until).saturating_add(DIRECT_IO_NS))
     }
 
     fn eventfd(&self, index: usize, fd: u64) -> Result<OwnedFd, Errno> {
-        let file = self.threads[index].copy_fd(fd as i32).ok_or(Errno::BADF)?;
+        let file = self.processes[index].copy_fd(fd as i32).ok_or(Errno::BADF)?;
         let kind = std::fs::read_link(descriptor_path(&file)).unwrap_or_default();
         if kind.as_os_str() == "anon_inode:[eventfd]" { Ok(file) } else { Err(Errno::INVAL) }
     }
@@ -195,7 +193,7 @@ impl World {
                 return Err(Errno::INVAL);
             }
             PREAD | PWRITE => vec![(address, length)],
-            PREADV | PWRITEV => read_iovecs(self.threads[index].tid, address, length),
+            PREADV | PWRITEV => read_iovecs(self.processes[index].tid, address, length),
             _ => return Err(Errno::INVAL),
         };
         let is_allowed = if writes { file.is_writable() } else { !file.flags.contains(OFlags::WRONLY) };
@@ -218,7 +216,7 @@ impl World {
         for &(address, length) in buffers {
             let mut bytes = vec![0; length.min(file.size().saturating_sub(end)) as usize];
             reader.read_exact_at(&mut bytes, end).map_err(|_| Errno::IO)?;
-            kernel::write(self.threads[index].tid, address, &bytes).then_some(()).ok_or(Errno::FAULT)?;
+            kernel::write(self.processes[index].tid, address, &bytes).then_some(()).ok_or(Errno::FAULT)?;
             end += bytes.len() as u64;
         }
         Ok((end - offset) as i64)
@@ -233,7 +231,7 @@ impl World {
         flags: u64,
     ) -> Result<(i64, Option<i64>), Errno> {
         let read =
-            |&(address, length): &(u64, u64)| kernel::read_bytes(self.threads[index].tid, address, length as usize);
+            |&(address, length): &(u64, u64)| kernel::read_bytes(self.processes[index].tid, address, length as usize);
         let bytes = buffers.iter().map(read).collect::<Option<Vec<_>>>().ok_or(Errno::FAULT)?.concat();
         let Some(range) = file.written_range(Some(offset), bytes.len() as u64, flags) else { return Ok((0, None)) };
         self.before_write(index, file, &range)?;
@@ -251,30 +249,29 @@ impl World {
         ring.set(TAIL_OFFSET, ring.tail + 1);
         self.aio_context(process, ring.address).into_iter().for_each(|context| context.in_flight -= 1);
         eventfd.inspect(|eventfd| _ = rustix::io::write(eventfd, &1u64.to_ne_bytes()));
-        self.find(ring.tid).inspect(|index| self.nodes[self.threads[*index].node].activity += 1);
+        self.processes.find(ring.tid).inspect(|thread| self.scheduler.activity.note(thread.node));
         self.wake_aio_waiters(process, ring.address);
     }
 
     fn wake_aio_waiters(&mut self, process: i32, ring: u64) {
-        for index in self.threads_of(process) {
-            let thread = &self.threads[index];
+        for thread in self.processes.threads_of(process) {
             let gets_events = matches!(thread.call(), libc::SYS_io_getevents | SYS_IO_PGETEVENTS);
-            if gets_events && thread.registers.rdi == ring && matches!(thread.state, ThreadState::Blocked(_)) {
-                self.wake(index);
+            if gets_events && thread.registers.rdi == ring && self.scheduler.is_blocked(thread.id) {
+                self.scheduler.wake(thread.id);
             }
         }
     }
 
     /// `io_getevents` and `io_pgetevents`.
     pub(crate) fn io_getevents(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, call, [ring, min_events, max_events, output, timeout, mask]) =
             (thread.tid, thread.registers, thread.arguments());
         let timeout = (timeout != 0).then(|| read_timespec(tid, timeout)).transpose()?;
         let deadline = timeout.map_or(Deadline::Never, |span| self.clock.after(thread.node, span));
         let has_mask = thread.call() == SYS_IO_PGETEVENTS && mask != 0;
         let [mask, mask_size] = if has_mask { kernel::read_words(tid, mask).ok_or(Errno::FAULT)? } else { [0; 2] };
-        let (ring, is_signalled) = (self.ring(thread.process, ring)?, thread.signalled);
+        let (ring, is_signalled) = (self.ring(thread.process, ring)?, self.legacy.call().is_signalled());
         if !(0..=max_events as i64).contains(&(min_events as i64)) {
             return Err(Errno::INVAL);
         }
@@ -282,13 +279,12 @@ impl World {
         if count < min_events && !(count > 0 && is_signalled) {
             if mask != 0 && !has_tried_mask && self.time_left(index, deadline) > 0 {
                 // An endless `ppoll` with the same mask takes the signals that the mask admits.
-                let orig_rax = libc::SYS_ppoll as u64;
-                let ppoll = Registers { orig_rax, rdi: 0, rsi: 0, rdx: 0, r10: mask, r8: mask_size, ..call };
+                let ppoll = kernel::other_call(call, libc::SYS_ppoll, [0, 0, 0, mask, mask_size, 0]);
                 return Ok(self.attempt(index, &ppoll).into());
             }
             let wake_on = if mask == 0 { WakeOn::Timeout } else { WakeOn::AnySignal };
-            if self.wait(index, Wait { wake_on, deadline, restartable: false }) == Waited::Suspended {
-                return Ok(Outcome::Suspended);
+            if let Waited::Waits(outcome) = self.wait(index, Wait { wake_on, deadline, restartable: false }) {
+                return Ok(outcome);
             }
         }
         let events =
@@ -302,14 +298,14 @@ impl World {
     }
 
     fn aio_context(&mut self, process: i32, ring: u64) -> Result<&mut AioContext, Errno> {
-        self.processes.get_mut(&process).and_then(|process| process.aio_contexts.get_mut(&ring)).ok_or(Errno::INVAL)
+        self.legacy.aio.get_mut(&process).and_then(|process| process.get_mut(&ring)).ok_or(Errno::INVAL)
     }
 
     /// After an `exec` the ring is gone, and its context with it.
     fn ring(&self, process: i32, address: u64) -> Result<Ring, Errno> {
         let read = || {
-            let slots = self.processes.get(&process)?.aio_contexts.get(&address)?.slots;
-            let tid = self.threads.iter().find(|thread| thread.process == process && thread.is_live())?.tid;
+            let slots = self.legacy.aio.get(&process)?.get(&address)?.slots;
+            let tid = self.processes.threads().find(|thread| thread.process == process && thread.is_live())?.tid;
             let [_, positions, magic] = kernel::read_words(tid, address)?;
             let (head, tail) = ((positions & 0xffff_ffff) % slots, (positions >> 32) % slots);
             (magic & 0xffff_ffff == RING_MAGIC).then_some(Ring { tid, address, slots, head, tail })

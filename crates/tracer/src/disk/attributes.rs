@@ -5,10 +5,10 @@ use rustix::fs::{OFlags, Stat};
 
 use super::inodes::{Inode, file_type};
 use super::pages::PAGE;
-use crate::handlers::clocks::SECOND;
-use crate::kernel;
 use crate::kernel::paths::{CWD, ThreadPath};
-use crate::syscall::execution::CallResult;
+use crate::legacy as kernel;
+use crate::legacy::CallResult;
+use crate::legacy::SECOND;
 use crate::world::World;
 
 /// The minor numbers that programs see for the device of their folder, for `/dev/shm`, and for other
@@ -26,7 +26,7 @@ const BLOCKS: i64 = 25 << 20;
 impl World {
     /// `statfs` and `fstatfs`.
     pub(crate) fn describe_file_system(&mut self, index: usize) -> CallResult {
-        let (tid, address) = (self.threads[index].tid, self.threads[index].registers.rsi);
+        let (tid, address) = (self.processes[index].tid, self.processes[index].registers.rsi);
         let result = self.execute(index);
         if result == Some(0) {
             // After the type: the size of a block, blocks, free, available, inodes, free, the id.
@@ -37,7 +37,7 @@ impl World {
 
     /// `stat` and its variants.
     pub(crate) fn describe_file(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, node, call, arguments) = (thread.tid, thread.node, thread.call(), thread.arguments());
         let result = self.execute(index);
         let by_descriptor =
@@ -52,7 +52,7 @@ impl World {
     }
 
     fn edit_stat(&mut self, node: usize, words: &mut [u64; 18], by_descriptor: bool) {
-        let is_terminal = by_descriptor && self.exempt_files.contains(&(words[0], words[1]));
+        let is_terminal = by_descriptor && self.legacy.exempt_files.contains(&(words[0], words[1]));
         // SAFETY: both are the kernel's `struct stat`, which is plain numbers.
         let (stat, inode) = self.virtual_stat(node, unsafe { std::mem::transmute::<[u64; 18], Stat>(*words) });
         words[..3].copy_from_slice(&[stat.st_dev, stat.st_ino, stat.st_nlink]);
@@ -89,7 +89,7 @@ impl World {
     /// The real number of blocks depends on when the kernel writes them, so files appear dense.
     fn virtual_stat(&mut self, node: usize, mut stat: Stat) -> (Stat, Inode) {
         let inode = *self.inode(node, &stat);
-        if self.caller.is_some() {
+        if self.legacy.caller.is_some() {
             [stat.st_uid, stat.st_gid] = self.owner(&stat);
         }
         stat.st_nlink = self.storage.link_count(&stat);
@@ -109,7 +109,7 @@ impl World {
 
     /// `utimensat` and its predecessors.
     pub(crate) fn set_file_times(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, node, call, [first, second, third, flags, ..]) =
             (thread.tid, thread.node, thread.call(), thread.arguments());
         let (path, address, flags) = match call {
@@ -136,7 +136,7 @@ impl World {
 
     /// `chmod`, `chown` and their variants.
     pub(crate) fn set_file_status(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, [first, second, _, _, flags, _]) = (thread.tid, thread.arguments());
         let (path, flags) = match thread.call() {
             libc::SYS_chmod | libc::SYS_chown => ((CWD, first), 0),
@@ -146,7 +146,9 @@ impl World {
             _ => ((first, second), 0),
         };
         let stat = stat_argument(tid, path, flags);
-        if self.caller.is_some() && ![libc::SYS_chmod, libc::SYS_fchmod, libc::SYS_fchmodat].contains(&thread.call()) {
+        if self.legacy.caller.is_some()
+            && ![libc::SYS_chmod, libc::SYS_fchmod, libc::SYS_fchmodat].contains(&thread.call())
+        {
             return self.change_owner(index, stat);
         }
         stat.iter().try_for_each(|stat| self.check_ownership(index, stat))?;
@@ -159,7 +161,7 @@ impl World {
 
     /// Sets the time of the last change of status.
     pub(super) fn touch_status(&mut self, index: usize, stat: &Stat) {
-        let node = self.threads[index].node;
+        let node = self.processes[index].node;
         self.inode(node, stat).changed = self.file_time(node);
     }
 }

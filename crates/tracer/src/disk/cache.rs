@@ -10,7 +10,7 @@ use super::image::{FileImage, Flush, Moment, Tail};
 use super::pages::{Page, Shadow, WHOLE_FILE, pages_of};
 use super::survival::Survival;
 use super::tree::{Entry, NameChange, Tree};
-use crate::handlers::clocks::SECOND;
+use crate::legacy::SECOND;
 use crate::{DiskModel, PowerCutStats};
 
 /// Every 5 s Linux writes back the files that have been dirty for 30 s: `dirty_writeback_centisecs`

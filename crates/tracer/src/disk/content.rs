@@ -12,8 +12,8 @@ use super::inodes::{file_id, file_type};
 use super::pages::{PAGE, Page, WHOLE_FILE, nonzero_pages, pages_of, reopen};
 use super::syncs::writes_synchronously;
 use crate::kernel::paths::{CWD, ThreadPath};
-use crate::syscall::execution::{CallResult, Outcome, with_argument};
-use crate::syscall::transfer::{Transfer, buffers, total_length};
+use crate::legacy::{CallResult, Outcome, with_argument};
+use crate::legacy::{Transfer, buffers, total_length};
 use crate::world::World;
 
 /// One call transfers at most this many bytes.
@@ -79,7 +79,7 @@ pub struct PlannedResize {
 impl World {
     /// `None` if the descriptor is not open, or is only a path.
     pub(super) fn open_file(&self, index: usize, fd: u64) -> Option<OpenFile> {
-        let file = self.threads[index].copy_fd(fd as i32)?;
+        let file = self.processes[index].copy_fd(fd as i32)?;
         let flags = rustix::fs::fcntl_getfl(&file).ok().filter(|flags| !flags.contains(OFlags::PATH))?;
         Some(OpenFile { fd: fd as i32, stat: rustix::fs::fstat(&file).ok()?, file, flags })
     }
@@ -90,7 +90,7 @@ impl World {
         if !writes {
             return self.before_read(index, &stat).map(|()| Outcome::Run);
         }
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (call, [fd, _, _, offset, _, flags]) = (thread.registers, thread.arguments());
         let (offset, flags) = match thread.call() {
             libc::SYS_write | libc::SYS_writev => (None, 0),
@@ -114,7 +114,7 @@ impl World {
 
     pub(super) fn before_read(&mut self, index: usize, stat: &Stat) -> Result<(), Errno> {
         self.check_disk(index, stat)?;
-        let now = self.file_time(self.threads[index].node);
+        let now = self.file_time(self.processes[index].node);
         self.storage.known_inode(stat).filter(|inode| inode.is_virtual()).into_iter().for_each(|it| it.access(now));
         Ok(())
     }
@@ -138,21 +138,21 @@ impl World {
         };
         disk.cache.before_write(inode, file.size(), bytes, time, read);
         if disk.truncated.contains(&inode) {
-            let process = self.threads[index].process;
+            let process = self.processes[index].process;
             disk.rewriters.insert(inode, Writer { process, fd: file.fd, file: file_id(&file.stat), time });
         }
     }
 
     /// Sets the time of modification.
     pub(super) fn touch(&mut self, index: usize, stat: &Stat) {
-        let node = self.threads[index].node;
+        let node = self.processes[index].node;
         let now = self.file_time(node);
         self.inode(node, stat).modify(now);
     }
 
     /// `truncate` and `ftruncate`.
     pub(crate) fn truncate(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let [target, size, ..] = thread.arguments();
         let file = match thread.call() {
             libc::SYS_truncate => ThreadPath::read(thread.tid, CWD, target).and_then(|path| path.open(OFlags::empty())),
@@ -164,7 +164,7 @@ impl World {
     }
 
     pub(crate) fn fallocate(&mut self, index: usize) -> CallResult {
-        let [fd, mode, offset, length, ..] = self.threads[index].arguments();
+        let [fd, mode, offset, length, ..] = self.processes[index].arguments();
         let file = self.open_file(index, fd).filter(|file| file.is_regular() && file.is_writable());
         let Some(file) = file else { return Ok(Outcome::Run) };
         let has_mode = |flags: i32| mode as i32 & flags != 0;

@@ -31,11 +31,7 @@ impl World {
     /// Cuts a node's power. Its programs are killed, its `/dev/shm` is emptied, and the seed decides
     /// which of the unsynced changes on its disk are lost.
     pub fn power_off(&mut self, node: usize) -> PowerCutReport {
-        for root in 0..self.roots.len() {
-            if self.roots[root].node == node {
-                self.kill_program(root);
-            }
-        }
+        self.kill_programs_on(node);
         self.network.power_off(node);
         empty_directory(&self.storage.disks[node].folder().join(SHARED_MEMORY));
         let before: BTreeMap<PathBuf, u64> = self.scan_disk(node).into_iter().collect();
@@ -56,7 +52,7 @@ impl World {
                     loss.add_to(&mut report.stats);
                     changes.extend(loss.is_any().then(|| (path.clone(), loss.to_string())));
                 }
-                Err(error) => self.error = Some(base::io_error::at(path, error)),
+                Err(error) => self.watchdog.fail(base::io_error::at(path, error)),
             }
         }
         changes.sort();

@@ -8,7 +8,7 @@ use rustix::fs::{FileType, Stat};
 use super::tree::{Child, Entry, HIDDEN};
 use super::{SHARED_MEMORY, Storage, TEMPORARY};
 use crate::FileOwner;
-use crate::handlers::clocks::SECOND;
+use crate::legacy::SECOND;
 use crate::world::World;
 
 /// Virtual inode numbers begin above the real ones.
@@ -133,7 +133,7 @@ impl World {
         let number = if is_of_this_run { self.next_inode_number() } else { stat.st_ino };
         let time = if is_new || is_of_this_run { self.file_time(node) } else { modified };
         Inode {
-            owner: self.caller.filter(|_| is_of_this_run && file_type(stat) != FileType::RegularFile),
+            owner: self.legacy.caller.filter(|_| is_of_this_run && file_type(stat) != FileType::RegularFile),
             ..Inode::new(number, Location::Elsewhere, time)
         }
     }
@@ -148,12 +148,12 @@ impl World {
         let inode = Inode::new(self.next_inode_number(), location, self.file_time(node));
         self.storage
             .inodes
-            .insert(file_id(stat), Inode { is_unlinked: stat.st_nlink == 0, owner: self.caller, ..inode });
+            .insert(file_id(stat), Inode { is_unlinked: stat.st_nlink == 0, owner: self.legacy.caller, ..inode });
     }
 
     /// Records the owner of a socket that a container has just bound.
     pub(crate) fn adopt_socket(&mut self, node: usize, stat: &Stat) {
-        if self.caller.is_some() {
+        if self.legacy.caller.is_some() {
             self.create_inode(node, stat, Location::Elsewhere);
         }
     }

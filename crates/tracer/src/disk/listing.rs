@@ -11,8 +11,8 @@ use rustix::io::Errno;
 
 use super::content::OpenFile;
 use super::inodes::file_type;
-use crate::kernel;
-use crate::syscall::execution::{CallResult, Outcome};
+use crate::legacy as kernel;
+use crate::legacy::{CallResult, Outcome};
 use crate::world::World;
 
 /// The offset after the last entry. Small enough for `lseek` on every file system.
@@ -22,7 +22,7 @@ const HEADER_BYTES: usize = 19;
 
 impl World {
     pub(crate) fn list_directory(&mut self, index: usize) -> CallResult {
-        let (tid, [fd, address, capacity, ..]) = (self.threads[index].tid, self.threads[index].arguments());
+        let (tid, [fd, address, capacity, ..]) = (self.processes[index].tid, self.processes[index].arguments());
         let Some(directory) = self.open_file(index, fd).filter(is_listed_by_tracer) else { return Ok(Outcome::Run) };
         let offset = rustix::fs::tell(&directory.file)?;
         if offset >= END_OFFSET {
@@ -57,7 +57,7 @@ impl World {
             return entry.ino();
         }
         let stat = rustix::fs::statat(&directory.file, entry.file_name(), AtFlags::SYMLINK_NOFOLLOW);
-        stat.map_or(entry.ino(), |stat| self.inode(self.threads[index].node, &stat).number)
+        stat.map_or(entry.ino(), |stat| self.inode(self.processes[index].node, &stat).number)
     }
 }
 

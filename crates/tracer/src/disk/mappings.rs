@@ -8,7 +8,7 @@ use rustix::io::Errno;
 
 use super::pages::reopen;
 use crate::kernel::paths::ThreadPath;
-use crate::syscall::execution::{CallResult, Outcome, with_argument};
+use crate::legacy::{CallResult, Outcome, with_argument};
 use crate::world::World;
 
 /// The part of a shared mapping that a call refers to.
@@ -22,7 +22,7 @@ struct MappedFile {
 impl World {
     /// `mmap` with `MAP_SHARED`.
     pub(crate) fn map_shared(&mut self, index: usize) -> CallResult {
-        let [_, _, protection, flags, fd, _] = self.threads[index].arguments();
+        let [_, _, protection, flags, fd, _] = self.processes[index].arguments();
         let file = (flags as i32 & libc::MAP_ANONYMOUS == 0).then(|| self.open_file(index, fd)).flatten();
         let Some(file) = file.filter(|file| file.is_regular() && file.is_writable()) else { return Ok(Outcome::Run) };
         if protection as i32 & libc::PROT_WRITE != 0 {
@@ -35,7 +35,7 @@ impl World {
 
     /// `mprotect` with `PROT_WRITE`.
     pub(crate) fn unprotect(&mut self, index: usize) -> CallResult {
-        if self.storage.disks[self.threads[index].node].has_protected_mapping {
+        if self.storage.disks[self.processes[index].node].has_protected_mapping {
             self.mapped_files(index).iter().for_each(|mapped| self.watch_mapping(index, &mapped.file, &mapped.stat));
         }
         Ok(Outcome::Run)
@@ -51,7 +51,7 @@ impl World {
 
     /// `msync` with `MS_SYNC`, which is an `fdatasync` of the mapped range.
     pub(crate) fn msync(&mut self, index: usize) -> CallResult {
-        let call = self.threads[index].registers;
+        let call = self.processes[index].registers;
         if call.rdx as i32 & libc::MS_ASYNC != 0 {
             return Err(Errno::INVAL);
         }
@@ -72,7 +72,7 @@ impl World {
 
     /// The files in the range of addresses that the first two arguments of the call give.
     fn mapped_files(&self, index: usize) -> Vec<MappedFile> {
-        let (tid, [address, length, ..]) = (self.threads[index].tid, self.threads[index].arguments());
+        let (tid, [address, length, ..]) = (self.processes[index].tid, self.processes[index].arguments());
         let maps = std::fs::read(format!("/proc/{tid}/maps")).unwrap_or_default();
         let addresses = address..address.saturating_add(length);
         String::from_utf8_lossy(&maps).lines().filter_map(|line| MappedFile::from_line(tid, line, &addresses)).collect()

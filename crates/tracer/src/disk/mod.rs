@@ -42,10 +42,10 @@ use self::cache::{DiskCache, WRITE_BACK_INTERVAL_NS};
 use self::content::Writer;
 use self::inodes::{Inode, Location};
 use self::syncs::DiskRequest;
-pub use crate::kernel::paths::{CWD, ThreadPath};
-use crate::process::thread::NEVER;
+pub(crate) use crate::kernel::paths::{CWD, ThreadPath};
+use crate::legacy::MONOTONIC_START;
 use crate::setup_error::SetupStep;
-use crate::time::clock::MONOTONIC_START;
+use crate::time::NEVER;
 use crate::world::World;
 use crate::{Options, name};
 
@@ -104,7 +104,7 @@ impl Storage {
             inodes_numbered: 0,
             disks: (0..=options.nodes).map(|node| Disk::new(nodes.join(name(node, options.nodes)))).collect(),
             device: rustix::fs::stat(&nodes)?.st_dev,
-            started: started.tv_sec * crate::handlers::clocks::SECOND + started.tv_nsec,
+            started: started.tv_sec * crate::legacy::SECOND + started.tv_nsec,
             requests: BTreeMap::new(),
             requests_made: 0,
             next_write_back: if options.power_cuts { MONOTONIC_START + WRITE_BACK_INTERVAL_NS } else { NEVER },
@@ -185,10 +185,10 @@ impl World {
     fn locate(&mut self, index: usize, stat: &Stat) -> Option<(usize, u64)> {
         let &mut Inode { location, number, .. } = self.storage.known_inode(stat)?;
         let (Location::Disk(owner) | Location::Scratch(owner)) = location else { return None };
-        let user = self.threads[index].node;
+        let user = self.processes[index].node;
         // The clients of an embedded database open its files. That matters only in a power cut.
         // Containers share volumes.
-        if user != owner && self.caller.is_none() && (user != self.client_node() || self.options.power_cuts) {
+        if user != owner && self.legacy.caller.is_none() && (user != self.client_node() || self.options.power_cuts) {
             let owner = name(owner, self.options.nodes);
             self.note_unmodelled(index, format!("files of {owner}, which another machine could not open"));
         }
@@ -210,7 +210,7 @@ impl World {
 
     /// Fails if the thread's disk is full. That disk also holds its `/tmp`.
     fn check_space(&mut self, index: usize, stat: &Stat) -> Result<(), Errno> {
-        let node = &mut self.nodes[self.threads[index].node];
+        let node = &mut self.legacy.nodes[self.processes[index].node];
         let is_full = node.rule.full && stat.st_dev == self.storage.device;
         node.fault_stats.failed += u64::from(is_full);
         if is_full { Err(Errno::NOSPC) } else { Ok(()) }

@@ -6,9 +6,9 @@ use rustix::fs::{OFlags, Stat};
 use super::inodes::{Location, file_id, file_type};
 use super::syncs::mark_synchronous;
 use super::tree::{Child, Entry, NameChange};
-use crate::kernel;
 use crate::kernel::paths::{CWD, Name, ThreadPath};
-use crate::syscall::execution::{CallResult, Outcome, with_argument};
+use crate::legacy as kernel;
+use crate::legacy::{CallResult, Outcome, with_argument};
 use crate::world::World;
 
 /// Host folders that hold no node's files, so plain opens there need no tracking.
@@ -28,7 +28,7 @@ struct Target {
 impl World {
     /// `creat` and `openat2`.
     pub(crate) fn open_variant(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, [first, second, how, ..]) = (thread.tid, thread.arguments());
         let (path, flags) = match thread.call() {
             libc::SYS_creat => (ThreadPath::read(tid, CWD, first), Some(libc::O_CREAT | libc::O_TRUNC)),
@@ -39,7 +39,7 @@ impl World {
 
     /// `open` and `openat` of an absolute path. `position` is the index of the flags argument.
     pub(crate) fn open_on_disk(&mut self, index: usize, path: std::path::PathBuf, position: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, flags) = (thread.tid, thread.arguments()[position] as i32);
         self.open_path(index, &ThreadPath { tid, path }, flags, Some(position))
     }
@@ -59,13 +59,13 @@ impl World {
         }
         let event =
             if before.is_none() { (libc::O_CREAT, EventKind::Create) } else { (libc::O_TRUNC, EventKind::Truncate) };
-        if flags & event.0 != 0 && self.stops_before(index, event.1, |world| world.subject(index, path.clone())) {
+        if flags & event.0 != 0 && self.stops_before_path(event.1, &path) {
             return Ok(Outcome::Suspended);
         }
         let resize = existing.filter(|_| flags & libc::O_TRUNC != 0).and_then(|file| self.plan_resize(index, file, 0));
         // The new descriptor may take the number of one that was closed.
-        self.flush_closed_files(self.threads[index].node);
-        let call = self.threads[index].registers;
+        self.flush_closed_files(self.processes[index].node);
+        let call = self.processes[index].registers;
         let position = position.filter(|_| flags & libc::O_SYNC != 0);
         let unsynced = position.map_or(call, |at| with_argument(call, at, (flags & !libc::O_SYNC) as u64));
         let result = self.execute_as(index, &unsynced);
@@ -74,7 +74,7 @@ impl World {
         };
         position.inspect(|_| mark_synchronous(&file.file, flags));
         resize.into_iter().for_each(|resize| self.resized(index, resize));
-        let node = self.threads[index].node;
+        let node = self.processes[index].node;
         if let Some(directory) = before.filter(|_| flags & O_TMPFILE != 0) {
             let location = self.inode(node, &directory).location;
             self.create_inode(node, &file.stat, location);
@@ -89,7 +89,7 @@ impl World {
 
     /// `mkdir`, `mknod`, `symlink`, `link` and their variants.
     pub(crate) fn create_name(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, call, [first, second, third, fourth, ..]) = (thread.tid, thread.call(), thread.arguments());
         let (directory, path) = match call {
             libc::SYS_mkdir | libc::SYS_mknod => (CWD, first),
@@ -106,7 +106,7 @@ impl World {
         let result = self.execute(index);
         if let Some(stat) = target.name.stat().filter(|_| result == Some(0)) {
             if !matches!(call, libc::SYS_link | libc::SYS_linkat) {
-                self.create_inode(self.threads[index].node, &stat, target.location);
+                self.create_inode(self.processes[index].node, &stat, target.location);
             } else if let Some(inode) = self.storage.inodes.get_mut(&file_id(&stat)) {
                 inode.is_unlinked = false;
             }
@@ -126,7 +126,7 @@ impl World {
 
     /// `unlink`, `unlinkat` and `rmdir`.
     pub(crate) fn remove_name(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let [first, second, ..] = thread.arguments();
         let (directory, path) = if thread.call() == libc::SYS_unlinkat { (first, second) } else { (CWD, first) };
         let target = self.target(index, ThreadPath::read(thread.tid, directory, path));
@@ -137,7 +137,7 @@ impl World {
 
     /// `rename` and its variants.
     pub(crate) fn rename(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, [first, second, third, fourth, flags, _]) = (thread.tid, thread.arguments());
         let exchanges = thread.call() == libc::SYS_renameat2 && flags as u32 & libc::RENAME_EXCHANGE != 0;
         let paths = match thread.call() {
@@ -180,7 +180,7 @@ impl World {
             self.touch(index, &target.directory);
             target.before.inspect(|stat| self.touch_status(index, stat));
         }
-        unlinked.inspect(|stat| self.inode(self.threads[index].node, stat).is_unlinked = true);
+        unlinked.inspect(|stat| self.inode(self.processes[index].node, stat).is_unlinked = true);
         if let Some(node) = node {
             self.storage.disks[node].cache.names_changed(change, self.clock.now());
         }
@@ -191,7 +191,7 @@ impl World {
         let name = path?.name()?;
         let directory = rustix::fs::fstat(&name.directory).ok()?;
         self.locate_tracked(index, &directory).inspect(|(node, _)| self.flush_closed_files(*node));
-        let inode = self.inode(self.threads[index].node, &directory);
+        let inode = self.inode(self.processes[index].node, &directory);
         let entry = Entry { directory: inode.number, name: name.name.clone() };
         Some(Target { before: name.stat(), name, directory, location: inode.location, entry })
     }
@@ -201,7 +201,7 @@ impl World {
         if matches!(target.location, Location::Disk(_)) {
             return self.adopt_file(stat, target.location);
         }
-        Child { inode: self.inode(self.threads[index].node, stat).number, directory_mode: None }
+        Child { inode: self.inode(self.processes[index].node, stat).number, directory_mode: None }
     }
 
     fn tracking_node(&self, target: &Target) -> Option<usize> {

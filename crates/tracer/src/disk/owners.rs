@@ -14,10 +14,10 @@ use rustix::fs::{Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::inodes::{Location, file_type, real_modification_time};
-use crate::identity::credentials::{CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER, UNCHANGED};
+use crate::identity::USER;
+use crate::identity::{CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER, UNCHANGED};
 use crate::kernel::paths::{CWD, ThreadPath};
-use crate::spawn::plan::USER;
-use crate::syscall::execution::{CallResult, with_argument};
+use crate::legacy::{CallResult, with_argument};
 use crate::world::World;
 use crate::{ContainerMount, FileOwner};
 
@@ -79,15 +79,18 @@ impl World {
     /// The owner that a container sees. Our own files outside it show our real ids, as in a bind mount.
     pub(super) fn owner(&mut self, stat: &Stat) -> FileOwner {
         let is_ours = stat.st_uid == USER && (major(stat.st_dev) != 0 || stat.st_dev == self.storage.device);
-        let outside = if is_ours { self.real_owner } else { ROOT };
+        let outside = if is_ours { self.legacy.real_owner } else { ROOT };
         self.storage.known_inode(stat).and_then(|inode| inode.owner).unwrap_or(outside)
     }
 
     /// `chown` and its variants in a container. The kernel checks the path, and changes nothing.
     pub(super) fn change_owner(&mut self, index: usize, stat: Option<Stat>) -> CallResult {
-        let thread = &self.threads[index];
-        let (at, registers, credentials) =
-            (1 + usize::from(thread.call() == SYS_fchownat), thread.registers, thread.credentials.clone());
+        let thread = &self.processes[index];
+        let (at, registers, credentials) = (
+            1 + usize::from(thread.call() == SYS_fchownat),
+            thread.registers,
+            self.identities.of(index).cloned().clone(),
+        );
         let wanted = [at, at + 1].map(|position| thread.arguments()[position] as u32);
         let result = self.execute_as(
             index,
@@ -101,7 +104,7 @@ impl World {
             if !is_allowed && !own.has(CAP_CHOWN) && wanted != [UNCHANGED; 2] {
                 return Err(Errno::PERM);
             }
-            self.inode(self.threads[index].node, &stat).owner = Some(new);
+            self.inode(self.processes[index].node, &stat).owner = Some(new);
             self.touch_status(index, &stat);
         }
         Ok(result.into())
@@ -109,7 +112,7 @@ impl World {
 
     /// Only its owner may change the mode of a file.
     pub(super) fn check_ownership(&mut self, index: usize, stat: &Stat) -> Result<(), Errno> {
-        let Some(own) = self.threads[index].credentials.clone().filter(|own| !own.has(CAP_FOWNER)) else {
+        let Some(own) = self.identities.of(index).cloned().clone().filter(|own| !own.has(CAP_FOWNER)) else {
             return Ok(());
         };
         if self.owner(stat)[0] == own.owner()[0] { Ok(()) } else { Err(Errno::PERM) }
@@ -117,8 +120,8 @@ impl World {
 
     /// Fails if the thread is in a container, and its user may not make its call.
     pub(crate) fn check_permissions(&mut self, index: usize) -> Result<(), Errno> {
-        let thread = &self.threads[index];
-        if thread.credentials.as_ref().is_none_or(|own| own.has(CAP_DAC_OVERRIDE)) {
+        let thread = &self.processes[index];
+        if self.identities.of(index).is_none_or(|own| own.has(CAP_DAC_OVERRIDE)) {
             return Ok(());
         }
         let (tid, [a, b, c, d, ..]) = (thread.tid, thread.arguments());
@@ -158,7 +161,7 @@ impl World {
         let name = path.name()?;
         let (folder, exists) = (rustix::fs::fstat(&name.directory).ok()?, name.stat().is_some());
         let mut has = |stat: &Stat, bits: i32| {
-            let ([user, group], own) = (self.owner(stat), self.threads[index].credentials.as_ref()?);
+            let ([user, group], own) = (self.owner(stat), self.identities.of(index)?);
             let shift = if user == own.owner()[0] { 6 } else { 3 * u32::from(own.is_in_group(group)) };
             Some((stat.st_mode >> shift) as i32 & bits & 7 == bits & 7)
         };

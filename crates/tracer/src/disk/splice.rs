@@ -10,10 +10,10 @@ use rustix::io::Errno;
 
 use super::content::{MAX_TRANSFER_BYTES, OpenFile};
 use super::inodes::file_type;
-use crate::kernel;
-use crate::process::thread::Thread;
-use crate::syscall::execution::{CallResult, ERESTARTSYS, Outcome, failure, with_argument};
-use crate::syscall::waiting::{Wait, WakeOn, poll_now};
+use crate::legacy as kernel;
+use crate::legacy::{CallResult, ERESTARTSYS, Outcome, failure, with_argument};
+use crate::legacy::{Wait, WakeOn, poll_now};
+use crate::process::Thread;
 use crate::world::World;
 
 /// One end of a copy.
@@ -52,7 +52,7 @@ impl End {
 impl World {
     /// `sendfile` and `splice`. The network module handles those that write to a TCP connection.
     pub(crate) fn send_file(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let source = thread.arguments()[usize::from(thread.call() == libc::SYS_sendfile)];
         if let Some(source) = self.open_file(index, source) {
             self.before_read(index, &source.stat)?;
@@ -65,8 +65,8 @@ impl World {
         if self.take_would_block(index) {
             return Ok(self.wait_for_ends(index, ends));
         }
-        let ([source, target], thread) = (&ends, &self.threads[index]);
-        let transferred = thread.pending.as_ref().map_or(0, |pending| pending.transferred);
+        let ([source, target], thread) = (&ends, &self.processes[index]);
+        let transferred = self.legacy.call().transferred();
         let (call, remaining) = (thread.registers, thread.arguments()[position] - transferred);
         let range = target.open.written_range(target.offset, remaining.min(source.available()), 0);
         let range = range.filter(|_| target.open.is_regular());
@@ -84,7 +84,7 @@ impl World {
         if let Some(range) = range.filter(|_| result > 0 && target.open.syncs_write(0)) {
             return self.sync_written(index, &target.open, range.start, Some(result));
         }
-        let (thread, transferred) = (&self.threads[index], transferred + result.max(0) as u64);
+        let (thread, transferred) = (&self.processes[index], transferred + result.max(0) as u64);
         let mut waiting = ends.iter().filter(|end| end.is_stream() && (result > 0 || !end.is_ready()));
         // Only `sendfile` to a socket goes on until it has sent everything.
         let is_partial = source.open.is_regular()
@@ -93,7 +93,9 @@ impl World {
         let has_stream = target.is_stream() || source.is_stream();
         if (result == failure(Errno::AGAIN) || is_partial) && has_stream && waiting.all(|end| end.is_blocking(thread)) {
             kernel::interrupt(thread.tid);
-            self.nodes[thread.node].activity += u64::from(is_partial);
+            if is_partial {
+                self.scheduler.activity.note(thread.node);
+            }
             self.restart(index, ERESTARTSYS);
             (self.pending(index).transferred, self.pending(index).would_block) = (transferred, !is_partial);
             return Ok(Outcome::Suspended);
@@ -103,7 +105,7 @@ impl World {
 
     /// The source and the target, and the position of the length among the arguments.
     fn copy_ends(&self, index: usize) -> Option<([End; 2], usize)> {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let end = |fd: u64, offset: u64, events: PollFlags| {
             let offset = if offset == 0 { None } else { Some(kernel::read_words::<1>(thread.tid, offset)?[0]) };
             Some(End { open: self.open_file(index, fd)?, offset, events })
@@ -121,7 +123,7 @@ impl World {
         let end = if writes { target } else { source };
         let deadline = self.socket_deadline(index, &end.open.file, writes);
         let wake_on = match end.is_ready() {
-            true => self.any_activity(index),
+            true => WakeOn::Activity,
             false => WakeOn::Descriptors(vec![(end.open.file, end.events)]),
         };
         let transferred = self.pending(index).transferred as i64;

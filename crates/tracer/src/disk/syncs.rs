@@ -12,8 +12,7 @@ use super::content::OpenFile;
 use super::inodes::{file_id, file_type};
 use super::pages::WHOLE_FILE;
 use crate::kernel::paths::ThreadPath;
-use crate::process::thread::ThreadState;
-use crate::syscall::execution::{CallResult, Outcome};
+use crate::legacy::{CallResult, Outcome};
 use crate::world::World;
 
 /// Work that a disk has accepted. It is finished even if the program is killed.
@@ -64,13 +63,13 @@ pub fn writes_synchronously(file: &OpenFile) -> bool {
 impl World {
     /// `F_GETFL`, including the flags that the tracer hides from the kernel.
     pub(crate) fn get_file_flags(&mut self, index: usize) -> CallResult {
-        let file = self.open_file(index, self.threads[index].registers.rdi).filter(OpenFile::is_regular);
+        let file = self.open_file(index, self.processes[index].registers.rdi).filter(OpenFile::is_regular);
         Ok(file.map_or(Outcome::Run, |file| Outcome::Return((file.flags.bits() as i32 | hidden_flags(&file)).into())))
     }
 
     /// `sync` and `syncfs`. Only `syncfs` can fail.
     pub(crate) fn sync_disk(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let node = thread.node;
         if thread.call() == libc::SYS_syncfs {
             let stat = self.open_file(index, thread.registers.rdi).ok_or(Errno::BADF)?.stat;
@@ -86,7 +85,7 @@ impl World {
 
     /// `fsync` and `fdatasync`. Times are not undone by a power cut, so the two do the same.
     pub(crate) fn fsync(&mut self, index: usize) -> CallResult {
-        let file = self.open_file(index, self.threads[index].registers.rdi).ok_or(Errno::BADF)?;
+        let file = self.open_file(index, self.processes[index].registers.rdi).ok_or(Errno::BADF)?;
         if !self.has_disk(&file) {
             return Ok(Outcome::Run);
         }
@@ -96,7 +95,7 @@ impl World {
 
     /// `sync_file_range` flushes neither the size nor the disk's cache, so nothing becomes durable.
     pub(crate) fn sync_file_range(&mut self, index: usize) -> CallResult {
-        let [fd, offset, length, flags, ..] = self.threads[index].arguments();
+        let [fd, offset, length, flags, ..] = self.processes[index].arguments();
         let file = self.open_file(index, fd).ok_or(Errno::BADF)?;
         let end = (offset as i64).checked_add(length as i64).filter(|end| offset as i64 >= 0 && *end >= offset as i64);
         let Some(end) = end.filter(|_| flags as u32 & !7 == 0 && self.has_disk(&file)) else { return Ok(Outcome::Run) };
@@ -153,12 +152,12 @@ impl World {
         let scope =
             |inode| if file_type(stat).is_dir() { SyncScope::Directory(inode) } else { SyncScope::File(inode, bytes) };
         let target = self.locate(index, stat).map(|(node, inode)| (node, scope(inode)));
-        let is_data = file_type(stat).is_file() && self.roots[self.threads[index].root].log != file_id(stat);
+        let is_data = file_type(stat).is_file() && !self.legacy.call().is_log(stat);
         match &target {
             Some((node, scope)) => self.check_sync(*node, scope, file)?,
             None if self.options.power_cuts && is_data => {
-                let path = file.and_then(|file| ThreadPath::of_descriptor(self.threads[index].tid, file.fd.into()));
-                let path = path.filter(|_| self.unmodelled.len() < MAX_NAMED_FILES);
+                let path = file.and_then(|file| ThreadPath::of_descriptor(self.processes[index].tid, file.fd.into()));
+                let path = path.filter(|_| self.inspection.unmodelled.len() < MAX_NAMED_FILES);
                 let name = path.map_or("a file".into(), |it| format!("`{}`", it.path.display()));
                 self.note_unmodelled(
                     index,
@@ -184,7 +183,7 @@ impl World {
         }
         disk.errors += 1;
         let inodes = disk.cache.fail_sync(scope, self.clock.now());
-        let processes = self.threads.iter().filter(|it| it.node == node && it.tid == it.process && !it.is_dead());
+        let processes = self.processes.threads().filter(|it| it.node == node && it.tid == it.process);
         let processes: Vec<i32> = processes.filter(|_| !inodes.is_empty()).map(|leader| leader.process).collect();
         for process in processes {
             for fd in self.open_fds(process) {
@@ -201,16 +200,16 @@ impl World {
 
     /// Returns the true time at which the sync ends.
     fn begin_sync(&mut self, index: usize, target: Option<(usize, SyncScope)>, is_clean: bool) -> i64 {
-        let node = &mut self.nodes[self.threads[index].node];
+        let node = &mut self.legacy.nodes[self.processes[index].node];
         node.fault_stats.slowed += u64::from(node.rule.slower > 1);
         let (min, max) = self.options.sync;
         // The first start of containers is no part of the test.
-        let disk = &self.storage.disks[self.threads[index].node];
+        let disk = &self.storage.disks[self.processes[index].node];
         let is_free = is_clean || disk.has_containers && disk.synced_at.is_none();
         let duration = if is_free { 0 } else { self.rng.duration(min..=max).as_nanos() as i64 };
         let now = self.clock.now();
         let due = now.saturating_add(duration.saturating_mul(node.rule.slower.max(1).into()));
-        let disk = &mut self.storage.disks[self.threads[index].node];
+        let disk = &mut self.storage.disks[self.processes[index].node];
         disk.busy_until = disk.busy_until.max(due);
         if let Some((node, scope)) = target.filter(|_| self.options.power_cuts) {
             self.flush_closed_files(node);
@@ -220,9 +219,8 @@ impl World {
         due
     }
 
-    pub(super) fn wait_for_disk(&mut self, index: usize, due: i64, result: i64) -> Outcome {
-        self.suspend(index, ThreadState::Disk(result), due);
-        Outcome::Suspended
+    pub(super) fn wait_for_disk(&mut self, _: usize, due: i64, result: i64) -> Outcome {
+        Outcome::WaitForDisk { result, due }
     }
 
     pub(super) fn queue_request(&mut self, due: i64, request: DiskRequest) {

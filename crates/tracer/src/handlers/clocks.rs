@@ -1,196 +1,146 @@
 //! Emulates the calls that read a clock, report CPU time or sleep.
 
+use std::mem::offset_of;
+use std::time::Duration;
+
 use rustix::io::Errno;
 
-use crate::kernel;
-use crate::syscall::execution::{CallResult, Outcome};
-use crate::syscall::waiting::{Wait, WakeOn};
-use crate::time::clock::{Deadline, MONOTONIC_START};
-use crate::world::World;
+use crate::arch::nr;
+use crate::ids::OwnTid;
+use crate::kernel::Plain;
+use crate::machine::RESIDENT_KIB;
+use crate::process::{Processes, Thread};
+use crate::scheduler::WakeOn;
+use crate::syscall::{CallResult, Outcome, Syscall, Wait};
+use crate::time::{Clock, ClockKind, MICROSECOND, SECOND, TICK, read_timespec, timespec, timeval};
 
-pub const MILLISECOND: i64 = 1_000_000;
-pub const SECOND: i64 = 1_000_000_000;
-/// The unit of `times` and of `/proc`.
-pub const TICK: i64 = 10 * MILLISECOND;
-/// Longer times are cut to this, about 146 years, so that sums do not overflow.
-const MAX_TIME: i64 = i64::MAX / 2;
+/// `struct timezone`: no minutes west of Greenwich, and no daylight saving time.
+const UTC: [i32; 2] = [0, 0];
 
-/// What a clock id measures.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum ClockKind {
-    Realtime,
-    Monotonic,
-    ProcessCpu,
-    ThreadCpu,
+/// `struct timex` from `offset` on: what `adjtimex` reports.
+#[derive(Clone, Copy)]
+#[repr(C)]
+struct ClockStatus {
+    offset: i64,
+    frequency: i64,
+    max_error: i64,
+    estimated_error: i64,
+    status: i32,
+    _padding: i32,
+    time_constant: i64,
+    precision: i64,
+    tolerance: i64,
+    time: libc::timeval,
+    tick: i64,
+    _rest: [u64; 14],
 }
 
-impl ClockKind {
-    pub fn from_id(id: u64) -> Result<ClockKind, Errno> {
-        Ok(match id as i32 {
-            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_REALTIME_ALARM | libc::CLOCK_TAI => {
-                ClockKind::Realtime
-            }
-            libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_MONOTONIC_COARSE => ClockKind::Monotonic,
-            libc::CLOCK_BOOTTIME | libc::CLOCK_BOOTTIME_ALARM => ClockKind::Monotonic,
-            libc::CLOCK_PROCESS_CPUTIME_ID => ClockKind::ProcessCpu,
-            libc::CLOCK_THREAD_CPUTIME_ID => ClockKind::ThreadCpu,
-            // A negative id is `!pid << 3`, with bit 2 set for a thread.
-            id if id < 0 && id & 4 != 0 => ClockKind::ThreadCpu,
-            id if id < 0 => ClockKind::ProcessCpu,
-            _ => return Err(Errno::INVAL),
-        })
-    }
+const _: () = assert!(offset_of!(libc::timex, offset) + size_of::<ClockStatus>() == size_of::<libc::timex>());
 
-    /// The deadline at which this clock reads `time`. `Never` for CPU clocks: computing takes no
-    /// time.
-    pub fn at(self, time: i64) -> Deadline {
-        match self {
-            ClockKind::Realtime => Deadline::Realtime(time),
-            ClockKind::Monotonic => Deadline::Monotonic(time),
-            ClockKind::ProcessCpu | ClockKind::ThreadCpu => Deadline::Never,
+// SAFETY: integers without gaps.
+unsafe impl Plain for ClockStatus {}
+
+/// Most reads of a clock go through the vDSO instead.
+pub(crate) fn clock_gettime(call: &mut Syscall, clock: &mut Clock, processes: &Processes) -> CallResult {
+    let [id, output, ..] = call.args;
+    note_clock_read(call, clock);
+    let owner = clock_owner(call, processes, id as i32)?;
+    let value = match ClockKind::from_id(id)? {
+        ClockKind::Realtime => clock.read_realtime(call.node),
+        ClockKind::Monotonic => clock.read_monotonic(call.node),
+        ClockKind::ProcessCpu => processes.cpu_ns(owner.process),
+        ClockKind::ThreadCpu => owner.cpu_ns(),
+    };
+    call.memory().write(output, &timespec(value))?;
+    Ok(Outcome::Return(0))
+}
+
+pub(crate) fn gettimeofday(call: &mut Syscall, clock: &mut Clock) -> CallResult {
+    let [time, zone, ..] = call.args;
+    note_clock_read(call, clock);
+    let now = clock.read_realtime(call.node);
+    call.memory().write_optional(time, &timeval(now))?;
+    call.memory().write_optional(zone, &UTC)?;
+    Ok(Outcome::Return(0))
+}
+
+pub(crate) fn time(call: &mut Syscall, clock: &mut Clock) -> CallResult {
+    let [output, ..] = call.args;
+    note_clock_read(call, clock);
+    let seconds = clock.read_realtime(call.node) / SECOND;
+    call.memory().write_optional(output, &seconds)?;
+    Ok(Outcome::Return(seconds))
+}
+
+fn note_clock_read(call: &mut Syscall, clock: &Clock) {
+    if clock.reads_used_up() { call.note_spinning() } else { call.note_idle() }
+}
+
+/// The thread that a clock id names, as `!tid << 3`, or else the caller.
+fn clock_owner<'a>(call: &Syscall, processes: &'a Processes, id: i32) -> Result<&'a Thread, Errno> {
+    match !(id >> 3) {
+        own_tid @ 1.. => processes.find_own(call.program, OwnTid(own_tid)).ok_or(Errno::INVAL),
+        _ => Ok(&processes[call.thread]),
+    }
+}
+
+pub(crate) fn times(call: &mut Syscall, clock: &Clock, processes: &Processes) -> CallResult {
+    let [output, ..] = call.args;
+    call.note_idle();
+    let times = libc::tms { tms_utime: processes.cpu_ns(call.process) / TICK, ..Plain::zeroed() };
+    call.memory().write_optional(output, &times)?;
+    Ok(Outcome::Return(clock.monotonic(call.node, clock.now()) / TICK))
+}
+
+pub(crate) fn getrusage(call: &Syscall, processes: &Processes) -> CallResult {
+    let [who, output, ..] = call.args;
+    let cpu_ns = match who as i32 {
+        libc::RUSAGE_SELF => processes.cpu_ns(call.process),
+        libc::RUSAGE_THREAD => processes[call.thread].cpu_ns(),
+        libc::RUSAGE_CHILDREN => 0,
+        _ => return Err(Errno::INVAL),
+    };
+    let usage = libc::rusage { ru_utime: timeval(cpu_ns), ru_maxrss: RESIDENT_KIB, ..Plain::zeroed() };
+    call.memory().write(output, &usage)?;
+    Ok(Outcome::Return(0))
+}
+
+/// `adjtimex` and `clock_adjtime`: the clock is synchronized, and may not be set.
+pub(crate) fn adjtimex(call: &Syscall, clock: &Clock) -> CallResult {
+    let timex = if call.number == nr::SYS_clock_adjtime { call.args[1] } else { call.args[0] };
+    let modes: u32 = call.memory().read(timex + offset_of!(libc::timex, modes) as u64)?;
+    if !matches!(modes, 0 | libc::ADJ_OFFSET_SS_READ) {
+        return Err(Errno::PERM);
+    }
+    let time = timeval(clock.realtime(call.node, clock.now()));
+    let status = ClockStatus { precision: 1, time, tick: TICK / MICROSECOND, ..Plain::zeroed() };
+    call.memory().write(timex + offset_of!(libc::timex, offset) as u64, &status)?;
+    Ok(Outcome::Return(0))
+}
+
+/// `nanosleep` and `clock_nanosleep`.
+pub(crate) fn sleep(call: &mut Syscall, clock: &Clock, shortest: Duration) -> CallResult {
+    let [id, flags, request, remainder] = match call.args {
+        [request, remainder, ..] if call.number == nr::SYS_nanosleep => {
+            [libc::CLOCK_MONOTONIC as u64, 0, request, remainder]
         }
+        [id, flags, request, remainder, ..] => [id, flags, request, remainder],
+    };
+    let kind = ClockKind::from_id(id)?;
+    if matches!(id as i32, libc::CLOCK_THREAD_CPUTIME_ID..=libc::CLOCK_MONOTONIC_COARSE) {
+        return Err(Errno::OPNOTSUPP);
     }
-}
-
-impl World {
-    /// `clock_gettime`, `gettimeofday` and `time`, when they do not go through the vDSO.
-    pub(crate) fn read_clock(&mut self, index: usize) -> CallResult {
-        if self.clock.reads_used_up() {
-            self.spinning(index);
-        }
-        self.idle_call(index);
-        let thread = &self.threads[index];
-        let (tid, [first, second, ..]) = (thread.tid, thread.arguments());
-        if thread.call() == libc::SYS_clock_gettime {
-            return write_output(tid, second, &timespec(self.clock_value(index, first)?));
-        }
-        let now = self.clock_value(index, libc::CLOCK_REALTIME as u64)?;
-        if thread.call() == libc::SYS_time {
-            return write_optional(tid, first, &[now / SECOND]).map(|_| Outcome::Return(now / SECOND));
-        }
-        write_optional(tid, first, &timeval(now)).and(write_optional(tid, second, &[0]))
+    let time = read_timespec(call.memory(), request)?;
+    let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
+    let deadline = match kind {
+        ClockKind::ThreadCpu => return Err(Errno::INVAL),
+        ClockKind::ProcessCpu => return call.refuse("a sleep on a CPU-time clock"),
+        _ if is_absolute => kind.at(time),
+        _ => clock.after(call.node, time.max(shortest.as_nanos() as i64)),
+    };
+    let left = call.time_left(clock, deadline);
+    if call.is_signalled() && !is_absolute && left > 0 {
+        call.memory().write_optional(remainder, &timespec(left.min(time)))?;
     }
-
-    fn clock_value(&self, index: usize, id: u64) -> Result<i64, Errno> {
-        let (thread, now) = (&self.threads[index], self.clock.now());
-        let owner = match !(id as i32 >> 3) {
-            own_tid @ 1.. => &self.threads[self.find_own(thread.root, own_tid).ok_or(Errno::INVAL)?],
-            _ => thread,
-        };
-        let value = match ClockKind::from_id(id)? {
-            ClockKind::Realtime => self.clock.realtime(thread.node, now),
-            ClockKind::Monotonic => self.clock.monotonic(thread.node, now),
-            ClockKind::ProcessCpu => return Ok(self.process_cpu_ns(owner.process)),
-            ClockKind::ThreadCpu => return Ok(owner.cpu_ns),
-        };
-        self.clock.count_read(thread.node);
-        Ok(value)
-    }
-
-    pub(crate) fn process_cpu_ns(&self, process: i32) -> i64 {
-        let running: i64 = self.threads_of(process).into_iter().map(|index| self.threads[index].cpu_ns).sum();
-        running + self.processes.get(&process).map_or(0, |process| process.exited_cpu_ns)
-    }
-
-    pub(crate) fn times(&mut self, index: usize) -> CallResult {
-        self.idle_call(index);
-        let thread = &self.threads[index];
-        write_optional(thread.tid, thread.registers.rdi, &[self.process_cpu_ns(thread.process) / TICK, 0, 0, 0])?;
-        Ok(Outcome::Return(self.clock.monotonic(thread.node, self.clock.now()) / TICK))
-    }
-
-    pub(crate) fn getrusage(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
-        let cpu_ns = match thread.registers.rdi as i32 {
-            libc::RUSAGE_SELF => self.process_cpu_ns(thread.process),
-            libc::RUSAGE_THREAD => thread.cpu_ns,
-            libc::RUSAGE_CHILDREN => 0,
-            _ => return Err(Errno::INVAL),
-        };
-        let mut usage = [0; 18];
-        usage[..2].copy_from_slice(&timeval(cpu_ns));
-        usage[4] = crate::machine::files::RESIDENT_KIB; // ru_maxrss
-        write_output(thread.tid, thread.registers.rsi, &usage)
-    }
-
-    /// `adjtimex` and `clock_adjtime`: the clock is synchronized, and may not be set.
-    pub(crate) fn adjtimex(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
-        let address = thread.arguments()[usize::from(thread.call() == libc::SYS_clock_adjtime)];
-        if !matches!(kernel::read_u32(thread.tid, address).ok_or(Errno::FAULT)?, 0 | libc::ADJ_OFFSET_SS_READ) {
-            return Err(Errno::PERM);
-        }
-        // `struct timex` after `modes`: the precision, the time and the length of a tick.
-        let mut timex = [0; 25];
-        timex[8..10].copy_from_slice(&timeval(self.clock.realtime(thread.node, self.clock.now())));
-        (timex[6], timex[10]) = (1, TICK / 1000);
-        write_output(thread.tid, address + 8, &timex)
-    }
-
-    /// `nanosleep` and `clock_nanosleep`.
-    pub(crate) fn sleep(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
-        let (tid, node) = (thread.tid, thread.node);
-        let [id, flags, request, remainder] = match thread.arguments() {
-            [request, remainder, ..] if thread.call() == libc::SYS_nanosleep => [1, 0, request, remainder],
-            [id, flags, request, remainder, ..] => [id, flags, request, remainder],
-        };
-        let kind = ClockKind::from_id(id)?;
-        if matches!(id as i32, libc::CLOCK_THREAD_CPUTIME_ID..=libc::CLOCK_MONOTONIC_COARSE) {
-            return Err(Errno::OPNOTSUPP);
-        }
-        let (time, absolute) = (read_timespec(tid, request)?, flags as i32 & libc::TIMER_ABSTIME != 0);
-        let deadline = match kind {
-            ClockKind::ThreadCpu => return Err(Errno::INVAL),
-            ClockKind::ProcessCpu => return self.refuse(index, "a sleep on a CPU-time clock"),
-            _ if absolute => kind.at(time),
-            _ => self.clock.after(node, time.max(self.options.shortest_sleep.as_nanos() as i64)),
-        };
-        let left = self.time_left(index, deadline);
-        if self.threads[index].signalled && !absolute && left > 0 {
-            write_optional(tid, remainder, &timespec(left.min(time)))?;
-        }
-        Ok(self.wait(index, Wait { wake_on: WakeOn::Timeout, deadline, restartable: false }).or_return(0))
-    }
-
-    /// For how long a node's machine has been up.
-    pub(crate) fn uptime_ns(&self, node: usize) -> i64 {
-        self.clock.monotonic(node, self.clock.now()).max(MONOTONIC_START)
-    }
-}
-
-/// Reads a `struct timespec` as nanoseconds.
-pub fn read_timespec(tid: i32, address: u64) -> Result<i64, Errno> {
-    let [seconds, nanos] = kernel::read_words(tid, address).ok_or(Errno::FAULT)?;
-    nanoseconds(seconds as i64, nanos as i64)
-}
-
-/// Reads a `struct timeval` as nanoseconds. Only `select` lets microseconds `carry` into seconds.
-pub fn read_timeval(tid: i32, address: u64, carry: bool) -> Result<i64, Errno> {
-    let [seconds, micros] = kernel::read_words(tid, address).ok_or(Errno::FAULT)?.map(|word| word as i64);
-    let carried = if carry { micros / 1_000_000 } else { 0 };
-    nanoseconds(seconds.saturating_add(carried), (micros - carried * 1_000_000).saturating_mul(1000))
-}
-
-fn nanoseconds(seconds: i64, nanos: i64) -> Result<i64, Errno> {
-    let valid = seconds >= 0 && (0..SECOND).contains(&nanos);
-    valid.then(|| seconds.saturating_mul(SECOND).saturating_add(nanos).min(MAX_TIME)).ok_or(Errno::INVAL)
-}
-
-pub fn timespec(nanos: i64) -> [i64; 2] {
-    [nanos / SECOND, nanos % SECOND]
-}
-
-pub fn timeval(nanos: i64) -> [i64; 2] {
-    [nanos / SECOND, nanos % SECOND / 1000]
-}
-
-/// Writes an output argument, and returns 0 from the call.
-pub fn write_output(tid: i32, address: u64, words: &[i64]) -> CallResult {
-    kernel::write_words(tid, address, words).then_some(Outcome::Return(0)).ok_or(Errno::FAULT)
-}
-
-/// Like [`write_output`], for an argument that may be null.
-pub fn write_optional(tid: i32, address: u64, words: &[i64]) -> CallResult {
-    if address == 0 { Ok(Outcome::Return(0)) } else { write_output(tid, address, words) }
+    Ok(call.wait(clock, Wait { wake_on: WakeOn::Timeout, deadline, restartable: false }).or_return(0))
 }

@@ -1,197 +1,254 @@
 //! Emulates futex(2), including futexes in shared memory and those with priority inheritance.
 //! Waiters are woken in FIFO order.
 
+use libc::{FUTEX_OWNER_DIED, FUTEX_TID_MASK, FUTEX_WAITERS};
 use rustix::io::Errno;
 
-use crate::handlers::clocks::read_timespec;
-use crate::kernel;
-use crate::process::thread::ThreadState;
-use crate::syscall::execution::{CallResult, Outcome, failure};
-use crate::syscall::waiting::{Wait, WakeOn};
-use crate::time::clock::Deadline;
-use crate::world::World;
+use crate::arch::PAGE_BYTES;
+use crate::ids::{OwnTid, ThreadId, Tid};
+use crate::kernel::Memory;
+use crate::kernel::procfs::MemoryMaps;
+use crate::process::{Processes, Thread};
+use crate::scheduler::{FutexWait, Scheduler, WakeOn};
+use crate::syscall::{CallResult, Outcome, Syscall, Wait, failure};
+use crate::time::{Clock, Deadline, read_timespec};
 
-const FUTEX_LOCK_PI2: i32 = 13;
-
-/// The bits in the word of a priority-inheritance or robust futex.
-const WAITERS: u32 = 1 << 31;
-const OWNER_DIED: u32 = 1 << 30;
-const OWNER: u32 = OWNER_DIED - 1;
-
-/// What a thread waits for.
-#[derive(Clone, Copy)]
-pub struct FutexWait {
-    address: u64,
-    /// The word when the wait began.
-    value: u32,
-    bits: u32,
-    /// The call lacks `FUTEX_PRIVATE_FLAG`, so other processes may wake it.
-    shared: bool,
-    /// It waits to own a priority-inheritance lock.
-    locks: bool,
+/// The arguments of the call. Which of them count depends on the command.
+struct FutexCall {
+    command: i32,
+    futex: FutexWait,
+    deadline: Deadline,
+    /// How many threads to wake at the first address, and to wake or requeue at the second.
+    count: i32,
+    second_count: i32,
+    second_address: u64,
+    /// The expected value, or an encoded operation.
+    operand: u32,
 }
 
-impl World {
-    pub(crate) fn futex(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
-        let (tid, node) = (thread.tid, thread.node);
-        let [address, operation, value, timeout, address2, value3] = thread.arguments();
-        let (operation, value, value2, value3) = (operation as i32, value as u32, timeout as u32, value3 as u32);
-        let (shared, realtime) =
-            (operation & libc::FUTEX_PRIVATE_FLAG == 0, operation & libc::FUTEX_CLOCK_REALTIME != 0);
+pub(crate) fn futex(call: &mut Syscall, scheduler: &mut Scheduler, processes: &Processes, clock: &Clock) -> CallResult {
+    let FutexCall { command, futex, deadline, count, second_count, second_address, operand } =
+        FutexCall::decode(call, clock)?;
+    let memory = call.memory();
+    let word = || memory.read::<u32>(futex.address);
+    let mut queue = FutexQueue { caller: &processes[call.thread], scheduler, processes };
+    let result = match command {
+        libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET if word()? != futex.value => return Err(Errno::AGAIN),
+        libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => return Ok(wait(call, clock, futex, deadline)),
+        libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => queue.wake(futex, count.max(1)),
+        libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE if count < 0 || second_count < 0 => return Err(Errno::INVAL),
+        libc::FUTEX_CMP_REQUEUE if word()? != operand => return Err(Errno::AGAIN),
+        libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
+            let woken = queue.wake(futex, count);
+            woken + queue.requeue(futex, second_address, second_count)
+        }
+        libc::FUTEX_WAKE_OP => {
+            let wakes_second = wake_op(memory, second_address, operand)?;
+            let mut woken = queue.wake(futex, count.max(1));
+            if wakes_second {
+                woken += queue.wake(FutexWait { address: second_address, ..futex }, second_count.max(1));
+            }
+            woken
+        }
+        libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2 | libc::FUTEX_TRYLOCK_PI => match queue.try_lock(futex)? {
+            None => 0,
+            Some(_) if command == libc::FUTEX_TRYLOCK_PI => return Err(Errno::AGAIN),
+            Some(contended) => return Ok(wait(call, clock, contended, deadline)),
+        },
+        libc::FUTEX_UNLOCK_PI if owner(word()?) != Some(call.own_tid) => return Err(Errno::PERM),
+        libc::FUTEX_UNLOCK_PI => {
+            queue.unlock(futex);
+            0
+        }
+        libc::FUTEX_WAIT_REQUEUE_PI | libc::FUTEX_CMP_REQUEUE_PI => {
+            return call.refuse("requeueing to a priority-inheritance futex");
+        }
+        _ => return Err(Errno::NOSYS),
+    };
+    Ok(Outcome::Return(result))
+}
+
+impl FutexCall {
+    fn decode(call: &Syscall, clock: &Clock) -> Result<FutexCall, Errno> {
+        let [address, operation, value, timeout, second_address, operand] = call.args;
+        let operation = operation as i32;
+        let is_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
+        let is_realtime = operation & libc::FUTEX_CLOCK_REALTIME != 0;
         let command = operation & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME);
-        let has_bitset = matches!(command, libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET);
-        let bits = if has_bitset { value3 } else { u32::MAX };
-        let waits =
-            matches!(command, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET | libc::FUTEX_LOCK_PI | FUTEX_LOCK_PI2);
-        let deadline = match (waits && timeout != 0).then(|| read_timespec(tid, timeout)).transpose()? {
-            None => Deadline::Never,
-            Some(span) if command == libc::FUTEX_WAIT => self.clock.after(node, span),
-            Some(time) if realtime || command == libc::FUTEX_LOCK_PI => Deadline::Realtime(time),
-            Some(time) => Deadline::Monotonic(time),
+        let time = || read_timespec(call.memory(), timeout);
+        let deadline = match command {
+            _ if timeout == 0 => Deadline::Never,
+            libc::FUTEX_WAIT => clock.after(call.node, time()?),
+            libc::FUTEX_WAIT_BITSET | libc::FUTEX_LOCK_PI2 if !is_realtime => Deadline::Monotonic(time()?),
+            libc::FUTEX_WAIT_BITSET | libc::FUTEX_LOCK_PI2 | libc::FUTEX_LOCK_PI => Deadline::Realtime(time()?),
+            _ => Deadline::Never,
         };
-        if realtime && !matches!(command, libc::FUTEX_WAIT_BITSET | FUTEX_LOCK_PI2 | libc::FUTEX_WAIT_REQUEUE_PI) {
+        let chooses_clock =
+            matches!(command, libc::FUTEX_WAIT_BITSET | libc::FUTEX_LOCK_PI2 | libc::FUTEX_WAIT_REQUEUE_PI);
+        if is_realtime && !chooses_clock {
             return Err(Errno::NOSYS);
         }
-        if address % 4 != 0 || bits == 0 {
+        let has_bitset = matches!(command, libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET);
+        let bits = if has_bitset { operand as u32 } else { u32::MAX };
+        if !address.is_multiple_of(4) || bits == 0 {
             return Err(Errno::INVAL);
         }
-        let futex = FutexWait { address, value, bits, shared, locks: false };
-        let word = || kernel::read_u32(tid, address).ok_or(Errno::FAULT);
-        let count = match command {
-            libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET if word()? != value => return Err(Errno::AGAIN),
-            libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => return Ok(self.futex_wait(index, futex, deadline)),
-            libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => self.futex_wake(index, futex, (value as i32).max(1)),
-            libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE if (value | value2) >> 31 != 0 => return Err(Errno::INVAL),
-            libc::FUTEX_CMP_REQUEUE if word()? != value3 => return Err(Errno::AGAIN),
-            libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
-                self.futex_wake(index, futex, value as i32) + self.requeue(index, futex, address2, value2)
-            }
-            libc::FUTEX_WAKE_OP => {
-                let second = FutexWait { address: address2, ..futex };
-                let second_count = if wake_op(tid, address2, value3)? { (value2 as i32).max(1) } else { 0 };
-                self.futex_wake(index, futex, (value as i32).max(1)) + self.futex_wake(index, second, second_count)
-            }
-            libc::FUTEX_LOCK_PI | FUTEX_LOCK_PI2 => return self.lock(index, futex, Some(deadline)),
-            libc::FUTEX_TRYLOCK_PI => return self.lock(index, futex, None),
-            libc::FUTEX_UNLOCK_PI if word()? & OWNER != thread.own_tid as u32 => return Err(Errno::PERM),
-            libc::FUTEX_UNLOCK_PI => self.unlock(index, futex),
-            libc::FUTEX_WAIT_REQUEUE_PI | libc::FUTEX_CMP_REQUEUE_PI => {
-                return self.refuse(index, "requeueing to a priority-inheritance futex");
-            }
-            _ => return Err(Errno::NOSYS),
-        };
-        Ok(Outcome::Return(count))
+        Ok(FutexCall {
+            command,
+            futex: FutexWait { address, value: value as u32, bits, is_shared, locks: false },
+            deadline,
+            count: value as i32,
+            second_count: timeout as i32,
+            second_address,
+            operand: operand as u32,
+        })
     }
+}
 
-    fn futex_wait(&mut self, index: usize, futex: FutexWait, deadline: Deadline) -> Outcome {
-        let wait = Wait { wake_on: WakeOn::Futex(futex), deadline, restartable: true };
-        self.wait(index, wait).or_return(failure(Errno::TIMEDOUT))
-    }
+fn wait(call: &mut Syscall, clock: &Clock, futex: FutexWait, deadline: Deadline) -> Outcome {
+    let wait = Wait { wake_on: WakeOn::Futex(futex), deadline, restartable: true };
+    call.wait(clock, wait).or_return(failure(Errno::TIMEDOUT))
+}
 
-    fn futex_wake(&mut self, index: usize, futex: FutexWait, limit: i32) -> i64 {
-        let waiters = self.futex_waiters(index, futex, limit as usize);
-        waiters.iter().for_each(|waiter| self.complete(*waiter, 0));
+/// The waiters on a node, by the addresses that the calling thread has for their words.
+struct FutexQueue<'a> {
+    caller: &'a Thread,
+    scheduler: &'a mut Scheduler,
+    processes: &'a Processes,
+}
+
+impl FutexQueue<'_> {
+    fn wake(&mut self, futex: FutexWait, limit: i32) -> i64 {
+        let waiters = self.waiters(futex, limit);
+        for &waiter in &waiters {
+            self.scheduler.complete(&self.processes[waiter], 0);
+        }
         waiters.len() as i64
     }
 
-    fn requeue(&mut self, index: usize, futex: FutexWait, target: u64, limit: u32) -> i64 {
-        let waiters = self.futex_waiters(index, futex, limit as usize);
+    fn requeue(&mut self, futex: FutexWait, target: u64, limit: i32) -> i64 {
+        let waiters = self.waiters(futex, limit);
         for &waiter in &waiters {
-            // The target's address in another process is unknown. A spurious wake-up is allowed.
-            let same_process = self.threads[waiter].process == self.threads[index].process;
-            match &mut self.threads[waiter].state {
-                ThreadState::Blocked(WakeOn::Futex(wait)) if same_process => wait.address = target,
-                _ => self.complete(waiter, 0),
+            if self.processes[waiter].process == self.caller.process {
+                self.scheduler.move_futex_waiter(waiter, target);
+            } else {
+                // The target's address in another process is unknown. A spurious wake-up is allowed.
+                self.scheduler.complete(&self.processes[waiter], 0);
             }
         }
         waiters.len() as i64
     }
 
-    /// The first threads that wait on the word that thread `index` has at this address.
-    fn futex_waiters(&self, index: usize, futex: FutexWait, limit: usize) -> Vec<usize> {
-        let waker = &self.threads[index];
-        let waits = |waiter: &usize| {
-            let waiter = &self.threads[*waiter];
-            let ThreadState::Blocked(WakeOn::Futex(wait)) = waiter.state else { return false };
-            if wait.bits & futex.bits == 0 || wait.address % 4096 != futex.address % 4096 {
-                return false;
+    /// Takes a priority-inheritance lock, or returns what to wait for if another thread has it.
+    fn try_lock(&self, futex: FutexWait) -> Result<Option<FutexWait>, Errno> {
+        let word: u32 = self.caller.memory().read(futex.address)?;
+        match owner(word) {
+            None => {
+                let waiters_bit = if self.waiters(futex, 1).is_empty() { 0 } else { FUTEX_WAITERS };
+                self.store(futex, owned_by(self.caller) | waiters_bit | word & FUTEX_OWNER_DIED);
+                Ok(None)
             }
-            let same_word = || {
-                shared_word(waker.tid, futex.address)
-                    .is_some_and(|at| Some(at) == shared_word(waiter.tid, wait.address))
-            };
-            (waiter.process, wait.address) == (waker.process, futex.address)
-                || wait.shared && futex.shared && same_word()
-        };
-        self.nodes[waker.node].futex_waiters.iter().copied().filter(waits).take(limit).collect()
-    }
-
-    /// Takes a priority-inheritance lock. Without a deadline it only tries.
-    fn lock(&mut self, index: usize, futex: FutexWait, deadline: Option<Deadline>) -> CallResult {
-        let thread = &self.threads[index];
-        let (tid, own_tid, root) = (thread.tid, thread.own_tid as u32, thread.root);
-        let word = kernel::read_u32(tid, futex.address).ok_or(Errno::FAULT)?;
-        match word & OWNER {
-            0 => {
-                let waiters_bit = if self.futex_waiters(index, futex, 1).is_empty() { 0 } else { WAITERS };
-                kernel::write(tid, futex.address, &(own_tid | waiters_bit | word & OWNER_DIED).to_le_bytes());
-                Ok(Outcome::Return(0))
-            }
-            owner if owner == own_tid => Err(Errno::DEADLK),
-            owner if self.find_own(root, owner as i32).is_none() => Err(Errno::SRCH),
-            _ => {
-                let value = word | WAITERS;
-                kernel::write(tid, futex.address, &value.to_le_bytes());
-                Ok(self.futex_wait(index, FutexWait { value, locks: true, ..futex }, deadline.ok_or(Errno::AGAIN)?))
+            Some(owner) if owner == self.caller.own_tid => Err(Errno::DEADLK),
+            Some(owner) if self.processes.find_own(self.caller.program, owner).is_none() => Err(Errno::SRCH),
+            Some(_) => {
+                let value = word | FUTEX_WAITERS;
+                self.store(futex, value);
+                Ok(Some(FutexWait { value, locks: true, ..futex }))
             }
         }
     }
 
     /// Hands a priority-inheritance lock to its first waiter.
-    fn unlock(&mut self, index: usize, futex: FutexWait) -> i64 {
-        let next = self.futex_waiters(index, futex, 1).pop();
-        let word = next.map_or(0, |next| self.threads[next].own_tid as u32 | WAITERS);
-        kernel::write(self.threads[index].tid, futex.address, &word.to_le_bytes());
-        next.into_iter().for_each(|next| self.complete(next, 0));
-        0
+    fn unlock(&mut self, futex: FutexWait) {
+        let Some(next) = self.waiters(futex, 1).pop() else { return self.store(futex, 0) };
+        let next = &self.processes[next];
+        self.store(futex, owned_by(next) | FUTEX_WAITERS);
+        self.scheduler.complete(next, 0);
     }
 
-    /// When a thread exits, the kernel clears its `clear_child_tid` word and marks its robust
-    /// locks, but knows none of their waiters. This wakes those whose word has changed.
-    pub(crate) fn wake_after_exit(&mut self, node: usize) {
-        for index in self.nodes[node].futex_waiters.clone() {
-            let thread = &self.threads[index];
-            let ThreadState::Blocked(WakeOn::Futex(wait)) = thread.state else { continue };
-            if wait.shared && kernel::read_u32(thread.tid, wait.address) != Some(wait.value) {
-                if wait.locks { self.wake(index) } else { self.complete(index, 0) }
-            }
-        }
+    fn store(&self, futex: FutexWait, word: u32) {
+        let _ = self.caller.memory().write(futex.address, &word);
     }
+
+    /// The first threads that wait on a word.
+    fn waiters(&self, futex: FutexWait, limit: i32) -> Vec<ThreadId> {
+        let all = self.scheduler.futex_waiters(self.caller.node);
+        let matching = all.filter(|(waiter, wait)| self.reaches(futex, &self.processes[*waiter], *wait));
+        matching.map(|(waiter, _)| waiter).take(limit as usize).collect()
+    }
+
+    fn reaches(&self, futex: FutexWait, waiter: &Thread, wait: FutexWait) -> bool {
+        if wait.bits & futex.bits == 0 || wait.address % PAGE_BYTES != futex.address % PAGE_BYTES {
+            return false;
+        }
+        if waiter.process == self.caller.process && wait.address == futex.address {
+            return true;
+        }
+        if !wait.is_shared || !futex.is_shared {
+            return false;
+        }
+        let word = SharedWord::find(self.caller.tid, futex.address);
+        word.is_some() && word == SharedWord::find(waiter.tid, wait.address)
+    }
+}
+
+/// The owner of a priority-inheritance lock, by its word.
+fn owner(word: u32) -> Option<OwnTid> {
+    let id = word & FUTEX_TID_MASK;
+    (id != 0).then_some(OwnTid(id as i32))
+}
+
+fn owned_by(thread: &Thread) -> u32 {
+    i32::from(thread.own_tid) as u32
 }
 
 /// Applies the operation of `FUTEX_WAKE_OP` to a word, and returns the result of its comparison.
-fn wake_op(tid: i32, address: u64, encoded: u32) -> Result<bool, Errno> {
-    let signed = |shift: u32| (encoded as i32) << (20 - shift) >> 20;
-    let operand = if encoded >> 31 == 1 { 1 << (signed(12) & 31) } else { signed(12) };
-    let old = kernel::read_u32(tid, address).ok_or(Errno::FAULT)? as i32;
-    let results = [operand, old.wrapping_add(operand), old | operand, old & !operand, old ^ operand];
-    let new = results.get((encoded >> 28 & 7) as usize).ok_or(Errno::NOSYS)?;
-    kernel::write(tid, address, &new.to_le_bytes());
-    let other = signed(0);
-    let comparisons = [old == other, old != other, old < other, old <= other, old > other, old >= other];
-    comparisons.get((encoded >> 24 & 15) as usize).copied().ok_or(Errno::NOSYS)
+fn wake_op(memory: Memory, address: u64, encoded: u32) -> Result<bool, Errno> {
+    // From the top: four bits of operation, four of comparison, and twelve signed bits for each operand.
+    let operation = (encoded >> 28) as i32;
+    let comparison = (encoded >> 24 & 15) as i32;
+    let mut operand = (encoded as i32) << 8 >> 20;
+    let compared = (encoded as i32) << 20 >> 20;
+    if operation & libc::FUTEX_OP_OPARG_SHIFT != 0 {
+        operand = 1 << (operand & 31);
+    }
+    let old: i32 = memory.read(address)?;
+    let new = match operation & !libc::FUTEX_OP_OPARG_SHIFT {
+        libc::FUTEX_OP_SET => operand,
+        libc::FUTEX_OP_ADD => old.wrapping_add(operand),
+        libc::FUTEX_OP_OR => old | operand,
+        libc::FUTEX_OP_ANDN => old & !operand,
+        libc::FUTEX_OP_XOR => old ^ operand,
+        _ => return Err(Errno::NOSYS),
+    };
+    let _ = memory.write(address, &new);
+    match comparison {
+        libc::FUTEX_OP_CMP_EQ => Ok(old == compared),
+        libc::FUTEX_OP_CMP_NE => Ok(old != compared),
+        libc::FUTEX_OP_CMP_LT => Ok(old < compared),
+        libc::FUTEX_OP_CMP_LE => Ok(old <= compared),
+        libc::FUTEX_OP_CMP_GT => Ok(old > compared),
+        libc::FUTEX_OP_CMP_GE => Ok(old >= compared),
+        _ => Err(Errno::NOSYS),
+    }
 }
 
-/// The device, inode and offset of a word in a shared mapping.
-fn shared_word(tid: i32, address: u64) -> Option<(String, u64)> {
-    let maps = std::fs::read_to_string(format!("/proc/{tid}/maps")).ok()?;
-    maps.lines().find_map(|line| {
-        let hex = |text: &str| u64::from_str_radix(text, 16).ok();
-        let [range, access, offset, device, inode] = *line.split(' ').take(5).collect::<Vec<_>>() else { return None };
-        let (start, end) = range.split_once('-')?;
-        let (start, end, offset) = (hex(start)?, hex(end)?, hex(offset)?);
-        ((start..end).contains(&address) && access.ends_with('s'))
-            .then(|| (format!("{device} {inode}"), offset + address - start))
-    })
+/// A word in a shared mapping, wherever a process has mapped it.
+#[derive(PartialEq, Eq)]
+struct SharedWord {
+    device: String,
+    inode: String,
+    offset: u64,
+}
+
+impl SharedWord {
+    fn find(tid: Tid, address: u64) -> Option<SharedWord> {
+        let maps = MemoryMaps::read(tid);
+        let mapping = maps.iter().find(|it| it.addresses.contains(&address) && it.permissions.ends_with('s'))?;
+        Some(SharedWord {
+            device: mapping.device.into(),
+            inode: mapping.inode.into(),
+            offset: mapping.offset_of(address),
+        })
+    }
 }

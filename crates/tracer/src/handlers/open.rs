@@ -1,94 +1,182 @@
-//! Handles `open`. It passes files that describe the machine, FIFOs and the log to their modules,
-//! and all other files to the disk model.
+//! Decodes `open` and `openat`, and handles those that are not for the disk: of the log, of FIFOs,
+//! and of files that describe the machine.
 
 use std::ffi::OsString;
-use std::os::fd::{AsFd, AsRawFd};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
 use rustix::event::PollFlags;
 use rustix::fs::{FileType, Mode, OFlags};
+use rustix::io::Errno;
 
-use crate::disk::ThreadPath;
-use crate::kernel;
-use crate::syscall::execution::{CallResult, Outcome};
-use crate::syscall::waiting::{Wait, is_ready};
-use crate::time::clock::Deadline;
-use crate::world::World;
+use crate::arch::nr;
+use crate::data::HOME;
+use crate::kernel::{ThreadPath, is_ready};
+use crate::scheduler::WakeOn;
+use crate::spawn::host::about;
+use crate::syscall::{CallResult, Syscall, Wait};
+use crate::time::{Clock, Deadline};
 
-impl World {
-    pub(crate) fn open(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
-        let position = usize::from(thread.call() == libc::SYS_openat);
-        let Some(path) = kernel::read_text(thread.tid, thread.arguments()[position]) else { return Ok(Outcome::Run) };
-        let path = PathBuf::from(OsString::from_vec(path));
-        let flags = OFlags::from_bits_retain(thread.arguments()[position + 1] as u32);
-        if path.as_os_str().as_encoded_bytes().windows(3).any(|part| part == b".so") {
-            self.processes.entry(thread.process).and_modify(|process| process.has_breakpoints = false);
-        }
-        // The same file, as the tracer can reach it.
-        let folder = match thread.registers.rdi as i32 {
-            _ if path.is_absolute() => format!("/proc/{}/root", thread.tid),
-            fd if position == 1 && fd != libc::AT_FDCWD => format!("/proc/{}/fd/{fd}", thread.tid),
-            _ => format!("/proc/{}/cwd", thread.tid),
+/// Where a container finds the file that the tracer has generated for it.
+const GENERATED_IN_CONTAINER: &str = "/dev/.generated";
+
+pub(crate) struct OpenCall {
+    /// The absolute path, as the thread sees it.
+    pub path: PathBuf,
+    /// The path as it was given, and the link in `/proc` to the folder in which that starts.
+    given: PathBuf,
+    start: String,
+    flags: OFlags,
+    /// The index of the path among the arguments.
+    path_position: usize,
+}
+
+/// What a path leads to.
+pub(crate) enum OpenTarget {
+    Log,
+    MachineFile,
+    Fifo(Fifo),
+    Disk,
+}
+
+/// A FIFO, as the tracer can reach it.
+pub(crate) struct Fifo {
+    path: PathBuf,
+    /// The descriptor that the path goes through, if any.
+    _opened: Option<OwnedFd>,
+}
+
+impl OpenCall {
+    /// `None` if the path cannot be read.
+    pub fn decode(call: &Syscall) -> Option<OpenCall> {
+        let has_directory = call.number == nr::SYS_openat;
+        let path_position = usize::from(has_directory);
+        let given = PathBuf::from(OsString::from_vec(call.memory().read_text(call.args[path_position]).ok()?));
+        let flags = OFlags::from_bits_retain(call.args[path_position + 1] as u32);
+        let start = match call.args[0] as i32 {
+            _ if given.is_absolute() => format!("/proc/{}/root", call.tid),
+            fd if has_directory && fd != libc::AT_FDCWD => format!("/proc/{}/fd/{fd}", call.tid),
+            _ => format!("/proc/{}/cwd", call.tid),
         };
-        let absolute = match path.is_absolute() {
-            true => path.clone(),
-            false => std::fs::read_link(&folder).unwrap_or_default().join(&path),
+        let path = match given.is_absolute() {
+            true => given.clone(),
+            false => std::fs::read_link(&start).unwrap_or_default().join(&given),
         };
-        if let Some(fd) = standard_stream(&absolute) {
-            let stat = thread.copy_fd(fd).and_then(|file| rustix::fs::fstat(file).ok());
-            if stat.is_some_and(|stat| (stat.st_dev, stat.st_ino) == self.roots[thread.root].log) {
-                return self.reopen_log(index, position + 1);
-            }
+        Some(OpenCall { path, given, start, flags, path_position })
+    }
+
+    /// The index of the flags among the arguments.
+    pub fn flags_position(&self) -> usize {
+        self.path_position + 1
+    }
+
+    pub fn may_be_library(&self) -> bool {
+        self.given.as_os_str().as_encoded_bytes().windows(3).any(|part| part == b".so")
+    }
+
+    pub fn target(&self, call: &Syscall) -> OpenTarget {
+        if self.is_log(call) {
+            return OpenTarget::Log;
         }
-        let in_container = thread.credentials.as_ref().map(|_| ThreadPath { tid: thread.tid, path: absolute.clone() });
-        if flags.contains(OFlags::WRONLY) && in_container.as_ref().is_some_and(leads_to_log) {
-            return self.reopen_log(index, position + 1);
+        if self.is_below(&["/proc", "/sys"]) && !self.flags.contains(OFlags::PATH) {
+            return OpenTarget::MachineFile;
         }
-        if (absolute.starts_with("/proc") || absolute.starts_with("/sys")) && !flags.contains(OFlags::PATH) {
-            return self.open_machine_file(index, position, &absolute);
+        self.blocking_fifo(call).map_or(OpenTarget::Disk, OpenTarget::Fifo)
+    }
+
+    fn is_log(&self, call: &Syscall) -> bool {
+        if let Some(fd) = standard_stream(&self.path)
+            && let Some(file) = call.copy_fd(fd)
+            && rustix::fs::fstat(file).is_ok_and(|stat| call.is_log(&stat))
+        {
+            return true;
+        }
+        call.credentials().is_some() && self.flags.contains(OFlags::WRONLY) && leads_to_log(&self.thread_path(call))
+    }
+
+    fn blocking_fifo(&self, call: &Syscall) -> Option<Fifo> {
+        if self.flags.intersects(OFlags::NONBLOCK | OFlags::RDWR | OFlags::PATH | OFlags::DIRECTORY) {
+            return None;
         }
         // A FIFO is rare, and nobody looks for one among the installed files.
-        let may_wait = !flags.intersects(OFlags::NONBLOCK | OFlags::RDWR | OFlags::PATH | OFlags::DIRECTORY)
-            && !["/usr", "/lib", "/etc"].iter().any(|installed| absolute.starts_with(installed));
-        // The absolute links of a container start at its own root.
-        let opened = in_container.filter(|_| may_wait).map(|path| path.open(OFlags::empty()));
-        let reachable = match &opened {
-            Some(file) => file.as_ref().map(|file| format!("/proc/self/fd/{}", file.as_raw_fd()).into()),
-            None => may_wait.then(|| Path::new(&folder).join(path.strip_prefix("/").unwrap_or(&path))),
-        };
-        let is_fifo =
-            |path: &PathBuf| rustix::fs::stat(path).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_fifo());
-        if let Some(fifo) = reachable.filter(is_fifo) {
-            return self.open_fifo(index, &fifo, flags);
+        if self.is_below(&["/usr", "/lib", "/etc"]) {
+            return None;
         }
-        self.open_on_disk(index, absolute, position + 1)
+        let candidate = if call.credentials().is_some() {
+            // The absolute links of a container start at its own root.
+            let opened = self.thread_path(call).open(OFlags::empty())?;
+            Fifo { path: format!("/proc/self/fd/{}", opened.as_raw_fd()).into(), _opened: Some(opened) }
+        } else {
+            let relative = self.given.strip_prefix("/").unwrap_or(&self.given);
+            Fifo { path: Path::new(&self.start).join(relative), _opened: None }
+        };
+        let stat = rustix::fs::stat(&candidate.path).ok()?;
+        FileType::from_raw_mode(stat.st_mode).is_fifo().then_some(candidate)
     }
 
-    /// Opening a FIFO waits for the other end. While the thread is blocked in the tracer, the
-    /// tracer holds its end open, so that the other side finds it.
-    fn open_fifo(&mut self, index: usize, path: &Path, flags: OFlags) -> CallResult {
-        let call = self.threads[index].registers;
-        let held = self.threads[index].pending.as_ref().and_then(|pending| pending.fifo.as_ref());
-        let open = |mode: OFlags| rustix::fs::open(path, mode | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty());
-        // A writer may have come and gone meanwhile. The tracer then stands in for it.
-        if held.is_some_and(|fifo| !is_ready(fifo.as_fd(), PollFlags::IN).difference(PollFlags::ERR).is_empty()) {
-            let _writer = open(OFlags::WRONLY)?;
-            return Ok(self.execute(index).into());
-        }
-        if !self.take_would_block(index) {
-            return Ok(self.attempt(index, &call).into());
-        }
-        if self.pending(index).fifo.is_none() {
-            // Only with a reader can the writing end be opened without waiting.
-            let reader = open(OFlags::RDONLY)?;
-            self.pending(index).fifo =
-                Some(if flags.contains(OFlags::WRONLY) { open(OFlags::WRONLY)? } else { reader });
-        }
-        let wait = Wait { wake_on: self.any_activity(index), deadline: Deadline::Never, restartable: true };
-        Ok(self.wait(index, wait).or_return(0))
+    fn is_below(&self, folders: &[&str]) -> bool {
+        folders.iter().any(|folder| self.path.starts_with(folder))
     }
+
+    fn thread_path(&self, call: &Syscall) -> ThreadPath {
+        ThreadPath { tid: call.tid, path: self.path.clone() }
+    }
+}
+
+/// Opens `/dev/stdout` or a path like it. Programs expect a pipe or a terminal there, so the log is
+/// appended to and never truncated.
+pub(crate) fn reopen_log(call: &mut Syscall, open: &OpenCall) -> CallResult {
+    let appending = (open.flags - OFlags::TRUNC) | OFlags::APPEND;
+    let request = call.request().with_argument(open.flags_position(), appending.bits().into());
+    Ok(call.execute_as(request).into())
+}
+
+/// Opens a temporary file with this text in place of the one that the call names. `adopt` gets its
+/// real path first.
+pub(crate) fn open_generated(
+    call: &mut Syscall,
+    open: &OpenCall,
+    text: &str,
+    run_folder: &Path,
+    adopt: impl FnOnce(&Syscall, &Path),
+) -> CallResult {
+    let (real, seen_as) = match call.credentials() {
+        Some(_) => (format!("/proc/{}/root{GENERATED_IN_CONTAINER}", call.tid).into(), GENERATED_IN_CONTAINER.into()),
+        None => (about(run_folder).join("generated"), about(Path::new(HOME)).join("generated")),
+    };
+    let errno = |error: io::Error| Errno::from_io_error(&error).unwrap_or(Errno::IO);
+    // No link that a program has put there is followed.
+    File::create_new(&real).and_then(|mut file| file.write_all(text.as_bytes())).map_err(errno)?;
+    adopt(call, &real);
+    let result = call.execute_with_path(open.path_position, &seen_as);
+    std::fs::remove_file(real).map_err(errno)?;
+    Ok(result.into())
+}
+
+/// Opening a FIFO waits for the other end. While the thread is blocked in the tracer, the tracer
+/// holds its end open, so that the other side finds it.
+pub(crate) fn open_fifo(call: &mut Syscall, open: &OpenCall, fifo: &Fifo, clock: &Clock) -> CallResult {
+    let open_end = |mode| rustix::fs::open(&fifo.path, mode | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty());
+    let had_writer = |held: &OwnedFd| !is_ready(held, PollFlags::IN).difference(PollFlags::ERR).is_empty();
+    // A writer may have come and gone meanwhile. The tracer then stands in for it.
+    if call.has_waited() && call.pending().fifo.as_ref().is_some_and(had_writer) {
+        let _writer = open_end(OFlags::WRONLY)?;
+        return Ok(call.execute().into());
+    }
+    if !call.take_would_block() {
+        return Ok(call.attempt(call.request()).into());
+    }
+    if call.pending().fifo.is_none() {
+        // Only with a reader can the writing end be opened without waiting.
+        let reader = open_end(OFlags::RDONLY)?;
+        let held = if open.flags.contains(OFlags::WRONLY) { open_end(OFlags::WRONLY)? } else { reader };
+        call.pending().fifo = Some(held);
+    }
+    let wait = Wait { wake_on: WakeOn::Activity, deadline: Deadline::Never, restartable: true };
+    Ok(call.wait(clock, wait).or_return(0))
 }
 
 /// The descriptor that a path such as `/dev/stdout` reopens.
@@ -102,9 +190,14 @@ fn standard_stream(path: &Path) -> Option<i32> {
 
 /// Images link their log files to `/dev/stdout`, and their jobs write to the output of process 1.
 fn leads_to_log(path: &ThreadPath) -> bool {
-    let is_stream = |path: &Path| standard_stream(path).is_some() || path.parent() == Some(Path::new("/proc/1/fd"));
-    let link = path.name().and_then(|name| rustix::fs::readlinkat(name.directory, name.name, Vec::new()).ok());
-    path.path.starts_with("/proc/1/fd")
-        || !path.path.starts_with("/dev")
-            && link.is_some_and(|to| is_stream(Path::new(&OsString::from_vec(to.into_bytes()))))
+    if path.path.starts_with("/proc/1/fd") {
+        return true;
+    }
+    if path.path.starts_with("/dev") {
+        return false;
+    }
+    let Some(name) = path.name() else { return false };
+    let Ok(link) = rustix::fs::readlinkat(name.directory, name.name, Vec::new()) else { return false };
+    let target = PathBuf::from(OsString::from_vec(link.into_bytes()));
+    standard_stream(&target).is_some() || target.parent() == Some(Path::new("/proc/1/fd"))
 }

@@ -5,17 +5,17 @@ use std::hash::Hasher;
 
 use base::{Fingerprint, Time};
 
-use crate::time::clock::MONOTONIC_START;
-use crate::{Checkpoint, Nondeterminism};
+use crate::data::{Checkpoint, Nondeterminism};
+use crate::ids::{NodeIndex, PerNode};
+use crate::time::{MONOTONIC_START, since_start};
 
 /// The running hashes of all nodes, and their samples so far.
-pub struct Checkpoints {
-    hashes: Vec<Fingerprint>,
+pub(crate) struct Checkpoints {
+    hashes: PerNode<Fingerprint>,
     marks: Vec<Checkpoint>,
     interval: i64,
     next_due: i64,
-    /// The first sign of nondeterminism, with its time and node.
-    pub nondeterminism: Option<(Time, usize, Nondeterminism)>,
+    nondeterminism: Option<(Time, usize, Nondeterminism)>,
 }
 
 /// The initial interval between checkpoints. It doubles whenever there are too many.
@@ -25,7 +25,7 @@ const MAX_CHECKPOINTS: usize = 4096;
 impl Checkpoints {
     pub fn new(nodes: usize) -> Checkpoints {
         Checkpoints {
-            hashes: vec![Fingerprint::new(); nodes],
+            hashes: PerNode::from_fn(nodes, |_| Fingerprint::new()),
             marks: Vec::new(),
             interval: MIN_INTERVAL_NS,
             next_due: MONOTONIC_START + MIN_INTERVAL_NS,
@@ -34,19 +34,24 @@ impl Checkpoints {
     }
 
     /// Hashes something that a node does, or that happens to it.
-    pub fn note(&mut self, node: usize, what: u64, at: i64) {
+    pub fn note(&mut self, node: NodeIndex, what: u64, at: i64) {
         self.hashes[node].word(what);
         self.hashes[node].word(at as u64);
     }
 
     /// Hashes bytes that a node writes.
-    pub fn note_bytes(&mut self, node: usize, bytes: &[u8]) {
+    pub fn note_bytes(&mut self, node: NodeIndex, bytes: &[u8]) {
         self.hashes[node].write(bytes);
     }
 
     /// Records the first point from which the run may not be reproducible.
-    pub fn note_nondeterminism(&mut self, node: usize, why: Nondeterminism, at: i64) {
-        self.nondeterminism.get_or_insert((Time((at - MONOTONIC_START) as u64), node, why));
+    pub fn note_nondeterminism(&mut self, node: NodeIndex, why: Nondeterminism, at: i64) {
+        self.nondeterminism.get_or_insert((since_start(at), node.into(), why));
+    }
+
+    /// The first sign of nondeterminism, with its time and node.
+    pub fn nondeterminism(&self) -> Option<(Time, usize, Nondeterminism)> {
+        self.nondeterminism
     }
 
     /// Takes a checkpoint if one is due at `now`.
@@ -85,7 +90,7 @@ mod tests {
     fn however_long_it_is_it_has_some_thousand_marks() {
         let mut checkpoint_log = Checkpoints::new(2);
         for at in 1..100_000 {
-            checkpoint_log.note(0, at, 0);
+            checkpoint_log.note(NodeIndex(0), at, 0);
             checkpoint_log.pass(MONOTONIC_START + at as i64 * MIN_INTERVAL_NS + 7);
         }
         let (interval, marks) = checkpoint_log.marks();

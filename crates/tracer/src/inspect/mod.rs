@@ -1,8 +1,66 @@
+//! Looks at what the programs do. Only a breakpoint or a hold changes a run.
+//!
+//! The fields of [`Inspection`] follow a run as it goes. [`stacks`] and [`core_file`] describe
+//! stopped threads on demand.
+
 pub(crate) mod call_log;
-pub(crate) mod checkpoints;
+mod checkpoints;
+mod code_patches;
 pub(crate) mod core_file;
-pub(crate) mod functions;
-pub(crate) mod observer;
-pub(crate) mod output;
+mod crashes;
+mod functions;
+mod observer;
+mod output;
 pub(crate) mod stacks;
-pub(crate) mod symbols;
+mod symbols;
+mod unmodelled;
+
+use self::call_log::CallLog;
+pub(crate) use self::checkpoints::Checkpoints;
+use self::crashes::Crashes;
+pub(crate) use self::functions::{FunctionBreakpoints, FunctionHit};
+pub(crate) use self::observer::Observer;
+pub(crate) use self::output::Output;
+pub(crate) use self::unmodelled::Unmodelled;
+use crate::data::TracerStats;
+use crate::ids::ThreadId;
+use crate::syscall::Syscall;
+
+/// Independent recorders. A handler borrows only those that it needs.
+pub(crate) struct Inspection {
+    pub calls: CallLog,
+    pub checkpoints: Checkpoints,
+    pub crashes: Crashes,
+    pub functions: FunctionBreakpoints,
+    pub observer: Observer,
+    pub output: Output,
+    pub stats: TracerStats,
+    pub unmodelled: Unmodelled,
+}
+
+impl Inspection {
+    /// `nodes` includes that of the clients.
+    pub fn new(nodes: usize) -> Inspection {
+        Inspection {
+            calls: CallLog::new(nodes),
+            checkpoints: Checkpoints::new(nodes),
+            crashes: Crashes::default(),
+            functions: FunctionBreakpoints::default(),
+            observer: Observer::new(nodes),
+            output: Output::default(),
+            stats: TracerStats::default(),
+            unmodelled: Unmodelled::default(),
+        }
+    }
+
+    pub fn add_thread(&mut self, thread: ThreadId) {
+        self.functions.add_thread(thread);
+        self.observer.add_thread(thread);
+    }
+
+    /// A thread is about to write to its program's log.
+    pub fn record_output(&mut self, call: &Syscall) {
+        let lines = self.output.record(call);
+        self.observer.report_log_lines(call, lines);
+    }
+}

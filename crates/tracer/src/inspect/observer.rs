@@ -1,19 +1,30 @@
 //! Shows the nodes' changes to files, their sends and their log lines to an observer, and stops the
 //! world where it asks for that. Observing alone does not change a run.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use fault::EventKind;
 
-use crate::disk::{CWD, ThreadPath};
-use crate::kernel;
-use crate::process::thread::Thread;
-use crate::world::World;
-use crate::{Breakpoint, EventObserver, HOME, NodeEvent, NodeObserver, ProgramId, name};
+use crate::arch::nr;
+use crate::data::{Breakpoint, HOME, LogLine, NodeEvent, NodeObserver, name};
+use crate::ids::{PerThread, ThreadId};
+use crate::kernel::{AioRequest, CWD, ThreadPath};
+use crate::syscall::Syscall;
+
+/// The methods named `stops_before` report a call, and return true if the world stops before it.
+/// The handler must then do nothing: the call is dispatched again later.
+pub(crate) struct Observer {
+    callback: Option<NodeObserver>,
+    calls: PerThread<CallBreakpoint>,
+    /// The breakpoint at which the world has stopped.
+    stopped_at: Option<u32>,
+    /// The number of nodes, without that of the clients.
+    nodes: usize,
+}
 
 /// A breakpoint in the current call of a thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum CallBreakpoint {
+enum CallBreakpoint {
     #[default]
     None,
     /// The world has stopped before this call, so the observer has seen it.
@@ -22,147 +33,156 @@ pub enum CallBreakpoint {
     After(u32),
 }
 
-impl World {
-    /// Passes every event of the nodes to `observer` from now on. At a breakpoint
-    /// [`run_until`](World::run_until) returns, and does nothing until the breakpoint is taken.
-    pub fn observe_nodes(&mut self, observer: NodeObserver) {
-        self.observer = Some(observer);
+impl Observer {
+    /// `nodes` includes that of the clients.
+    pub fn new(nodes: usize) -> Observer {
+        Observer { callback: None, calls: PerThread::default(), stopped_at: None, nodes: nodes - 1 }
     }
 
-    /// As [`observe_nodes`](World::observe_nodes), with only the node, the kind and the subject of each event.
-    pub fn observe_events(&mut self, mut observer: EventObserver) {
-        self.observe_nodes(Box::new(move |event| observer(event.node, event.kind, event.subject)));
+    pub fn set_callback(&mut self, callback: NodeObserver) {
+        self.callback = Some(callback);
     }
 
-    /// The number of the breakpoint at which the world has stopped.
+    pub fn add_thread(&mut self, thread: ThreadId) {
+        self.calls.insert(thread, CallBreakpoint::None);
+    }
+
+    pub fn has_stopped(&self) -> bool {
+        self.stopped_at.is_some()
+    }
+
     pub fn take_breakpoint(&mut self) -> Option<u32> {
-        self.breakpoint.take()
+        self.stopped_at.take()
     }
 
-    /// Reports a call whose number says how it changes a file. Returns true if the world stops
-    /// before it.
-    pub(crate) fn stops_before_file_call(&mut self, index: usize) -> bool {
-        let thread = &self.threads[index];
-        let (tid, [first, second, third, fourth, ..]) = (thread.tid, thread.arguments());
-        let (event, directory, path) = match thread.call() {
-            libc::SYS_fsync | libc::SYS_fdatasync => (EventKind::Fsync, first, 0),
-            libc::SYS_msync => return self.stops_before(index, EventKind::Fsync, |_| Some("mapped file".into())),
-            libc::SYS_rename => (EventKind::Rename, CWD, second),
-            libc::SYS_renameat | libc::SYS_renameat2 => (EventKind::Rename, third, fourth),
-            libc::SYS_unlink | libc::SYS_rmdir => (EventKind::Unlink, CWD, first),
-            libc::SYS_unlinkat => (EventKind::Unlink, first, second),
-            libc::SYS_mkdir => (EventKind::Create, CWD, first),
-            libc::SYS_mkdirat => (EventKind::Create, first, second),
-            libc::SYS_link | libc::SYS_symlink => (EventKind::Link, CWD, second),
-            libc::SYS_symlinkat => (EventKind::Link, second, third),
-            libc::SYS_linkat => (EventKind::Link, third, fourth),
-            libc::SYS_truncate => (EventKind::Truncate, CWD, first),
-            libc::SYS_ftruncate => (EventKind::Truncate, first, 0),
-            libc::SYS_fallocate => (EventKind::Allocate, first, 0),
-            libc::SYS_io_submit => return self.stops_before(index, EventKind::Write, |world| world.aio_target(index)),
+    pub fn stop_at(&mut self, breakpoint: u32) {
+        assert!(!self.has_stopped(), "no thread runs while the world is at a breakpoint");
+        log::debug!("the world stops at breakpoint {breakpoint}");
+        self.stopped_at = Some(breakpoint);
+    }
+
+    /// Reports a call, unless it has no subject.
+    pub fn stops_before(&mut self, call: &Syscall, kind: EventKind, subject: impl FnOnce() -> Option<String>) -> bool {
+        if !self.is_new(call) {
+            return false;
+        }
+        let Some(subject) = subject() else { return false };
+        self.report_call(call, &event(call, kind, &subject))
+    }
+
+    /// Reports a call that changes a file.
+    pub fn stops_before_path(
+        &mut self,
+        call: &Syscall,
+        kind: EventKind,
+        path: impl FnOnce() -> Option<ThreadPath>,
+    ) -> bool {
+        let Some(subject) = self.file_subject(call, path) else { return false };
+        self.report_call(call, &event(call, kind, &subject))
+    }
+
+    /// Reports a write to a regular file.
+    pub fn stops_before_write(&mut self, call: &Syscall, fd: i32, appends: bool) -> bool {
+        let path = || ThreadPath::of_descriptor(call.tid, fd.into());
+        let Some(subject) = self.file_subject(call, path) else { return false };
+        self.report_call(call, &NodeEvent { appends, ..event(call, EventKind::Write, &subject) })
+    }
+
+    /// Reports a call whose number says how it changes a file.
+    pub fn stops_before_file_call(&mut self, call: &Syscall) -> bool {
+        let [first, second, third, fourth, ..] = call.args;
+        let (kind, directory, path) = match call.number {
+            nr::SYS_fsync | nr::SYS_fdatasync => (EventKind::Fsync, first, 0),
+            nr::SYS_rename => (EventKind::Rename, CWD, second),
+            nr::SYS_renameat | nr::SYS_renameat2 => (EventKind::Rename, third, fourth),
+            nr::SYS_unlink | nr::SYS_rmdir => (EventKind::Unlink, CWD, first),
+            nr::SYS_unlinkat => (EventKind::Unlink, first, second),
+            nr::SYS_mkdir => (EventKind::Create, CWD, first),
+            nr::SYS_mkdirat => (EventKind::Create, first, second),
+            nr::SYS_link | nr::SYS_symlink => (EventKind::Link, CWD, second),
+            nr::SYS_symlinkat => (EventKind::Link, second, third),
+            nr::SYS_linkat => (EventKind::Link, third, fourth),
+            nr::SYS_truncate => (EventKind::Truncate, CWD, first),
+            nr::SYS_ftruncate => (EventKind::Truncate, first, 0),
+            nr::SYS_fallocate => (EventKind::Allocate, first, 0),
+            nr::SYS_msync => return self.stops_before(call, EventKind::Fsync, || Some("mapped file".into())),
+            nr::SYS_io_submit => return self.stops_before_path(call, EventKind::Write, || aio_target(call)),
             _ => return false,
         };
-        self.stops_before(index, event, |world| world.subject(index, ThreadPath::read(tid, directory, path)?))
-    }
-
-    /// Reports a write to a regular file. Returns true if the world stops before it.
-    pub(crate) fn stops_before_write(&mut self, index: usize, fd: i32, appends: bool) -> bool {
-        let tid = self.threads[index].tid;
-        let subject = |world: &World| world.subject(index, ThreadPath::of_descriptor(tid, fd.into())?);
-        self.stops_before_call(index, EventKind::Write, appends, subject)
-    }
-
-    /// The file of the first request of an `io_submit`, if that is a write.
-    fn aio_target(&self, index: usize) -> Option<String> {
-        const WRITES: [u16; 2] = [1, 8]; // IOCB_CMD_PWRITE, IOCB_CMD_PWRITEV
-        let thread = &self.threads[index];
-        let [request] = kernel::read_words(thread.tid, thread.registers.rdx)?;
-        let [_, _, opcode_and_fd] = kernel::read_words(thread.tid, request)?;
-        let file = ThreadPath::of_descriptor(thread.tid, (opcode_and_fd >> 32) as i64)?;
-        self.subject(index, file).filter(|_| WRITES.contains(&(opcode_and_fd as u16)))
-    }
-
-    /// A path as events name it: relative if it is in the node's data folder.
-    pub(crate) fn subject(&self, index: usize, path: ThreadPath) -> Option<String> {
-        let (path, node) = (path.without_descriptor()?, name(self.threads[index].node, self.options.nodes));
-        let relative = path.strip_prefix(Path::new(HOME).join("nodes").join(node).join("data")).unwrap_or(&path);
-        Some(if relative.as_os_str().is_empty() { ".".into() } else { relative.display().to_string() })
-    }
-
-    /// Reports a call, unless it has no subject. Returns true if the world stops before it; the
-    /// call is then dispatched again later.
-    pub(crate) fn stops_before(
-        &mut self,
-        index: usize,
-        event: EventKind,
-        subject: impl FnOnce(&World) -> Option<String>,
-    ) -> bool {
-        self.stops_before_call(index, event, false, subject)
-    }
-
-    fn stops_before_call(
-        &mut self,
-        index: usize,
-        event: EventKind,
-        appends: bool,
-        subject: impl FnOnce(&World) -> Option<String>,
-    ) -> bool {
-        let thread = &self.threads[index];
-        if thread.pending.is_some() || thread.breakpoint != CallBreakpoint::None || !self.is_observed(index) {
-            return false;
-        }
-        let hit = subject(self).and_then(|subject| self.report_event(index, event, &subject, appends));
-        let Some((number, breakpoint)) = hit else { return false };
-        let thread = &mut self.threads[index];
-        if breakpoint == Breakpoint::After {
-            thread.breakpoint = CallBreakpoint::After(number);
-            return false;
-        }
-        (thread.breakpoint, thread.at_call) = (CallBreakpoint::Passed, true);
-        self.breakpoint = Some(number);
-        true
+        self.stops_before_path(call, kind, || ThreadPath::read(call.tid, directory, path))
     }
 
     /// Reports the lines that a thread is writing to its log, up to the first with a breakpoint.
-    pub(crate) fn report_log_lines(&mut self, index: usize, lines: &str) {
-        if self.is_observed(index)
-            && let Some((number, _)) =
-                lines.lines().find_map(|line| self.report_event(index, EventKind::Log, line, false))
-        {
-            self.threads[index].breakpoint = CallBreakpoint::After(number);
+    pub fn report_log_lines(&mut self, call: &Syscall, lines: &[LogLine]) {
+        if !self.observes(call) {
+            return;
+        }
+        let hit = lines.iter().find_map(|line| self.report(&event(call, EventKind::Log, &line.text)));
+        if let Some((number, _)) = hit {
+            self.calls[call.thread] = CallBreakpoint::After(number);
         }
     }
 
-    /// Stops the world if the thread's call has a breakpoint and has returned.
-    pub(crate) fn stop_if_returned(&mut self, index: usize) {
-        let thread = &mut self.threads[index];
-        if !thread.at_call
-            && thread.pending.is_none()
-            && let CallBreakpoint::After(number) = std::mem::take(&mut thread.breakpoint)
-        {
-            self.breakpoint = Some(number);
+    /// Whether the world stops when the thread's call returns.
+    pub fn stops_after(&self, thread: ThreadId) -> bool {
+        matches!(self.calls[thread], CallBreakpoint::After(_))
+    }
+
+    pub fn call_returned(&mut self, thread: ThreadId) {
+        if let CallBreakpoint::After(number) = std::mem::take(&mut self.calls[thread]) {
+            self.stop_at(number);
         }
     }
 
-    fn is_observed(&self, index: usize) -> bool {
-        self.observer.is_some() && self.is_node_program(index)
+    fn observes(&self, call: &Syscall) -> bool {
+        self.callback.is_some() && call.is_under_test
     }
 
-    /// Whether a thread runs on a node, and is no longer a copy of the tracer.
-    pub(crate) fn is_node_program(&self, index: usize) -> bool {
-        let thread = &self.threads[index];
-        thread.node != self.client_node() && self.roots[thread.root].begun
+    /// Whether a call is observed, and has not been reported in an earlier dispatch.
+    fn is_new(&self, call: &Syscall) -> bool {
+        self.observes(call) && !call.has_waited() && self.calls[call.thread] == CallBreakpoint::None
     }
 
-    fn report_event(
-        &mut self,
-        index: usize,
-        kind: EventKind,
-        subject: &str,
-        appends: bool,
-    ) -> Option<(u32, Breakpoint)> {
-        let (Thread { node, root, own_tid, .. }, at) = (&self.threads[index], self.now());
-        let thread = (ProgramId(*root as u32), *own_tid);
-        self.observer.as_mut()?(&NodeEvent { at, node: *node, thread, kind, subject, appends })
+    /// The path of a new call as events name it: relative if it is in the node's data folder.
+    fn file_subject(&self, call: &Syscall, path: impl FnOnce() -> Option<ThreadPath>) -> Option<String> {
+        if !self.is_new(call) {
+            return None;
+        }
+        let path = path()?.without_descriptor()?;
+        let data = PathBuf::from_iter([HOME, "nodes", &name(call.node.into(), self.nodes), "data"]);
+        let relative = path.strip_prefix(data).unwrap_or(&path);
+        Some(if relative == Path::new("") { ".".into() } else { relative.display().to_string() })
+    }
+
+    fn report_call(&mut self, call: &Syscall, event: &NodeEvent<'_>) -> bool {
+        match self.report(event) {
+            Some((number, Breakpoint::Before)) => {
+                self.calls[call.thread] = CallBreakpoint::Passed;
+                self.stop_at(number);
+            }
+            Some((number, Breakpoint::After)) => self.calls[call.thread] = CallBreakpoint::After(number),
+            None => {}
+        }
+        self.has_stopped()
+    }
+
+    fn report(&mut self, event: &NodeEvent<'_>) -> Option<(u32, Breakpoint)> {
+        self.callback.as_mut()?(event)
+    }
+}
+
+fn event<'a>(call: &Syscall, kind: EventKind, subject: &'a str) -> NodeEvent<'a> {
+    let thread = (call.program, call.own_tid.into());
+    NodeEvent { at: call.at, node: call.node.into(), thread, kind, subject, appends: false }
+}
+
+/// The file of the first request of an `io_submit`, if that is a write.
+fn aio_target(call: &Syscall) -> Option<ThreadPath> {
+    let [_, _, requests, ..] = call.args;
+    let first: u64 = call.memory().read(requests).ok()?;
+    let request: AioRequest = call.memory().read(first).ok()?;
+    match request.opcode {
+        AioRequest::PWRITE | AioRequest::PWRITEV => ThreadPath::of_descriptor(call.tid, request.fd.into()),
+        _ => None,
     }
 }

@@ -4,149 +4,143 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::os::fd::AsRawFd;
+use std::path::PathBuf;
 
-use gimli::{BaseAddresses, CfaRule, EhFrame, LittleEndian, RegisterRule, UnwindContext, UnwindSection, X86_64};
-use object::{Object, ObjectSection, ObjectSegment, ObjectSymbol};
+use gimli::{BaseAddresses, CfaRule, EhFrame, LittleEndian, RegisterRule, UnwindContext, UnwindSection};
+use object::{Object, ObjectSection, ObjectSymbol};
+use rustix::fs::OFlags;
 
-use crate::inspect::symbols::demangle;
-use crate::kernel;
-use crate::world::World;
+use super::symbols::{Segment, demangle};
+use crate::arch::{Processor, Registers, StackFrame, frames};
+use crate::ids::Tid;
+use crate::kernel::procfs::{Mapping, MemoryMaps, thread_name};
+use crate::kernel::{Memory, ThreadPath};
+use crate::process::Thread;
 
 const MAX_FRAMES: usize = 16;
 /// Of a node's distinct stacks, those with the most frames are shown.
 const MAX_STACKS: usize = 6;
 
-/// A line of `/proc/PID/maps`.
-pub struct Mapping {
-    pub addresses: Range<u64>,
-    pub permissions: String,
-    pub offset: u64,
-    /// Empty if it is anonymous.
-    pub path: String,
-}
-
-pub fn mappings(tid: i32) -> Vec<Mapping> {
-    let parse = |line: &str| {
-        let [range, permissions, offset, _, _, path] = *Vec::from_iter(line.splitn(6, ' ')) else { return None };
-        let (hex, (start, end)) = (|text| u64::from_str_radix(text, 16).ok(), range.split_once('-')?);
-        Some(Mapping {
-            addresses: hex(start)?..hex(end)?,
-            permissions: permissions.into(),
-            offset: hex(offset)?,
-            path: path.trim().into(),
-        })
-    };
-    std::fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default().lines().filter_map(parse).collect()
-}
-
 /// The modules that were read for some stacks, by their paths.
-type Modules = BTreeMap<String, Option<Module>>;
+type Modules = BTreeMap<String, Option<DebugInfo>>;
 
-struct Module {
+/// What a module says about its frames.
+struct DebugInfo {
     symbols: addr2line::Loader,
     /// The addresses of each symbol. The loader would name a stripped function after the symbol before it.
     named: Vec<Range<u64>>,
-    /// The address, the offset in the file and the size of each segment.
-    segments: Vec<(u64, u64, u64)>,
-    /// The address and the content of `.eh_frame`.
-    unwind_rules: (u64, Vec<u8>),
+    segments: Vec<Segment>,
+    eh_frame_address: u64,
+    eh_frame: Vec<u8>,
 }
 
-/// The instruction, stack and frame pointers.
-type Frame = [u64; 3];
+/// Threads with equal stacks.
+struct StackGroup<'a> {
+    frames: Vec<String>,
+    first: &'a Thread,
+    others: usize,
+}
 
-impl World {
-    /// Where the threads of a node are: for each distinct stack a heading, and its frames.
-    pub fn thread_stacks(&self, node: usize) -> Vec<String> {
-        let (mut modules, mut stacks) = (Modules::new(), Vec::<(Vec<String>, Vec<String>)>::new());
-        for thread in self.threads.iter().filter(|thread| thread.node == node && thread.is_live()) {
-            let name = std::fs::read_to_string(format!("/proc/{}/comm", thread.tid)).unwrap_or_default();
-            let (name, stack) = (format!("{} (`{}`)", thread.own_tid, name.trim()), unwind(thread.tid, &mut modules));
-            match stacks.iter_mut().find(|(known, _)| *known == stack) {
-                Some((_, names)) => names.push(name),
-                None => stacks.push((stack, vec![name])),
-            }
+/// Where the threads of the node with this name are: for each distinct stack a heading, and its frames.
+pub(crate) fn describe<'a>(node: &str, threads: impl Iterator<Item = &'a Thread>) -> Vec<String> {
+    let mut modules = Modules::new();
+    let mut groups: Vec<StackGroup<'_>> = Vec::new();
+    for thread in threads {
+        let frames = unwind(thread.tid, &mut modules);
+        match groups.iter_mut().find(|group| group.frames == frames) {
+            Some(group) => group.others += 1,
+            None => groups.push(StackGroup { frames, first: thread, others: 0 }),
         }
-        stacks.sort_by_key(|(stack, _)| std::cmp::Reverse(stack.len()));
-        let node = crate::name(node, self.options.nodes);
-        let describe = |(stack, names): (Vec<String>, Vec<String>)| {
-            let others = if names.len() > 1 { format!(", like {} more,", names.len() - 1) } else { String::new() };
-            [format!("{node} thread {}{others} is at:", names[0])].into_iter().chain(stack)
-        };
-        stacks.into_iter().take(MAX_STACKS).flat_map(describe).collect()
     }
+    groups.sort_by_key(|group| std::cmp::Reverse(group.frames.len()));
+    let mut lines = Vec::new();
+    for StackGroup { frames, first, others } in groups.into_iter().take(MAX_STACKS) {
+        let name = thread_name(first.tid).unwrap_or_default();
+        let others = if others > 0 { format!(", like {others} more,") } else { String::new() };
+        lines.push(format!("{node} thread {} (`{name}`){others} is at:", first.own_tid));
+        lines.extend(frames);
+    }
+    lines
+}
 
-    /// The frames of a thread that is about to die.
-    pub(crate) fn stack(&mut self, tid: i32) -> Vec<String> {
-        // The libraries that decompress debug information may ask the processor for its features.
-        self.cpuid.forbid_here(false);
-        unwind(tid, &mut Modules::new())
-    }
+/// The frames of one thread, while the world runs.
+pub(crate) fn of_thread(thread: &Thread, processor: &mut Processor) -> Vec<String> {
+    // The libraries that decompress debug information may ask the processor for its features.
+    processor.allow_feature_queries();
+    unwind(thread.tid, &mut Modules::new())
 }
 
 /// A line for each frame, like `#0 replay_log at store.c:9`.
-fn unwind(tid: i32, modules: &mut Modules) -> Vec<String> {
-    let (all, mut names) = (mappings(tid), Vec::new());
-    let mut next = kernel::registers(tid).map(|it| [it.rip, it.rsp, it.rbp]);
-    while let Some(frame @ [rip, rsp, rbp]) = next.filter(|_| names.len() < MAX_FRAMES) {
+fn unwind(tid: Tid, modules: &mut Modules) -> Vec<String> {
+    let memory = Memory::of(tid);
+    let maps = MemoryMaps::read(tid);
+    let code: Vec<Mapping<'_>> = maps.iter().filter(|mapping| mapping.permissions.contains('x')).collect();
+    let mut names = Vec::new();
+    let mut next = Registers::read(tid).map(|registers| registers.frame());
+    while let Some(frame) = next.take()
+        && names.len() < MAX_FRAMES
+    {
+        let is_innermost = names.is_empty();
         // A return address is behind its call.
-        let at = rip.wrapping_sub(u64::from(!names.is_empty()));
-        let word = |address: u64| kernel::read_words(tid, address).map(|[word]| word);
-        let Some(mapping) = all.iter().find(|it| it.addresses.contains(&at) && it.permissions.contains('x')) else {
-            // After a call through a bad pointer, the return address is on top.
-            next = word(rsp).filter(|_| names.is_empty()).map(|caller| [caller, rsp + 8, rbp]);
-            names.extend(next.map(|_| format!("{rip:#x}")));
-            continue;
-        };
-        let (offset, file) =
-            (at - mapping.addresses.start + mapping.offset, mapping.path.rsplit('/').next().unwrap_or_default());
-        let module = modules.entry(mapping.path.clone()).or_insert_with(|| Module::read(tid, &mapping.path)).as_ref();
-        let located = module.and_then(|module| Some((module, module.address(offset)?)));
-        let unnamed = format!(
-            "{}+{:#x}",
-            if file.is_empty() { "generated code" } else { file },
-            located.map_or(offset, |it| it.1)
-        );
-        names.extend(
-            located.map(|(module, address)| module.names(address)).filter(|it| !it.is_empty()).unwrap_or(vec![unnamed]),
-        );
-        let by_frame_pointer = || Some([word(rbp.checked_add(8)?)?, rbp + 16, word(rbp)?]);
-        let by_rules = located.and_then(|(module, address)| module.caller(address, frame, &word));
-        next = by_rules.unwrap_or_else(by_frame_pointer).filter(|caller| caller[1] > rsp);
+        let at = if is_innermost { frame.instruction_pointer } else { frame.instruction_pointer.wrapping_sub(1) };
+        if let Some(mapping) = code.iter().find(|mapping| mapping.addresses.contains(&at)) {
+            let module = modules.entry(mapping.path.into()).or_insert_with(|| DebugInfo::read(tid, mapping.path));
+            let offset = mapping.offset_of(at);
+            names.extend(frame_names(module.as_ref(), mapping.path, offset));
+            let by_rules = module.as_ref().and_then(|module| module.caller(offset, frame, memory));
+            let caller = by_rules.unwrap_or_else(|| frames::caller_by_frame_pointer(frame, memory));
+            next = caller.filter(|caller| caller.stack_pointer > frame.stack_pointer);
+        } else if is_innermost && let Some(caller) = frames::caller_at_entry(frame, memory) {
+            // It has called a bad pointer.
+            names.push(format!("{at:#x}"));
+            next = Some(caller);
+        }
     }
     names.iter().enumerate().map(|(number, name)| format!("#{number} {name}")).collect()
 }
 
-impl Module {
-    fn read(tid: i32, path: &str) -> Option<Module> {
-        let opened = crate::disk::ThreadPath { tid, path: path.into() }.open(rustix::fs::OFlags::empty())?;
-        let path = std::path::PathBuf::from(format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&opened)));
-        let data = object::ReadCache::new(std::fs::File::open(Some(&path).filter(|path| path.is_file())?).ok()?);
+/// The functions at an offset in a file, or else `FILE+0xADDRESS`.
+fn frame_names(module: Option<&DebugInfo>, path: &str, offset: u64) -> Vec<String> {
+    let address = module.and_then(|module| module.address(offset));
+    let names = module.zip(address).map(|(module, address)| module.names(address)).unwrap_or_default();
+    if !names.is_empty() {
+        return names;
+    }
+    let file = path.rsplit('/').next().filter(|file| !file.is_empty()).unwrap_or("generated code");
+    vec![format!("{file}+{:#x}", address.unwrap_or(offset))]
+}
+
+impl DebugInfo {
+    fn read(tid: Tid, path: &str) -> Option<DebugInfo> {
+        let opened = ThreadPath { tid, path: path.into() }.open(OFlags::empty())?;
+        let path = PathBuf::from(format!("/proc/self/fd/{}", opened.as_raw_fd()));
+        if !path.is_file() {
+            return None;
+        }
+        let data = object::ReadCache::new(std::fs::File::open(&path).ok()?);
         let file = object::read::elf::ElfFile64::<object::Endianness, _>::parse(&data).ok()?;
-        let rules = file.section_by_name(".eh_frame").and_then(|it| Some((it.address(), it.data().ok()?.to_vec())));
-        let segments = file.segments().map(|it| (it.address(), it.file_range().0, it.file_range().1)).collect();
+        let eh_frame = file.section_by_name(".eh_frame");
         let symbols = file.symbols().chain(file.dynamic_symbols()).filter(ObjectSymbol::is_definition);
-        let named = symbols.map(|it| it.address()..it.address().saturating_add(it.size())).collect();
-        Some(Module {
+        Some(DebugInfo {
             symbols: addr2line::Loader::new(path).ok()?,
-            named,
-            segments,
-            unwind_rules: rules.unwrap_or_default(),
+            named: symbols.map(|it| it.address()..it.address().saturating_add(it.size())).collect(),
+            segments: file.segments().map(Segment::new).collect(),
+            eh_frame_address: eh_frame.as_ref().map_or(0, |section| section.address()),
+            eh_frame: eh_frame.and_then(|section| section.data().ok()).unwrap_or_default().to_vec(),
         })
     }
 
     /// The address, as the file counts it, of an offset in it.
     fn address(&self, offset: u64) -> Option<u64> {
-        let within = |&(address, start, size): &(u64, u64, u64)| {
-            address.checked_add(offset.checked_sub(start).filter(|it| *it < size)?)
-        };
-        self.segments.iter().find_map(within)
+        self.segments.iter().find_map(|segment| segment.address_of(offset))
     }
 
     /// The function at an address, after those that were inlined there.
     fn names(&self, address: u64) -> Vec<String> {
         let is_named = self.named.iter().any(|range| range.contains(&address));
-        let (mut names, symbol) = (Vec::new(), self.symbols.find_symbol(address).filter(|_| is_named).map(demangle));
+        let symbol = if is_named { self.symbols.find_symbol(address).map(demangle) } else { None };
+        let mut names = Vec::new();
         let mut frames = self.symbols.find_frames(address).ok();
         while let Some(frame) = frames.as_mut().and_then(|frames| frames.next().ok()?) {
             let function = frame.function.and_then(|it| Some(demangle(&it.raw_name().ok()?))).or(symbol.clone());
@@ -156,20 +150,25 @@ impl Module {
         if names.is_empty() { symbol.into_iter().collect() } else { names }
     }
 
-    /// `None` if the module has no rules for the address, and `Some(None)` at the end of the stack.
-    fn caller(&self, address: u64, [_, rsp, rbp]: Frame, word: &dyn Fn(u64) -> Option<u64>) -> Option<Option<Frame>> {
-        let (rules, mut context) = (EhFrame::new(&self.unwind_rules.1, LittleEndian), UnwindContext::new());
-        let bases = BaseAddresses::default().set_eh_frame(self.unwind_rules.0);
+    /// `None` if the module has no rules for the offset, and `Some(None)` at the end of the stack.
+    fn caller(&self, offset: u64, frame: StackFrame, memory: Memory) -> Option<Option<StackFrame>> {
+        let address = self.address(offset)?;
+        let rules = EhFrame::new(&self.eh_frame, LittleEndian);
+        let bases = BaseAddresses::default().set_eh_frame(self.eh_frame_address);
+        let mut context = UnwindContext::new();
         let row = rules.unwind_info_for_address(&bases, &mut context, address, EhFrame::cie_from_offset).ok()?;
-        let top = match *row.cfa() {
-            CfaRule::RegisterAndOffset { register: X86_64::RSP, offset } => rsp.wrapping_add_signed(offset),
-            CfaRule::RegisterAndOffset { register: X86_64::RBP, offset } => rbp.wrapping_add_signed(offset),
+        let CfaRule::RegisterAndOffset { register, offset } = *row.cfa() else { return None };
+        let stack_pointer = match register {
+            frames::STACK_POINTER => frame.stack_pointer.wrapping_add_signed(offset),
+            frames::FRAME_POINTER => frame.frame_pointer.wrapping_add_signed(offset),
             _ => return None,
         };
         let saved = |register| match row.register(register) {
-            RegisterRule::Offset(offset) => word(top.wrapping_add_signed(offset)),
+            RegisterRule::Offset(offset) => memory.read(stack_pointer.wrapping_add_signed(offset)).ok(),
             _ => None,
         };
-        Some(saved(X86_64::RA).map(|caller| [caller, top, saved(X86_64::RBP).unwrap_or(rbp)]))
+        let Some(instruction_pointer) = saved(frames::RETURN_ADDRESS) else { return Some(None) };
+        let frame_pointer = saved(frames::FRAME_POINTER).unwrap_or(frame.frame_pointer);
+        Some(Some(StackFrame { instruction_pointer, stack_pointer, frame_pointer }))
     }
 }

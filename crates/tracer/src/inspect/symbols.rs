@@ -8,20 +8,45 @@ use object::{Endianness, Object, ObjectSection, ObjectSegment, ObjectSymbol};
 
 /// An executable or a shared library.
 #[derive(Default)]
-pub struct Module {
+pub(crate) struct Module {
     /// The name of its file.
     pub name: String,
     /// Sorted by offset.
     pub functions: Vec<Function>,
 }
 
-pub struct Function {
+pub(crate) struct Function {
     /// Where it begins in the file, and in the program if that is loaded at address 0.
     pub offset: u64,
     address: u64,
-    pub first_byte: u8,
+    /// The start of its code: enough for the breakpoint of any processor.
+    pub first_bytes: [u8; 4],
     /// Its mangled names.
     symbols: Vec<Box<str>>,
+}
+
+/// A part of a file that is loaded.
+pub(crate) struct Segment {
+    address: u64,
+    offset: u64,
+    size: u64,
+}
+
+impl Segment {
+    pub fn new<'data>(segment: impl ObjectSegment<'data>) -> Segment {
+        let (offset, size) = segment.file_range();
+        Segment { address: segment.address(), offset, size }
+    }
+
+    pub fn address_of(&self, offset: u64) -> Option<u64> {
+        let distance = offset.checked_sub(self.offset).filter(|distance| *distance < self.size)?;
+        self.address.checked_add(distance)
+    }
+
+    fn offset_of(&self, address: u64) -> Option<u64> {
+        let distance = address.checked_sub(self.address).filter(|distance| *distance < self.size)?;
+        self.offset.checked_add(distance)
+    }
 }
 
 /// The start of an `.eh_frame_hdr` as all linkers write it: version 1, and numbers of four bytes.
@@ -81,15 +106,13 @@ fn functions(data: &[u8]) -> Option<Vec<Function>> {
     }
     starts.sort_unstable();
     starts.dedup();
-    let segments: Vec<(u64, (u64, u64))> = file.segments().map(|it| (it.address(), it.file_range())).collect();
+    let segments: Vec<Segment> = file.segments().map(Segment::new).collect();
     let function = |names: &[(u64, Option<&str>)]| {
-        let address = names[0].0;
-        let in_file = |&(start, (offset, size)): &(u64, (u64, u64))| {
-            address.checked_sub(start).filter(|distance| *distance < size)?.checked_add(offset)
-        };
-        let offset = segments.iter().find_map(in_file)?;
+        let (address, _) = names[0];
+        let offset = segments.iter().find_map(|segment| segment.offset_of(address))?;
+        let first_bytes = *data.get(offset as usize..)?.first_chunk()?;
         let symbols = names.iter().filter_map(|(_, name)| name.map(Box::from)).collect();
-        Some(Function { offset, address, first_byte: *data.get(offset as usize)?, symbols })
+        Some(Function { offset, address, first_bytes, symbols })
     };
     let mut functions: Vec<Function> = starts.chunk_by(|a, b| a.0 == b.0).filter_map(function).collect();
     functions.sort_by_key(|function| function.offset);
@@ -97,13 +120,13 @@ fn functions(data: &[u8]) -> Option<Vec<Function>> {
 }
 
 /// The path of a function of C, C++ or Rust, without its parameters and its hash.
-pub fn demangle(symbol: &str) -> String {
+pub(crate) fn demangle(symbol: &str) -> String {
     let symbol = CLONE_SUFFIXES.iter().fold(symbol, |name, suffix| name.split(suffix).next().unwrap_or(name));
     if let Ok(path) = rustc_demangle::try_demangle(symbol) {
         return format!("{path:#}");
     }
     let options = cpp_demangle::DemangleOptions::new().no_params().no_return_type();
-    let parsed = symbol.starts_with("_Z").then(|| cpp_demangle::Symbol::new(symbol).ok()).flatten();
+    let parsed = if symbol.starts_with("_Z") { cpp_demangle::Symbol::new(symbol).ok() } else { None };
     parsed.and_then(|parsed| parsed.demangle(&options).ok()).unwrap_or_else(|| symbol.into())
 }
 

@@ -8,28 +8,29 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, Stat};
 use rustix::io::Errno;
 
-use crate::kernel;
+use super::memory::Memory;
+use crate::ids::Tid;
 
 /// The directory descriptor that stands for the working directory.
-pub const CWD: u64 = libc::AT_FDCWD as u64;
+pub(crate) const CWD: u64 = libc::AT_FDCWD as u64;
 
 /// An absolute path in the mount namespace of a thread.
 #[derive(Clone)]
-pub struct ThreadPath {
-    pub tid: i32,
+pub(crate) struct ThreadPath {
+    pub tid: Tid,
     pub path: PathBuf,
 }
 
 /// A name in a directory, which may or may not exist.
-pub struct Name {
+pub(crate) struct Name {
     pub directory: OwnedFd,
     pub name: OsString,
 }
 
 impl ThreadPath {
     /// Reads a path argument. An empty or null one means the descriptor `directory` itself.
-    pub fn read(tid: i32, directory: u64, address: u64) -> Option<ThreadPath> {
-        let text = if address == 0 { Vec::new() } else { kernel::read_text(tid, address)? };
+    pub fn read(tid: Tid, directory: u64, address: u64) -> Option<ThreadPath> {
+        let text = if address == 0 { Vec::new() } else { Memory::of(tid).read_text(address).ok()? };
         let path = PathBuf::from(OsString::from_vec(text));
         let path = match directory as i32 {
             _ if path.is_absolute() => path,
@@ -41,7 +42,7 @@ impl ThreadPath {
     }
 
     /// The path by which a descriptor was opened, without symbolic links.
-    pub fn of_descriptor(tid: i32, fd: i64) -> Option<ThreadPath> {
+    pub fn of_descriptor(tid: Tid, fd: i64) -> Option<ThreadPath> {
         Some(ThreadPath { tid, path: std::fs::read_link(format!("/proc/{tid}/fd/{fd}")).ok()? })
     }
 
@@ -55,7 +56,8 @@ impl ThreadPath {
 
     /// An `O_PATH` descriptor of the file. `flags` may be `NOFOLLOW`.
     pub fn open(&self, flags: OFlags) -> Option<OwnedFd> {
-        let (tid, flags) = (self.tid, flags | OFlags::PATH | OFlags::CLOEXEC);
+        let tid = self.tid;
+        let flags = flags | OFlags::PATH | OFlags::CLOEXEC;
         let Some(rest) = ["/proc/self/fd", "/dev/fd"].iter().find_map(|fds| self.path.strip_prefix(fds).ok()) else {
             return self.open_below_root(flags);
         };
@@ -70,7 +72,7 @@ impl ThreadPath {
     }
 
     /// Absolute symbolic links must start at the thread's root, not at ours.
-    fn open_below_root(&self, flags: OFlags) -> Option<OwnedFd> {
+    pub fn open_below_root(&self, flags: OFlags) -> Option<OwnedFd> {
         let root = rustix::fs::open(format!("/proc/{}/root", self.tid), OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
         let root = root.ok()?;
         loop {

@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 
 use rustix::net::{self, AddressFamily, sockopt};
 
-use crate::kernel;
+use crate::legacy as kernel;
 use crate::world::World;
 
 /// The bytes of a `struct sockaddr` that a program has passed. Empty if it is absent or invalid.
@@ -55,12 +55,12 @@ impl World {
         if destination.ip().is_multicast() || broadcast.contains(&destination.ip()) {
             self.note_unmodelled(index, MULTICAST);
         }
-        let name_server = self.network.hosts[self.threads[index].node].name_server.as_ref();
+        let name_server = self.network.hosts[self.processes[index].node].name_server.as_ref();
         let is_peer = |node: usize| node == self.client_node() || name_server.is_none_or(|server| server.knows(node));
         match destination {
             SocketAddr::V4(to) if to.ip().octets().starts_with(&[10, 0, 0]) => match node_at(to) {
-                node if node == self.threads[index].node => Route::Kernel,
-                node if node < self.nodes.len() && is_peer(node) => Route::Node(to),
+                node if node == self.processes[index].node => Route::Kernel,
+                node if node < self.legacy.nodes.len() && is_peer(node) => Route::Node(to),
                 _ => Route::Nowhere,
             },
             SocketAddr::V6(to) if !to.ip().is_loopback() && !to.ip().is_unspecified() && !to.ip().is_multicast() => {

@@ -10,8 +10,8 @@ use rustix::net::{self, sockopt};
 use super::address::{RawAddress, for_socket, local_address, or_localhost};
 use super::endpoints::Endpoint;
 use super::sockets::{Inode, KernelState, is_tcp, is_udp, kernel_state, set_writable, steer};
-use crate::handlers::clocks::SECOND;
-use crate::syscall::execution::{CallResult, Outcome};
+use crate::legacy::SECOND;
+use crate::legacy::{CallResult, Outcome};
 use crate::world::World;
 
 const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
@@ -52,7 +52,7 @@ pub struct TimeWait {
 
 impl World {
     pub(crate) fn bind_call(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (node, [fd, at, length, ..]) = (thread.node, thread.arguments());
         let address = RawAddress::read(thread.tid, at, length);
         if let Some(path) = address.path() {
@@ -73,7 +73,7 @@ impl World {
     }
 
     pub(crate) fn listen_call(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (node, [fd, backlog, ..]) = (thread.node, thread.arguments());
         let Some(file) = thread.copy_fd(fd as i32).filter(is_tcp) else { return Ok(Outcome::Run) };
         let address = self.ensure_bound(node, &file)?;

@@ -44,7 +44,7 @@ impl World {
     /// Opens a client connection to a node. An [`Event`] reports the result.
     pub fn connect(&mut self, to: SocketAddrV4) -> ConnectionId {
         let (id, from) = (self.next_client_id(), self.client_node());
-        let channel = if node_at(to) < self.nodes.len() && to == address(node_at(to), to.port()) {
+        let channel = if node_at(to) < self.legacy.nodes.len() && to == address(node_at(to), to.port()) {
             let local = address(from, self.next_port(from));
             Channel::Tcp(self.open_connection([local, to], TcpOptions::default(), Owner::Client(id)))
         } else {
@@ -68,7 +68,7 @@ impl World {
             }
             Some(Channel::Pipe { outbox, .. }) => {
                 outbox.extend(bytes);
-                self.checkpoint_log.note_bytes(clients_node, bytes);
+                self.inspection.checkpoints.note_bytes(clients_node, bytes);
                 self.write_pipe(id);
                 true
             }
@@ -101,7 +101,7 @@ impl World {
     pub fn close(&mut self, id: ConnectionId) {
         match self.network.clients.remove(&id).map(|client| client.channel) {
             Some(Channel::Tcp(endpoint)) => self.orphan(endpoint),
-            Some(Channel::Pipe { node, .. }) => self.nodes[node].activity += 1,
+            Some(Channel::Pipe { node, .. }) => self.scheduler.activity.note(node),
             Some(Channel::Closed) | None => {}
         }
     }
@@ -144,10 +144,10 @@ impl World {
                 Err(Errno::AGAIN) => break,
                 Err(_) => return self.client_disconnected(id, false, Ending::Reset),
             };
-            self.checkpoint_log.note_bytes(node, &bytes[..length]);
+            self.inspection.checkpoints.note_bytes(node, &bytes[..length]);
             self.network.bytes += length as u64;
             // The program may be waiting for room.
-            self.nodes[node].activity += 1;
+            self.scheduler.activity.note(node);
             self.client_received(id, &bytes[..length]);
             if length == 0 {
                 break;
@@ -165,7 +165,7 @@ impl World {
                 Ok(length) => {
                     outbox.drain(..length);
                     self.network.bytes += length as u64;
-                    self.nodes[*node].activity += 1;
+                    self.scheduler.activity.note(*node);
                 }
                 Err(Errno::AGAIN) => return,
                 Err(_) => return self.client_disconnected(id, false, Ending::Reset),

@@ -17,10 +17,10 @@ use super::bind::Backlog;
 use super::endpoints::{EndpointId, Owner, Proxy};
 use super::namespace::Target;
 use super::sockets::{Inode, KernelState, Role, is_tcp, is_udp, kernel_state, set_writable};
-use crate::kernel;
-use crate::syscall::execution::{CallResult, Outcome, failure};
-use crate::syscall::transfer::Transfer;
-use crate::syscall::waiting::{Wait, WakeOn, is_ready};
+use crate::legacy as kernel;
+use crate::legacy::Transfer;
+use crate::legacy::{CallResult, Outcome, failure};
+use crate::legacy::{Wait, WakeOn, is_ready};
 use crate::world::World;
 use crate::{Event, address};
 
@@ -32,7 +32,7 @@ pub enum Unaccepted {
 
 impl World {
     pub(crate) fn connect_call(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let [fd, at, length, ..] = thread.arguments();
         let address = RawAddress::read(thread.tid, at, length);
         let Some(file) = thread.copy_fd(fd as i32) else { return Ok(Outcome::Run) };
@@ -46,7 +46,7 @@ impl World {
     }
 
     fn connect_tcp(&mut self, index: usize, file: OwnedFd, destination: SocketAddr) -> CallResult {
-        let fd = self.threads[index].registers.rdi as i32;
+        let fd = self.processes[index].registers.rdi as i32;
         let (inode, _) = self.track_socket(index, fd, &file).ok_or(Errno::NOTSOCK)?;
         let blocks = !rustix::fs::fcntl_getfl(&file)?.contains(OFlags::NONBLOCK);
         // With the socket in any other state, the kernel ignores the address.
@@ -67,7 +67,7 @@ impl World {
 
     /// Fails with `EINPROGRESS` if the connection has started, else with the last attempt's error.
     fn start_connect(&mut self, index: usize, inode: Inode, file: &OwnedFd, to: SocketAddr) -> Result<(), Errno> {
-        let node = self.threads[index].node;
+        let node = self.processes[index].node;
         let local = self.ensure_bound(node, file)?;
         set_writable(file, true);
         let remote = match self.route(index, to) {
@@ -122,7 +122,7 @@ impl World {
     pub(super) fn fail_connect(&mut self, inode: Inode, ipv6: bool) {
         if let Some(file) = self.connecting_socket(inode) {
             redirect(&file, Target::ClosedPort.address(ipv6));
-            self.nodes[self.network.sockets[&inode].node].activity += 1;
+            self.scheduler.activity.note(self.network.sockets[&inode].node);
         }
     }
 
@@ -148,7 +148,7 @@ impl World {
         self.network.watch(&proxy, Watched::Proxy(id))?;
         let endpoint = self.network.endpoints.get_mut(&id).ok_or(Errno::CONNRESET)?;
         endpoint.proxy = Some(Proxy(proxy));
-        self.nodes[endpoint.node].activity += 1;
+        self.scheduler.activity.note(endpoint.node);
         Ok(())
     }
 
@@ -160,7 +160,7 @@ impl World {
         let outcome = self.stream_transfer(index, transfer)?;
         let outcome = self.finish(index, outcome);
         if let Outcome::Return(fd @ 0..) = outcome
-            && let Some(file) = self.threads[index].copy_fd(fd as i32)
+            && let Some(file) = self.processes[index].copy_fd(fd as i32)
             && let Some(peer) = self.adopt_accepted(index, listener, fd as i32, &file)
         {
             output.write(&file, peer);
@@ -170,7 +170,7 @@ impl World {
 
     /// Joins an accepted socket to its connection. Returns its peer if that is on another node.
     fn adopt_accepted(&mut self, index: usize, listener: Inode, fd: i32, file: &OwnedFd) -> Option<SocketAddrV4> {
-        let (node, options) = (self.threads[index].node, self.tcp_options(listener));
+        let (node, options) = (self.processes[index].node, self.tcp_options(listener));
         let (inode, socket) = self.track_socket(index, fd, file)?;
         socket.options = options;
         match self.network.hosts[node].unaccepted.remove(&peer_address(file)?)? {
@@ -191,7 +191,7 @@ impl World {
     }
 
     pub(crate) fn getpeername(&mut self, index: usize) -> CallResult {
-        let fd = self.threads[index].registers.rdi;
+        let fd = self.processes[index].registers.rdi;
         let Some((inode, file)) = self.known_socket(index, fd) else { return Ok(Outcome::Run) };
         let Some(peer) = self.network.sockets[&inode].peer else { return Ok(Outcome::Run) };
         net::getpeername(&file)?;
@@ -209,7 +209,7 @@ struct AddressOutput {
 
 impl AddressOutput {
     fn read(world: &World, index: usize) -> AddressOutput {
-        let thread = &world.threads[index];
+        let thread = &world.processes[index];
         let (tid, [_, at, length_at, ..]) = (thread.tid, thread.arguments());
         AddressOutput { tid, at, length_at, room: kernel::read_u32(tid, length_at).unwrap_or(0) as usize }
     }

@@ -50,7 +50,11 @@ impl World {
             let Some(server) = host.name_server.as_mut().filter(|server| server.may_have_query) else { continue };
             server.may_have_query = false;
             let is_running = |peer: &&usize| {
-                self.roots.iter().rev().any(|it| it.node == **peer && it.container.is_some() && it.exit.is_none())
+                self.processes
+                    .programs()
+                    .iter()
+                    .rev()
+                    .any(|it| it.node == **peer && it.container.is_some() && it.exit.is_none())
             };
             let mut query = [0; 1500];
             while let Ok((length, sender)) = server.socket.recv_from(&mut query) {
@@ -75,7 +79,7 @@ impl World {
                     ),
                 };
                 let _ = server.socket.send_to(&response(&query[..end], kind, records), sender);
-                self.nodes[node].activity += 1;
+                self.scheduler.activity.note(node);
             }
         }
     }

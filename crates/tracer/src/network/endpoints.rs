@@ -17,7 +17,7 @@ use super::options::TcpOptions;
 use super::sockets::{Inode, Role, unread_bytes};
 use super::tcp::{MAX_SEGMENT_BYTES, Segment, SegmentKind, Tcp, TcpState};
 use crate::ConnectionId;
-use crate::process::thread::NEVER;
+use crate::time::NEVER;
 use crate::world::World;
 
 /// The end that connects has an even number, and its peer the next one.
@@ -137,7 +137,7 @@ impl World {
     /// Sends an owner's data.
     pub(super) fn write_endpoint(&mut self, id: EndpointId, bytes: &[u8], expects_more: bool) {
         let Some(endpoint) = self.network.endpoints.get_mut(&id) else { return };
-        self.checkpoint_log.note_bytes(endpoint.node, &bytes[..bytes.len().min(MAX_HASHED_BYTES)]);
+        self.inspection.checkpoints.note_bytes(endpoint.node, &bytes[..bytes.len().min(MAX_HASHED_BYTES)]);
         endpoint.tcp.expects_more = expects_more;
         endpoint.tcp.write(bytes);
         self.flush(id);
@@ -206,7 +206,7 @@ impl World {
         let now = self.clock.now();
         if !matches!(packet.segment.kind, SegmentKind::Ack | SegmentKind::Probe) {
             self.count_arrival(transit);
-            self.checkpoint_log.note(transit.to, id.0, now);
+            self.inspection.checkpoints.note(transit.to, id.0, now);
         }
         let admitted = match (self.tcp(id), &packet.segment.kind) {
             (_, SegmentKind::Reset) => return self.remove_endpoint(id, Ending::Reset),
@@ -225,7 +225,7 @@ impl World {
             Err(error) => {
                 if error == Errno::MFILE {
                     let text = "the connections need more descriptors than the hard limit allows; raise `ulimit -Hn`";
-                    self.error = Some(std::io::Error::other(text));
+                    self.watchdog.fail(std::io::Error::other(text));
                 }
                 self.remove_endpoint(id, Ending::Reset);
                 self.send_packet(id.peer(), [packet.destination, packet.source], Segment::RESET);
@@ -253,7 +253,7 @@ impl World {
         let (node, owner) = (endpoint.node, endpoint.owner);
         for bytes in endpoint.tcp.receive(segment, now) {
             self.network.bytes += bytes.len() as u64;
-            self.nodes[node].activity += 1;
+            self.scheduler.activity.note(node);
             match (owner, self.network.endpoints.get(&id).and_then(|endpoint| endpoint.proxy.as_ref())) {
                 (Owner::Client(client), _) => self.client_received(client, &bytes),
                 (_, proxy) => write_proxy(proxy, &bytes)?,
@@ -301,7 +301,7 @@ impl World {
             return;
         }
         if endpoint.tcp.options.lingers && endpoint.tcp.queued() > 0 {
-            self.unmodelled.insert(("`SO_LINGER` with a time, for which `close` does not wait".into(), endpoint.node));
+            self.inspection.unmodelled.note(endpoint.node, "`SO_LINGER` with a time, for which `close` does not wait");
         }
         (endpoint.proxy, endpoint.tcp.orphaned) = (None, true);
         if let Owner::Program(inode) = std::mem::replace(&mut endpoint.owner, Owner::Nobody) {
@@ -334,7 +334,9 @@ impl World {
     fn remove_endpoint(&mut self, id: EndpointId, ending: Ending) {
         let Some(endpoint) = self.network.endpoints.remove(&id) else { return };
         let connecting = endpoint.tcp.state == TcpState::SynSent;
-        self.nodes[endpoint.node].activity += u64::from(endpoint.proxy.is_some());
+        if endpoint.proxy.is_some() {
+            self.scheduler.activity.note(endpoint.node);
+        }
         if ending == Ending::Finished && id.is_passive() && endpoint.tcp.closed_first {
             self.enter_time_wait(&endpoint);
         }

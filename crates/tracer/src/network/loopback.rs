@@ -13,7 +13,7 @@ use super::connect::{Unaccepted, connect_now, redirect};
 use super::namespace::Target;
 use super::sockets::{Inode, Role, unread_bytes};
 use super::tcp::connect_timeout;
-use crate::handlers::clocks::{MILLISECOND, SECOND};
+use crate::legacy::{MILLISECOND, SECOND};
 use crate::world::World;
 
 /// How often a full buffer is checked, in case the tracer has missed a read.
@@ -66,7 +66,7 @@ impl World {
     /// Records the result of a SYN.
     fn follow_connect(&mut self, inode: Inode, file: &OwnedFd, backlog: Backlog, connect: LoopbackConnect) {
         let (node, now) = (self.network.sockets[&inode].node, self.clock.now());
-        self.nodes[node].activity += 1;
+        self.scheduler.activity.note(node);
         let role = match backlog {
             Backlog::Closed => Role::Plain,
             Backlog::Open(listener) => {
@@ -123,7 +123,7 @@ impl World {
     pub(super) fn loopback_sent(&mut self, inode: Inode, length: usize) {
         if let Role::Loopback(half) = self.role(inode) {
             self.set_role(inode, Role::Loopback(Loopback { unread: half.unread + length, ..half }));
-            self.nodes[self.network.sockets[&inode].node].activity += 1;
+            self.scheduler.activity.note(self.network.sockets[&inode].node);
             self.update_loopback(inode);
         }
     }

@@ -48,7 +48,7 @@ use self::namespace::Namespace;
 use self::sockets::{Inode, Socket};
 use self::udp::Datagram;
 use crate::ConnectionId;
-use crate::process::thread::NEVER;
+use crate::time::NEVER;
 use crate::world::World;
 
 pub(crate) struct Network {
@@ -195,7 +195,7 @@ impl World {
     /// event. Idle connections cost nothing here.
     pub(crate) fn advance_network(&mut self) -> i64 {
         self.answer_queries();
-        let activity = self.nodes.iter().map(|node| node.activity).sum();
+        let activity = self.scheduler.activity.total();
         if std::mem::replace(&mut self.network.polled, activity) != activity {
             for watched in self.network.take_ready() {
                 match watched {

@@ -9,8 +9,8 @@ use rustix::io::Errno;
 use super::address::MULTICAST;
 use super::sockets::{KernelState, Role, is_tcp, kernel_state};
 use super::tcp::MSS;
-use crate::kernel;
-use crate::syscall::execution::{CallResult, Outcome};
+use crate::legacy as kernel;
+use crate::legacy::{CallResult, Outcome};
 use crate::world::World;
 
 /// The options of a TCP socket, in the units of socket(7) and tcp(7).
@@ -111,7 +111,7 @@ impl Rule {
 
 impl World {
     pub(crate) fn setsockopt(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, [fd, level, name, at, length, _]) = (thread.tid, thread.arguments());
         let Some(file) = thread.copy_fd(fd as i32) else { return Ok(Outcome::Run) };
         let (level, name) = (level as i32, name as i32);
@@ -154,13 +154,11 @@ impl World {
     }
 
     pub(crate) fn getsockopt(&mut self, index: usize) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (tid, [fd, level, name, at, length_at, _]) = (thread.tid, thread.arguments());
         let (level, name) = (level as i32, name as i32);
         if (level, name) == (SOL_UDP, libc::UDP_SEGMENT) {
             return Err(Errno::NOPROTOOPT);
-        } else if (level, name) == (SOL_SOCKET, libc::SO_PEERCRED) && thread.credentials.is_some() {
-            return self.peer_credentials(index);
         }
         let Some(file) = thread.copy_fd(fd as i32).filter(is_tcp) else { return Ok(Outcome::Run) };
         let round_trip_us = (self.options.latency.0 + self.options.latency.1).as_micros() as u32;

@@ -13,7 +13,7 @@ use rustix::net::{ipproto, sockopt};
 use super::endpoints::EndpointId;
 use super::loopback::{Loopback, LoopbackConnect};
 use super::options::TcpOptions;
-use crate::kernel;
+use crate::legacy as kernel;
 use crate::world::World;
 
 /// Identifies a socket across `dup` and `fork`.
@@ -52,10 +52,10 @@ impl World {
     /// Records that a thread has a socket open as `fd`.
     pub(super) fn track_socket(&mut self, index: usize, fd: i32, file: &OwnedFd) -> Option<(Inode, &mut Socket)> {
         if self.network.sockets.len() > self.network.sockets_limit {
-            (0..self.nodes.len()).for_each(|node| self.search_sockets(node));
+            (0..self.legacy.nodes.len()).for_each(|node| self.search_sockets(node));
             self.network.sockets_limit = 2 * self.network.sockets.len() + 1024;
         }
-        let (inode, thread) = (socket_inode(file)?, &self.threads[index]);
+        let (inode, thread) = (socket_inode(file)?, &self.processes[index]);
         let socket = self.network.sockets.entry(inode).or_insert_with(|| Socket {
             node: thread.node,
             holder: None,
@@ -71,7 +71,7 @@ impl World {
 
     /// A copy of a thread's descriptor, if it is a socket that the tracer knows.
     pub(super) fn known_socket(&self, index: usize, fd: u64) -> Option<(Inode, OwnedFd)> {
-        let file = self.threads[index].copy_fd(fd as i32)?;
+        let file = self.processes[index].copy_fd(fd as i32)?;
         Some((socket_inode(&file).filter(|inode| self.network.sockets.contains_key(inode))?, file))
     }
 
@@ -102,7 +102,7 @@ impl World {
     /// Finds the holders of a node's sockets, and forgets the closed ones. A connection that is
     /// still open may be in transit to another process.
     fn search_sockets(&mut self, node: usize) {
-        let threads = self.threads.iter().filter(|thread| thread.node == node && thread.is_live());
+        let threads = self.processes.threads().filter(|thread| thread.node == node && thread.is_live());
         let processes: BTreeSet<i32> = threads.map(|thread| thread.process).collect();
         let descriptors = processes.into_iter().flat_map(|it| self.open_fds(it).into_iter().map(move |fd| (it, fd)));
         let holders: BTreeMap<Inode, (i32, i32)> = descriptors
@@ -124,7 +124,7 @@ impl World {
         {
             set_writable(&file, !full);
             socket.full = full;
-            self.nodes[socket.node].activity += 1;
+            self.scheduler.activity.note(socket.node);
         }
     }
 }

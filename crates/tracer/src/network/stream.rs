@@ -11,11 +11,11 @@ use rustix::net::{self, SendFlags, sockopt};
 use super::address::RawAddress;
 use super::sockets::{Inode, Role, is_udp};
 use super::tcp::Tcp;
-use crate::kernel;
-use crate::process::thread::Thread;
-use crate::syscall::execution::{CallResult, Outcome, failure, with_argument};
-use crate::syscall::transfer::{Transfer, buffers, read_iovecs};
-use crate::syscall::waiting::{Wait, WakeOn, is_ready};
+use crate::legacy as kernel;
+use crate::legacy::{CallResult, Outcome, failure, with_argument};
+use crate::legacy::{Transfer, buffers, read_iovecs};
+use crate::legacy::{Wait, WakeOn, is_ready};
+use crate::process::Thread;
 use crate::world::World;
 
 /// The size of a `struct mmsghdr`, and the offset of its `msg_len`.
@@ -87,7 +87,7 @@ impl World {
         if transfer.writes && self.stops_before(index, fault::EventKind::Send, |world| world.receiver(&transfer)) {
             return Ok(Outcome::Suspended);
         }
-        let (inode, thread) = (Inode(transfer.stat.st_ino), &self.threads[index]);
+        let (inode, thread) = (Inode(transfer.stat.st_ino), &self.processes[index]);
         let socket = self.network.sockets.get_mut(&inode);
         let role = socket.map(|socket| {
             socket.holder = Some((thread.process, thread.registers.rdi as i32));
@@ -110,13 +110,13 @@ impl World {
             Some(_) => return None,
             None => return is_udp(&transfer.file).then(|| "datagram".into()),
         };
-        let node = (0..self.nodes.len()).find(|node| crate::address(*node, 0).ip() == peer.ip())?;
+        let node = (0..self.legacy.nodes.len()).find(|node| crate::address(*node, 0).ip() == peer.ip())?;
         Some(crate::name(node, self.options.nodes))
     }
 
     fn send_stream(&mut self, index: usize, inode: Inode, transfer: Transfer) -> CallResult {
-        let thread = &self.threads[index];
-        let transferred = thread.pending.as_ref().map_or(0, |pending| pending.transferred as usize);
+        let thread = &self.processes[index];
+        let transferred = self.legacy.call().transferred() as usize;
         let Some(message) = Message::read(thread, 0) else { return self.stream_transfer(index, transfer) };
         let wanted = message.length().saturating_sub(transferred);
         let sent = match self.send_room(inode, &transfer.file, wanted).filter(|_| wanted > 0) {
@@ -188,10 +188,10 @@ impl World {
             return Ok(outcome);
         }
         let outcome = self.finish(index, outcome);
-        match (role, outcome) {
+        match (role, &outcome) {
             (Role::Remote(id), _) => self.update_window(id),
             (Role::Loopback(half), _) => self.update_loopback(half.peer),
-            (_, Outcome::Return(result)) => return Ok(Outcome::Return(self.report_timeout(inode, result))),
+            (_, &Outcome::Return(result)) => return Ok(Outcome::Return(self.report_timeout(inode, result))),
             _ => {}
         }
         Ok(outcome)
@@ -199,7 +199,7 @@ impl World {
 
     /// Executes a call that was going to run, to learn its result.
     pub(super) fn finish(&mut self, index: usize, outcome: Outcome) -> Outcome {
-        if outcome == Outcome::Run { self.execute(index).into() } else { outcome }
+        if matches!(outcome, Outcome::Run) { self.execute(index).into() } else { outcome }
     }
 
     /// Substitutes `ETIMEDOUT` after a virtual timeout, which the kernel does not know about.
@@ -212,7 +212,7 @@ impl World {
 
     /// `sendfile` and `splice`. `otherwise` handles the calls that do not write to a TCP connection.
     pub(crate) fn splice_call(&mut self, index: usize, otherwise: fn(&mut World, usize) -> CallResult) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let (call, arguments) = (thread.registers, thread.arguments());
         let [input, output, count] = if thread.call() == libc::SYS_sendfile { [1, 0, 3] } else { [0, 2, 4] };
         if let Some((inode, _)) = self.known_socket(index, arguments[input]) {
@@ -223,7 +223,9 @@ impl World {
             return self.observe(index, inode, |world| otherwise(world, index));
         };
         // The kernel decides how to wait for an empty pipe.
-        if self.threads[index].copy_fd(arguments[input] as i32).is_some_and(|it| is_ready(it, PollFlags::IN).is_empty())
+        if self.processes[index]
+            .copy_fd(arguments[input] as i32)
+            .is_some_and(|it| is_ready(it, PollFlags::IN).is_empty())
         {
             return otherwise(self, index);
         }
@@ -242,7 +244,7 @@ impl World {
     }
 
     pub(crate) fn shutdown_call(&mut self, index: usize) -> CallResult {
-        let [fd, how, ..] = self.threads[index].arguments();
+        let [fd, how, ..] = self.processes[index].arguments();
         let role = self.known_socket(index, fd).map(|(inode, _)| self.role(inode));
         let Some(Role::Remote(id)) = role.filter(|_| how as i32 != libc::SHUT_RD) else { return Ok(Outcome::Run) };
         let result = self.execute(index);
@@ -253,12 +255,12 @@ impl World {
 
     /// The `ioctl` that asks for the bytes in a send buffer.
     pub(crate) fn send_queue_call(&mut self, index: usize) -> CallResult {
-        let [fd, _, at, ..] = self.threads[index].arguments();
+        let [fd, _, at, ..] = self.processes[index].arguments();
         let role = self.known_socket(index, fd).map(|(inode, _)| self.role(inode));
         let Some(Role::Remote(id)) = role else { return Ok(Outcome::Run) };
         let queued = self.tcp(id).map_or(0, Tcp::queued) as u32;
         self.idle_call(index);
-        let written = kernel::write(self.threads[index].tid, at, &queued.to_le_bytes());
+        let written = kernel::write(self.processes[index].tid, at, &queued.to_le_bytes());
         written.then_some(Outcome::Return(0)).ok_or(Errno::FAULT)
     }
 }

@@ -12,8 +12,8 @@ use std::io::Read;
 use std::rc::Rc;
 
 use super::options::TcpOptions;
-use crate::handlers::clocks::{MILLISECOND, SECOND};
-use crate::process::thread::NEVER;
+use crate::legacy::{MILLISECOND, SECOND};
+use crate::time::NEVER;
 
 /// The payload of an Ethernet frame. A corked socket holds back less than this.
 pub const MSS: usize = 1448;

@@ -14,8 +14,8 @@ use super::link::Transit;
 use super::sockets::{Inode, Role, is_udp};
 use super::stream::Message;
 use crate::address;
-use crate::syscall::execution::{CallResult, Outcome, with_argument};
-use crate::syscall::transfer::Transfer;
+use crate::legacy::Transfer;
+use crate::legacy::{CallResult, Outcome, with_argument};
 use crate::world::World;
 
 const MAX_PAYLOAD_BYTES: usize = 65_507;
@@ -31,7 +31,7 @@ pub struct Datagram {
 
 impl World {
     pub(super) fn connect_udp(&mut self, index: usize, file: &OwnedFd, destination: SocketAddr) -> CallResult {
-        let thread = &self.threads[index];
+        let thread = &self.processes[index];
         let fd = thread.registers.rdi as i32;
         self.ensure_bound(thread.node, file)?;
         let route = self.route(index, destination);
@@ -48,13 +48,15 @@ impl World {
     /// datagrams for other nodes and datagrams that the kernel delivers.
     pub(super) fn send_datagrams(&mut self, index: usize, inode: Inode, transfer: Transfer) -> CallResult {
         let (mut result, mut local, mut position) = (None, 0, 0);
-        while let Some(message) = Message::read(&self.threads[index], position) {
+        while let Some(message) = Message::read(&self.processes[index], position) {
             self.check_unix_peer(index, &message.address)?;
             match self.remote_destination(index, inode, &transfer.file, &message)? {
                 None if result.is_some() => break,
                 None => local += 1,
                 Some(_) if local > 0 => {
-                    return Ok(self.execute_as(index, &with_argument(self.threads[index].registers, 2, local)).into());
+                    return Ok(self
+                        .execute_as(index, &with_argument(self.processes[index].registers, 2, local))
+                        .into());
                 }
                 Some(destination) => match self.send_datagram(index, &transfer, &message, destination) {
                     Ok(()) => result = Some(result.unwrap_or(0) + message.report(message.length())),
@@ -64,7 +66,7 @@ impl World {
             }
             position += 1;
         }
-        if let Some(server) = &mut self.network.hosts[self.threads[index].node].name_server {
+        if let Some(server) = &mut self.network.hosts[self.processes[index].node].name_server {
             server.may_have_query = true;
         }
         result.map_or_else(|| self.stream_transfer(index, transfer), |result| Ok(Outcome::Return(result)))
@@ -83,7 +85,7 @@ impl World {
             (None, Role::Udp(peer)) => return Ok(Some(peer)),
             _ => return Ok(None),
         };
-        self.ensure_bound(self.threads[index].node, file)?;
+        self.ensure_bound(self.processes[index].node, file)?;
         Ok(match (self.route(index, destination), destination) {
             (Route::Node(_) | Route::Nowhere, SocketAddr::V4(destination)) => Some(destination),
             _ => None,
@@ -97,7 +99,7 @@ impl World {
         message: &Message,
         destination: SocketAddrV4,
     ) -> Result<(), Errno> {
-        let (from, to) = (self.threads[index].node, node_at(destination));
+        let (from, to) = (self.processes[index].node, node_at(destination));
         let local = self.ensure_bound(from, &transfer.file)?;
         if message.length() > MAX_PAYLOAD_BYTES {
             return Err(Errno::MSGSIZE);
@@ -110,8 +112,8 @@ impl World {
         // An ICMP error for an earlier datagram.
         sockopt::socket_error(&transfer.file)??;
         let payload = message.bytes(0, message.length())?;
-        if to < self.nodes.len() {
-            self.checkpoint_log.note_bytes(from, &payload);
+        if to < self.legacy.nodes.len() {
+            self.inspection.checkpoints.note_bytes(from, &payload);
             // A checksum of 0 means none.
             let header = [local.port(), destination.port(), 8 + payload.len() as u16, 0].map(u16::to_be_bytes);
             self.send_ip([from, to], Some(destination.port()), &[header.as_flattened(), &payload].concat());
@@ -157,7 +159,7 @@ impl World {
         }
         namespace.inject(&packet);
         self.network.bytes += (packet.len() - HEADER_BYTES) as u64;
-        self.nodes[to].activity += 1;
+        self.scheduler.activity.note(to);
     }
 }
 

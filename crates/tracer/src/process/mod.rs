@@ -1,1 +1,11 @@
-pub(crate) mod thread;
+//! Which threads, processes and programs exist. When they run is up to the scheduler.
+//!
+//! A *program* is what the tracer's caller has started, with all processes that descend from it.
+
+mod program;
+mod table;
+mod thread;
+
+pub(crate) use program::StartedProgram;
+pub(crate) use table::{ProcessEvent, Processes};
+pub(crate) use thread::{SYSCALL_COST_NS, Thread};

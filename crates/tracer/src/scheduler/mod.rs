@@ -1,1 +1,20 @@
-pub(crate) mod watchdog;
+//! Decides which thread runs. One thread of one program runs at a time, and all others are in a
+//! ptrace stop.
+//!
+//! - [`Scheduler`]: the run queue, and the threads that wait.
+//! - [`Task`]: the time slice of one thread, and how far its call has got.
+//! - [`WakeOn`], [`Activity`]: what ends a wait.
+//! - [`Watchdog`]: takes the processor back from a thread that makes no system call.
+
+mod queues;
+mod spin_loops;
+mod task;
+#[cfg(test)]
+mod tests;
+mod waits;
+mod watchdog;
+
+pub(crate) use queues::Scheduler;
+pub(crate) use task::{CallProgress, PendingCall, Task, ThreadState};
+pub(crate) use waits::{Activity, FutexWait, WakeOn};
+pub(crate) use watchdog::{Interruption, Watchdog};

@@ -1,17 +1,17 @@
 //! Waits for the running thread to stop, and interrupts one that would not: it spins on memory,
 //! computes for seconds, or sleeps in a call that the tracer does not know.
-//!
-//! The interrupt comes at a point that differs between runs. So the thread is single-stepped: if
-//! its registers go through a cycle, it spins, and every pass through the loop is the same. It is
-//! then preempted at a fixed point of that cycle, and the run stays repeatable.
 
+use std::cell::RefCell;
 use std::io;
 
-use crate::handlers::clocks::MILLISECOND;
-use crate::kernel::{self, Registers, WaitResult};
-use crate::syscall::execution::was_interrupted;
-use crate::world::World;
-use crate::{Nondeterminism, name};
+use super::spin_loops::{Busy, step_to_fixed_point};
+use crate::arch::Registers;
+use crate::data::{Nondeterminism, name};
+use crate::ids::{NodeIndex, Pid, Tid};
+use crate::kernel::ptrace::{self, Stop};
+use crate::kernel::results::was_interrupted;
+use crate::kernel::{procfs, signals};
+use crate::process::Thread;
 
 /// The CPU time without a call, in 10 ms ticks, after which a thread is first single-stepped. The
 /// interval grows up to `MAX_COMPUTING_TICKS`; the thread is then preempted wherever it is.
@@ -22,189 +22,175 @@ const STEPS_PER_TICK: u64 = 128;
 /// The ticks after which a thread that neither stops nor computes ends the run.
 const MAX_STUCK_TICKS: u64 = 6_000;
 
-/// Carry, parity, adjust, zero, sign and overflow.
-const ARITHMETIC_FLAGS: u64 = 0x8d5;
-
-/// How a running thread came to a halt.
-pub enum Stop {
-    /// In a ptrace stop, with this wait status.
-    Stopped(i32),
-    /// With this wait status, if it could be reaped already.
-    Exited(Option<i32>),
+/// Why a thread has come to no stop of its own.
+pub(crate) enum Interruption {
+    /// It ran without a system call. Without a cause, it was left at the same point as in every run.
+    Busy(Option<Nondeterminism>),
+    /// It slept in a call that is not intercepted, and has these registers.
+    Asleep(Box<Registers>),
+    /// It was killed meanwhile. The next wait reports that.
+    Killed,
 }
 
-/// What single-stepping has found.
-enum Busy {
-    /// Every pass through the loop is the same.
-    Spins,
-    /// Only the CPU's flags differ between passes: the loop counts them in memory.
-    SpinsAndCounts,
-    Computes,
+/// The run loop shares this with the system call that it dispatches, since both wait for threads.
+pub(crate) struct Watchdog {
+    /// The number of nodes, without that of the clients.
+    nodes: usize,
+    is_cancelled: RefCell<Box<dyn Fn() -> bool>>,
+    /// The error that ends the run.
+    error: RefCell<Option<io::Error>>,
+    _timer: WatchdogTimer,
 }
 
-/// The registers after an instruction, and the flags.
-type LoopState = ([u64; 17], u64);
+/// How a wait has ended.
+enum Halt {
+    Stopped(Stop),
+    Interrupted { was_asleep: bool },
+}
 
-impl World {
-    /// Waits for a thread that executes a system call.
-    pub(crate) fn next_stop(&mut self, index: usize) -> Stop {
-        self.wait_for_stop(index, u64::MAX).0
+impl Watchdog {
+    pub fn start(nodes: usize) -> io::Result<Watchdog> {
+        Ok(Watchdog {
+            nodes,
+            is_cancelled: RefCell::new(Box::new(|| false)),
+            error: RefCell::new(None),
+            _timer: WatchdogTimer::start()?,
+        })
     }
 
-    /// Waits for a thread that runs its own code. Returns `None` if it had to be preempted.
-    pub(crate) fn next_stop_or_preempt(&mut self, index: usize) -> Option<Stop> {
-        let (tid, mut ticks) = (self.threads[index].tid, FIRST_CHECK_TICKS);
-        let limit = MAX_COMPUTING_TICKS / if self.threads[index].interruptions > 0 { 10 } else { 1 };
-        loop {
-            let (stop, interrupted) = self.wait_for_stop(index, ticks);
-            let by_interrupt =
-                matches!(stop, Stop::Stopped(status) if status >> 8 == libc::PTRACE_EVENT_STOP << 8 | libc::SIGTRAP);
-            if !interrupted || !by_interrupt {
-                return Some(stop);
-            }
-            let registers = kernel::registers(tid)?;
-            if registers.orig_rax as i64 >= 0 && was_interrupted(registers.rax as i64) && self.was_asleep {
-                self.preempt_sleeper(index, registers);
-                return None;
-            }
-            let cause = match step_to_fixed_point(tid, ticks * STEPS_PER_TICK, self.threads[index].interruptions) {
-                Err(stop) => return Some(stop),
-                Ok(Busy::Spins) => None,
-                Ok(Busy::SpinsAndCounts) => Some(Nondeterminism::Computed),
-                Ok(Busy::Computes) if ticks >= limit || (self.stop)() => Some(Nondeterminism::Computed),
-                Ok(Busy::Computes) => {
-                    ticks *= 4;
-                    kernel::resume(tid, 0);
-                    continue;
-                }
-            };
-            self.stats.forced += 1;
-            self.preempt_without_call(index, cause);
-            return None;
+    pub fn cancel_when(&self, condition: impl Fn() -> bool + 'static) {
+        *self.is_cancelled.borrow_mut() = Box::new(condition);
+    }
+
+    pub fn is_cancelled(&self) -> bool {
+        self.is_cancelled.borrow()()
+    }
+
+    /// Ends the run with an error.
+    pub fn fail(&self, error: io::Error) {
+        *self.error.borrow_mut() = Some(error);
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.error.borrow().is_some()
+    }
+
+    pub fn take_error(&self) -> io::Result<()> {
+        self.error.take().map_or(Ok(()), Err)
+    }
+
+    /// Waits for a thread that executes a system call.
+    pub fn wait_for_call(&self, tid: Tid, node: NodeIndex) -> Stop {
+        match self.wait(tid, node, u64::MAX) {
+            Halt::Stopped(stop) => stop,
+            Halt::Interrupted { .. } => Stop::Interrupt,
         }
     }
 
-    /// Waits for a stop, and returns whether the thread was interrupted because it slept or used
-    /// more than `max_cpu_ticks`.
-    fn wait_for_stop(&mut self, index: usize, max_cpu_ticks: u64) -> (Stop, bool) {
-        let tid = self.threads[index].tid;
-        let (mut ticks, mut cpu_before, mut interrupted) = (0, None, false);
+    /// Waits for a thread that runs its own code, and was interrupted so often since its last call.
+    pub fn wait_for_code(&self, thread: &Thread, interruptions: u32) -> Result<Stop, Interruption> {
+        let limit = if interruptions > 0 { MAX_COMPUTING_TICKS / 10 } else { MAX_COMPUTING_TICKS };
+        let mut ticks = FIRST_CHECK_TICKS;
         loop {
-            match stop_from(kernel::wait(tid, false)) {
-                Some(stop) => return (stop, interrupted),
+            let was_asleep = match self.wait(thread.tid, thread.node, ticks) {
+                Halt::Stopped(stop) => return Ok(stop),
+                Halt::Interrupted { was_asleep } => was_asleep,
+            };
+            let registers = Registers::read(thread.tid).ok_or(Interruption::Killed)?;
+            if was_asleep && registers.is_in_call() && was_interrupted(registers.result()) {
+                log::debug!("{thread}: sleeps in `{}`, which is not intercepted", registers.request().name());
+                return Err(Interruption::Asleep(Box::new(registers)));
+            }
+            let busy = match step_to_fixed_point(thread.tid, ticks * STEPS_PER_TICK, interruptions) {
+                Ok(busy) => busy,
+                Err(stop) => return Ok(stop),
+            };
+            log::debug!("{thread}: makes no system call: {busy:?}");
+            match busy {
+                Busy::Spins => return Err(Interruption::Busy(None)),
+                Busy::Computes if ticks < limit && !self.is_cancelled() => ticks *= 4,
+                Busy::Computes | Busy::SpinsAndCounts => {
+                    return Err(Interruption::Busy(Some(Nondeterminism::Computed)));
+                }
+            }
+            ptrace::resume(thread.tid, None);
+        }
+    }
+
+    /// Waits for a stop, and interrupts the thread if it sleeps or uses more than `max_cpu_ticks`.
+    fn wait(&self, tid: Tid, node: NodeIndex, max_cpu_ticks: u64) -> Halt {
+        let mut ticks = 0;
+        let mut cpu_before = None;
+        let mut interrupted = None;
+        loop {
+            match ptrace::wait_interruptibly(tid) {
+                Some(Stop::Interrupt) => return interrupted.unwrap_or(Halt::Stopped(Stop::Interrupt)),
+                Some(stop) => return Halt::Stopped(stop),
                 None => ticks += 1,
             }
+            // The first tick may come right after the wait began.
             if ticks == 1 {
                 continue;
             }
-            let (state, cpu) = kernel::state_and_cpu_ticks(tid).unwrap_or(('X', 0));
-            match state {
+            let (state, cpu) = procfs::state_and_cpu_ticks(tid).unwrap_or(('X', 0));
+            let must_interrupt = match state {
                 // A main thread is reported only after all other threads.
-                'Z' | 'X' => return (stop_from(kernel::wait(tid, true)).unwrap_or(Stop::Exited(None)), false),
-                _ if ticks > MAX_STUCK_TICKS && state != 'R' => {
-                    let node = name(self.threads[index].node, self.options.nodes);
-                    let text = format!("a program on {node} has been blocked in a system call for a minute");
-                    self.error = Some(io::Error::other(text));
-                    kernel::signal(tid, libc::SIGKILL);
-                    return (Stop::Exited(None), false);
-                }
-                't' => {}
-                _ if state == 'S' || cpu - *cpu_before.get_or_insert(cpu) >= max_cpu_ticks || (self.stop)() => {
-                    (interrupted, self.was_asleep) = (true, state == 'S');
-                    kernel::interrupt(tid);
-                }
-                _ => {}
+                'Z' | 'X' => return Halt::Stopped(ptrace::try_wait(tid).unwrap_or(Stop::Exited(None))),
+                _ if ticks > MAX_STUCK_TICKS && state != 'R' => return self.kill_stuck_thread(tid, node),
+                't' => false,
+                'S' => true,
+                _ => cpu - *cpu_before.get_or_insert(cpu) >= max_cpu_ticks || self.is_cancelled(),
+            };
+            if must_interrupt {
+                interrupted = Some(Halt::Interrupted { was_asleep: state == 'S' });
+                ptrace::interrupt(tid);
             }
         }
     }
 
-    /// The thread's call is restarted later, when it may no longer have to wait.
-    fn preempt_sleeper(&mut self, index: usize, registers: Registers) {
-        self.stats.native += 1;
-        self.threads[index].registers = registers;
-        self.restart(index, registers.rax as i64);
-        self.threads[index].pending = None;
-        self.note_unmodelled(index, format!("a wait in system call {}", registers.orig_rax));
-        self.preempt_without_call(index, Some(Nondeterminism::Slept));
+    fn kill_stuck_thread(&self, tid: Tid, node: NodeIndex) -> Halt {
+        let node = name(node.into(), self.nodes);
+        self.fail(io::Error::other(format!("a program on {node} has been blocked in a system call for a minute")));
+        // `kill` takes the id of any thread for that of its process.
+        signals::send(Pid(tid.into()), libc::SIGKILL);
+        Halt::Stopped(Stop::Exited(None))
     }
+}
 
-    /// The pause grows, or a thread that never makes a call would keep the run from ending.
-    fn preempt_without_call(&mut self, index: usize, cause: Option<Nondeterminism>) {
-        let thread = &mut self.threads[index];
-        if let Some(cause) = cause {
-            self.checkpoint_log.note_nondeterminism(thread.node, cause, self.clock.now());
+/// A timer that interrupts the waits of this thread every ten milliseconds.
+struct WatchdogTimer(libc::timer_t);
+
+const WATCHDOG_INTERVAL_NS: i64 = 10_000_000;
+
+impl WatchdogTimer {
+    fn start() -> io::Result<WatchdogTimer> {
+        extern "C" fn ignore_signal(_signal: i32) {}
+        // SAFETY: the structures are plain data; the handler does nothing, so it may run anywhere;
+        // the timer lives until `drop`.
+        unsafe {
+            let mut action: libc::sigaction = std::mem::zeroed();
+            action.sa_sigaction = ignore_signal as extern "C" fn(i32) as usize;
+            let mut event: libc::sigevent = std::mem::zeroed();
+            event.sigev_notify = libc::SIGEV_THREAD_ID;
+            event.sigev_signo = libc::SIGALRM;
+            event.sigev_notify_thread_id = libc::gettid();
+            let mut timer: libc::timer_t = std::ptr::null_mut();
+            let period = libc::timespec { tv_sec: 0, tv_nsec: WATCHDOG_INTERVAL_NS };
+            let every = libc::itimerspec { it_interval: period, it_value: period };
+            if libc::sigaction(libc::SIGALRM, &raw const action, std::ptr::null_mut()) != 0
+                || libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer) != 0
+                || libc::timer_settime(timer, 0, &raw const every, std::ptr::null_mut()) != 0
+            {
+                return Err(io::Error::last_os_error());
+            }
+            Ok(WatchdogTimer(timer))
         }
-        let shortest = if cause.is_some() { 16 * MILLISECOND } else { MILLISECOND };
-        let span = (shortest << thread.interruptions.min(12)).min(4096 * MILLISECOND);
-        thread.interruptions += 1;
-        self.preempt(index, span);
     }
 }
 
-fn stop_from(waited: WaitResult) -> Option<Stop> {
-    match waited {
-        WaitResult::Status(status) if kernel::ended(status) => Some(Stop::Exited(Some(status))),
-        WaitResult::Status(status) => Some(Stop::Stopped(status)),
-        WaitResult::Gone => Some(Stop::Exited(None)),
-        WaitResult::Nothing | WaitResult::Interrupted => None,
+impl Drop for WatchdogTimer {
+    fn drop(&mut self) {
+        // SAFETY: the timer was made by `start` and is deleted once.
+        unsafe { libc::timer_delete(self.0) };
     }
-}
-
-/// Single-steps a thread. If it spins, it is left at a point that depends
-/// only on its loop and on `choice`; a loop that takes a lock must not always be stopped inside.
-///
-/// # Errors
-/// The stop at which the thread arrived meanwhile.
-fn step_to_fixed_point(tid: i32, steps: u64, choice: u32) -> Result<Busy, Stop> {
-    // The trap of a step would reset the handler of a blocked `SIGTRAP`.
-    let mask = kernel::signal_mask(tid).unwrap_or(0);
-    kernel::set_signal_mask(tid, mask & !(1 << (libc::SIGTRAP - 1)));
-    let stepped = || {
-        let mut trace = Vec::new();
-        for _ in 0..steps {
-            let Some(state) = single_step(tid)? else { return Ok(Busy::Computes) };
-            trace.push(state);
-        }
-        let Some(period) = period(&trace) else { return Ok(Busy::Computes) };
-        let cycle = &trace[trace.len() - period..];
-        let first = (0..period).min_by_key(|at| cycle[*at].0).unwrap_or(0);
-        for _ in 0..=(first + base::mix(choice.into(), 0) as usize % period) % period {
-            single_step(tid)?;
-        }
-        let counts = trace[period..] != trace[..trace.len() - period];
-        Ok(if counts { Busy::SpinsAndCounts } else { Busy::Spins })
-    };
-    let spins = stepped();
-    kernel::set_signal_mask(tid, mask);
-    spins
-}
-
-/// Executes one instruction and returns the state after it; `None` if it is a system call or a
-/// breakpoint.
-fn single_step(tid: i32) -> Result<Option<LoopState>, Stop> {
-    let registers = || kernel::registers(tid).ok_or(Stop::Exited(None));
-    let before = registers()?;
-    let restarts = before.orig_rax as i64 >= 0 && was_interrupted(before.rax as i64);
-    if restarts
-        || kernel::read_bytes(tid, before.rip, 2)
-            .is_none_or(|code| code == [0x0f, 0x05] || code[0] == crate::inspect::functions::INT3)
-    {
-        return Ok(None);
-    }
-    kernel::single_step(tid);
-    let stop = std::iter::repeat_with(|| stop_from(kernel::wait(tid, false))).flatten().next();
-    match stop {
-        Some(Stop::Stopped(status)) if status >> 8 == libc::SIGTRAP => {}
-        stop => return Err(stop.unwrap_or(Stop::Exited(None))),
-    }
-    let Registers { rip, rsp, rax, rbx, rcx, rdx, rsi, rdi, rbp, r8, r9, r10, r11, r12, r13, r14, r15, eflags, .. } =
-        registers()?;
-    let vectors = kernel::hash_vector_registers(tid);
-    let state = [rip, rsp, rax, rbx, rcx, rdx, rsi, rdi, rbp, r8, r9, r10, r11, r12, r13, r14, r15 ^ vectors];
-    Ok(Some((state, eflags & ARITHMETIC_FLAGS)))
-}
-
-/// The shortest period of the registers, if they repeat at least three times.
-fn period(trace: &[LoopState]) -> Option<usize> {
-    (1..=trace.len() / 3).find(|period| trace.iter().zip(&trace[*period..]).all(|(a, b)| a.0 == b.0))
 }

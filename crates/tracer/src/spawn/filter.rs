@@ -1,12 +1,12 @@
 //! Compiles the table of intercepted system calls into a seccomp filter.
 
-use libc::sock_filter;
+use std::mem::offset_of;
 
-use crate::world::syscalls::{CALLS, CONTAINER_CALLS};
+use libc::{seccomp_data, sock_filter};
 
 /// When a call stops the program.
 #[derive(Clone, Copy)]
-pub enum Condition {
+pub(crate) enum Condition {
     Always,
     /// If the argument at this position has any of these bits.
     AnyBit(u32, i32),
@@ -28,33 +28,55 @@ const fn instruction(code: u16, k: u32, yes: u8, no: u8) -> sock_filter {
     sock_filter { code, jt: yes, jf: no, k }
 }
 
-/// The filter of a program.
-pub fn compile(is_in_container: bool) -> Vec<sock_filter> {
-    // `seccomp_data` starts with the call's number, and has its arguments from byte 16 on.
-    let load_argument = |position: u32| instruction(LOAD, 16 + 8 * position, 0, 0);
-    let mut filter = vec![instruction(LOAD, 0, 0, 0)];
-    for (calls, condition, _) in CALLS.iter().chain(CONTAINER_CALLS.iter().filter(|_| is_in_container)) {
-        let body = match *condition {
-            Condition::Always => vec![STOP],
-            Condition::AnyBit(position, bits) => {
-                vec![load_argument(position), instruction(ANY_BIT, bits as u32, 0, 1), STOP, PASS]
-            }
-            Condition::OneOf(position, values) => {
-                let tests = values.iter().flat_map(|value| [instruction(EQUAL, *value as u32, 0, 1), STOP]);
-                [load_argument(position)].into_iter().chain(tests).chain([PASS]).collect()
-            }
-            Condition::Unless(equal, (position, other)) => {
-                let test =
-                    |(at, value): &(u32, i32)| [load_argument(*at), instruction(EQUAL, *value as u32, 1, 0), STOP];
-                let last = [load_argument(position), instruction(EQUAL, other as u32, 0, 1), STOP, PASS];
-                equal.iter().flat_map(test).chain(last).collect()
-            }
-        };
-        for call in *calls {
-            filter.push(instruction(EQUAL, *call as u32, 0, body.len() as u8));
+/// The filter that stops a program at these calls, by their numbers.
+pub(crate) fn compile<'a>(rows: impl Iterator<Item = (&'a [i64], Condition)>) -> Vec<sock_filter> {
+    let mut filter = vec![load(offset_of!(seccomp_data, nr))];
+    for (calls, condition) in rows {
+        let body = condition.compile();
+        let length = u8::try_from(body.len()).expect("one jump skips a condition");
+        for call in calls {
+            filter.push(instruction(EQUAL, *call as u32, 0, length));
             filter.extend(&body);
         }
     }
     filter.push(PASS);
     filter
+}
+
+impl Condition {
+    fn compile(self) -> Vec<sock_filter> {
+        let stop_if = |test, value: i32| [instruction(test, value as u32, 0, 1), STOP];
+        let stop_unless = |test, value: i32| [instruction(test, value as u32, 1, 0), STOP];
+        let mut code = Vec::new();
+        match self {
+            Condition::Always => return vec![STOP],
+            Condition::AnyBit(position, bits) => {
+                code.push(load_argument(position));
+                code.extend(stop_if(ANY_BIT, bits));
+            }
+            Condition::OneOf(position, values) => {
+                code.push(load_argument(position));
+                code.extend(values.iter().flat_map(|value| stop_if(EQUAL, *value)));
+            }
+            Condition::Unless(equal, (last_position, last_value)) => {
+                for &(position, value) in equal {
+                    code.push(load_argument(position));
+                    code.extend(stop_unless(EQUAL, value));
+                }
+                code.push(load_argument(last_position));
+                code.extend(stop_if(EQUAL, last_value));
+            }
+        }
+        code.push(PASS);
+        code
+    }
+}
+
+/// Loads the lower half of an argument.
+fn load_argument(position: u32) -> sock_filter {
+    load(offset_of!(seccomp_data, args) + position as usize * size_of::<u64>())
+}
+
+fn load(offset: usize) -> sock_filter {
+    instruction(LOAD, offset as u32, 0, 0)
 }

@@ -5,14 +5,14 @@ use std::io;
 use std::path::Path;
 use std::ptr::null;
 
-use crate::spawn::mounts::Mount;
-use crate::spawn::plan::text;
+use super::c_string;
+use super::mounts::Mount;
 
 /// The descriptors of [`Mount::Open`] begin here. They close on `exec`.
 const FIRST_SLOT: i32 = 400;
 
 /// A [`Mount`], ready for its system calls.
-pub struct MountCall {
+pub(crate) struct MountCall {
     action: MountAction,
     /// The path that it changes or opens.
     pub path: CString,
@@ -45,31 +45,33 @@ impl MountCall {
 
     pub fn new(step: &Mount) -> io::Result<MountCall> {
         let (action, path) = match step {
-            Mount::Bind(from, to) => (mount(text(from)?, libc::MS_BIND | libc::MS_REC, c"", false), text(to)?),
+            Mount::Bind(from, to) => (mount(c_string(from)?, libc::MS_BIND | libc::MS_REC, c"", false), c_string(to)?),
             Mount::Proc => (mount(c"proc".into(), 0, c"", false), c"/proc".into()),
             Mount::Sysfs => (mount(c"sysfs".into(), libc::MS_RDONLY, c"", true), c"/sys".into()),
             Mount::Terminals => (mount(c"devpts".into(), 0, c"ptmxmode=0666", true), c"/dev/pts".into()),
             Mount::Tmpfs(path) => {
                 // In a sticky folder, `O_CREAT` is refused for devices of another user.
                 let options = if path == Path::new("/dev") { c"mode=755" } else { c"" };
-                (mount(c"tmpfs".into(), libc::MS_NOSUID, options, false), text(path)?)
+                (mount(c"tmpfs".into(), libc::MS_NOSUID, options, false), c_string(path)?)
             }
-            Mount::Root(folder) => (MountAction::PivotRoot, text(folder)?),
-            Mount::Open(path, slot) => (MountAction::Open(FIRST_SLOT + *slot as i32), text(path)?),
-            Mount::Attach(slot, path) => (MountAction::Attach(FIRST_SLOT + *slot as i32), text(path)?),
-            Mount::ReadOnly { target, with_submounts } => {
-                (MountAction::ReadOnly { flags: if *with_submounts { libc::AT_RECURSIVE } else { 0 } }, text(target)?)
-            }
-            Mount::Folder(path) => (MountAction::Folder, text(path)?),
-            Mount::File(path) => (MountAction::File, text(path)?),
-            Mount::Link(target, link) => (MountAction::Link(text(target)?), text(link)?),
+            Mount::Root(folder) => (MountAction::PivotRoot, c_string(folder)?),
+            Mount::Open(path, slot) => (MountAction::Open(FIRST_SLOT + *slot as i32), c_string(path)?),
+            Mount::Attach(slot, path) => (MountAction::Attach(FIRST_SLOT + *slot as i32), c_string(path)?),
+            Mount::ReadOnly { target, with_submounts } => (
+                MountAction::ReadOnly { flags: if *with_submounts { libc::AT_RECURSIVE } else { 0 } },
+                c_string(target)?,
+            ),
+            Mount::Folder(path) => (MountAction::Folder, c_string(path)?),
+            Mount::File(path) => (MountAction::File, c_string(path)?),
+            Mount::Link(target, link) => (MountAction::Link(c_string(target)?), c_string(link)?),
         };
         Ok(MountCall { action, path })
     }
 
     /// Returns whether the setup can go on. A mount point that is missing fails its mount.
     pub fn run(&self) -> bool {
-        let (path, here) = (self.path.as_ptr(), c".".as_ptr());
+        let path = self.path.as_ptr();
+        let here = c".".as_ptr();
         // SAFETY: system calls on strings and numbers that live on.
         unsafe {
             match &self.action {
@@ -93,14 +95,22 @@ impl MountCall {
                     libc::syscall(libc::SYS_move_mount, *slot, c"".as_ptr(), libc::AT_FDCWD, path, flags) == 0
                 }
                 MountAction::ReadOnly { flags } => {
-                    // struct mount_attr: what is set, what is cleared, the propagation, a user namespace
-                    let attributes = [libc::MOUNT_ATTR_RDONLY, 0, 0, 0];
-                    libc::syscall(libc::SYS_mount_setattr, libc::AT_FDCWD, path, *flags, attributes.as_ptr(), 32usize)
-                        == 0
+                    let change = libc::mount_attr { attr_set: libc::MOUNT_ATTR_RDONLY, ..std::mem::zeroed() };
+                    let size = size_of_val(&change);
+                    libc::syscall(libc::SYS_mount_setattr, libc::AT_FDCWD, path, *flags, &raw const change, size) == 0
                 }
-                MountAction::Folder => libc::mkdir(path, 0o755) <= 0,
-                MountAction::File => libc::close(libc::open(path, libc::O_CREAT | libc::O_NONBLOCK, 0o644)) <= 0,
-                MountAction::Link(target) => libc::symlink(target.as_ptr(), path) <= 0,
+                MountAction::Folder => {
+                    libc::mkdir(path, 0o755);
+                    true
+                }
+                MountAction::File => {
+                    libc::close(libc::open(path, libc::O_CREAT | libc::O_NONBLOCK, 0o644));
+                    true
+                }
+                MountAction::Link(target) => {
+                    libc::symlink(target.as_ptr(), path);
+                    true
+                }
             }
         }
     }

@@ -9,14 +9,14 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::world::about;
-use crate::{HOME, Program};
+use super::host::about;
+use crate::data::{HOME, Program};
 
 /// Programs see this folder empty, because the limits and the usage in it are those of assize.
 const CONTROL_GROUPS: &str = "/sys/fs/cgroup";
 
 /// One step towards a program's view of the files.
-pub enum Mount {
+pub(crate) enum Mount {
     /// Shows a file or folder, with the mounts below it, at a second path.
     Bind(PathBuf, PathBuf),
     /// Makes a folder the root.
@@ -43,13 +43,14 @@ pub enum Mount {
 }
 
 /// The mounts of a program on the node `host`, in order. Creates their mount points.
-pub fn mounts(
+pub(crate) fn mounts(
     folder: &Path,
     host: &str,
     program: &Program,
     inherited: &BTreeMap<OsString, OsString>,
 ) -> io::Result<Vec<Mount>> {
-    let (about, home) = (about(folder), Path::new(HOME));
+    let about = about(folder);
+    let home = Path::new(HOME);
     let mut mounts = Vec::new();
     if !home.is_dir() {
         // The tracer cannot create `HOME`, so the program gets a mirror of the root that includes
@@ -88,7 +89,8 @@ fn home_mounts(folder: &Path) -> io::Result<Vec<Mount>> {
         return Ok(vec![Mount::Bind(folder.into(), HOME.into())]);
     }
     machine.remove(&OsString::from("nodes"));
-    let (merged, mut combined) = (about(folder).join("home"), entries(folder));
+    let merged = about(folder).join("home");
+    let mut combined = entries(folder);
     combined.extend(machine);
     std::fs::create_dir_all(&merged)?;
     let mut mounts = mirror(combined.into_values(), &merged)?;
@@ -106,7 +108,8 @@ fn entries(folder: &Path) -> BTreeMap<OsString, PathBuf> {
 fn mirror(sources: impl Iterator<Item = PathBuf>, folder: &Path) -> io::Result<Vec<Mount>> {
     let mut mounts = Vec::new();
     for source in sources {
-        let (Some(name), Ok(metadata)) = (source.file_name(), source.symlink_metadata()) else { continue };
+        let Some(name) = source.file_name() else { continue };
+        let Ok(metadata) = source.symlink_metadata() else { continue };
         let target = folder.join(name);
         match target.symlink_metadata() {
             Ok(_) => {}
@@ -145,7 +148,8 @@ fn needed_below(shared: &Path, program: &Program, words: &[String]) -> Option<BT
     if program.dir == shared {
         return None;
     }
-    let (prefix, mut needed) = (format!("{}/", shared.display()), BTreeSet::new());
+    let prefix = format!("{}/", shared.display());
+    let mut needed = BTreeSet::new();
     for rest in words.iter().flat_map(|word| word.split(&prefix).skip(1)) {
         let rest = rest.split('/').next().unwrap_or_default();
         // A name may contain delimiters.

@@ -1,5 +1,5 @@
-//! Handles the calls that read or write a descriptor. Files go to the disk model, and sockets to
-//! the network. Calls on blocking pipes and sockets wait in the tracer.
+//! Decodes the calls that read or write a descriptor. Those on blocking pipes and sockets wait in
+//! the tracer.
 
 use std::os::fd::OwnedFd;
 
@@ -8,19 +8,21 @@ use rustix::fs::{FileType, OFlags, Stat};
 use rustix::io::Errno;
 use rustix::net::{SocketType, sockopt};
 
-use crate::kernel::{self, Registers};
-use crate::process::thread::Thread;
-use crate::syscall::execution::{CallResult, ERESTARTSYS, Outcome, failure};
-use crate::syscall::waiting::{Wait, WakeOn, poll_now};
-use crate::time::clock::Deadline;
-use crate::world::World;
+use super::call::Syscall;
+use super::outcome::{CallResult, Outcome};
+use super::waiting::Wait;
+use crate::arch::{Request, nr};
+use crate::kernel::results::{ERESTARTSYS, failure};
+use crate::kernel::{IoVec, Memory, MessageHeader, poll_now};
+use crate::scheduler::WakeOn;
+use crate::time::{Clock, Deadline};
 
 /// A pipe or socket that polls as writable takes this many bytes without blocking.
 const ATOMIC_WRITE_BYTES: u64 = 2048;
 const MAX_IOVECS: u64 = 1024;
 
 /// A call that reads or writes a descriptor, or accepts a connection on it.
-pub struct Transfer {
+pub(crate) struct Transfer {
     /// The tracer's copy of the descriptor.
     pub file: OwnedFd,
     pub stat: Stat,
@@ -30,6 +32,18 @@ pub struct Transfer {
 }
 
 impl Transfer {
+    /// `None` if the descriptor is not open.
+    pub fn decode(call: &Syscall, writes: bool) -> Result<Option<Transfer>, Errno> {
+        let Some(file) = call.copy_fd(call.args[0] as i32) else { return Ok(None) };
+        let stat = rustix::fs::fstat(&file)?;
+        let flags = match call.number {
+            nr::SYS_sendto | nr::SYS_recvfrom | nr::SYS_sendmmsg | nr::SYS_recvmmsg => call.args[3] as i32,
+            nr::SYS_sendmsg | nr::SYS_recvmsg => call.args[2] as i32,
+            _ => 0,
+        };
+        Ok(Some(Transfer { file, stat, writes, flags }))
+    }
+
     pub fn is_blocking(&self) -> bool {
         self.flags & libc::MSG_DONTWAIT == 0
             && rustix::fs::fcntl_getfl(&self.file).is_ok_and(|flags| !flags.contains(OFlags::NONBLOCK))
@@ -56,12 +70,12 @@ impl Transfer {
 
     /// Whether a read may fail at once although the descriptor does not poll as ready.
     fn may_be_invalid(&self, call: i64) -> bool {
-        let accepts = matches!(call, libc::SYS_accept | libc::SYS_accept4);
+        let accepts = matches!(call, nr::SYS_accept | nr::SYS_accept4);
         match FileType::from_raw_mode(self.stat.st_mode) {
-            _ if matches!(call, libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2) => true,
+            _ if matches!(call, nr::SYS_pread64 | nr::SYS_preadv | nr::SYS_preadv2) => true,
             FileType::Socket if self.flags & (libc::MSG_OOB | libc::MSG_ERRQUEUE) != 0 => true,
             FileType::Socket => sockopt::socket_acceptconn(&self.file) != Ok(accepts),
-            FileType::Fifo if matches!(call, libc::SYS_read | libc::SYS_readv) => {
+            FileType::Fifo if matches!(call, nr::SYS_read | nr::SYS_readv) => {
                 rustix::fs::fcntl_getfl(&self.file).is_ok_and(|flags| flags.contains(OFlags::WRONLY))
             }
             _ => true,
@@ -69,127 +83,107 @@ impl Transfer {
     }
 }
 
-impl World {
-    pub(crate) fn transfer(&mut self, index: usize, writes: bool) -> CallResult {
-        let thread = &self.threads[index];
-        let Some(file) = thread.copy_fd(thread.registers.rdi as i32) else { return Ok(Outcome::Run) };
-        let flags = match thread.call() {
-            libc::SYS_sendto | libc::SYS_recvfrom | libc::SYS_sendmmsg | libc::SYS_recvmmsg => thread.registers.r10,
-            libc::SYS_sendmsg | libc::SYS_recvmsg => thread.registers.rdx,
-            _ => 0,
-        };
-        let transfer = Transfer { stat: rustix::fs::fstat(&file)?, file, writes, flags: flags as i32 };
-        let device = transfer.stat.st_rdev;
-        match FileType::from_raw_mode(transfer.stat.st_mode) {
-            FileType::RegularFile if self.roots[thread.root].log == (transfer.stat.st_dev, transfer.stat.st_ino) => {
-                if writes {
-                    self.record_output(index);
-                }
-                Ok(Outcome::Run)
-            }
-            FileType::RegularFile if self.exempt_files.contains(&(transfer.stat.st_dev, transfer.stat.st_ino)) => {
-                Ok(Outcome::Run)
-            }
-            FileType::RegularFile => self.file_transfer(index, transfer),
-            FileType::CharacterDevice if !writes && [8, 9].map(|n| libc::makedev(1, n)).contains(&device) => {
-                self.fill_random(index, &buffers(thread)).map(Outcome::Return)
-            }
-            FileType::Directory | FileType::BlockDevice => Ok(Outcome::Run),
-            FileType::Socket => self.socket_transfer(index, transfer),
-            _ => self.stream_transfer(index, transfer),
-        }
+/// Lets the kernel read or write a pipe, a socket or an event descriptor, as soon as it can.
+pub(crate) fn stream_transfer(call: &mut Syscall, clock: &Clock, transfer: Transfer) -> CallResult {
+    if !transfer.is_blocking() {
+        call.note_idle_unless(|_| transfer.is_ready());
+        return Ok(Outcome::Run);
     }
-
-    /// Lets the kernel read or write a pipe, a socket or an event descriptor, as soon as it can.
-    pub(crate) fn stream_transfer(&mut self, index: usize, transfer: Transfer) -> CallResult {
-        if !transfer.is_blocking() {
-            self.idle_call_unless(index, |_| transfer.is_ready());
-            return Ok(Outcome::Run);
-        }
-        let would_block = self.take_would_block(index);
-        let ready = transfer.is_ready();
-        let thread = &self.threads[index];
-        let (call, transferred) = (thread.call(), thread.pending.as_ref().map_or(0, |pending| pending.transferred));
-        let buffers = buffers(thread);
-        let total = total_length(&buffers);
-        let is_batch = matches!(call, libc::SYS_sendmmsg | libc::SYS_recvmmsg);
-        let cannot_block = if transfer.writes { total <= ATOMIC_WRITE_BYTES } else { !transfer.wants_all() };
-        if ready && cannot_block && !would_block && !is_batch && transferred == 0 {
-            return Ok(Outcome::Run);
-        }
-        let is_empty = total == 0 && !buffers.is_empty();
-        let only_kernel_knows =
-            transfer.writes || is_empty || transfer.may_be_invalid(call) || self.signalfd_may_be_ready(index);
-        if !would_block && (ready || only_kernel_knows) {
-            let rest =
-                if transferred == 0 { self.threads[index].registers } else { self.rest(index, &transfer, &buffers) };
-            let Some(result) = self.attempt(index, &rest) else { return Ok(Outcome::Suspended) };
-            let transferred = transferred + result.max(0) as u64;
-            if result <= 0 || transferred >= total || is_batch || !transfer.wants_all() {
-                return Ok(Outcome::Return(if transferred > 0 { transferred as i64 } else { result }));
-            }
-            self.restart(index, ERESTARTSYS);
-            self.pending(index).transferred = transferred;
-            self.nodes[self.threads[index].node].activity += 1;
-            return Ok(Outcome::Suspended);
-        }
-        let deadline = self.socket_deadline(index, &transfer.file, transfer.writes);
-        let events = transfer.events();
-        let wake_on = if ready { self.any_activity(index) } else { WakeOn::Descriptors(vec![(transfer.file, events)]) };
-        let on_timeout = if transferred > 0 { transferred as i64 } else { failure(Errno::AGAIN) };
-        Ok(self.wait(index, Wait { wake_on, deadline, restartable: true }).or_return(on_timeout))
+    let would_block = call.take_would_block();
+    let ready = transfer.is_ready();
+    let transferred = call.transferred();
+    let buffers = buffers(call);
+    let total = total_length(&buffers);
+    let cannot_block = if transfer.writes { total <= ATOMIC_WRITE_BYTES } else { !transfer.wants_all() };
+    if ready && cannot_block && !would_block && !is_batch(call) && transferred == 0 {
+        return Ok(Outcome::Run);
     }
-
-    /// The deadline that `SO_SNDTIMEO` or `SO_RCVTIMEO` gives a call that starts now.
-    pub(crate) fn socket_deadline(&self, index: usize, socket: &OwnedFd, writes: bool) -> Deadline {
-        let option = if writes { sockopt::Timeout::Send } else { sockopt::Timeout::Recv };
-        let timeout = sockopt::socket_timeout(socket, option).ok().flatten();
-        let nanos = timeout.and_then(|timeout| i64::try_from(timeout.as_nanos()).ok());
-        nanos.map_or(Deadline::Never, |nanos| self.clock.after(self.threads[index].node, nanos))
+    let is_empty = total == 0 && !buffers.is_empty();
+    let only_kernel_knows =
+        transfer.writes || is_empty || transfer.may_be_invalid(call.number) || call.signalfd_may_be_ready();
+    if !would_block && (ready || only_kernel_knows) {
+        return Ok(attempt_rest(call, &transfer, &buffers));
     }
+    let deadline = socket_deadline(call, clock, &transfer.file, transfer.writes);
+    let events = transfer.events();
+    let wake_on = if ready { WakeOn::Activity } else { WakeOn::Descriptors(vec![(transfer.file, events)]) };
+    let on_timeout = if transferred > 0 { transferred as i64 } else { failure(Errno::AGAIN) };
+    Ok(call.wait(clock, Wait { wake_on, deadline, restartable: true }).or_return(on_timeout))
+}
 
-    /// A call for the first buffer that a partial transfer has not finished.
-    fn rest(&mut self, index: usize, transfer: &Transfer, buffers: &[(u64, u64)]) -> Registers {
-        let mut skip = self.pending(index).transferred;
-        let unfinished = buffers.iter().find_map(|&(address, length)| {
-            let used = skip.min(length);
-            skip -= used;
-            (used < length).then_some((address + used, length - used))
-        });
-        let (rsi, rdx) = unfinished.unwrap_or_default();
+/// Transfers what is possible without blocking, and restarts the call if it wants more.
+fn attempt_rest(call: &mut Syscall, transfer: &Transfer, buffers: &[IoVec]) -> Outcome {
+    let request = if call.transferred() == 0 { call.request() } else { request_for_rest(call, transfer, buffers) };
+    let Some(result) = call.attempt(request) else { return Outcome::Suspended };
+    let transferred = call.transferred() + result.max(0) as u64;
+    if result <= 0 || transferred >= total_length(buffers) || is_batch(call) || !transfer.wants_all() {
+        return Outcome::Return(if transferred > 0 { transferred as i64 } else { result });
+    }
+    call.restart(ERESTARTSYS);
+    call.pending().transferred = transferred;
+    call.note_progress();
+    Outcome::Suspended
+}
+
+/// A call for the first buffer that a partial transfer has not finished.
+fn request_for_rest(call: &Syscall, transfer: &Transfer, buffers: &[IoVec]) -> Request {
+    let [fd, ..] = call.args;
+    let rest = first_unfinished(buffers, call.transferred());
+    let (number, flags) = match (transfer.is_socket(), transfer.writes) {
         // Linux raises no `SIGPIPE` from a send that has transferred something.
-        let (call, flags) = match (transfer.is_socket(), transfer.writes) {
-            (true, true) => (libc::SYS_sendto, transfer.flags | libc::MSG_NOSIGNAL),
-            (true, false) => (libc::SYS_recvfrom, transfer.flags),
-            (false, _) => (libc::SYS_write, 0),
-        };
-        Registers { orig_rax: call as u64, rsi, rdx, r10: flags as u64, r8: 0, r9: 0, ..self.threads[index].registers }
-    }
+        (true, true) => (nr::SYS_sendto, transfer.flags | libc::MSG_NOSIGNAL),
+        (true, false) => (nr::SYS_recvfrom, transfer.flags),
+        (false, _) => (nr::SYS_write, 0),
+    };
+    Request::new(number, [fd, rest.address, rest.length, flags as u64, 0, 0])
 }
 
-/// The address and length of each buffer of the thread's read or write.
-pub fn buffers(thread: &Thread) -> Vec<(u64, u64)> {
-    let [_, address, length, ..] = thread.arguments();
-    match thread.call() {
-        libc::SYS_accept | libc::SYS_accept4 | libc::SYS_sendmmsg | libc::SYS_recvmmsg => Vec::new(),
-        libc::SYS_readv | libc::SYS_preadv | libc::SYS_preadv2 => read_iovecs(thread.tid, address, length),
-        libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 => read_iovecs(thread.tid, address, length),
-        libc::SYS_sendmsg | libc::SYS_recvmsg => {
-            kernel::read_words(thread.tid, address + 16) // msg_iov, msg_iovlen
-                .map_or_else(Vec::new, |[iovecs, count]| read_iovecs(thread.tid, iovecs, count))
+fn first_unfinished(buffers: &[IoVec], mut transferred: u64) -> IoVec {
+    for buffer in buffers {
+        if transferred < buffer.length {
+            return IoVec { address: buffer.address + transferred, length: buffer.length - transferred };
         }
-        _ => vec![(address, length)],
+        transferred -= buffer.length;
+    }
+    IoVec::default()
+}
+
+fn is_batch(call: &Syscall) -> bool {
+    matches!(call.number, nr::SYS_sendmmsg | nr::SYS_recvmmsg)
+}
+
+/// The deadline that `SO_SNDTIMEO` or `SO_RCVTIMEO` gives a call that starts now.
+pub(crate) fn socket_deadline(call: &Syscall, clock: &Clock, socket: &OwnedFd, writes: bool) -> Deadline {
+    let option = if writes { sockopt::Timeout::Send } else { sockopt::Timeout::Recv };
+    let timeout = sockopt::socket_timeout(socket, option).ok().flatten();
+    let nanos = timeout.and_then(|timeout| i64::try_from(timeout.as_nanos()).ok());
+    nanos.map_or(Deadline::Never, |nanos| clock.after(call.node, nanos))
+}
+
+/// The buffers of a read or a write.
+pub(crate) fn buffers(call: &Syscall) -> Vec<IoVec> {
+    let [_, address, length, ..] = call.args;
+    let memory = call.memory();
+    match call.number {
+        nr::SYS_accept | nr::SYS_accept4 | nr::SYS_sendmmsg | nr::SYS_recvmmsg => Vec::new(),
+        nr::SYS_readv | nr::SYS_preadv | nr::SYS_preadv2 => read_iovecs(memory, address, length),
+        nr::SYS_writev | nr::SYS_pwritev | nr::SYS_pwritev2 => read_iovecs(memory, address, length),
+        nr::SYS_sendmsg | nr::SYS_recvmsg => match memory.read::<MessageHeader>(address) {
+            Ok(header) => read_iovecs(memory, header.iovecs, header.iovec_count),
+            Err(_) => Vec::new(),
+        },
+        _ => vec![IoVec { address, length }],
     }
 }
 
-pub fn total_length(buffers: &[(u64, u64)]) -> u64 {
-    buffers.iter().fold(0, |sum, (_, length)| sum.saturating_add(*length))
+pub(crate) fn total_length(buffers: &[IoVec]) -> u64 {
+    buffers.iter().fold(0, |sum, buffer| sum.saturating_add(buffer.length))
 }
 
 /// An array of `struct iovec`; empty if it is invalid.
-pub fn read_iovecs(tid: i32, address: u64, count: u64) -> Vec<(u64, u64)> {
-    let bytes = (count <= MAX_IOVECS).then(|| kernel::read_bytes(tid, address, 16 * count as usize)).flatten();
-    let words: Vec<u64> =
-        bytes.unwrap_or_default().as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect();
-    words.chunks(2).map(|iovec| (iovec[0], iovec[1])).collect()
+pub(crate) fn read_iovecs(memory: Memory, address: u64, count: u64) -> Vec<IoVec> {
+    if count > MAX_IOVECS {
+        return Vec::new();
+    }
+    memory.read_array(address, count as usize).unwrap_or_default()
 }

@@ -1,1 +1,20 @@
-pub(crate) mod clock;
+//! Virtual time. *True time* is one count of nanoseconds for the whole world. The clocks of a node
+//! are derived from it, and faults can skew them.
+//!
+//! - [`Clock`]: true time, and the clocks of the nodes.
+//! - [`Deadline`]: a reading of a node's clock.
+//! - [`timers`]: the timers that programs have set.
+
+mod clock;
+mod deadline;
+#[cfg(test)]
+mod tests;
+pub(crate) mod timers;
+mod values;
+
+pub(crate) use clock::{CLOCK_FD, Clock};
+pub(crate) use deadline::{ClockKind, Deadline};
+pub(crate) use values::{
+    MICROSECOND, MILLISECOND, MONOTONIC_START, NEVER, SECOND, TICK, read_select_timeout, read_timespec, read_timeval,
+    since_start, timespec, timeval,
+};

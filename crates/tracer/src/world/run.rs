@@ -1,34 +1,24 @@
-//! The deterministic scheduler. One thread of one program runs at a time, and when all threads are
-//! blocked, the virtual clock jumps to the next event.
+//! The run loop. It runs one thread at a time, and passes each of its stops to the parts that it
+//! concerns. When all threads wait, the virtual clock jumps to the next event.
 
 use std::io;
 
 use base::Time;
 
-use crate::handlers::clocks::MILLISECOND;
-use crate::kernel;
-use crate::process::thread::{NEVER, ThreadState};
-use crate::scheduler::watchdog::Stop;
-use crate::syscall::waiting::WakeOn;
-use crate::time::clock::MONOTONIC_START;
-use crate::world::World;
-
-/// The stops after which a thread lets the others run.
-const TIME_SLICE: u32 = 500;
-
-/// With a shuffled schedule, a thread may be preempted for up to this long, as on a busy machine.
-/// Computation takes no virtual time, so threads would otherwise rarely interleave.
-const MAX_PREEMPTION_NS: u64 = 1_000_000;
-
-/// The virtual time that an intercepted system call takes.
-pub const SYSCALL_COST_NS: i64 = 1_000;
+use super::World;
+use crate::arch::{EmulatedInstruction, Registers};
+use crate::control::{exec, lifecycle, signals, timers};
+use crate::data::{Event, Nondeterminism, ProgramId};
+use crate::ids::ThreadId;
+use crate::inspect::FunctionHit;
+use crate::kernel::ptrace::{self, Stop};
+use crate::kernel::results::restart_code;
+use crate::process::{ProcessEvent, SYSCALL_COST_NS, Thread};
+use crate::scheduler::{CallProgress, Interruption};
+use crate::time::{MONOTONIC_START, NEVER};
 
 /// While threads are runnable, the network, timers and descriptors are checked this often.
 const CHECK_INTERVAL_NS: i64 = 50_000;
-
-/// After this many idle calls in a row a thread is spinning. Each further one preempts it, for
-/// longer each time, because virtual time would otherwise crawl.
-const MAX_IDLE_CALLS: u32 = 50;
 
 impl World {
     /// Advances time until `until`, or until there is an event for the caller.
@@ -37,233 +27,242 @@ impl World {
     /// If a program can neither go on nor be ended.
     pub fn run_until(&mut self, until: Time) -> io::Result<()> {
         let until = i64::try_from(until.0).unwrap_or(NEVER).saturating_add(MONOTONIC_START);
-        let (mut next_check, mut next_event) = (0, NEVER);
-        while self.events.is_empty() && !self.is_halted() && self.clock.now() < until && !(self.stop)() {
+        let mut next_check = 0;
+        let mut next_event = NEVER;
+        while !self.needs_caller() && self.clock.now() < until && !self.watchdog.is_cancelled() {
             let now = self.clock.now();
-            self.checkpoint_log.pass(now);
-            let checks = self.run_queue.is_empty() || now >= next_check || self.options.shuffle;
+            self.inspection.checkpoints.pass(now);
+            let checks = self.scheduler.is_idle() || now >= next_check || self.options.shuffle;
             if checks {
                 next_check = now + CHECK_INTERVAL_NS;
-                next_event = self.advance_network().min(self.fire_timers()).min(self.advance_disks());
-                self.poll_blocked();
-                self.wake_due(now);
+                next_event = self.advance_parts();
             }
-            match self.pick() {
-                Some(index) => self.run(index),
-                None if checks && self.events.is_empty() => {
-                    let next_due = self.due_threads.first().map_or(NEVER, |(due, _)| *due);
-                    self.clock.set(next_event.min(next_due).min(until).max(now));
-                }
-                None => {}
+            if let Some(thread) = self.scheduler.pick(&mut self.rng) {
+                self.run_slice(thread);
+            } else if checks && self.events.is_empty() {
+                let next = next_event.min(self.scheduler.next_due());
+                self.clock.set(next.clamp(now, until));
             }
         }
-        self.cpuid.forbid_here(false);
-        self.error.take().map_or(Ok(()), Err)
+        self.processor.allow_feature_queries();
+        self.watchdog.take_error()
     }
 
-    fn is_halted(&self) -> bool {
-        self.error.is_some() || self.breakpoint.is_some()
-    }
-
-    fn wake_due(&mut self, now: i64) {
-        while let Some(&(_, index)) = self.due_threads.first().filter(|(due, _)| *due <= now) {
-            match self.threads[index].state {
-                ThreadState::Disk(result) => self.complete(index, result),
-                _ => self.wake(index),
-            }
+    /// Runs a new process until it has executed its program. That takes no virtual time.
+    pub(super) fn run_until_exec(&mut self, program: ProgramId) -> io::Result<()> {
+        let start = self.clock.now();
+        // The world may be stopped at the breakpoint of another program.
+        let mut breakpoint = self.take_breakpoint();
+        while !self.processes.program(program).has_begun
+            && let Some(thread) = self.processes.find(self.processes.program(program).main.into())
+        {
+            self.step(thread.id);
+            breakpoint = breakpoint.or(self.take_breakpoint());
         }
-    }
-
-    /// Takes the next thread from the run queue. Those of paused nodes are set aside.
-    fn pick(&mut self) -> Option<usize> {
-        loop {
-            let shuffles = self.options.shuffle && self.run_queue.len() > 1 && !self.signal_is_waiting;
-            let position = if shuffles { self.rng.below(self.run_queue.len() as u64) as usize } else { 0 };
-            self.signal_is_waiting = false;
-            let index = self.run_queue.remove(position)?;
-            if !self.nodes[self.threads[index].node].paused {
-                return Some(index);
-            }
-            self.held.push(index);
+        if let Some(number) = breakpoint {
+            self.inspection.observer.stop_at(number);
         }
+        self.clock.set(start);
+        self.watchdog.take_error()
     }
 
-    /// Returns the threads that were set aside to the run queue.
-    pub(crate) fn release_held(&mut self) {
-        self.run_queue.extend(self.held.drain(..));
+    fn needs_caller(&self) -> bool {
+        !self.events.is_empty() || self.watchdog.has_failed() || self.inspection.observer.has_stopped()
     }
 
-    /// Moves a runnable thread to the front of the run queue.
-    pub(crate) fn run_next(&mut self, index: usize) {
-        if let Some(position) = self.run_queue.iter().position(|queued| *queued == index) {
-            self.run_queue.remove(position);
-            self.run_queue.push_front(index);
-            self.signal_is_waiting = true;
-        }
+    /// Lets each part do what is due, and returns the time of the next packet, timer or end of a sync.
+    fn advance_parts(&mut self) -> i64 {
+        let next_of_network = self.advance_network();
+        let next_timer = self.fire_timers();
+        let next_of_disks = self.advance_disks();
+        self.scheduler.poll_blocked();
+        self.scheduler.wake_due(self.clock.now(), &self.processes);
+        next_of_network.min(next_timer).min(next_of_disks)
+    }
+
+    pub(super) fn fire_timers(&mut self) -> i64 {
+        let unmodelled = &mut self.inspection.unmodelled;
+        timers::fire(&mut self.timers, &self.clock, &mut self.processes, &mut self.scheduler, unmodelled)
     }
 
     /// Runs a thread until it blocks or its time slice ends.
-    fn run(&mut self, index: usize) {
-        self.cpuid.forbid_here(true);
-        self.stats.switches += 1;
-        self.threads[index].slice = match self.options.shuffle {
-            true => 1 + self.rng.below(u64::from(TIME_SLICE)).min(self.rng.below(64)) as u32,
-            false => TIME_SLICE,
-        };
-        // A call that is being restarted must reach its entry before anything else happens.
-        let restarts = |world: &World| world.threads[index].pending.as_ref().is_some_and(|it| it.would_block);
-        while self.threads[index].is_ready() && self.error.is_none() {
-            if self.breakpoint.is_some() {
-                return self.run_queue.push_front(index);
+    fn run_slice(&mut self, thread: ThreadId) {
+        log::trace!("{}: runs", self.processes[thread]);
+        self.processor.forbid_feature_queries();
+        self.inspection.stats.switches += 1;
+        while self.scheduler[thread].is_ready() && !self.watchdog.has_failed() {
+            if self.inspection.observer.has_stopped() {
+                return self.scheduler.requeue_first(thread);
             }
-            if self.threads[index].slice == 0 && !restarts(self) {
-                if self.options.shuffle && self.rng.below(4) == 0 {
-                    let span = self.rng.below(MAX_PREEMPTION_NS) as i64;
-                    return self.preempt(index, span);
-                }
-                return self.run_queue.push_back(index);
+            if self.scheduler[thread].must_yield() {
+                return self.scheduler.requeue(thread, &mut self.rng, self.clock.now());
             }
-            self.step(index);
+            self.step(thread);
         }
     }
 
     /// Dispatches the call at which a thread is stopped, if any, and lets it run to its next stop.
-    pub(crate) fn step(&mut self, index: usize) {
-        if std::mem::take(&mut self.threads[index].at_call) && !self.dispatch(index) {
+    fn step(&mut self, thread: ThreadId) {
+        if self.scheduler[thread].take_dispatch() && !self.dispatch(thread) {
             return;
         }
         // A call that has waited returns without another dispatch.
-        self.stop_if_returned(index);
-        if self.breakpoint.is_some() {
+        if self.scheduler[thread].has_returned() {
+            self.inspection.observer.call_returned(thread);
+        }
+        if self.inspection.observer.has_stopped() {
             return;
         }
-        let thread = &mut self.threads[index];
-        // A call that only comes back to its entry changes nothing.
-        self.nodes[thread.node].activity += u64::from(thread.pending.is_none());
-        thread.signalled = false;
         self.clock.allow_reads();
-        kernel::resume(thread.tid, std::mem::take(&mut thread.signal));
-        match self.next_stop_past_breakpoints(index) {
-            Some(Stop::Stopped(status)) => self.stopped(index, status),
-            Some(Stop::Exited(status)) => self.thread_exited(index, status),
-            None => {}
+        let signal = self.scheduler.resume(thread);
+        ptrace::resume(self.processes[thread].tid, signal);
+        let stop = self.wait_past_breakpoints(thread);
+        let has_exited = matches!(stop, Some(Stop::Exited(_)));
+        self.inspection.functions.restore(&self.processes[thread], has_exited);
+        if let Some(stop) = stop {
+            self.handle_stop(thread, stop);
+        }
+        self.follow_process_events();
+    }
+
+    /// Waits for a thread that runs its own code, and lets it pass the breakpoints at functions.
+    /// Returns `None` if it is held or had to be interrupted.
+    fn wait_past_breakpoints(&mut self, id: ThreadId) -> Option<Stop> {
+        let thread = &self.processes[id];
+        loop {
+            let trap = match self.watchdog.wait_for_code(thread, self.scheduler[id].interruptions()) {
+                Ok(trap @ Stop::Signal(libc::SIGTRAP)) => trap,
+                Ok(stop) => return Some(stop),
+                Err(interruption) => {
+                    self.interrupted(id, interruption);
+                    return None;
+                }
+            };
+            match self.inspection.functions.hit(thread) {
+                Some(FunctionHit::Passes) => ptrace::resume(thread.tid, None),
+                Some(FunctionHit::Held(span)) => {
+                    self.scheduler.preempt(id, self.clock.now() + span);
+                    return None;
+                }
+                None => return Some(trap),
+            }
         }
     }
 
-    fn stopped(&mut self, index: usize, status: i32) {
-        let (event, signal) = (status >> 16, status >> 8 & 255);
-        match event {
-            libc::PTRACE_EVENT_SECCOMP => self.entered_call(index),
-            libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => self.cloned(index, event),
-            libc::PTRACE_EVENT_STOP if signal != libc::SIGTRAP => self.process_stopped(index),
-            0 if signal == libc::SIGSEGV && self.emulate_instruction(index) => {}
-            0 => self.deliver_signal(index, signal),
-            _ => {}
+    fn interrupted(&mut self, thread: ThreadId, interruption: Interruption) {
+        let Thread { tid, node, .. } = self.processes[thread];
+        let cause = match interruption {
+            Interruption::Killed => return,
+            Interruption::Busy(cause) => {
+                self.inspection.stats.forced += 1;
+                cause
+            }
+            Interruption::Asleep(registers) => {
+                // The call is restarted later, when it may no longer have to wait.
+                registers.with_result(restart_code(registers.result())).write(tid);
+                self.processes.enter_call(thread, *registers);
+                self.scheduler[thread].set_pending_call(None);
+                self.inspection.stats.native += 1;
+                self.inspection.unmodelled.note(node, format!("a wait in system call {}", registers.request().number));
+                Some(Nondeterminism::Slept)
+            }
+        };
+        if let Some(cause) = cause {
+            self.inspection.checkpoints.note_nondeterminism(node, cause, self.clock.now());
+        }
+        self.scheduler.preempt_interrupted(thread, cause, self.clock.now());
+    }
+
+    pub(super) fn handle_stop(&mut self, thread: ThreadId, stop: Stop) {
+        match stop {
+            Stop::CallEntry => self.entered_call(thread),
+            Stop::Cloned { is_vfork } => self.cloned(thread, is_vfork),
+            Stop::Signal(libc::SIGSEGV) => self.faulted(thread),
+            Stop::Signal(signal) => self.deliver_signal(thread, signal),
+            Stop::JobControl => signals::process_stopped(&mut self.processes, &mut self.scheduler, thread),
+            Stop::Exited(exit) => lifecycle::thread_exited(&mut self.processes, &mut self.scheduler, thread, exit),
+            Stop::CallExit | Stop::Exec | Stop::Interrupt => {}
         }
     }
 
-    fn entered_call(&mut self, index: usize) {
-        let thread = &mut self.threads[index];
-        let Some(registers) = kernel::registers(thread.tid) else { return };
-        (thread.registers, thread.at_call) = (registers, true);
-        (thread.interruptions, thread.signals_in_a_row) = (0, 0);
-        self.stats.calls += 1;
-        if thread.pending.is_none() {
-            self.checkpoint_log.note(thread.node, registers.orig_rax, self.clock.now());
-            self.spend_call(index);
+    fn entered_call(&mut self, thread: ThreadId) {
+        let Thread { tid, node, .. } = self.processes[thread];
+        let Some(registers) = Registers::read(tid) else { return };
+        self.processes.enter_call(thread, registers);
+        self.scheduler[thread].enter_call();
+        self.inspection.stats.calls += 1;
+        let is_restart = self.scheduler[thread].has_pending_call();
+        if !is_restart {
+            self.inspection.checkpoints.note(node, registers.request().number as u64, self.clock.now());
+            self.charge_call(thread);
         }
     }
 
     /// Charges a thread for one call, in time and from its time slice.
-    pub(crate) fn spend_call(&mut self, index: usize) {
+    fn charge_call(&mut self, thread: ThreadId) {
         self.clock.set(self.clock.now() + SYSCALL_COST_NS);
-        let thread = &mut self.threads[index];
-        thread.cpu_ns += SYSCALL_COST_NS;
-        self.nodes[thread.node].calls += 1;
-        thread.slice = thread.slice.saturating_sub(1);
+        self.processes.count_call(thread);
+        self.scheduler[thread].shorten_slice();
     }
 
-    /// Counts a call that made no progress: it read a clock, yielded or found nothing.
-    pub(crate) fn idle_call(&mut self, index: usize) {
-        self.idle_call_unless(index, |_| false);
-    }
-
-    /// Like [`idle_call`](World::idle_call), unless `progresses` returns true. That costly test
-    /// runs only once the thread seems to spin.
-    pub(crate) fn idle_call_unless(&mut self, index: usize, progresses: impl FnOnce(&mut World) -> bool) {
-        self.call_was_idle = self.threads[index].idle_calls < MAX_IDLE_CALLS || !progresses(self);
-    }
-
-    /// Records that a thread is spinning, without waiting for further evidence.
-    pub(crate) fn spinning(&mut self, index: usize) {
-        self.threads[index].idle_calls = self.threads[index].idle_calls.max(MAX_IDLE_CALLS);
-    }
-
-    /// Ends a call, and preempts the thread if it is spinning.
-    pub(crate) fn count_idle_calls(&mut self, index: usize) {
-        let thread = &mut self.threads[index];
-        thread.idle_calls = if std::mem::take(&mut self.call_was_idle) { thread.idle_calls + 1 } else { 0 };
-        if let Some(excess) = thread.idle_calls.checked_sub(MAX_IDLE_CALLS + 1).filter(|_| thread.is_ready()) {
-            self.preempt(index, MILLISECOND >> 7u32.saturating_sub(excess));
+    fn cloned(&mut self, creator: ThreadId, is_vfork: bool) {
+        let child = lifecycle::cloned(&mut self.processes, &mut self.scheduler, creator, is_vfork, self.clock.now());
+        self.identities.inherit(child, creator);
+        self.inspection.add_thread(child);
+        if self.processes[child].is_main() {
+            self.inspection.functions.forked(self.processes[child].process, self.processes[creator].process);
         }
     }
 
-    pub(crate) fn preempt(&mut self, index: usize, span: i64) {
-        self.suspend(index, ThreadState::Preempted, self.clock.now() + span);
-    }
-
-    /// Puts a thread into a state other than `Ready`, until `due` at the latest.
-    pub(crate) fn suspend(&mut self, index: usize, state: ThreadState, due: i64) {
-        self.leave_wait_lists(index);
-        let node = &mut self.nodes[self.threads[index].node];
-        match state {
-            ThreadState::Blocked(WakeOn::Futex(_)) => node.futex_waiters.push(index),
-            ThreadState::Blocked(WakeOn::Descriptors(_) | WakeOn::Activity(_)) => node.pollers.push(index),
-            ThreadState::Parked | ThreadState::Dead => {
-                self.run_queue.retain(|queued| *queued != index);
-                self.held.retain(|queued| *queued != index);
+    /// Some instructions fault so that they can be emulated.
+    fn faulted(&mut self, thread: ThreadId) {
+        let Thread { tid, node, .. } = self.processes[thread];
+        let counter = self.clock.monotonic(node, self.clock.now()) as u64;
+        match self.processor.emulate(tid, counter) {
+            Some(EmulatedInstruction::FeatureQuery) => {}
+            Some(EmulatedInstruction::CounterRead) => {
+                self.charge_call(thread);
+                self.scheduler.count_call(thread, CallProgress::Idle, self.clock.now());
             }
-            _ => {}
-        }
-        if due != NEVER {
-            self.due_threads.insert((due, index));
-        }
-        (self.threads[index].state, self.threads[index].due) = (state, due);
-    }
-
-    /// Makes a waiting thread runnable.
-    pub(crate) fn wake(&mut self, index: usize) {
-        if self.threads[index].is_live() && !self.threads[index].is_ready() {
-            self.leave_wait_lists(index);
-            self.threads[index].state = ThreadState::Ready;
-            self.run_queue.push_back(index);
+            None => self.deliver_signal(thread, libc::SIGSEGV),
         }
     }
 
-    fn leave_wait_lists(&mut self, index: usize) {
-        let thread = &mut self.threads[index];
-        let node = &mut self.nodes[thread.node];
-        match thread.state {
-            ThreadState::Blocked(WakeOn::Futex(_)) => node.futex_waiters.retain(|other| *other != index),
-            ThreadState::Blocked(WakeOn::Descriptors(_) | WakeOn::Activity(_)) => {
-                node.pollers.retain(|it| *it != index)
-            }
-            _ => {}
+    fn deliver_signal(&mut self, thread: ThreadId, signal: i32) {
+        let thread = &self.processes[thread];
+        let program = thread.program;
+        self.inspection.crashes.note_signal(thread, signal, self.clock.elapsed(), &mut self.processor);
+        if let Some(exit) = signals::deliver(&self.processes, &mut self.scheduler, thread, signal, self.clock.now()) {
+            lifecycle::exit_program(&mut self.processes, &mut self.scheduler, program, exit);
         }
-        self.due_threads.remove(&(std::mem::replace(&mut thread.due, NEVER), index));
     }
 
-    /// Recomputes when the waits of a node time out, after its clock was stepped or its rate changed.
-    pub(crate) fn reschedule(&mut self, node: usize) {
-        self.next_timer = 0;
-        for (index, thread) in self.threads.iter_mut().enumerate().filter(|(_, thread)| thread.node == node) {
-            let deadline = thread.pending.as_ref().and_then(|pending| pending.deadline);
-            if let (ThreadState::Blocked(_), Some(deadline)) = (&thread.state, deadline)
-                && self.due_threads.remove(&(thread.due, index))
-            {
-                thread.due = self.clock.due(node, deadline);
-                self.due_threads.insert((thread.due, index));
+    /// Lets the other parts follow what has changed in the table of processes.
+    pub(super) fn follow_process_events(&mut self) {
+        while let Some(event) = self.processes.take_event() {
+            match event {
+                ProcessEvent::Executed(thread) => self.executed(thread),
+                ProcessEvent::ProcessReaped(process) => {
+                    self.timers.forget_process(process);
+                    self.legacy.aio.remove(&process);
+                    self.inspection.functions.forget_code(process);
+                }
+                ProcessEvent::ProgramExited(program) => self.events.push_back(Event::Ended(program)),
+                ProcessEvent::ProgramReaped(program) => self.timers.forget_program(program),
+                ProcessEvent::DescriptorsLost(node) => {
+                    self.inspection.unmodelled.note(node, "threads that outlive the main thread, which need Linux 6.9");
+                }
             }
         }
+    }
+
+    fn executed(&mut self, thread: ThreadId) {
+        let thread = &self.processes[thread];
+        if let Some(credentials) = self.identities.of_mut(thread.id) {
+            credentials.exec();
+        }
+        self.timers.delete_posix_timers(thread.process);
+        self.inspection.functions.forget_code(thread.process);
+        exec::prepare_program(thread, &self.watchdog, |length| self.machine.random_bytes(thread.program, length));
     }
 }

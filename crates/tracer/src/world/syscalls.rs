@@ -1,212 +1,331 @@
 //! The table of intercepted system calls. It gives both the seccomp filter and the dispatch. All
 //! other calls run at native speed.
 
-use libc::*;
+use libc::{F_GETFL, F_OFD_SETLKW, F_SETLKW, IPPROTO_MPTCP, MAP_SHARED, MS_SYNC, PROT_WRITE, TIOCOUTQ, sock_filter};
+use rustix::fs::FileType;
 use rustix::io::Errno;
 
-use crate::disk::SYS_IO_PGETEVENTS;
-use crate::inspect::observer::CallBreakpoint;
+use super::World;
+use crate::arch::nr::*;
+use crate::handlers::open::{self, OpenCall, OpenTarget};
+use crate::handlers::{clocks, futex, identities, machine, poll, processes, signals, timers};
+use crate::ids::ThreadId;
+use crate::machine::ProcessView;
+use crate::process::Thread;
+use crate::scheduler::{CallProgress, ThreadState};
+use crate::spawn::Sandbox;
 use crate::spawn::filter::Condition::{self, Always, AnyBit, OneOf, Unless};
-use crate::syscall::execution::{CallResult, Outcome};
-use crate::world::World;
+use crate::spawn::filter::compile;
+use crate::syscall::{CallEffects, CallResult, Outcome, Syscall, Transfer, failure, opaque_call, stream_transfer};
 
-/// Handles the call at which the thread with this index is stopped.
-type Handler = fn(&mut World, usize) -> CallResult;
-
-/// `futex_waitv`, `futex_wake`, `futex_wait` and `futex_requeue`.
-const FUTEX2: &[i64] = &[449, 454, 455, 456];
+/// Calls a handler with the parts that it needs.
+type Route = fn(&mut World, &mut Syscall) -> CallResult;
 
 #[rustfmt::skip]
-pub const CALLS: &[(&[i64], Condition, Handler)] = &[
+const CALLS: &[(&[i64], Condition, Route)] = &[
     // Descriptors
     (&[SYS_read, SYS_readv, SYS_recvfrom, SYS_recvmsg, SYS_recvmmsg, SYS_accept, SYS_accept4, SYS_pread64, SYS_preadv, SYS_preadv2],
-        Always, |world, index| world.transfer(index, false)),
+        Always, |w, call| w.route_transfer(call, false)),
     (&[SYS_write, SYS_writev, SYS_sendto, SYS_sendmsg, SYS_sendmmsg, SYS_pwrite64, SYS_pwritev, SYS_pwritev2],
-        Always, |world, index| world.transfer(index, true)),
-    (&[SYS_epoll_wait, SYS_epoll_pwait2, SYS_poll, SYS_ppoll, SYS_select, SYS_pselect6], Always, World::poll_call),
+        Always, |w, call| w.route_transfer(call, true)),
+    (&[SYS_epoll_wait, SYS_epoll_pwait2, SYS_poll, SYS_ppoll, SYS_select, SYS_pselect6],
+        Always, |w, call| poll::poll(call, &w.clock)),
     // A poll without a timeout stops only so that a spinning thread can be preempted. Go's scheduler never spins on one,
     // and makes one in five calls so. It asks for 128 events and, unlike a C library, gives no size of a signal mask.
-    (&[SYS_epoll_pwait], Unless(&[(2, 128), (3, 0), (4, 0)], (5, 8)), World::poll_call),
-    (&[SYS_tee, SYS_vmsplice, SYS_flock], Always, World::opaque_call),
-    (&[SYS_fcntl], OneOf(1, &[F_SETLKW, F_OFD_SETLKW, F_GETFL]), World::fcntl),
+    (&[SYS_epoll_pwait], Unless(&[(2, 128), (3, 0), (4, 0)], (5, 8)), |w, call| poll::poll(call, &w.clock)),
+    (&[SYS_tee, SYS_vmsplice, SYS_flock], Always, |w, call| opaque_call(call, &w.clock)),
+    (&[SYS_fcntl], OneOf(1, &[F_SETLKW, F_OFD_SETLKW, F_GETFL]), World::route_fcntl),
 
     // Network
-    (&[SYS_socket], OneOf(2, &[IPPROTO_MPTCP]), World::multipath_socket),
-    (&[SYS_connect], Always, World::connect_call),
-    (&[SYS_bind], Always, World::bind_call),
-    (&[SYS_listen], Always, World::listen_call),
-    (&[SYS_shutdown], Always, World::shutdown_call),
-    (&[SYS_getpeername], Always, World::getpeername),
-    (&[SYS_setsockopt], Always, World::setsockopt),
-    (&[SYS_getsockopt], Always, World::getsockopt),
-    (&[SYS_ioctl], OneOf(1, &[TIOCOUTQ as i32]), World::send_queue_call),
-    (&[SYS_splice, SYS_sendfile], Always, World::send_file),
+    (&[SYS_socket], OneOf(2, &[IPPROTO_MPTCP]), |w, call| w.by_index(call, World::multipath_socket)),
+    (&[SYS_connect], Always, |w, call| w.by_index(call, World::connect_call)),
+    (&[SYS_bind], Always, |w, call| w.by_index(call, World::bind_call)),
+    (&[SYS_listen], Always, |w, call| w.by_index(call, World::listen_call)),
+    (&[SYS_shutdown], Always, |w, call| w.by_index(call, World::shutdown_call)),
+    (&[SYS_getpeername], Always, |w, call| w.by_index(call, World::getpeername)),
+    (&[SYS_setsockopt], Always, |w, call| w.by_index(call, World::setsockopt)),
+    (&[SYS_getsockopt], Always, World::route_getsockopt),
+    (&[SYS_ioctl], OneOf(1, &[TIOCOUTQ as i32]), |w, call| w.by_index(call, World::send_queue_call)),
+    (&[SYS_splice, SYS_sendfile], Always, |w, call| w.by_index(call, World::send_file)),
 
     // Files
-    (&[SYS_open, SYS_openat], Always, World::open),
-    (&[SYS_creat, SYS_openat2], Always, World::open_variant),
-    (&[SYS_mkdir, SYS_mkdirat, SYS_mknod, SYS_mknodat, SYS_link, SYS_linkat, SYS_symlink, SYS_symlinkat], Always, World::create_name),
-    (&[SYS_unlink, SYS_unlinkat, SYS_rmdir], Always, World::remove_name),
-    (&[SYS_rename, SYS_renameat, SYS_renameat2], Always, World::rename),
-    (&[SYS_getdents64], Always, World::list_directory),
-    (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat, SYS_statx], Always, World::describe_file),
-    (&[SYS_statfs, SYS_fstatfs], Always, World::describe_file_system),
-    (&[SYS_utime, SYS_utimes, SYS_futimesat, SYS_utimensat], Always, World::set_file_times),
-    (&[SYS_chmod, SYS_fchmod, SYS_fchmodat, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat], Always, World::set_file_status),
-    (&[SYS_truncate, SYS_ftruncate], Always, World::truncate),
-    (&[SYS_fallocate], Always, World::fallocate),
-    (&[SYS_copy_file_range], Always, World::copy_call),
-    (&[SYS_mmap], AnyBit(3, MAP_SHARED), World::map_shared),
-    (&[SYS_mprotect], AnyBit(2, PROT_WRITE), World::unprotect),
-    (&[SYS_msync], AnyBit(2, MS_SYNC), World::msync),
-    (&[SYS_fsync, SYS_fdatasync], Always, World::fsync),
-    (&[SYS_sync, SYS_syncfs], Always, World::sync_disk),
-    (&[SYS_sync_file_range], Always, World::sync_file_range),
-    (&[SYS_io_setup], Always, World::io_setup),
-    (&[SYS_io_destroy], Always, World::io_destroy),
-    (&[SYS_io_submit], Always, World::io_submit),
-    (&[SYS_io_cancel], Always, World::io_cancel),
-    (&[SYS_io_getevents, SYS_IO_PGETEVENTS], Always, World::io_getevents),
+    (&[SYS_open, SYS_openat], Always, World::route_open),
+    (&[SYS_creat, SYS_openat2], Always, |w, call| w.by_index(call, World::open_variant)),
+    (&[SYS_mkdir, SYS_mkdirat, SYS_mknod, SYS_mknodat, SYS_link, SYS_linkat, SYS_symlink, SYS_symlinkat], Always, |w, call| w.by_index(call, World::create_name)),
+    (&[SYS_unlink, SYS_unlinkat, SYS_rmdir], Always, |w, call| w.by_index(call, World::remove_name)),
+    (&[SYS_rename, SYS_renameat, SYS_renameat2], Always, |w, call| w.by_index(call, World::rename)),
+    (&[SYS_getdents64], Always, |w, call| w.by_index(call, World::list_directory)),
+    (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat, SYS_statx], Always, |w, call| w.by_index(call, World::describe_file)),
+    (&[SYS_statfs, SYS_fstatfs], Always, |w, call| w.by_index(call, World::describe_file_system)),
+    (&[SYS_utime, SYS_utimes, SYS_futimesat, SYS_utimensat], Always, |w, call| w.by_index(call, World::set_file_times)),
+    (&[SYS_chmod, SYS_fchmod, SYS_fchmodat, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat], Always, |w, call| w.by_index(call, World::set_file_status)),
+    (&[SYS_truncate, SYS_ftruncate], Always, |w, call| w.by_index(call, World::truncate)),
+    (&[SYS_fallocate], Always, |w, call| w.by_index(call, World::fallocate)),
+    (&[SYS_copy_file_range], Always, |w, call| w.by_index(call, World::copy_call)),
+    (&[SYS_mmap], AnyBit(3, MAP_SHARED), |w, call| w.by_index(call, World::map_shared)),
+    (&[SYS_mprotect], AnyBit(2, PROT_WRITE), |w, call| w.by_index(call, World::unprotect)),
+    (&[SYS_msync], AnyBit(2, MS_SYNC), |w, call| w.by_index(call, World::msync)),
+    (&[SYS_fsync, SYS_fdatasync], Always, |w, call| w.by_index(call, World::fsync)),
+    (&[SYS_sync, SYS_syncfs], Always, |w, call| w.by_index(call, World::sync_disk)),
+    (&[SYS_sync_file_range], Always, |w, call| w.by_index(call, World::sync_file_range)),
+    (&[SYS_io_setup], Always, |w, call| w.by_index(call, World::io_setup)),
+    (&[SYS_io_destroy], Always, |w, call| w.by_index(call, World::io_destroy)),
+    (&[SYS_io_submit], Always, |w, call| w.by_index(call, World::io_submit)),
+    (&[SYS_io_cancel], Always, |w, call| w.by_index(call, World::io_cancel)),
+    (&[SYS_io_getevents, SYS_io_pgetevents], Always, |w, call| w.by_index(call, World::io_getevents)),
 
-    // Clocks and timers
-    (&[SYS_clock_gettime, SYS_gettimeofday, SYS_time], Always, World::read_clock),
-    (&[SYS_times], Always, World::times),
-    (&[SYS_getrusage], Always, World::getrusage),
-    (&[SYS_adjtimex, SYS_clock_adjtime], Always, World::adjtimex),
-    (&[SYS_nanosleep, SYS_clock_nanosleep], Always, World::sleep),
-    (&[SYS_timerfd_create], Always, World::create_timerfd),
-    (&[SYS_timer_create], Always, World::create_posix_timer),
-    (&[SYS_timerfd_settime, SYS_timerfd_gettime, SYS_timer_settime, SYS_timer_gettime, SYS_timer_getoverrun, SYS_timer_delete],
-        Always, World::timer_call),
-    (&[SYS_alarm, SYS_setitimer, SYS_getitimer], Always, World::alarm_call),
+    // Clocks
+    (&[SYS_clock_gettime], Always, |w, call| clocks::clock_gettime(call, &mut w.clock, &w.processes)),
+    (&[SYS_gettimeofday], Always, |w, call| clocks::gettimeofday(call, &mut w.clock)),
+    (&[SYS_time], Always, |w, call| clocks::time(call, &mut w.clock)),
+    (&[SYS_times], Always, |w, call| clocks::times(call, &w.clock, &w.processes)),
+    (&[SYS_getrusage], Always, |w, call| clocks::getrusage(call, &w.processes)),
+    (&[SYS_adjtimex, SYS_clock_adjtime], Always, |w, call| clocks::adjtimex(call, &w.clock)),
+    (&[SYS_nanosleep, SYS_clock_nanosleep], Always, |w, call| clocks::sleep(call, &w.clock, w.options.shortest_sleep)),
+
+    // Timers
+    (&[SYS_timerfd_create], Always, |w, call| timers::timerfd_create(call, &mut w.timers, &w.processes)),
+    (&[SYS_timerfd_settime], Always, |w, call| timers::timerfd_settime(call, &mut w.timers, &w.clock)),
+    (&[SYS_timerfd_gettime], Always, |w, call| timers::timerfd_gettime(call, &w.timers, &w.clock)),
+    (&[SYS_timer_create], Always, |w, call| timers::timer_create(call, &mut w.timers, &w.processes)),
+    (&[SYS_timer_settime], Always, |w, call| timers::timer_settime(call, &mut w.timers, &w.clock)),
+    (&[SYS_timer_gettime], Always, |w, call| timers::timer_gettime(call, &w.timers, &w.clock)),
+    (&[SYS_timer_getoverrun], Always, |w, call| timers::timer_getoverrun(call, &w.timers)),
+    (&[SYS_timer_delete], Always, |w, call| timers::timer_delete(call, &mut w.timers)),
+    (&[SYS_alarm], Always, |w, call| timers::alarm(call, &mut w.timers, &w.clock, &w.processes)),
+    (&[SYS_setitimer], Always, |w, call| timers::setitimer(call, &mut w.timers, &w.clock, &w.processes)),
+    (&[SYS_getitimer], Always, |w, call| timers::getitimer(call, &w.timers, &w.clock)),
 
     // Threads, processes and signals
-    (&[SYS_futex], Always, World::futex),
-    (&[SYS_sched_yield], Always, World::sched_yield),
-    (&[SYS_execve, SYS_execveat], Always, World::exec),
-    (&[SYS_exit_group], Always, World::exit_group),
-    (&[SYS_wait4, SYS_waitid], Always, World::wait_for_child),
-    (&[SYS_kill, SYS_tkill, SYS_tgkill, SYS_rt_sigqueueinfo, SYS_rt_tgsigqueueinfo, SYS_pidfd_send_signal], Always, World::send_signal),
-    (&[SYS_signalfd, SYS_signalfd4], Always, World::signalfd),
-    (&[SYS_rt_sigsuspend, SYS_rt_sigtimedwait, SYS_pause, SYS_semop, SYS_semtimedop, SYS_msgrcv, SYS_msgsnd, SYS_mq_timedsend,
-        SYS_mq_timedreceive], Always, World::opaque_call),
+    (&[SYS_futex], Always, |w, call| futex::futex(call, &mut w.scheduler, &w.processes, &w.clock)),
+    (&[SYS_sched_yield], Always, |w, call| processes::sched_yield(call, &mut w.scheduler)),
+    (&[SYS_execve, SYS_execveat],
+        Always, |w, call| processes::execve(call, &mut w.processes, &mut w.scheduler, &w.watchdog)),
+    (&[SYS_exit_group], Always, |w, call| processes::exit_group(call, &mut w.processes, &mut w.scheduler)),
+    (&[SYS_wait4, SYS_waitid], Always, |w, call| processes::wait_for_child(call, &w.clock)),
+    (&[SYS_kill, SYS_tkill, SYS_tgkill, SYS_rt_sigqueueinfo, SYS_rt_tgsigqueueinfo, SYS_pidfd_send_signal],
+        Always, |w, call| signals::send_signal(call, &mut w.processes, &mut w.scheduler)),
+    (&[SYS_signalfd, SYS_signalfd4], Always, |w, call| signals::signalfd(call, &mut w.processes)),
+    (&[SYS_rt_sigsuspend, SYS_rt_sigtimedwait, SYS_pause], Always, |w, call| opaque_call(call, &w.clock)),
+    (&[SYS_semop, SYS_semtimedop, SYS_msgrcv, SYS_msgsnd, SYS_mq_timedsend, SYS_mq_timedreceive],
+        Always, |w, call| opaque_call(call, &w.clock)),
 
     // The machine
-    (&[SYS_getrandom], Always, World::getrandom),
-    (&[SYS_sysinfo], Always, World::sysinfo),
-    (&[SYS_getcpu], Always, World::getcpu),
-    (&[SYS_sched_getaffinity], Always, World::sched_getaffinity),
-    (&[SYS_sched_setaffinity], Always, World::sched_setaffinity),
+    (&[SYS_getrandom], Always, |w, call| machine::getrandom(call, &mut w.machine)),
+    (&[SYS_sysinfo], Always, |w, call| machine::sysinfo(call, &w.clock)),
+    (&[SYS_getcpu], Always, |_, call| machine::getcpu(call)),
+    (&[SYS_sched_getaffinity], Always, |w, call| machine::sched_getaffinity(call, &w.machine, &w.processes)),
+    (&[SYS_sched_setaffinity], Always, |w, call| machine::sched_setaffinity(call, &w.machine)),
     // `rseq` would reveal the real CPU. Every C library works without it.
     (&[SYS_rseq], Always, |_, _| Err(Errno::NOSYS)),
 
     // Not modelled
-    (&[SYS_io_uring_setup], Always, |world, index| world.refuse(index, "`io_uring`")),
-    (FUTEX2, Always, |world, index| world.refuse(index, "`futex_waitv` or another call of futex2")),
-    (&[SYS_perf_event_open], Always, |world, index| world.refuse(index, "`perf_event_open`")),
-    (&[SYS_userfaultfd], Always, |world, index| world.refuse(index, "`userfaultfd`")),
-    (&[SYS_mq_notify], Always, |world, index| world.refuse(index, "`mq_notify`")),
-    (&[SYS_ptrace], Always, |world, index| world.refuse(index, "`ptrace`")),
+    (&[SYS_io_uring_setup], Always, |_, call| call.refuse("`io_uring`")),
+    (&[SYS_futex_waitv, SYS_futex_wake, SYS_futex_wait, SYS_futex_requeue],
+        Always, |_, call| call.refuse("`futex_waitv` or another call of futex2")),
+    (&[SYS_perf_event_open], Always, |_, call| call.refuse("`perf_event_open`")),
+    (&[SYS_userfaultfd], Always, |_, call| call.refuse("`userfaultfd`")),
+    (&[SYS_mq_notify], Always, |_, call| call.refuse("`mq_notify`")),
+    (&[SYS_ptrace], Always, |_, call| call.refuse("`ptrace`")),
 ];
 
 /// The further calls that are intercepted in containers.
 #[rustfmt::skip]
-pub const CONTAINER_CALLS: &[(&[i64], Condition, Handler)] = &[
-    (&[SYS_getuid, SYS_geteuid, SYS_getresuid, SYS_setuid, SYS_setreuid, SYS_setresuid, SYS_setfsuid, SYS_getgid, SYS_getegid,
-        SYS_getresgid, SYS_setgid, SYS_setregid, SYS_setresgid, SYS_setfsgid, SYS_getgroups, SYS_setgroups, SYS_capget, SYS_capset],
-        Always, World::credentials_call),
-    (&[SYS_prctl], OneOf(0, crate::identity::credentials::PRCTL_OPTIONS), World::credentials_call),
+const CONTAINER_CALLS: &[(&[i64], Condition, Route)] = &[
+    (&[SYS_getuid, SYS_geteuid, SYS_getresuid, SYS_setfsuid, SYS_getgid, SYS_getegid, SYS_getresgid, SYS_setfsgid,
+        SYS_getgroups, SYS_capget],
+        Always, |_, call| identities::read_credentials(call)),
+    (&[SYS_setuid, SYS_setreuid, SYS_setresuid, SYS_setgid, SYS_setregid, SYS_setresgid, SYS_setgroups, SYS_capset],
+        Always, |w, call| identities::change_credentials(call, &mut w.identities)),
+    (&[SYS_prctl],
+        OneOf(0, identities::PRCTL_OPTIONS), |w, call| identities::change_credentials(call, &mut w.identities)),
     // These only have their permissions checked.
     (&[SYS_access, SYS_faccessat, SYS_faccessat2], Always, |_, _| Ok(Outcome::Run)),
 ];
 
-/// The handlers by system call number.
-static HANDLERS: [Option<Handler>; 512] = {
-    let (mut handlers, mut row) = ([None; 512], 0);
-    while row < CALLS.len() + CONTAINER_CALLS.len() {
-        let (calls, _, handler) = if row < CALLS.len() { CALLS[row] } else { CONTAINER_CALLS[row - CALLS.len()] };
-        let mut column = 0;
-        while column < calls.len() {
-            handlers[calls[column] as usize] = Some(handler);
-            column += 1;
-        }
-        row += 1;
-    }
-    handlers
+/// The routes by system call number.
+static ROUTES: [Option<Route>; 512] = {
+    let mut routes = [None; 512];
+    add_routes(&mut routes, CALLS);
+    add_routes(&mut routes, CONTAINER_CALLS);
+    routes
 };
 
+const fn add_routes(routes: &mut [Option<Route>], mut rows: &[(&[i64], Condition, Route)]) {
+    while let [(calls, _, route), further_rows @ ..] = rows {
+        let mut index = 0;
+        while index < calls.len() {
+            let previous = routes[calls[index] as usize].replace(*route);
+            assert!(previous.is_none(), "a call has one row");
+            index += 1;
+        }
+        rows = further_rows;
+    }
+}
+
+pub(super) fn seccomp_filter(sandbox: &Sandbox) -> Vec<sock_filter> {
+    let further = if sandbox.container.is_some() { CONTAINER_CALLS } else { &[] };
+    compile(CALLS.iter().chain(further).map(|&(calls, condition, _)| (calls, condition)))
+}
+
+/// The way from a call to its handler, and back.
 impl World {
     /// Handles the call at which a thread is stopped. Returns whether to resume the thread now.
-    pub(crate) fn dispatch(&mut self, index: usize) -> bool {
-        self.call_was_idle = false;
-        self.update_breakpoints(index);
-        if self.stops_before_file_call(index) {
+    pub(super) fn dispatch(&mut self, thread: ThreadId) -> bool {
+        self.inspection.functions.update(&self.processes[thread], &self.processes);
+        let task = &mut self.scheduler[thread];
+        let mut call =
+            Syscall::new(thread, task, &self.processes, &self.identities, &self.watchdog, self.clock.elapsed());
+        let outcome = self.handle_observed(&mut call);
+        let effects = call.into_effects();
+        let progress = effects.progress;
+        self.apply_effects(thread, effects);
+        let Some(outcome) = outcome else {
+            self.scheduler[thread].dispatch_again();
             return false;
+        };
+        self.processes[thread].is_live() && self.apply_outcome(thread, outcome, progress)
+    }
+
+    /// `None` if the world stops at a breakpoint before the call.
+    fn handle_observed(&mut self, call: &mut Syscall) -> Option<Outcome> {
+        if self.inspection.observer.stops_before_file_call(call) {
+            return None;
         }
-        let (described, was_waiting) = (self.describe_call(index), self.threads[index].pending.is_some());
-        let handler = HANDLERS.get(self.threads[index].call() as usize).copied().flatten();
-        self.caller = self.threads[index].credentials.as_ref().map(|own| own.owner());
-        let outcome = self
-            .check_permissions(index)
-            .and_then(|()| handler.map_or(Ok(Outcome::Run), |handler| handler(self, index)));
-        self.caller = None;
-        let mut outcome = outcome.unwrap_or_else(|error| Outcome::Return(crate::syscall::execution::failure(error)));
-        if self.breakpoint.is_some() {
-            return false;
+        let description = self.inspection.calls.describe(call);
+        let mut outcome = self.handle(call).unwrap_or_else(|error| Outcome::Return(failure(error)));
+        if self.inspection.observer.has_stopped() {
+            return None;
         }
-        if outcome == Outcome::Run && matches!(self.threads[index].breakpoint, CallBreakpoint::After(_)) {
-            outcome = self.execute(index).into();
+        if matches!(outcome, Outcome::Run) && self.inspection.observer.stops_after(call.thread) {
+            outcome = call.execute().into();
         }
-        if let Some(call) = described.filter(|_| !(was_waiting && outcome == Outcome::Suspended)) {
-            self.log_call(self.threads[index].node, call, outcome);
+        log::trace!("{}: {}{outcome}", self.processes[call.thread], call.request().name());
+        if let Some(description) = description {
+            self.inspection.calls.record(description, &outcome);
         }
-        if self.threads[index].is_dead() {
-            return false;
+        Some(outcome)
+    }
+
+    fn handle(&mut self, call: &mut Syscall) -> CallResult {
+        self.by_index(call, World::check_permissions)?;
+        match ROUTES.get(call.number as usize) {
+            Some(Some(route)) => route(self, call),
+            // A program's own seccomp filter has asked for this stop.
+            _ => Ok(Outcome::Run),
         }
-        if let Outcome::Return(value) = outcome {
-            self.set_result(index, value);
+    }
+
+    fn apply_effects(&mut self, thread: ThreadId, effects: CallEffects) {
+        let Thread { node, process, .. } = self.processes[thread];
+        if self.processes[thread].is_live() {
+            self.scheduler[thread].set_pending_call(effects.pending);
         }
-        let thread = &mut self.threads[index];
-        if outcome != Outcome::Suspended {
-            thread.pending = None;
-            self.stop_if_returned(index);
-        } else if thread.is_ready() {
-            return true;
+        if effects.found_no_signal {
+            self.processes.note_no_signal(process);
         }
-        self.count_idle_calls(index);
+        if effects.is_activity {
+            self.scheduler.activity.note(node);
+        }
+        for feature in effects.unmodelled {
+            self.inspection.unmodelled.note(node, feature);
+        }
+        if let Some(stop) = effects.stop
+            && self.processes[thread].is_live()
+        {
+            self.handle_stop(thread, stop);
+        }
+        self.follow_process_events();
+        if self.timers.must_fire() {
+            self.fire_timers();
+        }
+    }
+
+    /// Returns whether to resume the thread now.
+    fn apply_outcome(&mut self, thread: ThreadId, outcome: Outcome, progress: CallProgress) -> bool {
+        let is_emulated = !matches!(outcome, Outcome::Run);
+        if outcome.returns() {
+            self.scheduler[thread].set_pending_call(None);
+            self.inspection.observer.call_returned(thread);
+        }
+        match outcome {
+            Outcome::Return(value) => self.processes[thread].set_result(value),
+            Outcome::Block { wake_on, due } => self.scheduler.block(thread, wake_on, due),
+            Outcome::WaitForDisk { result, due } => self.scheduler.suspend(thread, ThreadState::Disk(result), due),
+            Outcome::Suspended if self.scheduler[thread].is_ready() => return true,
+            Outcome::Suspended | Outcome::Run => {}
+        }
+        self.scheduler.count_call(thread, progress, self.clock.now());
+        let task = &mut self.scheduler[thread];
+        if !is_emulated {
+            return task.is_ready();
+        }
         // Others may run between an emulated call and the code after it.
-        let thread = &mut self.threads[index];
-        thread.slice = thread.slice.saturating_sub(u32::from(outcome != Outcome::Run));
-        thread.is_ready() && (outcome == Outcome::Run || thread.slice > 0)
+        task.shorten_slice();
+        task.is_ready() && task.has_slice_left()
     }
+}
 
-    /// Fails a call as a kernel without the feature does, and names the feature in the report.
-    pub(crate) fn refuse(&mut self, index: usize, feature: &str) -> CallResult {
-        self.note_unmodelled(index, format!("{feature}, which fails with `ENOSYS`"));
-        Err(Errno::NOSYS)
-    }
-
-    fn fcntl(&mut self, index: usize) -> CallResult {
-        let gets_flags = self.threads[index].registers.rsi as i32 == F_GETFL;
-        if gets_flags { self.get_file_flags(index) } else { self.opaque_call(index) }
-    }
-
-    /// Multipath TCP falls back to plain TCP if the peer does not speak it, and here none does.
-    fn multipath_socket(&mut self, index: usize) -> CallResult {
-        let plain = crate::syscall::execution::with_argument(self.threads[index].registers, 2, IPPROTO_TCP as u64);
-        Ok(self.execute_as(index, &plain).into())
-    }
-
-    fn sched_yield(&mut self, index: usize) -> CallResult {
-        self.idle_call(index);
-        self.threads[index].slice = 0;
-        Ok(Outcome::Return(0))
-    }
-
-    fn signalfd(&mut self, index: usize) -> CallResult {
-        if let Some(process) = self.processes.get_mut(&self.threads[index].process) {
-            (process.has_signalfd, process.may_have_signal) = (true, true);
+/// The calls whose handler depends on their arguments.
+impl World {
+    fn route_transfer(&mut self, call: &mut Syscall, writes: bool) -> CallResult {
+        let Some(transfer) = Transfer::decode(call, writes)? else { return Ok(Outcome::Run) };
+        match FileType::from_raw_mode(transfer.stat.st_mode) {
+            FileType::RegularFile if call.is_log(&transfer.stat) => {
+                if writes {
+                    self.inspection.record_output(call);
+                }
+                Ok(Outcome::Run)
+            }
+            FileType::RegularFile if self.legacy.is_exempt(&transfer.stat) => Ok(Outcome::Run),
+            FileType::RegularFile => self.by_index(call, |w, index| w.file_transfer(index, transfer)),
+            FileType::CharacterDevice if !writes && machine::is_random_device(&transfer.stat) => {
+                machine::read_random_device(call, &mut self.machine)
+            }
+            FileType::Directory | FileType::BlockDevice => Ok(Outcome::Run),
+            FileType::Socket => self.by_index(call, |w, index| w.socket_transfer(index, transfer)),
+            _ => stream_transfer(call, &self.clock, transfer),
         }
-        Ok(Outcome::Run)
+    }
+
+    fn route_open(&mut self, call: &mut Syscall) -> CallResult {
+        let Some(open) = OpenCall::decode(call) else { return Ok(Outcome::Run) };
+        if open.may_be_library() {
+            self.inspection.functions.invalidate(call.process);
+        }
+        let flags_position = open.flags_position();
+        match open.target(call) {
+            OpenTarget::Log => open::reopen_log(call, &open),
+            OpenTarget::MachineFile => self.route_machine_file(call, &open),
+            OpenTarget::Fifo(fifo) => open::open_fifo(call, &open, &fifo, &self.clock),
+            OpenTarget::Disk => self.by_index(call, |w, index| w.open_on_disk(index, open.path, flags_position)),
+        }
+    }
+
+    fn route_machine_file(&mut self, call: &mut Syscall, open: &OpenCall) -> CallResult {
+        let run_folder = &self.options.folder.clone();
+        let view = ProcessView {
+            processes: &self.processes,
+            scheduler: &self.scheduler,
+            identities: &self.identities,
+            run_folder,
+        };
+        let Some(text) = self.machine.file(call, &open.path, view, &self.clock)? else { return Ok(Outcome::Run) };
+        open::open_generated(call, open, &text, run_folder, |call, file| self.adopt_generated(call, file))
+    }
+
+    fn route_fcntl(&mut self, call: &mut Syscall) -> CallResult {
+        let [_, command, ..] = call.args;
+        match command as i32 {
+            F_GETFL => self.by_index(call, World::get_file_flags),
+            _ => opaque_call(call, &self.clock),
+        }
+    }
+
+    fn route_getsockopt(&mut self, call: &mut Syscall) -> CallResult {
+        if identities::wants_peer_credentials(call) {
+            return identities::peer_credentials(call, &self.identities, &self.processes);
+        }
+        self.by_index(call, World::getsockopt)
     }
 }

@@ -3,15 +3,26 @@
 //! This needs a CPU that can make `cpuid` fault (`cpuid_fault` in `/proc/cpuinfo`). Others execute
 //! the instruction as usual.
 
+use std::arch::x86_64::{__cpuid_count, CpuidResult};
 use std::collections::BTreeMap;
 
 /// The code of `arch_prctl` that allows or forbids `cpuid` in a thread, until its next `exec`.
-pub const ARCH_SET_CPUID: u64 = 0x1012;
+pub(crate) const ARCH_SET_CPUID: u64 = 0x1012;
+
+/// In `ebx` and `ecx` of leaf 1.
+const APIC_ID: u32 = 0xff << 24;
+const RDRAND: u32 = 1 << 30;
+/// In `ebx` of leaf 7.
+const TRANSACTIONAL_MEMORY: u32 = 1 << 4 | 1 << 11;
+const RDSEED: u32 = 1 << 18;
+/// In `ecx` of leaf 7.
+const TIMED_PAUSES: u32 = 1 << 5;
+const RDPID: u32 = 1 << 22;
 
 /// The results of `cpuid` so far. In a virtual machine the instruction is slower than this map.
 #[derive(Default)]
-pub struct Cpuid {
-    results: BTreeMap<(u32, u32), [u32; 4]>,
+pub(crate) struct Cpuid {
+    results: BTreeMap<(u32, u32), CpuidResult>,
     forbidden: bool,
     is_unsupported: bool,
 }
@@ -23,31 +34,36 @@ impl Cpuid {
         if self.forbidden == forbid || self.is_unsupported {
             return;
         }
-        // The standard library detects features once, and must have done so by now.
-        std::hint::black_box(is_x86_feature_detected!("avx2"));
         self.forbidden = forbid;
         // SAFETY: takes numbers only.
         self.is_unsupported = unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, u64::from(!forbid)) } != 0;
     }
 
-    /// `eax`, `ebx`, `ecx` and `edx` for a leaf and subleaf.
-    pub fn result(&mut self, leaf: u32, subleaf: u32) -> [u32; 4] {
+    pub fn result(&mut self, leaf: u32, subleaf: u32) -> CpuidResult {
         if let Some(result) = self.results.get(&(leaf, subleaf)) {
             return *result;
         }
         let forbidden = self.forbidden;
         self.forbid_here(false);
-        let std::arch::x86_64::CpuidResult { mut eax, mut ebx, mut ecx, mut edx } =
-            std::arch::x86_64::__cpuid_count(leaf, subleaf);
+        let mut result = __cpuid_count(leaf, subleaf);
         self.forbid_here(forbidden);
         match (leaf, subleaf) {
-            (1, _) => (ebx, ecx) = (ebx & 0x00ff_ffff, ecx & !(1 << 30)), // the APIC id; rdrand
-            // Transactional memory and rdseed; timed pauses and rdpid.
-            (7, 0) => (ebx, ecx) = (ebx & !(1 << 4 | 1 << 11 | 1 << 18), ecx & !(1 << 5 | 1 << 22)),
-            (0xb | 0x1f | 0x8000_0026, _) => edx = 0,          // the x2APIC id
-            (0x8000_001e, _) => (eax, ebx) = (0, ebx & !0xff), // AMD's APIC and core ids
+            (1, _) => {
+                result.ebx &= !APIC_ID;
+                result.ecx &= !RDRAND;
+            }
+            (7, 0) => {
+                result.ebx &= !(TRANSACTIONAL_MEMORY | RDSEED);
+                result.ecx &= !(TIMED_PAUSES | RDPID);
+            }
+            (0xb | 0x1f | 0x8000_0026, _) => result.edx = 0, // the x2APIC id
+            (0x8000_001e, _) => {
+                result.eax = 0; // AMD's APIC id
+                result.ebx &= !0xff; // AMD's core id
+            }
             _ => {}
         }
-        *self.results.entry((leaf, subleaf)).or_insert([eax, ebx, ecx, edx])
+        self.results.insert((leaf, subleaf), result);
+        result
     }
 }

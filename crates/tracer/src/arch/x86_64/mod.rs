@@ -1,1 +1,18 @@
-pub(crate) mod cpuid;
+//! The x86-64 processor.
+
+pub(crate) mod breakpoint;
+mod cpuid;
+pub(crate) mod frames;
+pub(super) mod instructions;
+pub(crate) mod nr;
+pub(super) mod registers;
+pub(crate) mod vdso;
+
+pub(crate) const PAGE_BYTES: u64 = 4096;
+/// A function may keep data this far below its stack pointer.
+pub(crate) const RED_ZONE_BYTES: u64 = 128;
+pub(crate) const ELF_MACHINE: u16 = libc::EM_X86_64;
+
+/// The machine code of two instructions.
+const SYSCALL: [u8; 2] = [0x0f, 0x05];
+const INT3: u8 = 0xcc;

@@ -1,0 +1,274 @@
+//! What a new process does between `fork` and `exec`. It must neither allocate nor log, so
+//! everything is prepared in advance.
+
+use std::ffi::{CString, OsStr, c_char};
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
+
+use libc::sock_filter;
+
+use super::c_string;
+use super::host::restore_descriptor_limit;
+use super::mount_calls::MountCall;
+use crate::arch::trap_counter_reads;
+use crate::identity::{CAP_DAC_OVERRIDE, CAP_NET_BIND_SERVICE};
+use crate::kernel::{CapabilityData, CapabilityHeader, PidFd, Plain};
+use crate::setup_error::SetupStep;
+use crate::time::CLOCK_FD;
+
+/// The child's end of the pipe on which it reports a failed step. It closes on `exec`.
+const FAILURE_FD: i32 = CLOCK_FD + 1;
+/// From here on, descriptors are out of the way of those that are being arranged.
+const FIRST_SPARE_FD: i32 = 300;
+
+/// The step that the child reports with the error number. Non-negative values are indices of
+/// mounts.
+const STEP_UNSHARE: i32 = -1;
+const STEP_CHDIR: i32 = -2;
+const STEP_SECCOMP: i32 = -3;
+const STEP_FORK: i32 = -4;
+
+/// The exit codes of `env` and of `docker run`.
+const EXIT_SETUP_FAILED: i32 = 125;
+const EXIT_NOT_EXECUTABLE: i32 = 126;
+const EXIT_NOT_FOUND: i32 = 127;
+
+/// The real capabilities of a container's programs, which the tracer then restricts.
+const CONTAINER_CAPABILITIES: [u32; 2] = [CAP_DAC_OVERRIDE, CAP_NET_BIND_SERVICE];
+
+pub(crate) struct ChildSetup<'a> {
+    /// The paths at which the program is tried.
+    pub candidates: Vec<CString>,
+    pub args: StringArray,
+    pub env: StringArray,
+    pub dir: CString,
+    pub host: CString,
+    pub mounts: Vec<MountCall>,
+    pub filter: Vec<sock_filter>,
+    /// The process id before the program's, as text. Without it the program is process 1.
+    pub last_pid: Option<String>,
+    /// The process whose namespaces it joins.
+    pub joins: Option<&'a PidFd>,
+    pub is_in_container: bool,
+}
+
+/// The descriptors that the child keeps.
+pub(crate) struct ChildFds {
+    pub streams: [i32; 3],
+    pub clock: i32,
+    pub failure: i32,
+}
+
+/// What the child reports before it gives up.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub(crate) struct ChildFailure {
+    step: i32,
+    errno: i32,
+}
+
+// SAFETY: two integers.
+unsafe impl Plain for ChildFailure {}
+
+/// Strings as `execve` takes them.
+pub(crate) struct StringArray {
+    /// Invariant: they point into `_strings`, and the last is null.
+    pointers: Vec<*const c_char>,
+    _strings: Vec<CString>,
+}
+
+impl StringArray {
+    pub fn new(words: impl Iterator<Item = impl AsRef<OsStr>>) -> io::Result<StringArray> {
+        let strings: Vec<CString> = words.map(c_string).collect::<io::Result<_>>()?;
+        let pointers = strings.iter().map(|word| word.as_ptr()).chain([std::ptr::null()]).collect();
+        Ok(StringArray { pointers, _strings: strings })
+    }
+}
+
+impl ChildSetup<'_> {
+    /// Waits for a byte from the tracer, sets the process up, and executes the program.
+    ///
+    /// # Safety
+    /// To be called in a new process that has no other thread.
+    pub unsafe fn run(&self, wait: &OwnedFd, fds: &ChildFds) -> ! {
+        if rustix::io::read(wait, &mut [0u8]) != Ok(1) {
+            exit(1);
+        }
+        let entered = self.enter_namespaces();
+        // SAFETY: this function never returns to the owners of the other descriptors.
+        unsafe { fds.close_all_others() };
+        if let Err(failure) = entered.and_then(|()| self.set_up()) {
+            // SAFETY: the kernel reads the structure, which lives on.
+            unsafe { libc::write(FAILURE_FD, (&raw const failure).cast(), size_of::<ChildFailure>()) };
+            exit(EXIT_SETUP_FAILED);
+        }
+        self.exec()
+    }
+
+    /// The error for a child's report. This runs in the tracer.
+    pub fn explain(&self, failure: ChildFailure) -> Option<io::Error> {
+        let text = |text: &CString| text.to_string_lossy().into_owned();
+        let step = match failure.step {
+            STEP_UNSHARE => SetupStep::Separate,
+            STEP_CHDIR => SetupStep::Folder(text(&self.dir)),
+            STEP_SECCOMP => SetupStep::Filter,
+            STEP_FORK => SetupStep::Process,
+            mount => SetupStep::Mount(text(&self.mounts.get(mount as usize)?.path)),
+        };
+        Some(step.refused(io::Error::from_raw_os_error(failure.errno)))
+    }
+
+    fn enter_namespaces(&self) -> Result<(), ChildFailure> {
+        let namespaces = libc::CLONE_NEWNS | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC;
+        // SAFETY: takes numbers only.
+        let result = unsafe {
+            match self.joins {
+                Some(pidfd) => libc::setns(pidfd.as_raw_fd(), namespaces | libc::CLONE_NEWPID),
+                None => libc::unshare(namespaces),
+            }
+        };
+        check(STEP_UNSHARE, result == 0)
+    }
+
+    fn set_up(&self) -> Result<(), ChildFailure> {
+        self.fill_namespaces()?;
+        reset_process();
+        if self.is_in_container {
+            keep_container_capabilities();
+        }
+        self.install_filter()?;
+        if self.last_pid.is_some() || self.joins.is_some() {
+            self.fork_program()?;
+        }
+        Ok(())
+    }
+
+    fn fill_namespaces(&self) -> Result<(), ChildFailure> {
+        // SAFETY: system calls on numbers, and on strings that live on.
+        unsafe {
+            libc::umask(0o022);
+            for (step, mount) in (0..).zip(&self.mounts) {
+                check(step, mount.run())?;
+            }
+            if self.joins.is_none() {
+                libc::sethostname(self.host.as_ptr(), self.host.as_bytes().len());
+            }
+            check(STEP_CHDIR, libc::chdir(self.dir.as_ptr()) == 0)?;
+            if let Some(last_pid) = &self.last_pid {
+                // A kernel without this file gives the program the id 2.
+                let file = libc::open(c"/proc/sys/kernel/ns_last_pid".as_ptr(), libc::O_WRONLY);
+                libc::write(file, last_pid.as_ptr().cast(), last_pid.len());
+                libc::close(file);
+            }
+        }
+        Ok(())
+    }
+
+    fn install_filter(&self) -> Result<(), ChildFailure> {
+        let filter = libc::sock_fprog { len: self.filter.len() as u16, filter: self.filter.as_ptr().cast_mut() };
+        let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+        // SAFETY: the kernel only reads the filter, which lives on.
+        let result = unsafe {
+            libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+            libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const filter)
+        };
+        check(STEP_SECCOMP, result == 0)
+    }
+
+    /// Returns in a child. Its parent only keeps the namespace alive: the tracer does not resume it.
+    fn fork_program(&self) -> Result<(), ChildFailure> {
+        // Only a child enters a pid namespace that was joined. It becomes the tracer's, which reaps it.
+        let parent = if self.joins.is_some() { libc::CLONE_PARENT } else { 0 };
+        // SAFETY: system calls on numbers, and a fork of a process with one thread.
+        unsafe {
+            if self.is_in_container && self.joins.is_none() {
+                // The kernel then reaps the orphans, as the init process of a container would.
+                libc::signal(libc::SIGCHLD, libc::SIG_IGN);
+            }
+            check(STEP_FORK, libc::syscall(libc::SYS_clone, parent | libc::SIGCHLD, 0, 0, 0, 0) == 0)?;
+            if self.is_in_container {
+                libc::setsid();
+                libc::signal(libc::SIGCHLD, libc::SIG_DFL);
+            }
+        }
+        Ok(())
+    }
+
+    fn exec(&self) -> ! {
+        let mut code = EXIT_NOT_FOUND;
+        for program in &self.candidates {
+            // SAFETY: the strings and the arrays live on, and end with null.
+            unsafe { libc::execve(program.as_ptr(), self.args.pointers.as_ptr(), self.env.pointers.as_ptr()) };
+            if errno() != libc::ENOENT {
+                code = EXIT_NOT_EXECUTABLE;
+            }
+        }
+        exit(code)
+    }
+}
+
+impl ChildFds {
+    /// Moves these descriptors to their numbers, and closes the rest.
+    ///
+    /// # Safety
+    /// No other descriptor may be used or dropped afterwards.
+    unsafe fn close_all_others(&self) {
+        // SAFETY: system calls on numbers.
+        unsafe {
+            // Descriptors of ours that are below 3 would be overwritten.
+            let streams = self.streams.map(|fd| libc::fcntl(fd, libc::F_DUPFD, FIRST_SPARE_FD));
+            for (number, fd) in (0..).zip(streams) {
+                libc::dup2(fd, number);
+            }
+            libc::dup2(self.clock, CLOCK_FD);
+            libc::dup3(self.failure, FAILURE_FD, libc::O_CLOEXEC);
+            libc::syscall(libc::SYS_close_range, 3, CLOCK_FD - 1, 0);
+            libc::syscall(libc::SYS_close_range, FAILURE_FD + 1, u32::MAX, 0);
+        }
+    }
+}
+
+/// Drops what the process has inherited from the tracer, and what would differ between runs.
+fn reset_process() {
+    // SAFETY: system calls on numbers, and on a set that lives on.
+    unsafe {
+        // The program must not inherit the tracer's signal mask or its ignored `SIGPIPE`.
+        let mut none: libc::sigset_t = std::mem::zeroed();
+        libc::sigemptyset(&raw mut none);
+        libc::sigprocmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());
+        libc::signal(libc::SIGPIPE, libc::SIG_DFL);
+        // `kill 0` must reach neither assize nor other nodes.
+        libc::setsid();
+        libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+    }
+    restore_descriptor_limit();
+    trap_counter_reads();
+}
+
+/// Ambient capabilities survive `exec`.
+fn keep_container_capabilities() {
+    let set = CONTAINER_CAPABILITIES.iter().map(|capability| 1 << capability).sum();
+    let header = CapabilityHeader { version: CapabilityHeader::VERSION_3, pid: 0 };
+    let data = [CapabilityData { effective: set, permitted: set, inheritable: set }, CapabilityData::zeroed()];
+    // SAFETY: the kernel reads the structures, which live on.
+    unsafe {
+        libc::syscall(libc::SYS_capset, &raw const header, data.as_ptr());
+        for capability in CONTAINER_CAPABILITIES.map(libc::c_ulong::from) {
+            libc::prctl(libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_RAISE, capability, 0usize, 0usize);
+        }
+    }
+}
+
+fn check(step: i32, succeeded: bool) -> Result<(), ChildFailure> {
+    if succeeded { Ok(()) } else { Err(ChildFailure { step, errno: errno() }) }
+}
+
+fn errno() -> i32 {
+    io::Error::last_os_error().raw_os_error().unwrap_or(0)
+}
+
+/// Exits without the handlers of the C library, which belong to the tracer.
+fn exit(code: i32) -> ! {
+    // SAFETY: takes a number.
+    unsafe { libc::_exit(code) }
+}

@@ -1,0 +1,84 @@
+//! Prepares the tracer's own process, and the files that all programs share.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+
+use crate::data::{FileOwner, address, name};
+use crate::identity::USER;
+use crate::setup_error::SetupStep;
+
+/// Moves this process into a user namespace, where it can create networks and mounts without root.
+/// Returns its ids from before.
+///
+/// # Errors
+/// If the machine does not allow it, or if this process has several threads.
+pub(crate) fn become_ordinary() -> io::Result<FileOwner> {
+    let user = rustix::process::geteuid().as_raw();
+    let group = rustix::process::getegid().as_raw();
+    // SAFETY: takes a number. The kernel refuses it if there are other threads.
+    if unsafe { libc::unshare(libc::CLONE_NEWUSER) } != 0 {
+        return Err(SetupStep::User.refused(io::Error::last_os_error()));
+    }
+    std::fs::write("/proc/self/setgroups", "deny")
+        .and_then(|()| std::fs::write("/proc/self/gid_map", format!("{USER} {group} 1")))
+        .and_then(|()| std::fs::write("/proc/self/uid_map", format!("{USER} {user} 1")))
+        .map(|()| [user, group])
+        .map_err(|error| SetupStep::Identity.refused(error))
+}
+
+/// The descriptor limit with which this process started, and which programs get.
+static DESCRIPTOR_LIMIT: OnceLock<Rlimit> = OnceLock::new();
+
+/// Raises the tracer's descriptor limit to the maximum. It needs two for each connection.
+pub(crate) fn raise_descriptor_limit() {
+    let maximum = DESCRIPTOR_LIMIT.get_or_init(|| getrlimit(Resource::Nofile)).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+}
+
+pub(super) fn restore_descriptor_limit() {
+    if let Some(limit) = DESCRIPTOR_LIMIT.get() {
+        let _ = setrlimit(Resource::Nofile, *limit);
+    }
+}
+
+/// Keeps this thread on one core until it is dropped. Tracer and programs take turns anyway, and a
+/// context switch within one core is cheapest.
+pub(crate) struct CorePin {
+    previous: CpuSet,
+}
+
+impl CorePin {
+    pub fn to_current_core() -> io::Result<CorePin> {
+        let previous = sched_getaffinity(None)?;
+        let mut current_core = CpuSet::new();
+        current_core.set(rustix::thread::sched_getcpu());
+        sched_setaffinity(None, &current_core)?;
+        Ok(CorePin { previous })
+    }
+}
+
+impl Drop for CorePin {
+    fn drop(&mut self) {
+        let _ = sched_setaffinity(None, &self.previous);
+    }
+}
+
+/// The folder of the files that describe the machine, within the run's folder.
+pub(crate) fn about(run_folder: &Path) -> PathBuf {
+    run_folder.join("nodes").join("about")
+}
+
+/// Writes the files that describe users and hosts to the programs.
+pub(crate) fn describe_machine(run_folder: &Path, nodes: usize) -> io::Result<()> {
+    let folder = about(run_folder);
+    std::fs::create_dir_all(&folder)?;
+    let hosts: String = (0..=nodes).map(|node| format!("{} {}\n", address(node, 0).ip(), name(node, nodes))).collect();
+    std::fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n{hosts}"))?;
+    let users = format!("root:x:0:0:root:/root:/bin/sh\nassize:x:{USER}:{USER}:assize:/tmp:/bin/sh\n");
+    std::fs::write(folder.join("passwd"), users)?;
+    std::fs::write(folder.join("group"), format!("root:x:0:\nassize:x:{USER}:\n"))
+}

@@ -1,0 +1,81 @@
+//! The host name, files, environment and process id with which a program starts.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::container::{self, PID_BELOW_INIT};
+use super::mounts::{Mount, mounts};
+use crate::data::{Container, HOME, Program};
+use crate::kernel::PidFd;
+
+pub(crate) type Environment = BTreeMap<OsString, OsString>;
+
+/// The process ids of children. The step leaves room for the threads and children of each.
+const FIRST_PID: u32 = 1_000;
+const PID_STEP: u32 = 101;
+/// Ids wrap around below the smallest usual `pid_max`, 32768.
+const PID_RANGE: u32 = 30_000;
+
+#[derive(Default)]
+pub(crate) struct Sandbox {
+    /// Set if the program starts or joins a container.
+    pub container: Option<Container>,
+    pub(super) host: String,
+    pub(super) mounts: Vec<Mount>,
+    /// The program's own variables override these.
+    pub(super) environment: Environment,
+    /// Its process id, if that is not 1.
+    pub(super) pid: Option<u32>,
+    /// The process whose namespaces it joins, instead of getting its own.
+    pub(super) joins: Option<PidFd>,
+}
+
+impl Sandbox {
+    /// For a program that sees this machine's files, and is process 1.
+    pub fn on_host(run_folder: &Path, host: String, program: &Program, inherited: &Environment) -> io::Result<Sandbox> {
+        let mounts = mounts(run_folder, &host, program, inherited)?;
+        let mut environment = default_environment(&host);
+        environment.extend(inherited.clone());
+        Ok(Sandbox { host, mounts, environment, ..Sandbox::default() })
+    }
+
+    /// Gives the program a process id that differs from those of the programs before it.
+    pub fn with_distinct_pid(self, programs_before: usize) -> Sandbox {
+        Sandbox { pid: Some(FIRST_PID + programs_before as u32 * PID_STEP % PID_RANGE), ..self }
+    }
+
+    pub fn for_container(run_folder: &Path, container: &Container, program: &Program) -> io::Result<Sandbox> {
+        container::refuse_links(container, run_folder)?;
+        Ok(Sandbox {
+            container: Some(container.clone()),
+            host: container.hostname.clone(),
+            mounts: container::mounts(container, &program.dir),
+            pid: container.has_init.then_some(PID_BELOW_INIT),
+            ..Sandbox::default()
+        })
+    }
+
+    /// For a further program in a running container.
+    pub fn joining(container: &Container, init: PidFd) -> Sandbox {
+        Sandbox { container: Some(container.clone()), joins: Some(init), ..Sandbox::default() }
+    }
+}
+
+/// Our environment, without the variable that switches the log on: that must not change a run.
+pub(crate) fn inherited_environment() -> Environment {
+    std::env::vars_os().filter(|(name, _)| name != "ASSIZE_LOG").collect()
+}
+
+fn default_environment(host: &str) -> Environment {
+    let defaults = [
+        ("PATH", std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into())),
+        ("HOME", PathBuf::from_iter([HOME, "nodes", host]).into()),
+        ("LANG", "C.UTF-8".into()),
+        ("USER", "assize".into()),
+        // A program that finds what an earlier run has compiled is not the same program.
+        ("PYTHONDONTWRITEBYTECODE", "1".into()),
+    ];
+    defaults.into_iter().map(|(name, value)| (name.into(), value)).collect()
+}

@@ -1,0 +1,129 @@
+//! The public methods that look at a run.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use base::Time;
+use fault::Hold;
+
+use super::World;
+use crate::data::{
+    BusyThread, Checkpoint, Crash, EventObserver, HoldStats, LogLine, ModuleCoverage, NodeObserver, Nondeterminism,
+    ProgramId, TracerStats, name,
+};
+use crate::ids::NodeIndex;
+use crate::inspect::{call_log, core_file, stacks};
+
+impl World {
+    /// The counters of the tracer's work so far.
+    pub fn stats(&self) -> TracerStats {
+        TracerStats { bytes: self.network.bytes, ..self.inspection.stats }
+    }
+
+    /// The intercepted system calls of a node so far: a measure of work that repeats exactly.
+    pub fn node_calls(&self, node: usize) -> u64 {
+        self.processes.calls_of(NodeIndex(node))
+    }
+
+    /// The checkpoint interval in nanoseconds, and a checkpoint for each interval in which anything
+    /// happened. Two runs with equal checkpoints are identical.
+    pub fn checkpoints(&self) -> (u64, &[Checkpoint]) {
+        self.inspection.checkpoints.marks()
+    }
+
+    /// The first sign of nondeterminism: its time, its node and its cause.
+    pub fn nondeterminism(&self) -> Option<(Time, usize, Nondeterminism)> {
+        self.inspection.checkpoints.nondeterminism()
+    }
+
+    /// The features that programs have used and the tracer does not model, each with a node.
+    pub fn unmodelled(&self) -> Vec<(String, usize)> {
+        self.inspection.unmodelled.iter().map(|(feature, node)| (feature.clone(), usize::from(*node))).collect()
+    }
+
+    /// The lines that programs have written since the last call.
+    pub fn take_log_lines(&mut self) -> Vec<LogLine> {
+        self.inspection.output.take_lines()
+    }
+
+    /// The processes that have crashed so far, also those whose program has lived on.
+    pub fn crashes(&self) -> &[Crash] {
+        self.inspection.crashes.all()
+    }
+
+    /// The frames of the first thread of a program that `SIGABRT` or `SIGBUS` has killed.
+    pub fn abort_stack(&self, running: ProgramId) -> &[String] {
+        self.inspection.crashes.abort_stack(running)
+    }
+
+    /// Passes every event of the nodes to `observer` from now on. At a breakpoint
+    /// [`run_until`](World::run_until) returns, and does nothing until the breakpoint is taken.
+    pub fn observe_nodes(&mut self, observer: NodeObserver) {
+        self.inspection.observer.set_callback(observer);
+    }
+
+    /// As [`observe_nodes`](World::observe_nodes), with only the node, the kind and the subject of each event.
+    pub fn observe_events(&mut self, mut observer: EventObserver) {
+        self.observe_nodes(Box::new(move |event| observer(event.node, event.kind, event.subject)));
+    }
+
+    /// The number of the breakpoint at which the world has stopped.
+    pub fn take_breakpoint(&mut self) -> Option<u32> {
+        self.inspection.observer.take_breakpoint()
+    }
+
+    /// From now on the threads of a node may be held at these functions.
+    pub fn begin_hold(&mut self, id: u32, node: usize, options: &Hold) {
+        let rng = self.options.seed.derive("hold").nth(node as u64).nth(self.now().nanos()).rng();
+        self.inspection.functions.begin_hold(id, NodeIndex(node), options, rng, &self.processes);
+    }
+
+    /// Ends a hold. A thread that is held goes on when its time is over.
+    pub fn end_hold(&mut self, id: u32, node: usize) -> HoldStats {
+        self.inspection.functions.end_hold(id, NodeIndex(node))
+    }
+
+    /// Starts or stops recording which functions the nodes run. That does not change the run.
+    pub fn record_functions(&mut self, is_recording: bool) {
+        if is_recording {
+            self.inspection.functions.start_recording((0..self.options.nodes).map(NodeIndex), &self.processes);
+        } else {
+            self.inspection.functions.stop_recording();
+        }
+    }
+
+    /// The recorded functions of each module that has any.
+    pub fn function_coverage(&self) -> Vec<ModuleCoverage> {
+        self.inspection.functions.coverage()
+    }
+
+    /// Keeps the latest calls of each node from now on. That slows the run, and does not change it.
+    pub fn record_calls(&mut self) {
+        self.inspection.calls.start_recording();
+    }
+
+    /// The recorded calls of a node, the oldest first: time, thread, call and result.
+    pub fn recent_calls(&self, node: usize) -> Vec<String> {
+        self.inspection.calls.recent(NodeIndex(node))
+    }
+
+    /// The live threads of the nodes, those with the most system calls first.
+    pub fn busiest_threads(&self) -> Vec<BusyThread> {
+        let clients = NodeIndex(self.client_node());
+        call_log::busiest(self.processes.threads().filter(|thread| thread.is_live() && thread.node != clients))
+    }
+
+    /// Where the threads of a node are: for each distinct stack a heading, and its frames.
+    pub fn thread_stacks(&self, node: usize) -> Vec<String> {
+        stacks::describe(&name(node, self.options.nodes), self.processes.live_threads_on(NodeIndex(node)))
+    }
+
+    /// Writes `core.PROGRAM.PID` into a folder for each process of a node, and returns their paths.
+    ///
+    /// # Errors
+    /// If one cannot be written.
+    pub fn write_core_files(&self, node: usize, folder: &Path) -> io::Result<Vec<PathBuf>> {
+        let main_threads = self.processes.live_threads_on(NodeIndex(node)).filter(|thread| thread.is_main());
+        main_threads.map(|main| core_file::write(main, &self.processes, folder)).collect()
+    }
+}

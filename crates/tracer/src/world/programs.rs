@@ -1,0 +1,180 @@
+//! Starts and ends programs and containers.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+
+use rustix::fs::OFlags;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
+
+use super::World;
+use super::syscalls::seccomp_filter;
+use crate::control::lifecycle;
+use crate::control::signals::signal_process;
+use crate::data::{ConnectionId, Container, Event, Exit, Program, ProgramId, name};
+use crate::ids::NodeIndex;
+use crate::kernel::{PidFd, ThreadPath, file_id, signals};
+use crate::spawn::container::tmpfs_mounts;
+use crate::spawn::{Environment, Sandbox, SpawnPlan, Streams, inherited_environment};
+
+impl World {
+    /// From now on programs start as if they were our children on one machine: they inherit our
+    /// environment, see two processors, and have different process ids. Otherwise each has a clean
+    /// environment and one processor, and is process 1.
+    pub fn start_as_children(&mut self) {
+        self.inherited = Some(inherited_environment());
+        // A task that blocks on standard input would starve a runtime's single worker.
+        self.machine.set_processors(2);
+    }
+
+    /// Starts a program on a node.
+    ///
+    /// # Errors
+    /// If it cannot be started at all: [`setup_hint`](crate::setup_hint) explains it. A program that
+    /// is not found ends with code 127.
+    pub fn start(&mut self, node: usize, program: &Program) -> io::Result<ProgramId> {
+        self.start_on_host(NodeIndex(node), program, &Streams::logged(&program.log)?)
+    }
+
+    /// Starts a program on a node. Its standard input and output become a client connection.
+    ///
+    /// # Errors
+    /// As [`start`](World::start).
+    pub fn start_piped(&mut self, node: usize, program: &Program) -> io::Result<(ProgramId, ConnectionId)> {
+        let node = NodeIndex(node);
+        let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+        let streams = Streams::piped(theirs, &program.log)?;
+        let running = self.start_on_host(node, program, &streams)?;
+        Ok((running, self.adopt_pipe(ours, node)?))
+    }
+
+    /// Starts a container on a node, whose files were [installed](World::install_files). The program
+    /// is searched in its own `PATH`, and gets no other variables.
+    ///
+    /// # Errors
+    /// As [`start`](World::start).
+    pub fn start_container(&mut self, node: usize, container: &Container, program: &Program) -> io::Result<ProgramId> {
+        let node = NodeIndex(node);
+        let sandbox = Sandbox::for_container(&self.options.folder, container, program)?;
+        let id = self.spawn(node, program, &sandbox, &Streams::logged(&program.log)?)?;
+        for mount in tmpfs_mounts(container) {
+            if let Some(root) = self.open_in(id, &mount.target) {
+                self.adopt_tmpfs(node, &root, &mount)?;
+            }
+        }
+        // The mount points and the working folder may be new.
+        self.scan_disk(node);
+        Ok(id)
+    }
+
+    /// Starts a program inside a running container, as `docker exec` does. It ends with the container,
+    /// and its output is kept only in its log.
+    ///
+    /// # Errors
+    /// If the container has ended, and as [`start`](World::start).
+    pub fn exec_in(&mut self, container: ProgramId, program: &Program) -> io::Result<ProgramId> {
+        let running = self.processes.program(container);
+        let not_running = || io::Error::other("its container is not running");
+        if running.exit.is_some() {
+            return Err(not_running());
+        }
+        let settings = running.container.as_ref().ok_or_else(not_running)?;
+        let init = PidFd::of_process(running.init).ok_or_else(not_running)?;
+        let sandbox = Sandbox::joining(settings, init);
+        let id = self.spawn(running.node, program, &sandbox, &Streams::logged(&program.log)?)?;
+        self.processes.join_namespace(id, container);
+        self.inspection.output.ignore(id);
+        Ok(id)
+    }
+
+    /// An `O_PATH` descriptor of a file, as a running container sees it.
+    pub fn open_in(&self, container: ProgramId, path: &Path) -> Option<OwnedFd> {
+        let tid = self.processes.program(container).main.into();
+        ThreadPath { tid, path: path.into() }.open(OFlags::empty())
+    }
+
+    /// How a program ended, if it has.
+    pub fn exit(&self, running: ProgramId) -> Option<Exit> {
+        self.processes.program(running).exit
+    }
+
+    /// The number of live processes of a program.
+    pub fn processes(&self, running: ProgramId) -> usize {
+        let all = self.processes.of_program(running);
+        all.into_iter().filter(|process| self.processes.live_thread(*process).is_some()).count()
+    }
+
+    /// Kills a program and all its descendants at once. Returns how many processes there were.
+    pub fn kill(&mut self, running: ProgramId) -> usize {
+        let count = self.processes(running);
+        lifecycle::kill_program(&mut self.processes, &mut self.scheduler, running);
+        self.follow_process_events();
+        count
+    }
+
+    /// Sends SIGTERM to every process of a program, or a container's stop signal to its program.
+    /// Returns how many processes there are.
+    pub fn terminate(&mut self, running: ProgramId) -> usize {
+        let program = self.processes.program(running);
+        let signal = program.container.as_ref().map_or(libc::SIGTERM, |container| container.stop_signal);
+        if signal == libc::SIGKILL {
+            return self.kill(running);
+        }
+        let mut targets = self.processes.of_program(running);
+        if program.container.is_some() {
+            targets.retain(|process| *process == program.main);
+        }
+        for process in targets {
+            signals::send(process, signal);
+            signal_process(&mut self.processes, &mut self.scheduler, process, signal);
+        }
+        self.processes(running)
+    }
+
+    pub(crate) fn kill_programs_on(&mut self, node: NodeIndex) {
+        let on_node = self.processes.programs().iter().filter(|program| program.node == node);
+        for program in Vec::from_iter(on_node.map(|program| program.id)) {
+            self.kill(program);
+        }
+    }
+
+    fn start_on_host(&mut self, node: NodeIndex, program: &Program, streams: &Streams) -> io::Result<ProgramId> {
+        self.prepare_disk(node)?;
+        let host = name(node.into(), self.options.nodes);
+        let folder = &self.options.folder;
+        let programs_before = self.processes.programs().len();
+        let sandbox = match &self.inherited {
+            Some(inherited) => Sandbox::on_host(folder, host, program, inherited)?.with_distinct_pid(programs_before),
+            None => Sandbox::on_host(folder, host, program, &Environment::new())?,
+        };
+        self.spawn(node, program, &sandbox, streams)
+    }
+
+    /// Creates the first process of a program, and makes it known to the parts.
+    fn spawn(
+        &mut self,
+        node: NodeIndex,
+        program: &Program,
+        sandbox: &Sandbox,
+        streams: &Streams,
+    ) -> io::Result<ProgramId> {
+        let container = sandbox.container.as_ref();
+        let plan = SpawnPlan::new(program, sandbox, seccomp_filter(sandbox))?;
+        self.network.power_on(node)?;
+        let process = plan.start(streams, self.clock.descriptor())?;
+        let log = rustix::fs::fstat(&streams.log)?;
+        self.storage.forget_if_empty(&log);
+        let id = self.processes.add_program(node, process, file_id(&log), container.cloned());
+        self.machine.add_program(id, node);
+        let thread = self.processes.add_thread(process.into(), id, None, self.clock.now());
+        self.scheduler.add(thread, node);
+        self.identities.start(thread, container.map(|container| &container.user));
+        self.inspection.add_thread(thread);
+        self.run_until_exec(id)?;
+        if let Some(error) = plan.spawn_error() {
+            self.events.retain(|event| *event != Event::Ended(id));
+            return Err(error);
+        }
+        Ok(id)
+    }
+}
