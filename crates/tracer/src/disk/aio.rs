@@ -12,7 +12,7 @@ use rustix::fs::OFlags;
 use rustix::io::Errno;
 
 use super::content::{MAX_TRANSFER_BYTES, OpenFile};
-use super::pages::{PAGE, WHOLE_FILE, descriptor_path, reopen};
+use super::model::pages::{PAGE, WHOLE_FILE, descriptor_path, reopen};
 use super::syncs::DiskRequest;
 use crate::DiskModel;
 use crate::legacy as kernel;

@@ -4,7 +4,7 @@
 use rustix::fs::{OFlags, Stat};
 
 use super::inodes::{Inode, file_type};
-use super::pages::PAGE;
+use super::model::pages::PAGE;
 use crate::kernel::paths::{CWD, ThreadPath};
 use crate::legacy as kernel;
 use crate::legacy::CallResult;

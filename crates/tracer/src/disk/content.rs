@@ -7,9 +7,9 @@ use std::os::fd::{AsFd, OwnedFd};
 use rustix::fs::{OFlags, Stat};
 use rustix::io::Errno;
 
-use super::image::Tail;
 use super::inodes::{file_id, file_type};
-use super::pages::{PAGE, Page, WHOLE_FILE, nonzero_pages, pages_of, reopen};
+use super::model::image::Tail;
+use super::model::pages::{PAGE, Page, WHOLE_FILE, nonzero_pages, pages_of, reopen};
 use super::syncs::writes_synchronously;
 use crate::kernel::paths::{CWD, ThreadPath};
 use crate::legacy::{CallResult, Outcome, with_argument};

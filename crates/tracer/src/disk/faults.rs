@@ -10,10 +10,10 @@ use fault::{DamageKind, FileDamage};
 
 use super::SHARED_MEMORY;
 use super::inodes::{Inode, Location};
-use super::pages::{PAGE, Page, WHOLE_FILE, for_each_page, pages_of};
-use super::survival::Survival;
+use super::model::pages::{PAGE, Page, WHOLE_FILE, for_each_page, pages_of};
+use super::model::survival::Survival;
+use super::model::tree::empty_directory;
 use super::syncs::DiskRequest;
-use super::tree::empty_directory;
 use crate::world::World;
 use crate::{DiskModel, PowerCutReport, PowerCutStats};
 
@@ -78,7 +78,7 @@ impl World {
         for node in 0..self.storage.disks.len() {
             self.storage.disks[node].synced_at = Some(self.file_time(node));
             let disk = &mut self.storage.disks[node];
-            let sync = disk.cache.begin_sync(super::cache::SyncScope::Everything, self.clock.now());
+            let sync = disk.cache.begin_sync(super::model::cache::SyncScope::Everything, self.clock.now());
             disk.cache.end_sync(sync);
         }
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FileType, Stat};
 
-use super::tree::{Child, Entry, HIDDEN};
+use super::model::tree::{Child, Entry, HIDDEN};
 use super::{SHARED_MEMORY, Storage, TEMPORARY};
 use crate::FileOwner;
 use crate::legacy::SECOND;

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{OFlags, Stat};
 use rustix::io::Errno;
 
-use super::pages::reopen;
+use super::model::pages::reopen;
 use crate::kernel::paths::ThreadPath;
 use crate::legacy::{CallResult, Outcome, with_argument};
 use crate::world::World;

@@ -14,20 +14,16 @@
 
 mod aio;
 mod attributes;
-mod cache;
 mod content;
 mod faults;
-mod image;
 mod inodes;
 mod listing;
 mod mappings;
+mod model;
 mod names;
 mod owners;
-mod pages;
 mod splice;
-mod survival;
 mod syncs;
-mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -38,9 +34,9 @@ use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags};
 
 pub use self::aio::{AioContext, SYS_IO_PGETEVENTS};
-use self::cache::{DiskCache, WRITE_BACK_INTERVAL_NS};
 use self::content::Writer;
 use self::inodes::{Inode, Location};
+use self::model::cache::{DiskCache, WRITE_BACK_INTERVAL_NS};
 use self::syncs::DiskRequest;
 pub(crate) use crate::kernel::paths::{CWD, ThreadPath};
 use crate::legacy::MONOTONIC_START;
@@ -148,7 +144,7 @@ impl World {
         if disk.shared_memory.is_none() {
             let memory = disk.folder().join(SHARED_MEMORY);
             if self.options.power_cuts {
-                std::fs::create_dir_all(disk.folder().join(tree::HIDDEN))?;
+                std::fs::create_dir_all(disk.folder().join(model::tree::HIDDEN))?;
             }
             std::fs::create_dir_all(disk.folder().join(TEMPORARY))?;
             std::fs::create_dir_all(&memory)?;

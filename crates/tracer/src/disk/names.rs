@@ -4,8 +4,8 @@ use fault::EventKind;
 use rustix::fs::{OFlags, Stat};
 
 use super::inodes::{Location, file_id, file_type};
+use super::model::tree::{Child, Entry, NameChange};
 use super::syncs::mark_synchronous;
-use super::tree::{Child, Entry, NameChange};
 use crate::kernel::paths::{CWD, Name, ThreadPath};
 use crate::legacy as kernel;
 use crate::legacy::{CallResult, Outcome, with_argument};

@@ -42,7 +42,7 @@ impl World {
     /// except for these, which are given by their real paths.
     pub fn install_files(&mut self, node: usize, owners: &[(PathBuf, FileOwner)]) {
         self.storage.disks[node].has_containers = true;
-        let _ = std::fs::create_dir_all(self.storage.disks[node].folder().join(super::tree::HIDDEN));
+        let _ = std::fs::create_dir_all(self.storage.disks[node].folder().join(super::model::tree::HIDDEN));
         self.scan_disk(node);
         for (stat, owner) in owners.iter().filter_map(|(path, owner)| Some((rustix::fs::lstat(path).ok()?, *owner))) {
             let inode = self.storage.known_inode(&stat).filter(|inode| inode.location == Location::Disk(node));

@@ -7,10 +7,10 @@ use rustix::fs::{FileType, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::aio::AioCompletion;
-use super::cache::{PendingSync, SyncScope};
 use super::content::OpenFile;
 use super::inodes::{file_id, file_type};
-use super::pages::WHOLE_FILE;
+use super::model::cache::{PendingSync, SyncScope};
+use super::model::pages::WHOLE_FILE;
 use crate::kernel::paths::ThreadPath;
 use crate::legacy::{CallResult, Outcome};
 use crate::world::World;
