@@ -157,7 +157,7 @@ impl World {
             .network
             .endpoints
             .iter()
-            .filter(|(id, it)| id.is_passive() && it.tcp.orphaned && it.local == node_address);
+            .filter(|(id, it)| id.is_passive() && it.tcp.is_orphaned() && it.local == node_address);
         let mut holders = orphans.map(|(_, orphan)| orphan.tcp.options.reuses_address).chain(time_wait);
         (ip.is_unspecified() || ip == *node_address.ip()) && holders.any(|reusable| !(reusable && reuses))
     }

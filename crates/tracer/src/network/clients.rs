@@ -12,9 +12,9 @@ use rustix::net::{self, RecvFlags, SendFlags};
 use super::Watched;
 use super::address::node_at;
 use super::endpoints::{Ending, EndpointId, Owner};
-use super::options::TcpOptions;
 use super::sockets::unread_bytes;
 use super::tcp::Tcp;
+use super::tcp::TcpOptions;
 use crate::world::World;
 use crate::{ConnectionId, Event, address};
 

@@ -13,8 +13,8 @@ use super::NetworkEvent;
 use super::address::node_at;
 use super::bind::Backlog;
 use super::link::Transit;
-use super::options::TcpOptions;
 use super::sockets::{Inode, Role, unread_bytes};
+use super::tcp::TcpOptions;
 use super::tcp::{MAX_SEGMENT_BYTES, Segment, SegmentKind, Tcp, TcpState};
 use crate::ConnectionId;
 use crate::time::NEVER;
@@ -93,7 +93,7 @@ impl World {
     pub fn break_connections(&mut self, a: usize, b: usize) {
         let is_between = |it: &Endpoint| [[a, b], [b, a]].contains(&[it.node, node_at(it.remote)]);
         let broken =
-            self.network.endpoints.iter().filter(|(_, it)| is_between(it) && it.tcp.state != TcpState::SynSent);
+            self.network.endpoints.iter().filter(|(_, it)| is_between(it) && it.tcp.state() != TcpState::SynSent);
         let broken: Vec<EndpointId> = broken.map(|(id, _)| *id).collect();
         for id in broken {
             self.remove_endpoint(id, Ending::Reset);
@@ -138,8 +138,7 @@ impl World {
     pub(super) fn write_endpoint(&mut self, id: EndpointId, bytes: &[u8], expects_more: bool) {
         let Some(endpoint) = self.network.endpoints.get_mut(&id) else { return };
         self.inspection.checkpoints.note_bytes(endpoint.node, &bytes[..bytes.len().min(MAX_HASHED_BYTES)]);
-        endpoint.tcp.expects_more = expects_more;
-        endpoint.tcp.write(bytes);
+        endpoint.tcp.write(bytes, expects_more);
         self.flush(id);
     }
 
@@ -212,7 +211,7 @@ impl World {
             (_, SegmentKind::Reset) => return self.remove_endpoint(id, Ending::Reset),
             (None, SegmentKind::Syn) => self.answer_syn(&packet),
             (None, _) => Err(Errno::CONNRESET),
-            (Some(tcp), kind) => match (tcp.state, kind) {
+            (Some(tcp), kind) => match (tcp.state(), kind) {
                 (TcpState::Established, _) | (_, SegmentKind::Syn) => Ok(()),
                 (TcpState::SynSent, _) => self.complete_connect(id),
                 (TcpState::SynReceived, SegmentKind::Ack) if tcp.defers_accept(now) => Err(Errno::AGAIN),
@@ -296,18 +295,18 @@ impl World {
     /// The owner has closed its end. What it has written is still delivered.
     pub(super) fn orphan(&mut self, id: EndpointId) {
         let Some(endpoint) = self.network.endpoints.get_mut(&id) else { return };
-        if endpoint.tcp.state != TcpState::Established {
+        if endpoint.tcp.state() != TcpState::Established {
             self.network.endpoints.remove(&id);
             return;
         }
         if endpoint.tcp.options.lingers && endpoint.tcp.queued() > 0 {
             self.inspection.unmodelled.note(endpoint.node, "`SO_LINGER` with a time, for which `close` does not wait");
         }
-        (endpoint.proxy, endpoint.tcp.orphaned) = (None, true);
+        endpoint.proxy = None;
         if let Owner::Program(inode) = std::mem::replace(&mut endpoint.owner, Owner::Nobody) {
             self.network.sockets.remove(&inode);
         }
-        self.with_tcp(id, Tcp::shut_down);
+        self.with_tcp(id, Tcp::close);
     }
 
     /// Ends a connection and sends a reset.
@@ -324,7 +323,7 @@ impl World {
         if endpoint.tcp.expire(self.clock.now()).is_ok() {
             return self.flush(id);
         }
-        let was_open = endpoint.tcp.state == TcpState::Established && !endpoint.tcp.orphaned;
+        let was_open = endpoint.tcp.state() == TcpState::Established && !endpoint.tcp.is_orphaned();
         let (from, to) = (endpoint.node, node_at(endpoint.remote));
         self.link(from, to).stats.resets += u64::from(was_open);
         self.remove_endpoint(id, Ending::TimedOut);
@@ -333,11 +332,11 @@ impl World {
     /// Forgets an endpoint without sending anything, and tells its owner.
     fn remove_endpoint(&mut self, id: EndpointId, ending: Ending) {
         let Some(endpoint) = self.network.endpoints.remove(&id) else { return };
-        let connecting = endpoint.tcp.state == TcpState::SynSent;
+        let connecting = endpoint.tcp.state() == TcpState::SynSent;
         if endpoint.proxy.is_some() {
             self.scheduler.activity.note(endpoint.node);
         }
-        if ending == Ending::Finished && id.is_passive() && endpoint.tcp.closed_first {
+        if ending == Ending::Finished && id.is_passive() && endpoint.tcp.closed_first() {
             self.enter_time_wait(&endpoint);
         }
         match endpoint.owner {

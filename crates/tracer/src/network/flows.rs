@@ -19,7 +19,7 @@ impl World {
         let is_reset = |it: &Endpoint| {
             let packet = self.flow_packet([it.node, node_at(it.remote)], Some([it.local.port(), it.remote.port()]), 0);
             flow.effect == FlowEffect::Reset
-                && it.tcp.state == TcpState::Established
+                && it.tcp.state() == TcpState::Established
                 && flow.direction(&packet) == Some(1)
         };
         let reset = Vec::from_iter(self.network.endpoints.iter().filter(|(_, it)| is_reset(it)).map(|(id, _)| *id));

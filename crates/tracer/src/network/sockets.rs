@@ -12,7 +12,7 @@ use rustix::net::{ipproto, sockopt};
 
 use super::endpoints::EndpointId;
 use super::loopback::{Loopback, LoopbackConnect};
-use super::options::TcpOptions;
+use super::tcp::TcpOptions;
 use crate::legacy as kernel;
 use crate::world::World;
 

@@ -7,18 +7,22 @@
 //! Links keep the segments of a connection in order. So a segment is known to be lost as soon as a
 //! later one is acknowledged, as in RACK (RFC 8985).
 
+mod options;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
 use std::io::Read;
 use std::rc::Rc;
 
-use super::options::TcpOptions;
-use crate::legacy::{MILLISECOND, SECOND};
-use crate::time::NEVER;
+pub(crate) use self::options::TcpOptions;
+use crate::time::{MILLISECOND, NEVER, SECOND};
 
 /// The payload of an Ethernet frame. A corked socket holds back less than this.
-pub const MSS: usize = 1448;
+pub(crate) const MSS: usize = 1448;
 /// Segments are as large as with segmentation offload, because each one costs system calls.
-pub const MAX_SEGMENT_BYTES: usize = 64 << 10;
+pub(crate) const MAX_SEGMENT_BYTES: usize = 64 << 10;
 /// Stands in for the congestion window.
 const MAX_SEGMENTS_IN_FLIGHT: usize = 128;
 
@@ -30,7 +34,7 @@ const RETRANSMIT_TIMEOUT_NS: i64 = 924_600 * MILLISECOND;
 const SYN_ACK_RETRIES: i32 = 5;
 
 #[derive(Clone)]
-pub struct Segment {
+pub(crate) struct Segment {
     pub kind: SegmentKind,
     /// Counts the sender's segments.
     number: u64,
@@ -45,7 +49,7 @@ pub struct Segment {
 }
 
 #[derive(Clone)]
-pub enum SegmentKind {
+pub(crate) enum SegmentKind {
     Syn,
     SynAck,
     Ack,
@@ -64,9 +68,25 @@ impl Segment {
     }
 }
 
+/// Shows the header, and never the data.
+impl fmt::Display for Segment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.kind {
+            SegmentKind::Syn => f.write_str("SYN")?,
+            SegmentKind::SynAck => f.write_str("SYN-ACK")?,
+            SegmentKind::Ack => f.write_str("ACK")?,
+            SegmentKind::Probe => f.write_str("a probe")?,
+            SegmentKind::Data(chunk) if chunk.bytes.is_empty() => f.write_str("FIN")?,
+            SegmentKind::Data(chunk) => write!(f, "bytes {}..{}", chunk.start, chunk.end())?,
+            SegmentKind::Reset => return f.write_str("RST"),
+        }
+        write!(f, ", ack {}, window to {}", self.ack, self.window_end)
+    }
+}
+
 /// A part of the stream. An empty one is the FIN, which takes one position.
 #[derive(Clone)]
-pub struct Chunk {
+pub(crate) struct Chunk {
     start: u64,
     bytes: Rc<Vec<u8>>,
 }
@@ -77,8 +97,8 @@ impl Chunk {
     }
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub enum TcpState {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum TcpState {
     #[default]
     SynSent,
     SynReceived,
@@ -94,18 +114,18 @@ struct Retry {
 }
 
 /// The peer has not answered in time.
-pub struct TimedOut;
+pub(crate) struct TimedOut;
 
 #[derive(Default)]
-pub struct Tcp {
-    pub state: TcpState,
+pub(crate) struct Tcp {
+    state: TcpState,
     pub options: TcpOptions,
     /// The application has closed its socket, and reads no more.
-    pub orphaned: bool,
+    orphaned: bool,
     /// The latest send had `MSG_MORE`.
-    pub expects_more: bool,
+    expects_more: bool,
     /// The application has ended its stream before the peer did.
-    pub closed_first: bool,
+    closed_first: bool,
     opened: i64,
     outbox: Vec<Segment>,
     segments_sent: u64,
@@ -136,12 +156,25 @@ pub struct Tcp {
 impl Tcp {
     /// An end that sends a SYN, or that is about to receive one.
     pub fn new(state: TcpState, options: TcpOptions, now: i64) -> Tcp {
+        assert_ne!(state, TcpState::Established, "a connection begins with a handshake");
         let window_end = options.receive_buffer as u64;
         let mut tcp = Tcp { state, options, opened: now, window_end, ..Tcp::default() };
         if state == TcpState::SynSent {
             tcp.emit(SegmentKind::Syn);
         }
         tcp
+    }
+
+    pub fn state(&self) -> TcpState {
+        self.state
+    }
+
+    pub fn is_orphaned(&self) -> bool {
+        self.orphaned
+    }
+
+    pub fn closed_first(&self) -> bool {
+        self.closed_first
     }
 
     /// The bytes in the send buffer.
@@ -155,7 +188,10 @@ impl Tcp {
         (self.state == TcpState::Established && !self.closing).then_some(room)
     }
 
-    pub fn write(&mut self, bytes: &[u8]) {
+    /// Queues data. With `expects_more`, a partial frame is held back for a while.
+    pub fn write(&mut self, bytes: &[u8], expects_more: bool) {
+        debug_assert!(!self.fin_sent, "no data follows the FIN");
+        self.expects_more = expects_more;
         self.unsent.extend(bytes);
     }
 
@@ -163,6 +199,12 @@ impl Tcp {
     pub fn shut_down(&mut self) {
         self.closed_first |= !self.closing && !self.fin_received;
         self.closing = true;
+    }
+
+    /// As [`shut_down`](Tcp::shut_down), and the application reads no more.
+    pub fn close(&mut self) {
+        self.orphaned = true;
+        self.shut_down();
     }
 
     /// Whether both streams have ended and been acknowledged.
@@ -182,7 +224,8 @@ impl Tcp {
     /// Opens the window, given the bytes that the application has not read.
     pub fn update_window(&mut self, unread: usize) {
         if let Some(end) = self.grown_window(unread) {
-            (self.window_end, self.owes_ack) = (end, true);
+            self.window_end = end;
+            self.owes_ack = true;
         }
     }
 
@@ -199,12 +242,16 @@ impl Tcp {
 
     /// Takes any segment but a reset. Returns the data that is now in order; empty data is the FIN.
     pub fn receive(&mut self, segment: Segment, now: i64) -> Vec<Rc<Vec<u8>>> {
-        (self.last_heard, self.unanswered_probes, self.echo) = (now, 0, segment.number);
+        debug_assert!(!matches!(segment.kind, SegmentKind::Reset));
+        self.last_heard = now;
+        self.unanswered_probes = 0;
+        self.echo = segment.number;
         if matches!(segment.kind, SegmentKind::Syn) {
             self.emit(SegmentKind::SynAck);
             return Vec::new();
         }
-        if std::mem::replace(&mut self.state, TcpState::Established) != TcpState::Established {
+        if self.state != TcpState::Established {
+            self.state = TcpState::Established;
             self.retry = None;
         }
         self.take_acknowledgement(&segment, now);
@@ -243,7 +290,8 @@ impl Tcp {
         self.out_of_order.insert(chunk.start, chunk);
         let mut data = Vec::new();
         while let Some(next) = self.out_of_order.remove(&self.received) {
-            (self.received, self.fin_received) = (next.end(), next.bytes.is_empty());
+            self.received = next.end();
+            self.fin_received = next.bytes.is_empty();
             data.push(next.bytes);
         }
         data
@@ -253,9 +301,11 @@ impl Tcp {
     pub fn flush(&mut self, now: i64, round_trip: i64) -> Vec<Segment> {
         while let Some(length) = self.next_length(now) {
             let mut bytes = vec![0; length];
-            let _ = self.unsent.read_exact(&mut bytes);
+            self.unsent.read_exact(&mut bytes).expect("a chunk is a part of the unsent bytes");
             let chunk = Chunk { start: self.sent, bytes: Rc::new(bytes) };
-            (self.sent, self.fin_sent, self.corked_until) = (chunk.end(), length == 0, None);
+            self.sent = chunk.end();
+            self.fin_sent = length == 0;
+            self.corked_until = None;
             self.transmit(chunk);
         }
         if self.owes_ack {
@@ -265,8 +315,21 @@ impl Tcp {
         let established = self.state == TcpState::Established;
         let interval = if established { MIN_RTO_NS + round_trip } else { SECOND };
         let waits = !established || !self.in_flight.is_empty() || window_is_closed;
-        self.retry = waits.then(|| self.retry.unwrap_or(Retry { since: now, at: now + interval, interval }));
+        if !waits {
+            self.retry = None;
+        } else if self.retry.is_none() {
+            self.retry = Some(Retry { since: now, at: now + interval, interval });
+        }
+        self.assert_invariants();
         std::mem::take(&mut self.outbox)
+    }
+
+    fn assert_invariants(&self) {
+        debug_assert!(self.acknowledged <= self.sent);
+        debug_assert!(self.sent <= self.peer_window_end + u64::from(self.fin_sent), "only the FIN exceeds the window");
+        debug_assert!(self.in_flight.len() <= MAX_SEGMENTS_IN_FLIGHT);
+        debug_assert!(self.in_flight.iter().is_sorted_by_key(|(number, _)| number));
+        debug_assert!(!self.out_of_order.contains_key(&self.received), "data that is in order is delivered");
     }
 
     /// The length of the next new chunk, if one may be sent.
@@ -289,7 +352,8 @@ impl Tcp {
     }
 
     fn emit(&mut self, kind: SegmentKind) {
-        (self.segments_sent, self.owes_ack) = (self.segments_sent + 1, false);
+        self.segments_sent += 1;
+        self.owes_ack = false;
         self.outbox.push(Segment {
             kind,
             number: self.segments_sent,
@@ -360,7 +424,8 @@ impl Tcp {
         if gives_up {
             return Err(TimedOut);
         }
-        (self.unanswered_probes, self.last_probe) = (self.unanswered_probes + 1, now);
+        self.unanswered_probes += 1;
+        self.last_probe = now;
         self.emit(SegmentKind::Probe);
         Ok(())
     }
@@ -377,7 +442,7 @@ fn user_timeout(options: &TcpOptions) -> Option<i64> {
 }
 
 /// How long a `connect` tries.
-pub fn connect_timeout(options: &TcpOptions) -> i64 {
+pub(crate) fn connect_timeout(options: &TcpOptions) -> i64 {
     handshake_timeout(options.syn_retries).min(user_timeout(options).unwrap_or(NEVER))
 }
 
