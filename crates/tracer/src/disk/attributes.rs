@@ -97,7 +97,7 @@ impl World {
             stat.st_size = if file_type(&stat).is_dir() { PAGE as i64 } else { stat.st_size };
             stat.st_blocks = ((stat.st_size as u64).next_multiple_of(PAGE) / 512) as i64;
         }
-        stat.st_ino = inode.number;
+        stat.st_ino = inode.number.0;
         stat.st_dev = match stat.st_dev {
             device if device == self.storage.device => libc::makedev(0, DISK_MINOR),
             device if Some(device) == self.storage.disks[node].shared_memory => libc::makedev(0, SHARED_MEMORY_MINOR),

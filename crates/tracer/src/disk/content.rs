@@ -2,14 +2,14 @@
 
 use std::fs::File;
 use std::ops::Range;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 
 use rustix::fs::{OFlags, Stat};
 use rustix::io::Errno;
 
 use super::inodes::{file_id, file_type};
-use super::model::image::Tail;
-use super::model::pages::{PAGE, Page, WHOLE_FILE, nonzero_pages, pages_of, reopen};
+use super::model::image::{SizeChange, Tail};
+use super::model::pages::{Page, WHOLE_FILE, reopen};
 use super::syncs::writes_synchronously;
 use crate::kernel::paths::{CWD, ThreadPath};
 use crate::legacy::{CallResult, Outcome, with_argument};
@@ -18,8 +18,6 @@ use crate::world::World;
 
 /// One call transfers at most this many bytes.
 pub const MAX_TRANSFER_BYTES: u64 = 0x7fff_f000;
-/// A truncation that cuts off more is durable at once, because undoing it would take this much memory.
-const MAX_TAIL_BYTES: u64 = 256 << 20;
 
 const RWF_SYNCED: u64 = (libc::RWF_DSYNC | libc::RWF_SYNC) as u64;
 const RWF_NOAPPEND: u64 = 0x20;
@@ -194,9 +192,7 @@ impl World {
         let (removed, mut tail) = (from..old.st_size as u64, None);
         if let Some((node, _)) = self.locate_tracked(index, &old) {
             self.flush_closed_files(node);
-            let can_undo = !removed.is_empty() && removed.end - removed.start <= MAX_TAIL_BYTES;
-            let pages = reopen(file.as_fd()).filter(|_| can_undo).map(|file| nonzero_pages(&file, pages_of(&removed)));
-            tail = (!removed.is_empty()).then_some(Tail { first_page: from / PAGE, pages });
+            tail = Tail::save(&file, removed);
         }
         Some(PlannedResize { file, old, from, tail })
     }
@@ -210,7 +206,11 @@ impl World {
             disk.truncated.insert(inode);
         }
         if tail.is_some() || new.st_size != old.st_size {
-            disk.cache.resized(inode, (old.st_size as u64, new.st_size as u64), tail, self.clock.now());
+            disk.cache.resized(
+                inode,
+                SizeChange { old_size: old.st_size as u64, size: new.st_size as u64, tail },
+                self.clock.now(),
+            );
         }
     }
 

@@ -10,7 +10,8 @@ use fault::{DamageKind, FileDamage};
 
 use super::SHARED_MEMORY;
 use super::inodes::{Inode, Location};
-use super::model::pages::{PAGE, Page, WHOLE_FILE, for_each_page, pages_of};
+use super::model::InodeNumber;
+use super::model::pages::{PAGE, Page, WHOLE_FILE, for_each_page, open_for_update, pages_of};
 use super::model::survival::Survival;
 use super::model::tree::empty_directory;
 use super::syncs::DiskRequest;
@@ -34,7 +35,7 @@ impl World {
         self.kill_programs_on(node);
         self.network.power_off(node);
         empty_directory(&self.storage.disks[node].folder().join(SHARED_MEMORY));
-        let before: BTreeMap<PathBuf, u64> = self.scan_disk(node).into_iter().collect();
+        let before: BTreeMap<PathBuf, InodeNumber> = self.scan_disk(node).into_iter().collect();
         let mut report = PowerCutReport::default();
         let mut rng = base::Seed(self.rng.next_u64()).rng();
         let cache = &mut self.storage.disks[node].cache;
@@ -84,7 +85,7 @@ impl World {
     }
 
     /// Treats the current state of a node's files as durable, and rescans them.
-    pub(super) fn settle_disk(&mut self, node: usize) -> Vec<(PathBuf, u64)> {
+    pub(super) fn settle_disk(&mut self, node: usize) -> Vec<(PathBuf, InodeNumber)> {
         self.forget_unsynced(node);
         // The kernel may reuse the number of any file that the scan does not find.
         let is_on_disk = |inode: &&mut Inode| inode.location == Location::Disk(node);
@@ -157,10 +158,6 @@ impl World {
     }
 }
 
-fn open_for_update(path: &Path) -> io::Result<File> {
-    File::options().read(true).write(true).open(path)
-}
-
 fn flip_bit(file: &File, offset: u64, bit: u64) -> io::Result<String> {
     let mut byte = [0];
     file.read_exact_at(&mut byte, offset)?;
@@ -168,7 +165,7 @@ fn flip_bit(file: &File, offset: u64, bit: u64) -> io::Result<String> {
 }
 
 /// The paths that were removed, restored or replaced between `before` and `after`.
-fn name_changes(before: &BTreeMap<PathBuf, u64>, after: &[(PathBuf, u64)]) -> Vec<(PathBuf, String)> {
+fn name_changes(before: &BTreeMap<PathBuf, InodeNumber>, after: &[(PathBuf, InodeNumber)]) -> Vec<(PathBuf, String)> {
     let remaining: BTreeSet<&PathBuf> = after.iter().map(|(path, _)| path).collect();
     let removed = before.keys().filter(|path| !remaining.contains(path)).map(|path| (path, "is gone"));
     let restored = after.iter().filter_map(|(path, inode)| match before.get(path) {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FileType, Stat};
 
+use super::model::InodeNumber;
 use super::model::tree::{Child, Entry, HIDDEN};
 use super::{SHARED_MEMORY, Storage, TEMPORARY};
 use crate::FileOwner;
@@ -30,7 +31,7 @@ pub enum Location {
 /// The virtual metadata that programs see for a file. Times are in Unix nanoseconds.
 #[derive(Clone, Copy)]
 pub struct Inode {
-    pub number: u64,
+    pub number: InodeNumber,
     pub location: Location,
     pub accessed: i128,
     pub modified: i128,
@@ -43,7 +44,7 @@ pub struct Inode {
 }
 
 impl Inode {
-    fn new(number: u64, location: Location, time: i128) -> Inode {
+    fn new(number: InodeNumber, location: Location, time: i128) -> Inode {
         Inode {
             number,
             location,
@@ -57,7 +58,7 @@ impl Inode {
     }
 
     pub fn is_virtual(&self) -> bool {
-        self.number >= FIRST_NUMBER
+        self.number.0 >= FIRST_NUMBER
     }
 
     pub fn modify(&mut self, now: i128) {
@@ -130,7 +131,7 @@ impl World {
             FileType::RegularFile => is_new && (stat.st_dev == self.storage.device || stat.st_nlink == 0),
             _ => false,
         };
-        let number = if is_of_this_run { self.next_inode_number() } else { stat.st_ino };
+        let number = if is_of_this_run { self.next_inode_number() } else { InodeNumber(stat.st_ino) };
         let time = if is_new || is_of_this_run { self.file_time(node) } else { modified };
         Inode {
             owner: self.legacy.caller.filter(|_| is_of_this_run && file_type(stat) != FileType::RegularFile),
@@ -138,9 +139,9 @@ impl World {
         }
     }
 
-    fn next_inode_number(&mut self) -> u64 {
+    fn next_inode_number(&mut self) -> InodeNumber {
         self.storage.inodes_numbered += 1;
-        FIRST_NUMBER + self.storage.inodes_numbered
+        InodeNumber(FIRST_NUMBER + self.storage.inodes_numbered)
     }
 
     /// Records a file that a node has just created.
@@ -177,7 +178,7 @@ impl World {
     }
 
     /// Adopts everything in a node's folder. Returns its regular files in the order of their paths.
-    pub(crate) fn scan_disk(&mut self, node: usize) -> Vec<(PathBuf, u64)> {
+    pub(crate) fn scan_disk(&mut self, node: usize) -> Vec<(PathBuf, InodeNumber)> {
         let (folder, mut files) = (self.storage.disks[node].folder().to_path_buf(), Vec::new());
         if let Ok(stat) = rustix::fs::stat(&folder) {
             let root = self.adopt_file(&stat, Location::Disk(node)).inode;
@@ -191,8 +192,8 @@ impl World {
         &mut self,
         node: usize,
         path: &Path,
-        (directory, owner): (u64, FileOwner),
-        files: &mut Vec<(PathBuf, u64)>,
+        (directory, owner): (InodeNumber, FileOwner),
+        files: &mut Vec<(PathBuf, InodeNumber)>,
     ) {
         let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
         let mut names: Vec<_> = entries.map(|entry| entry.file_name()).collect();

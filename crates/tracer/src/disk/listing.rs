@@ -57,7 +57,7 @@ impl World {
             return entry.ino();
         }
         let stat = rustix::fs::statat(&directory.file, entry.file_name(), AtFlags::SYMLINK_NOFOLLOW);
-        stat.map_or(entry.ino(), |stat| self.inode(self.processes[index].node, &stat).number)
+        stat.map_or(entry.ino(), |stat| self.inode(self.processes[index].node, &stat).number.0)
     }
 }
 

@@ -36,6 +36,7 @@ use rustix::mount::{MountFlags, UnmountFlags};
 pub use self::aio::{AioContext, SYS_IO_PGETEVENTS};
 use self::content::Writer;
 use self::inodes::{Inode, Location};
+use self::model::InodeNumber;
 use self::model::cache::{DiskCache, WRITE_BACK_INTERVAL_NS};
 use self::syncs::DiskRequest;
 pub(crate) use crate::kernel::paths::{CWD, ThreadPath};
@@ -78,8 +79,8 @@ struct Disk {
     /// The true time at which the last of its syncs ends.
     busy_until: i64,
     /// The files that were truncated to zero and not closed since, and their last writers.
-    truncated: BTreeSet<u64>,
-    rewriters: BTreeMap<u64, Writer>,
+    truncated: BTreeSet<InodeNumber>,
+    rewriters: BTreeMap<InodeNumber, Writer>,
     /// A shared mapping of one of its files is read-only, and could be made writable.
     has_protected_mapping: bool,
     /// The real device of the node's `/dev/shm`, once that is mounted.
@@ -178,7 +179,7 @@ impl World {
 
     /// The node on whose disk a file is, and its virtual inode number. A thread that uses the files
     /// of another node is reported.
-    fn locate(&mut self, index: usize, stat: &Stat) -> Option<(usize, u64)> {
+    fn locate(&mut self, index: usize, stat: &Stat) -> Option<(usize, InodeNumber)> {
         let &mut Inode { location, number, .. } = self.storage.known_inode(stat)?;
         let (Location::Disk(owner) | Location::Scratch(owner)) = location else { return None };
         let user = self.processes[index].node;
@@ -192,7 +193,7 @@ impl World {
     }
 
     /// Like [`locate`](World::locate), but `None` unless unsynced changes are tracked.
-    fn locate_tracked(&mut self, index: usize, stat: &Stat) -> Option<(usize, u64)> {
+    fn locate_tracked(&mut self, index: usize, stat: &Stat) -> Option<(usize, InodeNumber)> {
         self.locate(index, stat).filter(|_| self.options.power_cuts)
     }
 

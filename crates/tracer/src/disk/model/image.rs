@@ -8,16 +8,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
+use std::os::fd::AsFd;
 
-use super::pages::{PAGE, Page, Shadow, WHOLE_FILE, pages_of};
-use super::survival::{FileLoss, Survival};
+use super::pages::{PAGE, Page, Shadow, WHOLE_FILE, nonzero_pages, pages_of, reopen};
+use super::survival::{Append, FileLoss, Survival};
 
 /// A disk writes this many bytes atomically.
-const SECTOR: usize = 512;
+pub(crate) const SECTOR: usize = 512;
+/// A truncation that cuts off more is durable at once, because undoing it would take this much memory.
+const MAX_TAIL_BYTES: u64 = 256 << 20;
 
 /// When something happened on a disk.
 #[derive(Clone, Copy)]
-pub struct Moment {
+pub(crate) struct Moment {
     pub sequence: u64,
     /// The true time.
     pub time: i64,
@@ -25,7 +28,7 @@ pub struct Moment {
 
 /// The durable state of a file that has unsynced changes, or is mapped for writing.
 #[derive(Default)]
-pub struct FileImage {
+pub(crate) struct FileImage {
     /// The size that programs see.
     size: u64,
     /// The size on the disk, if all of `resizes` survive.
@@ -45,8 +48,16 @@ pub struct FileImage {
 #[derive(Default)]
 struct DurableSize {
     size: u64,
-    /// The sequence number and the new size of each unsynced write that extended the file.
-    appends: VecDeque<(u64, u64)>,
+    /// The oldest first.
+    appends: VecDeque<Append>,
+}
+
+/// A truncation or extension that has just happened.
+pub(crate) struct SizeChange {
+    pub old_size: u64,
+    pub size: u64,
+    /// Set if content was cut off or moved.
+    pub tail: Option<Tail>,
 }
 
 /// A truncation or extension, with the data needed to undo it.
@@ -58,17 +69,17 @@ struct Resize {
 }
 
 /// The end of a file, before it was cut off or moved.
-pub struct Tail {
-    pub first_page: u64,
+pub(crate) struct Tail {
+    first_page: u64,
     /// The pages that were not all zeros; `None` if they were too many to keep.
-    pub pages: Option<BTreeMap<u64, Page>>,
+    pages: Option<BTreeMap<u64, Page>>,
 }
 
 struct DirtyPage {
     /// The content on the disk. Programs saw it until `dirtied`.
     durable: Page,
     dirtied: u64,
-    /// The latest write.
+    /// The latest write. Invariant: dirtied <= written.
     written: u64,
     /// Contents that a flush in progress covers, each with the write that replaced it.
     replaced: Vec<(u64, Page)>,
@@ -77,7 +88,7 @@ struct DirtyPage {
 }
 
 /// A write-back of a page range of a file.
-pub struct Flush {
+pub(crate) struct Flush {
     sequence: u64,
     pages: Range<u64>,
     size: u64,
@@ -106,13 +117,14 @@ impl FileImage {
         self.durable.size = self.durable.size.min(size);
         self.size = size.max(bytes.end);
         if bytes.end > size {
-            self.durable.appends.push_back((now.sequence, bytes.end));
+            self.durable.appends.push_back(Append { sequence: now.sequence, end: bytes.end });
         }
     }
 
     /// Marks the pages dirty that were changed through a mapping.
     pub fn find_mapped_writes(&mut self, pages: Range<u64>, now: Moment) {
-        for (index, previous) in self.shadow.as_mut().map(|shadow| shadow.update(pages)).unwrap_or_default() {
+        let Some(shadow) = &mut self.shadow else { return };
+        for (index, previous) in shadow.update(pages) {
             self.mark_dirty(index, now, || previous);
         }
     }
@@ -121,22 +133,22 @@ impl FileImage {
         let Moment { sequence, time } = now;
         self.dirty_since = Some(self.dirty_since.map_or(time, |since| since.min(time)));
         let Some(page) = self.dirty.get_mut(&index) else {
-            let (durable, replaced) = (previous(), Vec::new());
-            self.dirty
-                .insert(index, DirtyPage { durable, dirtied: sequence, written: sequence, replaced, dropped: None });
+            self.dirty.insert(index, DirtyPage::new(previous(), sequence));
             return;
         };
         if self.flushes.last().is_some_and(|flush| *flush > page.written) {
             page.replaced.push((sequence, previous()));
         }
-        (page.written, page.dropped) = (sequence, None);
+        page.written = sequence;
+        page.dropped = None;
     }
 
-    /// Records a resize. `tail` is `Some` if content was cut off or moved.
-    pub fn resized(&mut self, old_size: u64, size: u64, tail: Option<Tail>, sequence: u64) {
+    pub fn resized(&mut self, SizeChange { old_size, size, tail }: SizeChange, sequence: u64) {
         if let Some(tail) = &tail {
             self.dirty.split_off(&tail.first_page);
-            self.shadow.as_mut().map(|shadow| shadow.update(tail.first_page..pages_of(&WHOLE_FILE).end));
+            if let Some(shadow) = &mut self.shadow {
+                shadow.update(tail.first_page..pages_of(&WHOLE_FILE).end);
+            }
         }
         let old_durable = std::mem::replace(&mut self.durable, DurableSize { size, appends: VecDeque::new() });
         self.resizes.push_back(Resize { sequence, old_size, old_durable, tail });
@@ -146,27 +158,38 @@ impl FileImage {
     /// Makes the resizes up to this one durable.
     pub fn commit_resizes(&mut self, sequence: u64) {
         let count = self.resizes.partition_point(|resize| resize.sequence <= sequence);
-        self.resizes.drain(..count).for_each(|resize| self.sized_at = resize.sequence);
+        for resize in self.resizes.drain(..count) {
+            self.sized_at = resize.sequence;
+        }
     }
 
     /// Call [`find_mapped_writes`](Self::find_mapped_writes) first, with an earlier sequence number.
     pub fn begin_flush(&mut self, pages: Range<u64>, sequence: u64) -> Flush {
+        debug_assert!(self.flushes.last() < Some(&sequence), "flushes begin in order");
         self.flushes.insert(sequence);
         Flush { sequence, size: self.size.min(pages.end * PAGE), pages }
     }
 
     pub fn end_flush(&mut self, flush: &Flush) {
-        self.flushes.remove(&flush.sequence);
-        let covered = self.dirty.range_mut(flush.pages.clone());
-        let clean: Vec<u64> =
-            covered.filter_map(|(index, page)| page.flush(flush.sequence).then_some(*index)).collect();
-        clean.iter().for_each(|index| _ = self.dirty.remove(index));
+        let was_in_progress = self.flushes.remove(&flush.sequence);
+        debug_assert!(was_in_progress, "a flush ends once");
+        let mut clean = Vec::new();
+        for (index, page) in self.dirty.range_mut(flush.pages.clone()) {
+            if page.flush(flush.sequence) {
+                clean.push(*index);
+            }
+        }
+        for index in clean {
+            self.dirty.remove(&index);
+        }
         self.commit_resizes(flush.sequence);
         if flush.sequence > self.sized_at {
             let durable = self.resizes.front_mut().map_or(&mut self.durable, |resize| &mut resize.old_durable);
             durable.size = durable.size.max(flush.size);
-            let is_covered = |append: &&(u64, u64)| append.0 < flush.sequence && append.1 <= flush.pages.end * PAGE;
-            durable.appends.drain(..durable.appends.iter().take_while(is_covered).count());
+            let is_covered =
+                |append: &&Append| append.sequence < flush.sequence && append.end <= flush.pages.end * PAGE;
+            let covered = durable.appends.iter().take_while(is_covered).count();
+            durable.appends.drain(..covered);
         }
         if self.dirty.is_empty() && self.durable.appends.is_empty() {
             self.dirty_since = None;
@@ -176,8 +199,14 @@ impl FileImage {
     /// A sync has failed. Programs still read these pages, but no later sync writes them (Rebello et
     /// al., "Can Applications Recover from fsync Failures?", 2020). Returns whether there were any.
     pub fn drop_pages(&mut self, pages: Range<u64>, sequence: u64) -> bool {
-        let waiting = self.dirty.range_mut(pages).filter(|(_, page)| page.dropped.is_none());
-        waiting.map(|(_, page)| page.dropped = Some(sequence)).count() > 0
+        let mut has_dropped = false;
+        for (_, page) in self.dirty.range_mut(pages) {
+            if page.dropped.is_none() {
+                page.dropped = Some(sequence);
+                has_dropped = true;
+            }
+        }
+        has_dropped
     }
 
     /// Rewrites the file to what the disk holds after a power cut.
@@ -190,8 +219,9 @@ impl FileImage {
         let size = file.metadata()?.len();
         let durable_size = self.durable.size.min(size);
         loss.size = survival.size(durable_size, &self.durable.appends).min(size);
+        assert!(loss.size >= durable_size, "a power cut keeps the durable size");
         loss.bytes = size - loss.size;
-        for (sequence, end) in &self.durable.appends {
+        for Append { sequence, end } in &self.durable.appends {
             loss.record(*sequence, size.min(*end) <= loss.size);
         }
         // With `data=ordered`, a new size reaches the disk only after the data below it.
@@ -201,7 +231,8 @@ impl FileImage {
                 page.cut_power(file, *index, survival, &mut loss)?;
             }
         }
-        file.set_len(loss.size).map(|()| loss)
+        file.set_len(loss.size)?;
+        Ok(loss)
     }
 
     fn undo_resize(&mut self, file: &File, resize: Resize) -> io::Result<()> {
@@ -217,9 +248,30 @@ impl FileImage {
     }
 }
 
+impl Tail {
+    /// Call before these bytes at the end of a file are cut off or moved. `None` if there are none.
+    pub fn save(file: impl AsFd, bytes: Range<u64>) -> Option<Tail> {
+        if bytes.is_empty() {
+            return None;
+        }
+        let reader = if bytes.end - bytes.start <= MAX_TAIL_BYTES { reopen(file) } else { None };
+        let pages = reader.map(|reader| nonzero_pages(&reader, pages_of(&bytes)));
+        Some(Tail { first_page: bytes.start / PAGE, pages })
+    }
+
+    pub fn can_be_restored(&self) -> bool {
+        self.pages.is_some()
+    }
+}
+
 impl DirtyPage {
+    fn new(durable: Page, sequence: u64) -> DirtyPage {
+        DirtyPage { durable, dirtied: sequence, written: sequence, replaced: Vec::new(), dropped: None }
+    }
+
     /// Makes the page's content as of `sequence` durable. Returns whether the page is now clean.
     fn flush(&mut self, sequence: u64) -> bool {
+        debug_assert!(self.dirtied <= self.written);
         if self.dirtied > sequence || self.dropped.is_some_and(|dropped| dropped < sequence) {
             return false;
         }
@@ -234,13 +286,15 @@ impl DirtyPage {
     fn cut_power(&self, file: &File, index: u64, survival: &mut Survival<'_>, loss: &mut FileLoss) -> io::Result<()> {
         let mut bytes = Page::read(file, index).bytes().to_vec();
         bytes.truncate((loss.size - index * PAGE).min(PAGE) as usize);
-        let (mut first, lost_before) = (true, loss.sectors);
+        let mut is_first = true;
+        let lost_before = loss.sectors;
         for (new, old) in bytes.chunks_mut(SECTOR).zip(self.durable.bytes().chunks(SECTOR)) {
             let old = &old[..new.len()];
             if new == old {
                 continue;
             }
-            let survives = self.dropped.is_none() && survival.sector(std::mem::take(&mut first));
+            let survives = self.dropped.is_none() && survival.sector(is_first);
+            is_first = false;
             loss.record(self.written, survives);
             if !survives {
                 loss.sectors += 1;

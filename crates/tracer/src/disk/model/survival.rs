@@ -6,10 +6,10 @@ use std::fmt;
 use base::Rng;
 
 use super::pages::PAGE;
-use crate::{DiskModel, PowerCutStats};
+use crate::data::{DiskModel, PowerCutStats};
 
 /// The random choices of one power cut.
-pub struct Survival<'a> {
+pub(crate) struct Survival<'a> {
     rng: &'a mut Rng,
     model: DiskModel,
     /// The probability that a change survives.
@@ -21,11 +21,19 @@ pub struct Survival<'a> {
     first_lost: u64,
 }
 
+/// An unsynced write that extended its file.
+pub(crate) struct Append {
+    pub sequence: u64,
+    /// The size of the file after it.
+    pub end: u64,
+}
+
 impl<'a> Survival<'a> {
     /// A third of all cuts lose everything, which finds a missing sync soonest. Cuts that lose
     /// little find recovery code that trusts a log with a hole.
     pub fn new(rng: &'a mut Rng, model: DiskModel) -> Survival<'a> {
-        let (probability, tears_pages) = (*rng.pick(&[0.0, 0.5, 0.9]), rng.chance(0.5));
+        let probability = *rng.pick(&[0.0, 0.5, 0.9]);
+        let tears_pages = rng.chance(0.5);
         Survival { rng, model, probability, tears_pages, last_sector_survived: false, first_lost: u64::MAX }
     }
 
@@ -35,22 +43,30 @@ impl<'a> Survival<'a> {
 
     /// Which of the journal records with these sequence numbers survive. On ext4 it is a prefix.
     pub fn journal(&mut self, records: &[u64]) -> Vec<bool> {
+        debug_assert!(records.is_sorted());
         if self.model != DiskModel::Ext4 {
             return records.iter().map(|_| self.rng.chance(self.probability)).collect();
         }
-        self.first_lost = records.get(self.prefix(records.len())).copied().unwrap_or(u64::MAX);
+        let survivors = self.prefix(records.len());
+        self.first_lost = records.get(survivors).copied().unwrap_or(u64::MAX);
         records.iter().map(|sequence| *sequence < self.first_lost).collect()
     }
 
     /// The size of a file after these appends: the end of one of them, or a page boundary inside it.
-    pub fn size(&mut self, durable: u64, appends: &VecDeque<(u64, u64)>) -> u64 {
+    pub fn size(&mut self, durable: u64, appends: &VecDeque<Append>) -> u64 {
         // A new size is a journal record too, so it cannot overtake a lost one.
-        let possible = appends.partition_point(|(sequence, _)| *sequence < self.first_lost);
+        let possible = appends.partition_point(|append| append.sequence < self.first_lost);
         let Some(last) = self.prefix(possible).checked_sub(1) else { return durable };
-        let start = last.checked_sub(1).map_or(durable, |previous| appends[previous].1);
-        let (end, first_boundary) = (appends[last].1, start / PAGE + 1);
+        let start = last.checked_sub(1).map_or(durable, |previous| appends[previous].end);
+        let end = appends[last].end;
+        let first_boundary = start / PAGE + 1;
         let is_torn = first_boundary * PAGE < end && self.rng.chance(0.5);
-        durable.max(if is_torn { self.rng.within(first_boundary..=(end - 1) / PAGE) * PAGE } else { end })
+        if !is_torn {
+            return durable.max(end);
+        }
+        let last_boundary = (end - 1) / PAGE;
+        let boundary = self.rng.within(first_boundary..=last_boundary);
+        durable.max(boundary * PAGE)
     }
 
     /// Whether a changed sector survives.
@@ -68,7 +84,7 @@ impl<'a> Survival<'a> {
 
 /// What a power cut did to one file.
 #[derive(Default)]
-pub struct FileLoss {
+pub(crate) struct FileLoss {
     pub old_size: u64,
     pub size: u64,
     pub resizes: u64,

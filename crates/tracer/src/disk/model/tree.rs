@@ -5,31 +5,33 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 use rustix::fs::{CWD, Mode, RenameFlags};
 
-/// The directory of the hidden links, in the node's folder.
-pub const HIDDEN: &str = ".unsynced";
+use super::InodeNumber;
 
-/// A name in the directory with this virtual inode number.
+/// The directory of the hidden links, in the node's folder.
+pub(crate) const HIDDEN: &str = ".unsynced";
+
+/// A name in a directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Entry {
-    pub directory: u64,
+pub(crate) struct Entry {
+    pub directory: InodeNumber,
     pub name: OsString,
 }
 
 /// What a name refers to.
 #[derive(Clone, Copy)]
-pub struct Child {
-    pub inode: u64,
+pub(crate) struct Child {
+    pub inode: InodeNumber,
     /// Its permissions, if it is a directory.
     pub directory_mode: Option<u32>,
 }
 
 /// An atomic change of names.
-pub enum NameChange {
+pub(crate) enum NameChange {
     Create(Entry, Child),
     Remove(Entry, Child),
     Rename { from: Entry, to: Entry, moved: Child, replaced: Option<Child> },
@@ -55,21 +57,39 @@ impl NameChange {
     }
 }
 
+/// Completes "n1 ...".
+impl fmt::Display for NameChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NameChange::Create(entry, child) => write!(f, "creates {entry} as file {}", child.inode),
+            NameChange::Remove(entry, _) => write!(f, "removes {entry}"),
+            NameChange::Rename { from, to, .. } => write!(f, "renames {from} to {to}"),
+            NameChange::Exchange([(first, _), (second, _)]) => write!(f, "exchanges {first} and {second}"),
+        }
+    }
+}
+
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}`", self.name.display())
+    }
+}
+
 /// The directories of a disk, and its hidden links.
-pub struct Tree {
+pub(crate) struct Tree {
     /// The real path of the node's folder, and its inode.
     pub folder: PathBuf,
-    pub root: u64,
+    pub root: InodeNumber,
     /// Where each other directory is, by inode.
-    directories: BTreeMap<u64, Entry>,
+    directories: BTreeMap<InodeNumber, Entry>,
     /// How many unsynced changes need the hidden link, by inode.
-    hidden: BTreeMap<u64, usize>,
+    hidden: BTreeMap<InodeNumber, usize>,
     discarded: u64,
 }
 
 impl Tree {
     pub fn new(folder: PathBuf) -> Tree {
-        Tree { folder, root: 0, directories: BTreeMap::new(), hidden: BTreeMap::new(), discarded: 0 }
+        Tree { folder, root: InodeNumber(0), directories: BTreeMap::new(), hidden: BTreeMap::new(), discarded: 0 }
     }
 
     /// The real path of an entry; `None` if its directory does not exist any more.
@@ -103,7 +123,11 @@ impl Tree {
 
     /// Call before a change is made, to keep the file that it removes.
     pub fn keep_removed(&mut self, change: &NameChange) {
-        let Some((entry, child)) = change.removed().filter(|(_, child)| child.directory_mode.is_none()) else { return };
+        let Some((entry, child)) = change.removed() else { return };
+        // A directory is empty when it is removed, so it can simply be made again.
+        if child.directory_mode.is_some() {
+            return;
+        }
         let link = self.hidden_link(child.inode);
         if self.is_hidden(child.inode) || self.path(entry).is_some_and(|path| std::fs::hard_link(path, link).is_ok()) {
             *self.hidden.entry(child.inode).or_default() += 1;
@@ -120,11 +144,11 @@ impl Tree {
         }
     }
 
-    pub fn is_hidden(&self, inode: u64) -> bool {
+    pub fn is_hidden(&self, inode: InodeNumber) -> bool {
         self.hidden.contains_key(&inode)
     }
 
-    fn hidden_link(&self, inode: u64) -> PathBuf {
+    fn hidden_link(&self, inode: InodeNumber) -> PathBuf {
         self.folder.join(HIDDEN).join(inode.to_string())
     }
 
@@ -134,7 +158,8 @@ impl Tree {
             NameChange::Create(entry, child) => self.move_back(*child, entry, None)?,
             NameChange::Rename { from, to, moved, .. } => self.move_back(*moved, to, Some(from))?,
             NameChange::Exchange([(first, first_child), (second, second_child)]) => {
-                let (one, other) = (self.existing_path(first)?, self.existing_path(second)?);
+                let one = self.existing_path(first)?;
+                let other = self.existing_path(second)?;
                 rustix::fs::renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?;
                 self.place(*first_child, first);
                 self.place(*second_child, second);
@@ -147,8 +172,12 @@ impl Tree {
     /// Moves a file back to `before`, or out of the tree if it did not exist before.
     fn move_back(&mut self, child: Child, now: &Entry, before: Option<&Entry>) -> io::Result<()> {
         let path = self.existing_path(now)?;
-        if let Some((before, old_path)) = before.and_then(|before| Some((before, self.path(before)?))) {
-            return std::fs::rename(path, old_path).map(|()| self.place(child, before));
+        if let Some(before) = before
+            && let Some(old_path) = self.path(before)
+        {
+            std::fs::rename(path, old_path)?;
+            self.place(child, before);
+            return Ok(());
         }
         self.discarded += 1;
         self.directories.remove(&child.inode);
@@ -158,9 +187,11 @@ impl Tree {
     fn restore(&mut self, child: Child, entry: &Entry) -> io::Result<()> {
         let path = self.existing_path(entry)?;
         match child.directory_mode {
-            Some(mode) => Ok(rustix::fs::mkdir(path, Mode::from_raw_mode(mode)).map(|()| self.place(child, entry))?),
-            None => std::fs::hard_link(self.hidden_link(child.inode), path),
+            Some(mode) => rustix::fs::mkdir(path, Mode::from_raw_mode(mode))?,
+            None => std::fs::hard_link(self.hidden_link(child.inode), path)?,
         }
+        self.place(child, entry);
+        Ok(())
     }
 
     fn existing_path(&self, entry: &Entry) -> io::Result<PathBuf> {
@@ -169,7 +200,8 @@ impl Tree {
 
     /// Forgets all directories, and deletes the hidden links.
     pub fn clear(&mut self) {
-        (self.directories, self.hidden) = (BTreeMap::new(), BTreeMap::new());
+        self.directories.clear();
+        self.hidden.clear();
         empty_directory(&self.folder.join(HIDDEN));
     }
 }
@@ -180,7 +212,7 @@ impl Drop for Tree {
     }
 }
 
-pub fn empty_directory(directory: &Path) {
+pub(crate) fn empty_directory(directory: &Path) {
     for path in std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
         let _ = std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path));
     }
