@@ -4,9 +4,11 @@
 //! - [`Clock`]: true time, and the clocks of the nodes.
 //! - [`Deadline`]: a reading of a node's clock.
 //! - [`timers`]: the timers that programs have set.
+//! - [`DueQueue`]: the packets and syncs that are under way.
 
 mod clock;
 mod deadline;
+mod queue;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timers;
@@ -14,6 +16,7 @@ mod values;
 
 pub(crate) use clock::{CLOCK_FD, Clock};
 pub(crate) use deadline::{ClockKind, Deadline};
+pub(crate) use queue::DueQueue;
 pub(crate) use values::{
     MICROSECOND, MILLISECOND, MONOTONIC_START, NEVER, SECOND, TICK, read_select_timeout, read_timespec, read_timeval,
     since_start, timespec, timeval,
