@@ -11,7 +11,7 @@ use rustix::io::Errno;
 
 use crate::arch::{Registers, Request};
 use crate::data::{FileOwner, MachineFaultStats};
-use crate::disk::AioContext;
+use crate::disk::{Caller, handlers as disk};
 use crate::kernel::{Memory, ThreadPath};
 pub(crate) use crate::kernel::{get_socket_option, is_ready, poll_now, ptrace::interrupt, set_socket_option};
 use crate::process::Thread;
@@ -23,34 +23,9 @@ use crate::world::World;
 #[derive(Default)]
 pub(crate) struct Legacy {
     call: Option<Syscall>,
-    pub caller: Option<FileOwner>,
-    pub real_owner: FileOwner,
-    pub exempt_files: BTreeSet<(u64, u64)>,
-    pub aio: BTreeMap<i32, BTreeMap<u64, AioContext>>,
-    pub nodes: Vec<DiskRule>,
-}
-
-#[derive(Clone)]
-pub(crate) struct DiskRule {
-    pub rule: MachineRule,
-    pub fault_stats: MachineFaultStats,
 }
 
 impl Legacy {
-    pub fn new(nodes: usize, real_owner: FileOwner) -> Legacy {
-        let nodes = vec![DiskRule { rule: MachineRule::CLEAR, fault_stats: MachineFaultStats::default() }; nodes];
-        Legacy { nodes, real_owner, ..Legacy::default() }
-    }
-
-    pub fn set_rule(&mut self, node: usize, rule: MachineRule) -> MachineFaultStats {
-        self.nodes[node].rule = rule;
-        std::mem::take(&mut self.nodes[node].fault_stats)
-    }
-
-    pub fn is_exempt(&self, stat: &Stat) -> bool {
-        self.exempt_files.contains(&(stat.st_dev, stat.st_ino))
-    }
-
     pub fn call(&self) -> &Syscall {
         self.call.as_ref().expect("a call is being dispatched")
     }
@@ -61,32 +36,29 @@ impl Legacy {
 }
 
 impl World {
-    /// Exempts a file from disk faults. It must lie outside the nodes' folders. `fstat` reports it
-    /// as a terminal, so that the C library flushes every line.
-    ///
-    /// # Errors
-    /// If it does not exist.
-    pub fn exempt_from_disk_faults(&mut self, file: &Path) -> io::Result<()> {
-        let stat = rustix::fs::stat(file)?;
-        self.legacy.exempt_files.insert((stat.st_dev, stat.st_ino));
-        Ok(())
-    }
-
     pub(crate) fn by_index<T>(&mut self, call: &mut Syscall, handler: impl FnOnce(&mut World, usize) -> T) -> T {
         let task = &mut self.scheduler[call.thread];
         let spare = Syscall::new(call.thread, task, &self.processes, &self.identities, &self.watchdog, call.at);
-        self.legacy.caller = call.owner();
         self.legacy.call = Some(std::mem::replace(call, spare));
         let result = handler(self, call.thread);
         *call = self.legacy.call.take().expect("the call is still there");
-        self.legacy.caller = None;
         result
     }
 
-    pub(crate) fn adopt_generated(&mut self, call: &Syscall, file: &Path) {
-        self.legacy.caller = call.owner();
-        self.generated_file(call.node, file);
-        self.legacy.caller = None;
+    pub(crate) fn adopt_socket(&mut self, _: usize, file: &Stat) {
+        self.storage.adopt_socket(Caller::from_call(self.legacy.call(), &self.clock), file);
+    }
+
+    pub(crate) fn splice(&mut self, call: &mut Syscall) -> CallResult {
+        self.disk_call(call, |call, storage, env| disk::check_copy_source(call, storage, env).map(|()| Outcome::Run))?;
+        self.by_index(call, |world, index| world.splice_call(index, World::copy_call))
+    }
+
+    fn copy_call(&mut self, _: usize) -> CallResult {
+        let mut call = self.legacy.call.take().expect("a call is being dispatched");
+        let result = self.observed_disk_call(&mut call, disk::copy);
+        self.legacy.call = Some(call);
+        result
     }
 
     /// Multipath TCP falls back to plain TCP if the peer does not speak it, and here none does.

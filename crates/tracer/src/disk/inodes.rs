@@ -1,16 +1,27 @@
 //! The table of the files that programs have seen, with an inode number and times that are the same
 //! in every run.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::fs::{FileType, Stat};
 
 use super::model::InodeNumber;
-use super::model::tree::{Child, Entry, HIDDEN};
-use super::{SHARED_MEMORY, Storage, TEMPORARY};
-use crate::FileOwner;
-use crate::legacy::SECOND;
-use crate::world::World;
+use super::model::pages::PAGE;
+use super::open_file::file_type;
+use super::{Caller, DiskEnv, Storage};
+use crate::data::{FileOwner, name};
+use crate::ids::NodeIndex;
+use crate::kernel::{FileId, file_id};
+use crate::time::SECOND;
+
+/// The minor numbers that programs see for the device of their folder, for `/dev/shm`, and for other
+/// file systems without a block device. The major number is 0, so `/sys` says nothing about them.
+const DISK_MINOR: u32 = 900;
+const SHARED_MEMORY_MINOR: u32 = 901;
+const OTHER_MINOR: u32 = 902;
+
+/// The unit of `st_blocks`.
+const BLOCK_BYTES: u64 = 512;
 
 /// Virtual inode numbers begin above the real ones.
 const FIRST_NUMBER: u64 = 1 << 40;
@@ -18,11 +29,11 @@ const DAY: i64 = 86_400 * SECOND;
 
 /// Which node a file belongs to, and whether its changes are tracked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Location {
+pub(crate) enum Location {
     /// In the folder of this node.
-    Disk(usize),
+    Disk(NodeIndex),
     /// In its `/tmp` or `/dev/shm`, or its log. Unsynced changes there are not tracked.
-    Scratch(usize),
+    Scratch(NodeIndex),
     Elsewhere,
     /// The file was on a disk that is being rescanned, and has not been found yet.
     Lost,
@@ -30,7 +41,7 @@ pub enum Location {
 
 /// The virtual metadata that programs see for a file. Times are in Unix nanoseconds.
 #[derive(Clone, Copy)]
-pub struct Inode {
+pub(crate) struct Inode {
     pub number: InodeNumber,
     pub location: Location,
     pub accessed: i128,
@@ -44,10 +55,10 @@ pub struct Inode {
 }
 
 impl Inode {
-    fn new(number: InodeNumber, location: Location, time: i128) -> Inode {
+    fn new(number: InodeNumber, time: i128) -> Inode {
         Inode {
             number,
-            location,
+            location: Location::Elsewhere,
             accessed: time,
             modified: time,
             changed: time,
@@ -62,7 +73,17 @@ impl Inode {
     }
 
     pub fn modify(&mut self, now: i128) {
-        (self.modified, self.changed) = (now, now);
+        self.modified = now;
+        self.changed = now;
+    }
+
+    /// Sets the times that a program has given.
+    pub fn set_times(&mut self, accessed: Option<i128>, modified: Option<i128>, now: i128) {
+        self.accessed = accessed.unwrap_or(self.accessed);
+        self.modified = modified.unwrap_or(self.modified);
+        if accessed.is_some() || modified.is_some() {
+            self.changed = now;
+        }
     }
 
     /// As with the default mount option `relatime`.
@@ -73,26 +94,98 @@ impl Inode {
     }
 }
 
-pub fn file_id(stat: &Stat) -> (u64, u64) {
-    (stat.st_dev, stat.st_ino)
-}
-
-pub fn file_type(stat: &Stat) -> FileType {
-    FileType::from_raw_mode(stat.st_mode)
-}
-
-pub fn real_modification_time(stat: &Stat) -> i128 {
-    i128::from(stat.st_mtime) * i128::from(SECOND) + i128::from(stat.st_mtime_nsec)
+/// A file on the disk of a node.
+#[derive(Clone, Copy)]
+pub(crate) struct DiskFile {
+    pub node: NodeIndex,
+    pub inode: InodeNumber,
 }
 
 impl Storage {
-    /// The number of names of a file, without the hidden link that keeps a removed one.
-    pub(super) fn link_count(&self, stat: &Stat) -> u64 {
-        let is_hidden = self.inodes.get(&file_id(stat)).is_some_and(|inode| match inode.location {
-            Location::Disk(node) => self.disks[node].cache.tree.is_hidden(inode.number),
-            _ => false,
-        });
-        stat.st_nlink.saturating_sub(u64::from(is_hidden))
+    /// The disk that holds a file. A caller that uses the files of another node is reported.
+    pub(super) fn locate(&mut self, env: &mut DiskEnv, stat: &Stat) -> Option<DiskFile> {
+        let Inode { location, number, .. } = *self.known_inode(stat)?;
+        let (Location::Disk(node) | Location::Scratch(node)) = location else { return None };
+        if env.caller.node != node && !self.may_share_files(env.caller) {
+            let owner = name(usize::from(node), usize::from(self.client_node));
+            env.unmodelled.note(env.caller.node, format!("files of {owner}, which another machine could not open"));
+        }
+        (location == Location::Disk(node)).then_some(DiskFile { node, inode: number })
+    }
+
+    /// Like [`locate`](Storage::locate), but `None` unless unsynced changes are tracked.
+    pub(super) fn locate_tracked(&mut self, env: &mut DiskEnv, stat: &Stat) -> Option<DiskFile> {
+        let file = self.locate(env, stat)?;
+        self.power_cuts.then_some(file)
+    }
+
+    /// Containers share volumes. The clients of an embedded database open its files, which matters
+    /// only in a power cut.
+    fn may_share_files(&self, caller: Caller) -> bool {
+        caller.owner.is_some() || (caller.node == self.client_node && !self.power_cuts)
+    }
+
+    pub(super) fn has_record(&self, file: FileId) -> bool {
+        self.inodes.contains_key(&file)
+    }
+
+    pub(super) fn known_inode(&mut self, stat: &Stat) -> Option<&mut Inode> {
+        let is_another_file = self.inodes.get(&file_id(stat))?.is_unlinked && self.link_count(stat) > 0;
+        if is_another_file { None } else { self.inodes.get_mut(&file_id(stat)) }
+    }
+
+    pub(super) fn has_virtual_number(&mut self, stat: &Stat) -> bool {
+        self.known_inode(stat).is_some_and(|inode| inode.is_virtual())
+    }
+
+    /// The virtual inode of a file, created on first use.
+    pub(super) fn inode(&mut self, caller: Caller, stat: &Stat) -> &mut Inode {
+        if self.known_inode(stat).is_none() {
+            let inode = self.new_inode(caller, stat);
+            self.inodes.insert(file_id(stat), inode);
+        }
+        self.inodes.get_mut(&file_id(stat)).expect("the file has a record now")
+    }
+
+    /// The inode for a file not seen before. Host files keep their real number and modification
+    /// time.
+    fn new_inode(&mut self, caller: Caller, stat: &Stat) -> Inode {
+        let modified = real_modification_time(stat);
+        let is_new = modified >= self.started.into();
+        match file_type(stat) {
+            FileType::Fifo | FileType::Socket => Inode { owner: caller.owner, ..self.next_inode(caller) },
+            FileType::RegularFile if is_new && (self.is_on_device(stat) || stat.st_nlink == 0) => {
+                self.next_inode(caller)
+            }
+            _ if is_new => Inode::new(InodeNumber(stat.st_ino), caller.file_time()),
+            _ => Inode::new(InodeNumber(stat.st_ino), modified),
+        }
+    }
+
+    fn next_inode(&mut self, caller: Caller) -> Inode {
+        self.inodes_numbered += 1;
+        Inode::new(InodeNumber(FIRST_NUMBER + self.inodes_numbered), caller.file_time())
+    }
+
+    /// Records a file that the caller has just created.
+    pub(super) fn create_inode(&mut self, caller: Caller, stat: &Stat, location: Location) {
+        let inode = Inode { location, is_unlinked: stat.st_nlink == 0, owner: caller.owner, ..self.next_inode(caller) };
+        self.inodes.insert(file_id(stat), inode);
+    }
+
+    /// Records the owner of a socket that a container has just bound.
+    pub fn adopt_socket(&mut self, caller: Caller, stat: &Stat) {
+        if caller.owner.is_some() {
+            self.create_inode(caller, stat, Location::Elsewhere);
+        }
+    }
+
+    /// Records a file that the tracer has just created for the caller to read.
+    pub fn generated_file(&mut self, caller: Caller, path: &Path) {
+        if let Ok(mut stat) = rustix::fs::stat(path) {
+            stat.st_nlink = 0; // It is removed as soon as it is open.
+            self.create_inode(caller, &stat, Location::Elsewhere);
+        }
     }
 
     /// A new log may have the real number of one that was removed.
@@ -102,118 +195,60 @@ impl Storage {
         }
     }
 
-    pub(super) fn known_inode(&mut self, stat: &Stat) -> Option<&mut Inode> {
-        let is_another_file = self.inodes.get(&file_id(stat))?.is_unlinked && self.link_count(stat) > 0;
-        self.inodes.get_mut(&file_id(stat)).filter(|_| !is_another_file)
+    /// Sets the time of modification.
+    pub(super) fn touch(&mut self, caller: Caller, stat: &Stat) {
+        self.inode(caller, stat).modify(caller.file_time());
+    }
+
+    /// Sets the time of the last change of status.
+    pub(super) fn touch_status(&mut self, caller: Caller, stat: &Stat) {
+        self.inode(caller, stat).changed = caller.file_time();
+    }
+
+    /// The number of names of a file, without the hidden link that keeps a removed one.
+    pub(super) fn link_count(&self, stat: &Stat) -> u64 {
+        let is_hidden = self.inodes.get(&file_id(stat)).is_some_and(|inode| match inode.location {
+            Location::Disk(node) => self.disks[node].cache.tree.is_hidden(inode.number),
+            _ => false,
+        });
+        // The field's width depends on the processor.
+        let links: u64 = stat.st_nlink as _;
+        links.saturating_sub(u64::from(is_hidden))
+    }
+
+    /// The status that the caller sees in place of a real one, and the inode that has its times.
+    pub(super) fn virtual_stat(&mut self, caller: Caller, real: &Stat) -> (Stat, Inode) {
+        let inode = *self.inode(caller, real);
+        let mut stat = *real;
+        stat.st_dev = self.virtual_device(caller.node, real.st_dev);
+        stat.st_ino = inode.number.0;
+        stat.st_nlink = self.link_count(real) as _;
+        if caller.owner.is_some() {
+            [stat.st_uid, stat.st_gid] = self.owner(real);
+        }
+        if inode.is_virtual() {
+            if file_type(real).is_dir() {
+                stat.st_size = PAGE as i64;
+            }
+            // The real number of blocks depends on when the kernel writes them, so files appear dense.
+            stat.st_blocks = ((stat.st_size as u64).next_multiple_of(PAGE) / BLOCK_BYTES) as i64;
+        }
+        (stat, inode)
+    }
+
+    fn virtual_device(&self, node: NodeIndex, real: u64) -> u64 {
+        if real == self.device {
+            libc::makedev(0, DISK_MINOR)
+        } else if Some(real) == self.disks[node].shared_memory() {
+            libc::makedev(0, SHARED_MEMORY_MINOR)
+        } else if libc::major(real) == 0 {
+            libc::makedev(0, OTHER_MINOR)
+        } else {
+            real
+        }
     }
 }
 
-impl World {
-    /// The reading of a node's wall clock.
-    pub(super) fn file_time(&self, node: usize) -> i128 {
-        self.clock.realtime(node, self.clock.now()).into()
-    }
-
-    /// The virtual inode of a file, created on first use.
-    pub(super) fn inode(&mut self, node: usize, stat: &Stat) -> &mut Inode {
-        let known = self.storage.known_inode(stat).copied();
-        let inode = known.unwrap_or_else(|| self.new_inode(node, stat));
-        self.storage.inodes.entry(file_id(stat)).and_modify(|stale| *stale = inode).or_insert(inode)
-    }
-
-    /// The inode for a file not seen before. Host files keep their real number and modification
-    /// time.
-    fn new_inode(&mut self, node: usize, stat: &Stat) -> Inode {
-        let modified = real_modification_time(stat);
-        let is_new = modified >= self.storage.started.into();
-        let is_of_this_run = match file_type(stat) {
-            FileType::Fifo | FileType::Socket => true,
-            FileType::RegularFile => is_new && (stat.st_dev == self.storage.device || stat.st_nlink == 0),
-            _ => false,
-        };
-        let number = if is_of_this_run { self.next_inode_number() } else { InodeNumber(stat.st_ino) };
-        let time = if is_new || is_of_this_run { self.file_time(node) } else { modified };
-        Inode {
-            owner: self.legacy.caller.filter(|_| is_of_this_run && file_type(stat) != FileType::RegularFile),
-            ..Inode::new(number, Location::Elsewhere, time)
-        }
-    }
-
-    fn next_inode_number(&mut self) -> InodeNumber {
-        self.storage.inodes_numbered += 1;
-        InodeNumber(FIRST_NUMBER + self.storage.inodes_numbered)
-    }
-
-    /// Records a file that a node has just created.
-    pub(super) fn create_inode(&mut self, node: usize, stat: &Stat, location: Location) {
-        let inode = Inode::new(self.next_inode_number(), location, self.file_time(node));
-        self.storage
-            .inodes
-            .insert(file_id(stat), Inode { is_unlinked: stat.st_nlink == 0, owner: self.legacy.caller, ..inode });
-    }
-
-    /// Records the owner of a socket that a container has just bound.
-    pub(crate) fn adopt_socket(&mut self, node: usize, stat: &Stat) {
-        if self.legacy.caller.is_some() {
-            self.create_inode(node, stat, Location::Elsewhere);
-        }
-    }
-
-    /// Records a file that the tracer has just created for a node to read.
-    pub(crate) fn generated_file(&mut self, node: usize, path: &Path) {
-        if let Ok(mut stat) = rustix::fs::stat(path) {
-            stat.st_nlink = 0; // It is removed as soon as it is open.
-            self.create_inode(node, &stat, Location::Elsewhere);
-        }
-    }
-
-    /// Sets the location of a file that exists already.
-    pub(super) fn adopt_file(&mut self, stat: &Stat, location: Location) -> Child {
-        if !self.storage.known_inode(stat).is_some_and(|inode| inode.is_virtual()) {
-            self.create_inode(self.client_node(), stat, location);
-        }
-        let inode = self.inode(self.client_node(), stat);
-        inode.location = location;
-        Child { inode: inode.number, directory_mode: file_type(stat).is_dir().then_some(stat.st_mode) }
-    }
-
-    /// Adopts everything in a node's folder. Returns its regular files in the order of their paths.
-    pub(crate) fn scan_disk(&mut self, node: usize) -> Vec<(PathBuf, InodeNumber)> {
-        let (folder, mut files) = (self.storage.disks[node].folder().to_path_buf(), Vec::new());
-        if let Ok(stat) = rustix::fs::stat(&folder) {
-            let root = self.adopt_file(&stat, Location::Disk(node)).inode;
-            self.storage.disks[node].cache.tree.root = root;
-            self.scan_directory(node, &folder, (root, [0, 0]), &mut files);
-        }
-        files
-    }
-
-    fn scan_directory(
-        &mut self,
-        node: usize,
-        path: &Path,
-        (directory, owner): (InodeNumber, FileOwner),
-        files: &mut Vec<(PathBuf, InodeNumber)>,
-    ) {
-        let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
-        let mut names: Vec<_> = entries.map(|entry| entry.file_name()).collect();
-        names.sort();
-        let is_root = directory == self.storage.disks[node].cache.tree.root;
-        for name in names {
-            let path = path.join(&name);
-            let Ok(stat) = rustix::fs::lstat(&path) else { continue };
-            if is_root && [HIDDEN, SHARED_MEMORY, TEMPORARY, "log"].iter().any(|other| name == *other) {
-                self.adopt_file(&stat, Location::Scratch(node));
-                continue;
-            }
-            let child = self.adopt_file(&stat, Location::Disk(node));
-            self.storage.disks[node].cache.tree.place(child, &Entry { directory, name });
-            let owner = if self.storage.disks[node].has_containers { self.adopt_owner(&stat, owner) } else { owner };
-            match file_type(&stat) {
-                FileType::Directory => self.scan_directory(node, &path, (child.inode, owner), files),
-                FileType::RegularFile => files.push((path, child.inode)),
-                _ => {}
-            }
-        }
-    }
+pub(crate) fn real_modification_time(stat: &Stat) -> i128 {
+    i128::from(stat.st_mtime) * i128::from(SECOND) + i128::from(stat.st_mtime_nsec)
 }

@@ -1,215 +1,203 @@
 //! The nodes' disks. Programs use the real file system, which acts as the page cache. The tracer
 //! keeps the durable state separately, and restores it on a power cut.
 //!
-//! The model:
-//! - [`cache`]: the journal of a disk, and what each sync makes durable.
-//! - [`image`], [`pages`]: the durable size and content of a file.
-//! - [`tree`]: the directories, and changes of names.
-//! - [`survival`]: the random choices of a power cut.
-//! - [`inodes`]: inode numbers and file times that are the same in every run.
+//! [`handlers`] decode the system calls, and ask the [`Storage`]. That consists of:
+//! - [`model`]: what survives a power cut.
+//! - [`node_disk`]: one node's disk, with that model, its faults and its timing.
+//! - [`inodes`], [`scan`]: inode numbers and file times that are the same in every run.
 //! - [`owners`]: the owners of files in containers.
+//! - [`aio`]: the contexts of native asynchronous I/O.
 //!
-//! The handlers of system calls are [`content`], [`splice`], [`mappings`], [`aio`], [`names`],
-//! [`syncs`], [`attributes`] and [`listing`]. [`faults`] has the methods that inject faults.
+//! [`content`], [`names`] and [`syncs`] record what programs do. [`faults`] and [`damage`] inject
+//! faults.
 
 mod aio;
-mod attributes;
 mod content;
+mod damage;
 mod faults;
+pub(crate) mod handlers;
 mod inodes;
-mod listing;
-mod mappings;
 mod model;
 mod names;
+mod node_disk;
+mod open_file;
 mod owners;
-mod splice;
+mod scan;
 mod syncs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use base::Rng;
+use log::debug;
 use rustix::fs::Stat;
-use rustix::io::Errno;
-use rustix::mount::{MountFlags, UnmountFlags};
 
-pub use self::aio::{AioContext, SYS_IO_PGETEVENTS};
-use self::content::Writer;
+use self::aio::{AioCompletion, AioContextId, AioContexts};
 use self::inodes::{Inode, Location};
-use self::model::InodeNumber;
-use self::model::cache::{DiskCache, WRITE_BACK_INTERVAL_NS};
-use self::syncs::DiskRequest;
-pub(crate) use crate::kernel::paths::{CWD, ThreadPath};
-use crate::legacy::MONOTONIC_START;
+use self::model::cache::{PendingSync, WRITE_BACK_INTERVAL_NS};
+use self::node_disk::NodeDisk;
+use crate::data::{FileOwner, Options, name};
+use crate::ids::{NodeIndex, PerNode, Pid};
+use crate::inspect::Unmodelled;
+use crate::kernel::{FileId, file_id};
+use crate::process::Processes;
 use crate::setup_error::SetupStep;
-use crate::time::NEVER;
-use crate::world::World;
-use crate::{Options, name};
-
-/// The folders in a node's folder that programs see as `/dev/shm` and `/tmp`.
-const SHARED_MEMORY: &str = ".shm";
-const TEMPORARY: &str = ".tmp";
+use crate::time::{Clock, DueQueue, MONOTONIC_START, NEVER, SECOND};
 
 /// The files and disks of all nodes.
-pub struct Storage {
+pub(crate) struct Storage {
     /// By real device and inode number, so nothing may depend on this order.
-    inodes: BTreeMap<(u64, u64), Inode>,
+    inodes: BTreeMap<FileId, Inode>,
     inodes_numbered: u64,
-    disks: Vec<Disk>,
-    /// The real device of the run's folder.
+    disks: PerNode<NodeDisk>,
+    client_node: NodeIndex,
+    /// Whether power cuts are possible, so that unsynced changes are tracked.
+    power_cuts: bool,
+    /// The run's folder, and its real device.
+    folder: PathBuf,
     device: u64,
     /// The real time of the start. Files that are older show their real times.
     started: i64,
-    /// The requests in progress, by the true time of their completion.
-    requests: BTreeMap<(i64, u64), DiskRequest>,
-    requests_made: u64,
+    /// Our ids outside the user namespace.
+    real_owner: FileOwner,
+    /// The files that bypass the disks.
+    exempt_files: BTreeSet<FileId>,
+    aio: AioContexts,
+    /// The requests in progress, by the time of their completion.
+    requests: DueQueue<DiskRequest>,
     next_write_back: i64,
+    /// The error that ends the run.
+    error: Option<io::Error>,
 }
 
-/// The disk of one node.
-struct Disk {
-    /// Stays empty unless power cuts are enabled.
-    cache: DiskCache,
-    has_containers: bool,
-    /// The node's time of [`World::sync_disks`](crate::world::World::sync_disks).
-    synced_at: Option<i128>,
-    /// Whether the disk is failing, and how many calls have failed because of it.
-    fails: bool,
-    errors: u64,
-    /// The true time at which the last of its syncs ends.
-    busy_until: i64,
-    /// The files that were truncated to zero and not closed since, and their last writers.
-    truncated: BTreeSet<InodeNumber>,
-    rewriters: BTreeMap<InodeNumber, Writer>,
-    /// A shared mapping of one of its files is read-only, and could be made writable.
-    has_protected_mapping: bool,
-    /// The real device of the node's `/dev/shm`, once that is mounted.
-    shared_memory: Option<u64>,
+/// Who uses a file. That decides the times and the owner that the file gets.
+#[derive(Clone, Copy)]
+pub(crate) struct Caller<'a> {
+    node: NodeIndex,
+    /// Set in a container.
+    owner: Option<FileOwner>,
+    clock: &'a Clock,
+}
+
+/// What the storage needs from outside itself during a call. It cannot change a thread or a clock.
+pub(crate) struct DiskEnv<'a> {
+    pub caller: Caller<'a>,
+    pub processes: &'a Processes,
+    pub rng: &'a mut Rng,
+    pub unmodelled: &'a mut Unmodelled,
+}
+
+/// Work that a disk has accepted. It is finished even if the program is killed.
+enum DiskRequest {
+    Sync(NodeIndex, PendingSync),
+    Aio(AioCompletion),
 }
 
 impl Storage {
     /// Moves this process into a mount namespace, where it holds each node's `/dev/shm`.
-    pub fn new(options: &Options) -> io::Result<Storage> {
+    pub fn new(options: &Options, real_owner: FileOwner) -> io::Result<Storage> {
         // SAFETY: a new mount namespace leaves all descriptors valid.
         unsafe { rustix::thread::unshare_unsafe(rustix::thread::UnshareFlags::NEWNS) }
             .map_err(|error| SetupStep::Separate.refused(error))?;
         let nodes = options.folder.join("nodes");
         std::fs::create_dir_all(&nodes)?;
         let started = rustix::time::clock_gettime(rustix::time::ClockId::RealtimeCoarse);
+        let disk = |node| NodeDisk::new(node, nodes.join(name(usize::from(node), options.nodes)), options);
         Ok(Storage {
             inodes: BTreeMap::new(),
             inodes_numbered: 0,
-            disks: (0..=options.nodes).map(|node| Disk::new(nodes.join(name(node, options.nodes)))).collect(),
+            disks: PerNode::from_fn(options.nodes + 1, disk),
+            client_node: NodeIndex(options.nodes),
+            power_cuts: options.power_cuts,
+            folder: options.folder.clone(),
             device: rustix::fs::stat(&nodes)?.st_dev,
-            started: started.tv_sec * crate::legacy::SECOND + started.tv_nsec,
-            requests: BTreeMap::new(),
-            requests_made: 0,
+            started: started.tv_sec * SECOND + started.tv_nsec,
+            real_owner,
+            exempt_files: BTreeSet::new(),
+            aio: AioContexts::default(),
+            requests: DueQueue::default(),
             next_write_back: if options.power_cuts { MONOTONIC_START + WRITE_BACK_INTERVAL_NS } else { NEVER },
+            error: None,
         })
     }
-}
 
-impl Disk {
-    fn new(folder: PathBuf) -> Disk {
-        Disk {
-            cache: DiskCache::new(folder),
-            has_containers: false,
-            synced_at: None,
-            fails: false,
-            errors: 0,
-            busy_until: 0,
-            truncated: BTreeSet::new(),
-            rewriters: BTreeMap::new(),
-            has_protected_mapping: false,
-            shared_memory: None,
-        }
-    }
-
-    fn folder(&self) -> &Path {
-        &self.cache.tree.folder
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        if self.shared_memory.is_some() {
-            let _ = rustix::mount::unmount(self.folder().join(SHARED_MEMORY), UnmountFlags::DETACH);
-        }
-    }
-}
-
-impl World {
     /// Call before a program starts. The files that assize has put into the node's folder are durable.
-    pub(crate) fn prepare_disk(&mut self, node: usize) -> io::Result<()> {
-        let disk = &mut self.storage.disks[node];
-        if disk.shared_memory.is_none() {
-            let memory = disk.folder().join(SHARED_MEMORY);
-            if self.options.power_cuts {
-                std::fs::create_dir_all(disk.folder().join(model::tree::HIDDEN))?;
+    pub fn prepare(&mut self, node: NodeIndex, clock: &Clock) -> io::Result<()> {
+        let disk = &mut self.disks[node];
+        if disk.shared_memory().is_none() {
+            if self.power_cuts {
+                disk.create_hidden_folder()?;
             }
-            std::fs::create_dir_all(disk.folder().join(TEMPORARY))?;
-            std::fs::create_dir_all(&memory)?;
-            rustix::mount::mount("tmpfs", &memory, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, None)
-                .map_err(|error| SetupStep::Mount("/dev/shm".into()).refused(error))?;
-            disk.shared_memory = Some(rustix::fs::stat(&memory)?.st_dev);
-            for folder in [self.options.folder.clone(), self.options.folder.join("nodes")] {
-                self.adopt_file(&rustix::fs::stat(folder)?, Location::Elsewhere);
+            disk.create_scratch_folders()?;
+            for folder in [self.folder.clone(), self.folder.join("nodes")] {
+                self.adopt_file(Caller::tracer(node, clock), &rustix::fs::stat(folder)?, Location::Elsewhere);
             }
         }
-        self.scan_disk(node);
+        self.adopt_new_files(node, clock);
         Ok(())
     }
 
     /// Ends the requests that are due, and writes back old data. Returns the time of the next call.
-    pub(crate) fn advance_disks(&mut self) -> i64 {
-        let now = self.clock.now();
-        while let Some(request) = self.storage.requests.first_entry().filter(|request| request.key().0 <= now) {
-            let request = request.remove();
-            self.end_request(request);
-        }
-        if now >= self.storage.next_write_back {
-            self.storage.next_write_back += WRITE_BACK_INTERVAL_NS;
-            for node in 0..self.storage.disks.len() {
-                self.flush_closed_files(node);
-                self.storage.disks[node].cache.write_back(now);
+    pub fn advance(&mut self, now: i64, processes: &Processes, mut on_aio_event: impl FnMut(AioContextId)) -> i64 {
+        while let Some((_, request)) = self.requests.pop_due(now) {
+            match request {
+                DiskRequest::Sync(node, sync) => {
+                    debug!("{node} has synced {}", sync.scope());
+                    self.disks[node].cache.end_sync(sync);
+                }
+                DiskRequest::Aio(completion) => self.aio.complete(completion, processes, &mut on_aio_event),
             }
         }
-        self.storage.requests.first_key_value().map_or(NEVER, |((due, _), _)| *due).min(self.storage.next_write_back)
-    }
-
-    /// The node on whose disk a file is, and its virtual inode number. A thread that uses the files
-    /// of another node is reported.
-    fn locate(&mut self, index: usize, stat: &Stat) -> Option<(usize, InodeNumber)> {
-        let &mut Inode { location, number, .. } = self.storage.known_inode(stat)?;
-        let (Location::Disk(owner) | Location::Scratch(owner)) = location else { return None };
-        let user = self.processes[index].node;
-        // The clients of an embedded database open its files. That matters only in a power cut.
-        // Containers share volumes.
-        if user != owner && self.legacy.caller.is_none() && (user != self.client_node() || self.options.power_cuts) {
-            let owner = name(owner, self.options.nodes);
-            self.note_unmodelled(index, format!("files of {owner}, which another machine could not open"));
+        if now >= self.next_write_back {
+            self.next_write_back += WRITE_BACK_INTERVAL_NS;
+            for disk in self.disks.iter_mut() {
+                disk.flush_closed_files(processes);
+                disk.cache.write_back(now);
+            }
         }
-        (location == Location::Disk(owner)).then_some((owner, number))
+        self.requests.next_due().min(self.next_write_back)
     }
 
-    /// Like [`locate`](World::locate), but `None` unless unsynced changes are tracked.
-    fn locate_tracked(&mut self, index: usize, stat: &Stat) -> Option<(usize, InodeNumber)> {
-        self.locate(index, stat).filter(|_| self.options.power_cuts)
+    /// Exempts a file from disk faults. `fstat` reports it as a terminal.
+    pub fn exempt(&mut self, file: &Path) -> io::Result<()> {
+        self.exempt_files.insert(file_id(&rustix::fs::stat(file)?));
+        Ok(())
     }
 
-    /// Fails if the file is on a failing disk.
-    fn check_disk(&mut self, index: usize, stat: &Stat) -> Result<(), Errno> {
-        let Some((node, _)) = self.locate(index, stat) else { return Ok(()) };
-        let disk = &mut self.storage.disks[node];
-        disk.errors += u64::from(disk.fails);
-        if disk.fails { Err(Errno::IO) } else { Ok(()) }
+    pub fn is_exempt(&self, stat: &Stat) -> bool {
+        self.exempt_files.contains(&file_id(stat))
     }
 
-    /// Fails if the thread's disk is full. That disk also holds its `/tmp`.
-    fn check_space(&mut self, index: usize, stat: &Stat) -> Result<(), Errno> {
-        let node = &mut self.legacy.nodes[self.processes[index].node];
-        let is_full = node.rule.full && stat.st_dev == self.storage.device;
-        node.fault_stats.failed += u64::from(is_full);
-        if is_full { Err(Errno::NOSPC) } else { Ok(()) }
+    /// Call when a process has been reaped.
+    pub fn forget_process(&mut self, process: Pid) {
+        self.aio.forget_process(process);
+    }
+
+    /// The error that [`power_off`](Storage::power_off) has met, which must end the run.
+    pub fn take_error(&mut self) -> Option<io::Error> {
+        self.error.take()
+    }
+
+    /// Whether a file is on the real file system that holds the nodes' folders.
+    fn is_on_device(&self, stat: &Stat) -> bool {
+        stat.st_dev == self.device
+    }
+}
+
+impl<'a> Caller<'a> {
+    /// The tracer itself, acting for a node.
+    fn tracer(node: NodeIndex, clock: &'a Clock) -> Caller<'a> {
+        Caller { node, owner: None, clock }
+    }
+
+    /// The true time.
+    fn now(self) -> i64 {
+        self.clock.now()
+    }
+
+    /// The reading of its node's wall clock.
+    fn file_time(self) -> i128 {
+        self.clock.realtime(self.node, self.now()).into()
     }
 }

@@ -69,7 +69,7 @@ impl OpenCall {
     }
 
     /// The index of the flags among the arguments.
-    pub fn flags_position(&self) -> usize {
+    fn flags_position(&self) -> usize {
         self.path_position + 1
     }
 
@@ -141,7 +141,7 @@ pub(crate) fn open_generated(
     open: &OpenCall,
     text: &str,
     run_folder: &Path,
-    adopt: impl FnOnce(&Syscall, &Path),
+    adopt: impl FnOnce(&Path),
 ) -> CallResult {
     let (real, seen_as) = match call.credentials() {
         Some(_) => (format!("/proc/{}/root{GENERATED_IN_CONTAINER}", call.tid).into(), GENERATED_IN_CONTAINER.into()),
@@ -150,7 +150,7 @@ pub(crate) fn open_generated(
     let errno = |error: io::Error| Errno::from_io_error(&error).unwrap_or(Errno::IO);
     // No link that a program has put there is followed.
     File::create_new(&real).and_then(|mut file| file.write_all(text.as_bytes())).map_err(errno)?;
-    adopt(call, &real);
+    adopt(&real);
     let result = call.execute_with_path(open.path_position, &seen_as);
     std::fs::remove_file(real).map_err(errno)?;
     Ok(result.into())

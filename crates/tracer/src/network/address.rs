@@ -60,7 +60,7 @@ impl World {
         match destination {
             SocketAddr::V4(to) if to.ip().octets().starts_with(&[10, 0, 0]) => match node_at(to) {
                 node if node == self.processes[index].node => Route::Kernel,
-                node if node < self.legacy.nodes.len() && is_peer(node) => Route::Node(to),
+                node if node < self.network.hosts.len() && is_peer(node) => Route::Node(to),
                 _ => Route::Nowhere,
             },
             SocketAddr::V6(to) if !to.ip().is_loopback() && !to.ip().is_unspecified() && !to.ip().is_multicast() => {

@@ -44,7 +44,7 @@ impl World {
     /// Opens a client connection to a node. An [`Event`] reports the result.
     pub fn connect(&mut self, to: SocketAddrV4) -> ConnectionId {
         let (id, from) = (self.next_client_id(), self.client_node());
-        let channel = if node_at(to) < self.legacy.nodes.len() && to == address(node_at(to), to.port()) {
+        let channel = if node_at(to) < self.network.hosts.len() && to == address(node_at(to), to.port()) {
             let local = address(from, self.next_port(from));
             Channel::Tcp(self.open_connection([local, to], TcpOptions::default(), Owner::Client(id)))
         } else {

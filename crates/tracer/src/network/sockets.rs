@@ -52,7 +52,7 @@ impl World {
     /// Records that a thread has a socket open as `fd`.
     pub(super) fn track_socket(&mut self, index: usize, fd: i32, file: &OwnedFd) -> Option<(Inode, &mut Socket)> {
         if self.network.sockets.len() > self.network.sockets_limit {
-            (0..self.legacy.nodes.len()).for_each(|node| self.search_sockets(node));
+            (0..self.network.hosts.len()).for_each(|node| self.search_sockets(node));
             self.network.sockets_limit = 2 * self.network.sockets.len() + 1024;
         }
         let (inode, thread) = (socket_inode(file)?, &self.processes[index]);

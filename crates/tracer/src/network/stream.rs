@@ -110,7 +110,7 @@ impl World {
             Some(_) => return None,
             None => return is_udp(&transfer.file).then(|| "datagram".into()),
         };
-        let node = (0..self.legacy.nodes.len()).find(|node| crate::address(*node, 0).ip() == peer.ip())?;
+        let node = (0..self.network.hosts.len()).find(|node| crate::address(*node, 0).ip() == peer.ip())?;
         Some(crate::name(node, self.options.nodes))
     }
 

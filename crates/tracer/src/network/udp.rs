@@ -112,7 +112,7 @@ impl World {
         // An ICMP error for an earlier datagram.
         sockopt::socket_error(&transfer.file)??;
         let payload = message.bytes(0, message.length())?;
-        if to < self.legacy.nodes.len() {
+        if to < self.network.hosts.len() {
             self.inspection.checkpoints.note_bytes(from, &payload);
             // A checksum of 0 means none.
             let header = [local.port(), destination.port(), 8 + payload.len() as u16, 0].map(u16::to_be_bytes);

@@ -7,12 +7,14 @@
 //! - [`transfer`]: reads and writes that the kernel does, as soon as it can.
 
 mod call;
+mod copy;
 mod execution;
 mod outcome;
 mod transfer;
 mod waiting;
 
 pub(crate) use call::{CallEffects, Syscall};
+pub(crate) use copy::{CopyArguments, CopyEnd};
 pub(crate) use outcome::{CallResult, Outcome};
 pub(crate) use transfer::{Transfer, buffers, read_iovecs, socket_deadline, stream_transfer, total_length};
 pub(crate) use waiting::{Wait, Waited, opaque_call};

@@ -2,9 +2,10 @@
 //!
 //! - [`run`]: the loop that runs threads and advances time.
 //! - [`syscalls`]: the table of intercepted calls, and their dispatch.
-//! - [`programs`], [`inspection`]: the other public methods.
+//! - [`programs`], [`io`], [`inspection`]: the other public methods.
 
 mod inspection;
+mod io;
 mod programs;
 mod run;
 mod syscalls;
@@ -77,7 +78,7 @@ impl World {
         let real_owner = host::become_ordinary()?;
         host::raise_descriptor_limit();
         let core = CorePin::to_current_core()?;
-        let storage = Storage::new(&options)?;
+        let storage = Storage::new(&options, real_owner)?;
         host::describe_machine(&options.folder, options.nodes)?;
         let with_clients = options.nodes + 1;
         Ok(World {
@@ -96,7 +97,7 @@ impl World {
             watchdog: Rc::new(Watchdog::start(options.nodes)?),
             processor,
             _core: core,
-            legacy: crate::legacy::Legacy::new(with_clients, real_owner),
+            legacy: crate::legacy::Legacy::default(),
             options,
         })
     }
@@ -153,7 +154,7 @@ impl World {
     pub fn set_machine(&mut self, node: usize, rule: MachineRule) -> Option<MachineFaultStats> {
         let node = NodeIndex(node);
         let had_rule = !self.clock.rule(node).is_clear();
-        let on_disk = self.legacy.set_rule(node, rule);
+        let on_disk = self.storage.set_rule(node, rule);
         let reads = self.clock.set_rule(node, rule);
         self.timers.reschedule();
         self.scheduler.reschedule(node, &self.clock);

@@ -59,11 +59,11 @@ impl World {
         let id = self.spawn(node, program, &sandbox, &Streams::logged(&program.log)?)?;
         for mount in tmpfs_mounts(container) {
             if let Some(root) = self.open_in(id, &mount.target) {
-                self.adopt_tmpfs(node, &root, &mount)?;
+                self.storage.adopt_tmpfs(node, &root, &mount, &self.clock)?;
             }
         }
         // The mount points and the working folder may be new.
-        self.scan_disk(node);
+        self.storage.adopt_new_files(node, &self.clock);
         Ok(id)
     }
 
@@ -139,7 +139,7 @@ impl World {
     }
 
     fn start_on_host(&mut self, node: NodeIndex, program: &Program, streams: &Streams) -> io::Result<ProgramId> {
-        self.prepare_disk(node)?;
+        self.storage.prepare(node, &self.clock)?;
         let host = name(node.into(), self.options.nodes);
         let folder = &self.options.folder;
         let programs_before = self.processes.programs().len();

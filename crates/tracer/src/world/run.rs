@@ -244,7 +244,7 @@ impl World {
                 ProcessEvent::Executed(thread) => self.executed(thread),
                 ProcessEvent::ProcessReaped(process) => {
                     self.timers.forget_process(process);
-                    self.legacy.aio.remove(&process);
+                    self.storage.forget_process(process);
                     self.inspection.functions.forget_code(process);
                 }
                 ProcessEvent::ProgramExited(program) => self.events.push_back(Event::Ended(program)),

@@ -7,6 +7,7 @@ use rustix::io::Errno;
 
 use super::World;
 use crate::arch::nr::*;
+use crate::disk::{Caller, handlers as disk};
 use crate::handlers::open::{self, OpenCall, OpenTarget};
 use crate::handlers::{clocks, futex, identities, machine, poll, processes, signals, timers};
 use crate::ids::ThreadId;
@@ -46,33 +47,38 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_setsockopt], Always, |w, call| w.by_index(call, World::setsockopt)),
     (&[SYS_getsockopt], Always, World::route_getsockopt),
     (&[SYS_ioctl], OneOf(1, &[TIOCOUTQ as i32]), |w, call| w.by_index(call, World::send_queue_call)),
-    (&[SYS_splice, SYS_sendfile], Always, |w, call| w.by_index(call, World::send_file)),
+    (&[SYS_splice, SYS_sendfile], Always, World::splice),
 
     // Files
     (&[SYS_open, SYS_openat], Always, World::route_open),
-    (&[SYS_creat, SYS_openat2], Always, |w, call| w.by_index(call, World::open_variant)),
-    (&[SYS_mkdir, SYS_mkdirat, SYS_mknod, SYS_mknodat, SYS_link, SYS_linkat, SYS_symlink, SYS_symlinkat], Always, |w, call| w.by_index(call, World::create_name)),
-    (&[SYS_unlink, SYS_unlinkat, SYS_rmdir], Always, |w, call| w.by_index(call, World::remove_name)),
-    (&[SYS_rename, SYS_renameat, SYS_renameat2], Always, |w, call| w.by_index(call, World::rename)),
-    (&[SYS_getdents64], Always, |w, call| w.by_index(call, World::list_directory)),
-    (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat, SYS_statx], Always, |w, call| w.by_index(call, World::describe_file)),
-    (&[SYS_statfs, SYS_fstatfs], Always, |w, call| w.by_index(call, World::describe_file_system)),
-    (&[SYS_utime, SYS_utimes, SYS_futimesat, SYS_utimensat], Always, |w, call| w.by_index(call, World::set_file_times)),
-    (&[SYS_chmod, SYS_fchmod, SYS_fchmodat, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat], Always, |w, call| w.by_index(call, World::set_file_status)),
-    (&[SYS_truncate, SYS_ftruncate], Always, |w, call| w.by_index(call, World::truncate)),
-    (&[SYS_fallocate], Always, |w, call| w.by_index(call, World::fallocate)),
-    (&[SYS_copy_file_range], Always, |w, call| w.by_index(call, World::copy_call)),
-    (&[SYS_mmap], AnyBit(3, MAP_SHARED), |w, call| w.by_index(call, World::map_shared)),
-    (&[SYS_mprotect], AnyBit(2, PROT_WRITE), |w, call| w.by_index(call, World::unprotect)),
-    (&[SYS_msync], AnyBit(2, MS_SYNC), |w, call| w.by_index(call, World::msync)),
-    (&[SYS_fsync, SYS_fdatasync], Always, |w, call| w.by_index(call, World::fsync)),
-    (&[SYS_sync, SYS_syncfs], Always, |w, call| w.by_index(call, World::sync_disk)),
-    (&[SYS_sync_file_range], Always, |w, call| w.by_index(call, World::sync_file_range)),
-    (&[SYS_io_setup], Always, |w, call| w.by_index(call, World::io_setup)),
-    (&[SYS_io_destroy], Always, |w, call| w.by_index(call, World::io_destroy)),
-    (&[SYS_io_submit], Always, |w, call| w.by_index(call, World::io_submit)),
-    (&[SYS_io_cancel], Always, |w, call| w.by_index(call, World::io_cancel)),
-    (&[SYS_io_getevents, SYS_io_pgetevents], Always, |w, call| w.by_index(call, World::io_getevents)),
+    (&[SYS_creat, SYS_openat2], Always, |w, call| w.observed_disk_call(call, disk::open_variant)),
+    (&[SYS_mkdir, SYS_mkdirat, SYS_mknod, SYS_mknodat, SYS_link, SYS_linkat, SYS_symlink, SYS_symlinkat],
+        Always, |w, call| w.disk_call(call, disk::create_name)),
+    (&[SYS_unlink, SYS_unlinkat, SYS_rmdir], Always, |w, call| w.disk_call(call, disk::remove_name)),
+    (&[SYS_rename, SYS_renameat, SYS_renameat2], Always, |w, call| w.disk_call(call, disk::rename)),
+    (&[SYS_getdents64], Always, |w, call| disk::list_directory(call, &mut w.storage, &w.clock)),
+    (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat], Always, |w, call| disk::stat(call, &mut w.storage, &w.clock)),
+    (&[SYS_statx], Always, |w, call| disk::statx(call, &mut w.storage, &w.clock)),
+    (&[SYS_statfs, SYS_fstatfs], Always, |_, call| disk::statfs(call)),
+    (&[SYS_utime, SYS_utimes, SYS_futimesat, SYS_utimensat],
+        Always, |w, call| disk::set_times(call, &mut w.storage, &w.clock)),
+    (&[SYS_chmod, SYS_fchmod, SYS_fchmodat], Always, |w, call| disk::chmod(call, &mut w.storage, &w.clock)),
+    (&[SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat], Always, |w, call| disk::chown(call, &mut w.storage, &w.clock)),
+    (&[SYS_truncate, SYS_ftruncate], Always, |w, call| w.disk_call(call, disk::truncate)),
+    (&[SYS_fallocate], Always, |w, call| w.disk_call(call, disk::fallocate)),
+    (&[SYS_copy_file_range], Always, |w, call| w.observed_disk_call(call, disk::copy)),
+    (&[SYS_mmap], AnyBit(3, MAP_SHARED), |w, call| w.disk_call(call, disk::map_shared)),
+    (&[SYS_mprotect], AnyBit(2, PROT_WRITE), |w, call| w.disk_call(call, disk::unprotect)),
+    (&[SYS_msync], AnyBit(2, MS_SYNC), |w, call| w.disk_call(call, disk::msync)),
+    (&[SYS_fsync, SYS_fdatasync], Always, |w, call| w.disk_call(call, disk::fsync)),
+    (&[SYS_sync], Always, |w, call| w.disk_call(call, disk::sync)),
+    (&[SYS_syncfs], Always, |w, call| w.disk_call(call, disk::syncfs)),
+    (&[SYS_sync_file_range], Always, |w, call| w.disk_call(call, disk::sync_file_range)),
+    (&[SYS_io_setup], Always, |w, call| disk::io_setup(call, &mut w.storage)),
+    (&[SYS_io_destroy], Always, |w, call| disk::io_destroy(call, &mut w.storage, &w.processes, &mut w.scheduler)),
+    (&[SYS_io_submit], Always, World::io_submit),
+    (&[SYS_io_cancel], Always, |_, call| disk::io_cancel(call)),
+    (&[SYS_io_getevents, SYS_io_pgetevents], Always, |w, call| disk::io_getevents(call, &w.storage, &w.clock)),
 
     // Clocks
     (&[SYS_clock_gettime], Always, |w, call| clocks::clock_gettime(call, &mut w.clock, &w.processes)),
@@ -208,7 +214,7 @@ impl World {
     }
 
     fn handle(&mut self, call: &mut Syscall) -> CallResult {
-        self.by_index(call, World::check_permissions)?;
+        disk::check_permissions(call, &mut self.storage)?;
         match ROUTES.get(call.number as usize) {
             Some(Some(route)) => route(self, call),
             // A program's own seccomp filter has asked for this stop.
@@ -277,8 +283,10 @@ impl World {
                 }
                 Ok(Outcome::Run)
             }
-            FileType::RegularFile if self.legacy.is_exempt(&transfer.stat) => Ok(Outcome::Run),
-            FileType::RegularFile => self.by_index(call, |w, index| w.file_transfer(index, transfer)),
+            FileType::RegularFile if self.storage.is_exempt(&transfer.stat) => Ok(Outcome::Run),
+            FileType::RegularFile => self.observed_disk_call(call, |call, storage, env, observer| {
+                disk::file_transfer(call, storage, env, observer, transfer)
+            }),
             FileType::CharacterDevice if !writes && machine::is_random_device(&transfer.stat) => {
                 machine::read_random_device(call, &mut self.machine)
             }
@@ -293,17 +301,18 @@ impl World {
         if open.may_be_library() {
             self.inspection.functions.invalidate(call.process);
         }
-        let flags_position = open.flags_position();
         match open.target(call) {
             OpenTarget::Log => open::reopen_log(call, &open),
             OpenTarget::MachineFile => self.route_machine_file(call, &open),
             OpenTarget::Fifo(fifo) => open::open_fifo(call, &open, &fifo, &self.clock),
-            OpenTarget::Disk => self.by_index(call, |w, index| w.open_on_disk(index, open.path, flags_position)),
+            OpenTarget::Disk => self.observed_disk_call(call, |call, storage, env, observer| {
+                disk::open_on_disk(call, storage, env, observer, open.path)
+            }),
         }
     }
 
     fn route_machine_file(&mut self, call: &mut Syscall, open: &OpenCall) -> CallResult {
-        let run_folder = &self.options.folder.clone();
+        let run_folder = &self.options.folder;
         let view = ProcessView {
             processes: &self.processes,
             scheduler: &self.scheduler,
@@ -311,13 +320,14 @@ impl World {
             run_folder,
         };
         let Some(text) = self.machine.file(call, &open.path, view, &self.clock)? else { return Ok(Outcome::Run) };
-        open::open_generated(call, open, &text, run_folder, |call, file| self.adopt_generated(call, file))
+        let caller = Caller::from_call(call, &self.clock);
+        open::open_generated(call, open, &text, run_folder, |file| self.storage.generated_file(caller, file))
     }
 
     fn route_fcntl(&mut self, call: &mut Syscall) -> CallResult {
         let [_, command, ..] = call.args;
         match command as i32 {
-            F_GETFL => self.by_index(call, World::get_file_flags),
+            F_GETFL => disk::get_file_flags(call),
             _ => opaque_call(call, &self.clock),
         }
     }

@@ -50,16 +50,16 @@ impl World {
 
     /// What the packet rules of a link have done.
     pub fn packet_counters(&self, from: usize, to: usize) -> PacketCounters {
-        self.network.links[from * self.legacy.nodes.len() + to].shaper.counters
+        self.network.links[from * self.network.hosts.len() + to].shaper.counters
     }
 
     /// The counters of a link.
     pub fn link_stats(&self, from: usize, to: usize) -> LinkStats {
-        self.network.links[from * self.legacy.nodes.len() + to].stats
+        self.network.links[from * self.network.hosts.len() + to].stats
     }
 
     pub(super) fn link(&mut self, from: usize, to: usize) -> &mut Link {
-        &mut self.network.links[from * self.legacy.nodes.len() + to]
+        &mut self.network.links[from * self.network.hosts.len() + to]
     }
 
     /// Draws the trip of a packet that leaves now. Loss is decided when it arrives.
@@ -76,7 +76,7 @@ impl World {
     /// Applies the link's packet rule to a packet that would arrive at `in_order`. Returns its
     /// arrival time, and whether it is duplicated.
     pub(super) fn shape(&mut self, Transit { from, to, .. }: Transit, in_order: i64) -> (i64, bool) {
-        let shaper = &mut self.network.links[from * self.legacy.nodes.len() + to].shaper;
+        let shaper = &mut self.network.links[from * self.network.hosts.len() + to].shaper;
         let arrival = shaper.arrival(Time(in_order as u64), &mut self.rng);
         (arrival.nanos() as i64, shaper.duplicates(&mut self.rng))
     }

@@ -1,0 +1,78 @@
+//! Decodes the caller, the descriptors and the paths of a call.
+
+use rustix::fs::{OFlags, Stat};
+
+use crate::arch::nr;
+use crate::disk::Caller;
+use crate::disk::open_file::OpenFile;
+use crate::kernel::{CWD, ThreadPath};
+use crate::syscall::Syscall;
+use crate::time::Clock;
+
+impl<'a> Caller<'a> {
+    pub fn from_call(call: &Syscall, clock: &'a Clock) -> Caller<'a> {
+        Caller { node: call.node, owner: call.owner(), clock }
+    }
+}
+
+/// `None` if the descriptor is not open, or is only a path.
+pub(crate) fn open_file(call: &Syscall, fd: u64) -> Option<OpenFile> {
+    OpenFile::from_copy(call.process, fd as i32, call.copy_fd(fd as i32)?)
+}
+
+/// A path among the arguments, which has not been read yet.
+#[derive(Clone, Copy)]
+pub(crate) struct PathArgument {
+    directory: u64,
+    address: u64,
+}
+
+impl PathArgument {
+    /// Relative to a descriptor.
+    pub fn at(directory: u64, address: u64) -> PathArgument {
+        PathArgument { directory, address }
+    }
+
+    /// Relative to the working directory.
+    pub fn in_cwd(address: u64) -> PathArgument {
+        PathArgument::at(CWD, address)
+    }
+
+    /// The file that a descriptor refers to.
+    pub fn descriptor(fd: u64) -> PathArgument {
+        PathArgument::at(fd, 0)
+    }
+
+    /// The name that a call adds to a directory, other than by opening a file.
+    pub fn new_name(call: &Syscall) -> Option<PathArgument> {
+        let [first, second, third, fourth, ..] = call.args;
+        Some(match call.number {
+            nr::SYS_mkdir | nr::SYS_mknod => PathArgument::in_cwd(first),
+            nr::SYS_mkdirat | nr::SYS_mknodat => PathArgument::at(first, second),
+            nr::SYS_link | nr::SYS_symlink | nr::SYS_rename => PathArgument::in_cwd(second),
+            nr::SYS_symlinkat => PathArgument::at(second, third),
+            nr::SYS_linkat | nr::SYS_renameat | nr::SYS_renameat2 => PathArgument::at(third, fourth),
+            _ => return None,
+        })
+    }
+
+    /// The name that a call takes out of a directory.
+    pub fn old_name(call: &Syscall) -> Option<PathArgument> {
+        let [first, second, ..] = call.args;
+        Some(match call.number {
+            nr::SYS_unlink | nr::SYS_rmdir | nr::SYS_rename => PathArgument::in_cwd(first),
+            nr::SYS_unlinkat | nr::SYS_renameat | nr::SYS_renameat2 => PathArgument::at(first, second),
+            _ => return None,
+        })
+    }
+
+    pub fn read(self, call: &Syscall) -> Option<ThreadPath> {
+        ThreadPath::read(call.tid, self.directory, self.address)
+    }
+
+    /// The status of its file. `flags` may have `AT_SYMLINK_NOFOLLOW`.
+    pub fn stat(self, call: &Syscall, flags: i32) -> Option<Stat> {
+        let follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0;
+        self.read(call)?.stat(if follows { OFlags::empty() } else { OFlags::NOFOLLOW })
+    }
+}

@@ -1,0 +1,62 @@
+//! Handles the calls that create, remove and rename files.
+
+use super::arguments::PathArgument;
+use crate::arch::nr;
+use crate::disk::names::{NameTarget, PlannedChange, RenameMode};
+use crate::disk::{Caller, DiskEnv, Storage};
+use crate::syscall::{CallResult, Outcome, Syscall};
+
+/// `mkdir`, `mknod`, `symlink`, `link` and their variants.
+pub(crate) fn create_name(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
+    let Some(target) = target(call, storage, env, PathArgument::new_name(call)) else { return Ok(Outcome::Run) };
+    if target.before.is_some() {
+        return Ok(Outcome::Run);
+    }
+    if matches!(call.number, nr::SYS_mkdir | nr::SYS_mkdirat) {
+        storage.check_space(env.caller, &target.directory)?;
+    }
+    let result = call.execute();
+    if result == Some(0)
+        && let Some(stat) = target.name.stat()
+    {
+        match call.number {
+            nr::SYS_link | nr::SYS_linkat => storage.link_created(env.caller, &target, &stat),
+            _ => storage.file_created(env.caller, &target, &stat),
+        }
+    }
+    Ok(result.into())
+}
+
+/// `unlink`, `unlinkat` and `rmdir`.
+pub(crate) fn remove_name(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
+    let Some(target) = target(call, storage, env, PathArgument::old_name(call)) else { return Ok(Outcome::Run) };
+    let Some(planned) = storage.plan_removal(env.caller, target) else { return Ok(Outcome::Run) };
+    execute_change(call, storage, env.caller, planned)
+}
+
+/// `rename` and its variants.
+pub(crate) fn rename(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
+    let [.., flags, _] = call.args;
+    let exchanges = call.number == nr::SYS_renameat2 && flags as u32 & libc::RENAME_EXCHANGE != 0;
+    let mode = if exchanges { RenameMode::Exchange } else { RenameMode::Replace };
+    let from = target(call, storage, env, PathArgument::old_name(call));
+    let to = target(call, storage, env, PathArgument::new_name(call));
+    let (Some(from), Some(to)) = (from, to) else { return Ok(Outcome::Run) };
+    let Some(planned) = storage.plan_rename(env.caller, from, to, mode) else { return Ok(Outcome::Run) };
+    execute_change(call, storage, env.caller, planned)
+}
+
+fn execute_change(call: &mut Syscall, storage: &mut Storage, caller: Caller, planned: PlannedChange) -> CallResult {
+    let result = call.execute();
+    match result {
+        Some(0) => storage.complete_change(caller, planned),
+        _ => storage.cancel_change(planned),
+    }
+    Ok(result.into())
+}
+
+/// `None` if the path is invalid, which the kernel reports.
+fn target(call: &Syscall, storage: &mut Storage, env: &mut DiskEnv, path: Option<PathArgument>) -> Option<NameTarget> {
+    let name = path?.read(call)?.name()?;
+    storage.name_target(env, name)
+}

@@ -1,0 +1,111 @@
+//! Refuses the calls that the owners and modes of files forbid in a container.
+//!
+//! The kernel would allow them, because programs may really override all modes. The tracer checks a
+//! file and its folder, but not the folders above, nor reads of installed programs and libraries.
+
+use libc::{F_OK, R_OK, W_OK, X_OK};
+use rustix::fs::OFlags;
+use rustix::io::Errno;
+
+use super::arguments::PathArgument;
+use crate::arch::nr;
+use crate::disk::Storage;
+use crate::identity::{CAP_DAC_OVERRIDE, Credentials};
+use crate::kernel::ThreadPath;
+use crate::syscall::Syscall;
+
+const UNCHECKED: [&str; 3] = ["/proc", "/sys", "/dev"];
+const READABLE: [&str; 2] = ["/usr", "/lib"];
+
+/// What a call does with a path.
+#[derive(Clone, Copy)]
+enum PathUse {
+    /// Needs these of `R_OK`, `W_OK` and `X_OK`.
+    Access(i32),
+    /// The same, and creates the file if it is missing.
+    OpenOrCreate(i32),
+    Create,
+    Remove,
+    Replace,
+}
+
+/// Fails if the thread is in a container, and its user may not make its call.
+pub(crate) fn check_permissions(call: &Syscall, storage: &mut Storage) -> Result<(), Errno> {
+    let Some(credentials) = call.credentials() else { return Ok(()) };
+    if credentials.has(CAP_DAC_OVERRIDE) {
+        return Ok(());
+    }
+    for (argument, path_use) in used_paths(call) {
+        let Some(path) = argument.read(call).and_then(ThreadPath::without_descriptor) else { continue };
+        let path = ThreadPath { tid: call.tid, path };
+        if allows(storage, credentials, &path, path_use) == Some(false) {
+            log::debug!("{} is denied access to `{}`", call.node, path.path.display());
+            return Err(Errno::ACCESS);
+        }
+    }
+    Ok(())
+}
+
+fn used_paths(call: &Syscall) -> Vec<(PathArgument, PathUse)> {
+    let [first, second, third, ..] = call.args;
+    let in_cwd = PathArgument::in_cwd(first);
+    let at = PathArgument::at(first, second);
+    match call.number {
+        nr::SYS_open => vec![(in_cwd, opening(second as i32))],
+        nr::SYS_openat => vec![(at, opening(third as i32))],
+        nr::SYS_creat => vec![(in_cwd, PathUse::OpenOrCreate(W_OK))],
+        nr::SYS_truncate => vec![(in_cwd, PathUse::Access(W_OK))],
+        nr::SYS_access => vec![(in_cwd, PathUse::Access(second as i32))],
+        nr::SYS_faccessat | nr::SYS_faccessat2 => vec![(at, PathUse::Access(third as i32))],
+        _ => match (PathArgument::old_name(call), PathArgument::new_name(call)) {
+            (Some(old), Some(new)) => vec![(old, PathUse::Remove), (new, PathUse::Replace)],
+            (Some(old), None) => vec![(old, PathUse::Remove)],
+            (None, Some(new)) => vec![(new, PathUse::Create)],
+            (None, None) => Vec::new(),
+        },
+    }
+}
+
+/// `None` if the kernel decides.
+fn allows(storage: &mut Storage, credentials: &Credentials, path: &ThreadPath, path_use: PathUse) -> Option<bool> {
+    let is_below = |folders: &[&str]| folders.iter().any(|folder| path.path.starts_with(folder));
+    let only_reads = matches!(path_use, PathUse::Access(bits) if bits & W_OK == 0);
+    if is_below(&UNCHECKED) || (only_reads && is_below(&READABLE)) {
+        return None;
+    }
+    let name = path.name()?;
+    let folder = rustix::fs::fstat(&name.directory).ok()?;
+    if !storage.grants(credentials, &folder, X_OK) {
+        return Some(false);
+    }
+    let exists = name.stat().is_some();
+    match path_use {
+        PathUse::Access(bits) | PathUse::OpenOrCreate(bits) if exists => {
+            Some(storage.grants(credentials, &path.stat(OFlags::empty())?, bits))
+        }
+        PathUse::Access(_) | PathUse::Remove if !exists => None,
+        PathUse::Create if exists => None,
+        _ => Some(storage.grants(credentials, &folder, W_OK)),
+    }
+}
+
+fn opening(flags: i32) -> PathUse {
+    let has = |flag: i32| flags & flag != 0;
+    let mut bits = match flags & libc::O_ACCMODE {
+        libc::O_RDONLY => R_OK,
+        libc::O_WRONLY => W_OK,
+        _ => R_OK | W_OK,
+    };
+    if has(libc::O_TRUNC) {
+        bits |= W_OK;
+    }
+    if has(libc::O_PATH) {
+        PathUse::Access(F_OK)
+    } else if !has(libc::O_CREAT) {
+        PathUse::Access(bits)
+    } else if has(libc::O_EXCL) {
+        PathUse::Create
+    } else {
+        PathUse::OpenOrCreate(bits)
+    }
+}

@@ -1,0 +1,122 @@
+//! Handles `stat`, `statfs` and their variants. The kernel executes them, and the tracer then
+//! replaces what would differ between runs.
+
+use rustix::fs::Stat;
+
+use crate::arch::nr;
+use crate::disk::model::pages::PAGE;
+use crate::disk::{Caller, Storage};
+use crate::kernel::Plain;
+use crate::syscall::{CallResult, Syscall};
+use crate::time::{Clock, SECOND};
+
+/// The major number of pseudo-terminals. glibc buffers what it writes to one only up to the end of a line.
+const TERMINAL_MAJOR: u32 = 136;
+
+/// Every file system reports 100 GiB, half of it free.
+const BLOCKS: u64 = (100 << 30) / PAGE;
+const INODES: u64 = 1 << 24;
+
+const _: () = assert!(size_of::<Stat>() == size_of::<libc::stat>());
+
+// SAFETY: the kernel's `struct stat`: integers, whose padding is spelled out as fields.
+unsafe impl Plain for Stat {}
+// SAFETY: integers, whose padding is spelled out as fields.
+unsafe impl Plain for libc::statx {}
+// SAFETY: integers without padding.
+unsafe impl Plain for libc::statfs {}
+
+/// `statfs` and `fstatfs`.
+pub(crate) fn statfs(call: &mut Syscall) -> CallResult {
+    let [_, output, ..] = call.args;
+    execute_and_edit(call, output, |system: &mut libc::statfs| {
+        system.f_bsize = PAGE as i64;
+        system.f_blocks = BLOCKS;
+        system.f_bfree = BLOCKS / 2;
+        system.f_bavail = BLOCKS / 2;
+        system.f_files = INODES;
+        system.f_ffree = INODES / 2;
+        system.f_fsid = libc::statfs::zeroed().f_fsid;
+    })
+}
+
+/// `stat`, `lstat`, `fstat` and `newfstatat`.
+pub(crate) fn stat(call: &mut Syscall, storage: &mut Storage, clock: &Clock) -> CallResult {
+    let [_, second, third, flags, ..] = call.args;
+    let is_at = call.number == nr::SYS_newfstatat;
+    let output = if is_at { third } else { second };
+    let by_descriptor = if is_at { flags as i32 & libc::AT_EMPTY_PATH != 0 } else { call.number == nr::SYS_fstat };
+    let caller = Caller::from_call(call, clock);
+    execute_and_edit(call, output, |real: &mut Stat| {
+        let (mut stat, inode) = storage.virtual_stat(caller, real);
+        (stat.st_atime, stat.st_atime_nsec) = split_time(inode.accessed);
+        (stat.st_mtime, stat.st_mtime_nsec) = split_time(inode.modified);
+        (stat.st_ctime, stat.st_ctime_nsec) = split_time(inode.changed);
+        if by_descriptor && storage.is_exempt(real) {
+            stat.st_mode = (stat.st_mode & !libc::S_IFMT) | libc::S_IFCHR;
+            stat.st_rdev = libc::makedev(TERMINAL_MAJOR, 0);
+        }
+        *real = stat;
+    })
+}
+
+pub(crate) fn statx(call: &mut Syscall, storage: &mut Storage, clock: &Clock) -> CallResult {
+    let [.., output, _] = call.args;
+    let caller = Caller::from_call(call, clock);
+    execute_and_edit(call, output, |statx: &mut libc::statx| {
+        let (stat, inode) = storage.virtual_stat(caller, &stat_from_statx(statx));
+        statx.stx_dev_major = libc::major(stat.st_dev);
+        statx.stx_dev_minor = libc::minor(stat.st_dev);
+        statx.stx_ino = stat.st_ino;
+        statx.stx_nlink = stat.st_nlink as _;
+        statx.stx_uid = stat.st_uid;
+        statx.stx_gid = stat.st_gid;
+        statx.stx_size = stat.st_size as u64;
+        statx.stx_blocks = stat.st_blocks as u64;
+        set_timestamp(&mut statx.stx_atime, inode.accessed);
+        set_timestamp(&mut statx.stx_btime, inode.created);
+        set_timestamp(&mut statx.stx_ctime, inode.changed);
+        set_timestamp(&mut statx.stx_mtime, inode.modified);
+        statx.stx_mask &= !(libc::STATX_MNT_ID | libc::STATX_MNT_ID_UNIQUE);
+        statx.stx_mnt_id = 0;
+    })
+}
+
+/// Executes a call, and changes the structure that it has written to `output`.
+fn execute_and_edit<T: Plain>(call: &mut Syscall, output: u64, edit: impl FnOnce(&mut T)) -> CallResult {
+    let result = call.execute();
+    if result == Some(0)
+        && let Ok(mut value) = call.memory().read(output)
+    {
+        edit(&mut value);
+        call.memory().write(output, &value)?;
+    }
+    Ok(result.into())
+}
+
+/// Copies the fields that the storage looks at.
+fn stat_from_statx(statx: &libc::statx) -> Stat {
+    let mut stat = Stat::zeroed();
+    stat.st_dev = libc::makedev(statx.stx_dev_major, statx.stx_dev_minor);
+    stat.st_ino = statx.stx_ino;
+    stat.st_mode = statx.stx_mode.into();
+    stat.st_nlink = statx.stx_nlink as _;
+    stat.st_uid = statx.stx_uid;
+    stat.st_gid = statx.stx_gid;
+    stat.st_size = statx.stx_size as i64;
+    stat.st_blocks = statx.stx_blocks as i64;
+    stat.st_mtime = statx.stx_mtime.tv_sec;
+    stat.st_mtime_nsec = statx.stx_mtime.tv_nsec.into();
+    stat
+}
+
+fn set_timestamp(timestamp: &mut libc::statx_timestamp, time: i128) {
+    let (seconds, nanos) = split_time(time);
+    timestamp.tv_sec = seconds;
+    timestamp.tv_nsec = nanos as u32;
+}
+
+/// Seconds and nanoseconds.
+fn split_time(nanos: i128) -> (i64, u64) {
+    (nanos.div_euclid(SECOND.into()) as i64, nanos.rem_euclid(SECOND.into()) as u64)
+}
