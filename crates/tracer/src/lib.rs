@@ -56,8 +56,6 @@ mod inspect;
 #[cfg(can_trace)]
 mod kernel;
 #[cfg(can_trace)]
-mod legacy;
-#[cfg(can_trace)]
 mod machine;
 #[cfg(can_trace)]
 mod network;

@@ -12,4 +12,5 @@ pub(crate) mod open;
 pub(crate) mod poll;
 pub(crate) mod processes;
 pub(crate) mod signals;
+pub(crate) mod sockets;
 pub(crate) mod timers;

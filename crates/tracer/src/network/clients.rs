@@ -1,7 +1,7 @@
 //! Assize's own connections: TCP to a node, or the standard input and output of a program. Their
 //! buffers are unbounded in both directions.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read};
 use std::net::SocketAddrV4;
 use std::os::fd::OwnedFd;
@@ -9,17 +9,25 @@ use std::os::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags, SendFlags};
 
-use super::Watched;
-use super::address::node_at;
-use super::endpoints::{Ending, EndpointId, Owner};
-use super::sockets::unread_bytes;
-use super::tcp::Tcp;
-use super::tcp::TcpOptions;
-use crate::world::World;
-use crate::{ConnectionId, Event, address};
+use super::address::node_address;
+use super::endpoints::{Addresses, Ending, EndpointId, Owner};
+use super::poller::Watched;
+use super::real_socket::unread_bytes;
+use super::tcp::{Tcp, TcpOptions};
+use super::{Network, NetworkEnv};
+use crate::data::{ConnectionId, Event};
+use crate::ids::NodeIndex;
 
+/// The connections that have not been closed by the caller.
 #[derive(Default)]
-pub struct Client {
+pub(crate) struct Clients {
+    open: BTreeMap<ConnectionId, Client>,
+    opened: u32,
+    /// The bytes that have passed through pipes, in both directions.
+    piped_bytes: u64,
+}
+
+struct Client {
     channel: Channel,
     inbox: VecDeque<u8>,
     /// The peer has ended its stream.
@@ -27,62 +35,68 @@ pub struct Client {
     broken: bool,
 }
 
-#[derive(Default)]
 enum Channel {
-    #[default]
     Closed,
     Tcp(EndpointId),
-    /// A Unix socket, with the bytes that it has not taken yet.
-    Pipe {
-        socket: OwnedFd,
-        node: usize,
-        outbox: VecDeque<u8>,
-    },
+    Pipe(Pipe),
 }
 
-impl World {
+/// A Unix socket whose peer is the standard input and output of a program.
+struct Pipe {
+    socket: OwnedFd,
+    node: NodeIndex,
+    /// The bytes that the socket has not taken yet.
+    outbox: VecDeque<u8>,
+}
+
+impl Network {
     /// Opens a client connection to a node. An [`Event`] reports the result.
-    pub fn connect(&mut self, to: SocketAddrV4) -> ConnectionId {
-        let (id, from) = (self.next_client_id(), self.client_node());
-        let channel = if node_at(to) < self.network.hosts.len() && to == address(node_at(to), to.port()) {
-            let local = address(from, self.next_port(from));
-            Channel::Tcp(self.open_connection([local, to], TcpOptions::default(), Owner::Client(id)))
+    pub fn connect_client(&mut self, env: &mut NetworkEnv, remote: SocketAddrV4) -> ConnectionId {
+        let id = self.clients.next_id();
+        let channel = if self.node_with(remote).is_some() {
+            let port = self.hosts[self.client_node].next_port();
+            let addresses = Addresses { local: node_address(self.client_node, port), remote };
+            Channel::Tcp(self.open_connection(env, addresses, TcpOptions::default(), Owner::Client(id)))
         } else {
-            self.events.push_back(Event::Refused(id));
+            env.events.push_back(Event::Refused(id));
             Channel::Closed
         };
-        self.network.clients.insert(id, Client { channel, ..Client::default() });
+        self.clients.add(id, channel);
         id
     }
 
-    /// Writes to a client connection. Returns false if it is not open.
-    pub fn send(&mut self, id: ConnectionId, bytes: &[u8]) -> bool {
-        let clients_node = self.client_node();
-        match self.network.clients.get_mut(&id).map(|client| &mut client.channel) {
-            Some(&mut Channel::Tcp(endpoint)) => {
+    /// Makes a client connection of the socket whose peer is a program's standard input and output.
+    pub fn adopt_pipe(&mut self, socket: OwnedFd, node: NodeIndex) -> io::Result<ConnectionId> {
+        let id = self.clients.next_id();
+        self.poller.watch(&socket, Watched::Pipe(id))?;
+        self.clients.add(id, Channel::Pipe(Pipe { socket, node, outbox: VecDeque::new() }));
+        Ok(id)
+    }
+
+    /// Returns false if the connection is not open.
+    pub fn write_client(&mut self, env: &mut NetworkEnv, id: ConnectionId, bytes: &[u8]) -> bool {
+        let Some(client) = self.clients.open.get_mut(&id) else { return false };
+        match &mut client.channel {
+            &mut Channel::Tcp(endpoint) => {
                 let is_open = self.tcp(endpoint).and_then(Tcp::room).is_some();
                 if is_open && !bytes.is_empty() {
-                    self.write_endpoint(endpoint, bytes, false);
+                    self.write_endpoint(env, endpoint, bytes, SendFlags::empty());
                 }
                 is_open
             }
-            Some(Channel::Pipe { outbox, .. }) => {
-                outbox.extend(bytes);
-                self.inspection.checkpoints.note_bytes(clients_node, bytes);
-                self.write_pipe(id);
+            Channel::Pipe(pipe) => {
+                pipe.outbox.extend(bytes);
+                env.checkpoints.note_bytes(self.client_node, bytes);
+                self.clients.write_pipe(env, id);
                 true
             }
-            Some(Channel::Closed) | None => false,
+            Channel::Closed => false,
         }
     }
 
-    /// Reads from a client connection. `None` means no data yet, and `Some(0)` that the peer has
-    /// closed it.
-    ///
-    /// # Errors
-    /// If it was reset, or has timed out.
-    pub fn receive(&mut self, id: ConnectionId, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        let Some(client) = self.network.clients.get_mut(&id) else { return Ok(Some(0)) };
+    /// `None` means no data yet, and `Some(0)` that the peer has closed the connection.
+    pub fn read_client(&mut self, id: ConnectionId, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        let Some(client) = self.clients.open.get_mut(&id) else { return Ok(Some(0)) };
         let length = client.inbox.len().min(buffer.len());
         client.inbox.read_exact(&mut buffer[..length])?;
         match length {
@@ -92,84 +106,104 @@ impl World {
         }
     }
 
-    /// Whether a client connection has been closed or reset. Earlier data can still be read.
-    pub fn is_closed(&self, id: ConnectionId) -> bool {
-        self.network.clients.get(&id).is_none_or(|client| client.ended || client.broken)
+    pub fn is_client_closed(&self, id: ConnectionId) -> bool {
+        self.clients.open.get(&id).is_none_or(|client| client.ended || client.broken)
     }
 
-    /// Closes a client connection.
-    pub fn close(&mut self, id: ConnectionId) {
-        match self.network.clients.remove(&id).map(|client| client.channel) {
-            Some(Channel::Tcp(endpoint)) => self.orphan(endpoint),
-            Some(Channel::Pipe { node, .. }) => self.scheduler.activity.note(node),
-            Some(Channel::Closed) | None => {}
+    pub fn close_client(&mut self, env: &mut NetworkEnv, id: ConnectionId) {
+        let Some(client) = self.clients.open.remove(&id) else { return };
+        match client.channel {
+            Channel::Tcp(endpoint) => self.orphan(env, endpoint),
+            Channel::Pipe(pipe) => env.activity.note(pipe.node),
+            Channel::Closed => {}
         }
     }
+}
 
-    /// Makes a client connection of the socket whose peer is a program's standard input and output.
-    pub(crate) fn adopt_pipe(&mut self, socket: OwnedFd, node: usize) -> io::Result<ConnectionId> {
-        let id = self.next_client_id();
-        self.network.watch(&socket, Watched::Pipe(id))?;
-        let channel = Channel::Pipe { socket, node, outbox: VecDeque::new() };
-        self.network.clients.insert(id, Client { channel, ..Client::default() });
-        Ok(id)
-    }
-
-    fn next_client_id(&mut self) -> ConnectionId {
-        self.network.clients_opened += 1;
-        ConnectionId(self.network.clients_opened - 1)
+impl Clients {
+    pub fn piped_bytes(&self) -> u64 {
+        self.piped_bytes
     }
 
     /// Data has arrived for a client. Empty data is the end of the stream.
-    pub(super) fn client_received(&mut self, id: ConnectionId, bytes: &[u8]) {
-        if let Some(client) = self.network.clients.get_mut(&id).filter(|client| !client.ended) {
+    pub fn deliver(&mut self, id: ConnectionId, bytes: &[u8], events: &mut VecDeque<Event>) {
+        if let Some(client) = self.open.get_mut(&id)
+            && !client.ended
+        {
             client.inbox.extend(bytes);
             client.ended = bytes.is_empty();
-            self.events.push_back(Event::Heard(id));
+            events.push_back(Event::Heard(id));
         }
     }
 
-    pub(super) fn client_disconnected(&mut self, id: ConnectionId, was_connecting: bool, ending: Ending) {
-        let Some(client) = self.network.clients.get_mut(&id) else { return };
-        (client.channel, client.broken) = (Channel::Closed, !client.ended && ending != Ending::Finished);
-        self.events.push_back(if was_connecting { Event::Refused(id) } else { Event::Heard(id) });
+    /// The handshake has failed.
+    pub fn refuse(&mut self, id: ConnectionId, events: &mut VecDeque<Event>) {
+        let Some(client) = self.open.get_mut(&id) else { return };
+        client.channel = Channel::Closed;
+        client.broken = true;
+        events.push_back(Event::Refused(id));
+    }
+
+    /// A connection that was established has ended.
+    pub fn disconnect(&mut self, id: ConnectionId, ending: Ending, events: &mut VecDeque<Event>) {
+        let Some(client) = self.open.get_mut(&id) else { return };
+        client.channel = Channel::Closed;
+        client.broken = !client.ended && ending != Ending::Finished;
+        events.push_back(Event::Heard(id));
     }
 
     /// Moves data in both directions of a pipe.
-    pub(super) fn serve_pipe(&mut self, id: ConnectionId) {
-        while let Some(Client { channel: Channel::Pipe { socket, node, .. }, .. }) = self.network.clients.get(&id) {
-            let (node, mut bytes) = (*node, vec![0; unread_bytes(socket).max(1)]);
-            let length = match net::recv(socket, &mut bytes[..], RecvFlags::DONTWAIT) {
-                Ok((length, _)) => length,
+    pub fn serve_pipe(&mut self, env: &mut NetworkEnv, id: ConnectionId) {
+        while let Some(pipe) = self.pipe(id) {
+            let mut bytes = vec![0; unread_bytes(&pipe.socket).max(1)];
+            match net::recv(&pipe.socket, &mut bytes[..], RecvFlags::DONTWAIT) {
+                Ok((length, _)) => bytes.truncate(length),
                 Err(Errno::AGAIN) => break,
-                Err(_) => return self.client_disconnected(id, false, Ending::Reset),
-            };
-            self.inspection.checkpoints.note_bytes(node, &bytes[..length]);
-            self.network.bytes += length as u64;
+                Err(_) => return self.disconnect(id, Ending::Reset, env.events),
+            }
+            env.checkpoints.note_bytes(pipe.node, &bytes);
             // The program may be waiting for room.
-            self.scheduler.activity.note(node);
-            self.client_received(id, &bytes[..length]);
-            if length == 0 {
+            env.activity.note(pipe.node);
+            self.piped_bytes += bytes.len() as u64;
+            self.deliver(id, &bytes, env.events);
+            if bytes.is_empty() {
                 break;
             }
         }
-        self.write_pipe(id);
+        self.write_pipe(env, id);
     }
 
-    fn write_pipe(&mut self, id: ConnectionId) {
-        while let Some(client) = self.network.clients.get_mut(&id)
-            && let Channel::Pipe { socket, node, outbox } = &mut client.channel
-            && !outbox.is_empty()
+    fn write_pipe(&mut self, env: &mut NetworkEnv, id: ConnectionId) {
+        while let Some(pipe) = self.pipe(id)
+            && !pipe.outbox.is_empty()
         {
-            match net::send(&*socket, outbox.as_slices().0, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+            let (front, _) = pipe.outbox.as_slices();
+            match net::send(&pipe.socket, front, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
                 Ok(length) => {
-                    outbox.drain(..length);
-                    self.network.bytes += length as u64;
-                    self.scheduler.activity.note(*node);
+                    pipe.outbox.drain(..length);
+                    env.activity.note(pipe.node);
+                    self.piped_bytes += length as u64;
                 }
                 Err(Errno::AGAIN) => return,
-                Err(_) => return self.client_disconnected(id, false, Ending::Reset),
+                Err(_) => return self.disconnect(id, Ending::Reset, env.events),
             }
         }
+    }
+
+    fn pipe(&mut self, id: ConnectionId) -> Option<&mut Pipe> {
+        match &mut self.open.get_mut(&id)?.channel {
+            Channel::Pipe(pipe) => Some(pipe),
+            _ => None,
+        }
+    }
+
+    fn next_id(&mut self) -> ConnectionId {
+        let id = ConnectionId(self.opened);
+        self.opened += 1;
+        id
+    }
+
+    fn add(&mut self, id: ConnectionId, channel: Channel) {
+        self.open.insert(id, Client { channel, inbox: VecDeque::new(), ended: false, broken: false });
     }
 }

@@ -1,4 +1,4 @@
-//! `connect`, `accept` and `getpeername` on TCP sockets.
+//! Opens TCP connections for the programs' sockets: listening, connecting and accepting.
 //!
 //! During the virtual handshake a program's socket is connecting to a black hole. The tracer then
 //! redirects it to a proxy or to a closed port, so the kernel reports every state and error itself.
@@ -6,232 +6,198 @@
 use std::net::{SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
-use rustix::event::PollFlags;
-use rustix::fs::OFlags;
+use log::debug;
 use rustix::io::Errno;
-use rustix::net::{self, sockopt};
+use rustix::net;
 
-use super::Watched;
-use super::address::{RawAddress, Route, encode, for_socket, peer_address};
-use super::bind::Backlog;
-use super::endpoints::{EndpointId, Owner, Proxy};
+use super::address::node_address;
+use super::endpoints::{Addresses, Endpoint, EndpointId, Owner, Proxy};
+use super::host::Unaccepted;
+use super::listeners::Backlog;
 use super::namespace::Target;
-use super::sockets::{Inode, KernelState, Role, is_tcp, is_udp, kernel_state, set_writable};
-use crate::legacy as kernel;
-use crate::legacy::Transfer;
-use crate::legacy::{CallResult, Outcome, failure};
-use crate::legacy::{Wait, WakeOn, is_ready};
-use crate::world::World;
-use crate::{Event, address};
+use super::poller::Watched;
+use super::real_socket::{connect_now, peer_address, redirect, reuses_address, set_writable};
+use super::routes::Route;
+use super::sockets::{Holder, Role, SocketId};
+use super::{Network, NetworkEnv};
+use crate::data::Event;
+use crate::ids::NodeIndex;
+use crate::process::Processes;
 
-/// The other end of a connection in an accept queue.
-pub enum Unaccepted {
-    Remote { id: EndpointId, peer: SocketAddrV4 },
-    Loopback(Inode),
-}
-
-impl World {
-    pub(crate) fn connect_call(&mut self, index: usize) -> CallResult {
-        let thread = &self.processes[index];
-        let [fd, at, length, ..] = thread.arguments();
-        let address = RawAddress::read(thread.tid, at, length);
-        let Some(file) = thread.copy_fd(fd as i32) else { return Ok(Outcome::Run) };
-        match address.inet() {
-            Some(destination) if is_tcp(&file) => return self.connect_tcp(index, file, destination),
-            Some(destination) if is_udp(&file) => return self.connect_udp(index, &file, destination),
-            None if address.family() == Some(libc::AF_UNSPEC) => self.disconnect(index, fd),
-            _ => self.check_unix_peer(index, &address)?,
+impl Network {
+    /// Fails if a closing connection that exists only in the tracer prevents the bind of a TCP socket.
+    pub(super) fn check_bind(
+        &self,
+        node: NodeIndex,
+        file: &OwnedFd,
+        address: SocketAddr,
+        now: i64,
+    ) -> Result<(), Errno> {
+        let ip = address.ip().to_canonical();
+        let local = node_address(node, address.port());
+        if !ip.is_unspecified() && ip != *local.ip() {
+            return Ok(());
         }
-        self.opaque_call(index)
+        let reuses = reuses_address(file);
+        let conflicts = |reusable: bool| !(reusable && reuses);
+        let in_time_wait = self.hosts[node].time_wait(local.port(), now).is_some_and(|wait| conflicts(wait.reusable));
+        let has_orphan = self.endpoints.iter().any(|(id, endpoint)| {
+            id.is_passive()
+                && endpoint.tcp.is_orphaned()
+                && endpoint.addresses.local == local
+                && conflicts(endpoint.tcp.options.reuses_address)
+        });
+        if in_time_wait || has_orphan {
+            debug!("{node} cannot bind {address}: a connection is still closing");
+            return Err(Errno::ADDRINUSE);
+        }
+        Ok(())
     }
 
-    fn connect_tcp(&mut self, index: usize, file: OwnedFd, destination: SocketAddr) -> CallResult {
-        let fd = self.processes[index].registers.rdi as i32;
-        let (inode, _) = self.track_socket(index, fd, &file).ok_or(Errno::NOTSOCK)?;
-        let blocks = !rustix::fs::fcntl_getfl(&file)?.contains(OFlags::NONBLOCK);
-        // With the socket in any other state, the kernel ignores the address.
-        let mut result = match kernel_state(&file) {
-            KernelState::Closed => self.start_connect(index, inode, &file, destination),
-            _ => connect_now(&file, destination),
-        };
-        if blocks && result == Err(Errno::INPROGRESS) {
-            result = connect_now(&file, destination);
+    pub(super) fn listen(
+        &mut self,
+        holder: Holder,
+        file: &OwnedFd,
+        backlog: i32,
+        processes: &Processes,
+    ) -> Result<(), Errno> {
+        let host = &mut self.hosts[holder.node];
+        let address = host.ensure_bound(file)?;
+        net::listen(file, backlog)?;
+        // Accepted sockets inherit this.
+        set_writable(file, true);
+        let socket = self.sockets.track(holder, file, processes)?;
+        self.sockets.options_mut(socket).reuses_address = reuses_address(file);
+        host.listeners.add(socket, file, address);
+        debug!("{} listens on {address}", holder.node);
+        Ok(())
+    }
+
+    pub(super) fn choose_listener(&mut self, env: &mut NetworkEnv, node: NodeIndex, to: SocketAddr) -> Backlog {
+        let backlog = self.hosts[node].listeners.choose(env, &mut self.sockets, to);
+        match backlog {
+            Backlog::Closed => debug!("{node} has no listener on {to}"),
+            Backlog::Full => debug!("{node} has a full backlog on {to}"),
+            Backlog::Open(_) => {}
         }
-        if blocks && result == Err(Errno::ALREADY) {
-            let deadline = self.socket_deadline(index, &file, true);
-            let wait = Wait { wake_on: WakeOn::Descriptors(vec![(file, PollFlags::OUT)]), deadline, restartable: true };
-            return Ok(self.wait(index, wait).or_return(failure(Errno::INPROGRESS)));
-        }
-        Ok(Outcome::Return(self.report_timeout(inode, result.map_or_else(failure, |()| 0))))
+        backlog
     }
 
     /// Fails with `EINPROGRESS` if the connection has started, else with the last attempt's error.
-    fn start_connect(&mut self, index: usize, inode: Inode, file: &OwnedFd, to: SocketAddr) -> Result<(), Errno> {
-        let node = self.processes[index].node;
-        let local = self.ensure_bound(node, file)?;
+    pub(super) fn start_connect(
+        &mut self,
+        env: &mut NetworkEnv,
+        node: NodeIndex,
+        socket: SocketId,
+        file: &OwnedFd,
+        to: SocketAddr,
+    ) -> Result<(), Errno> {
+        let local = self.hosts[node].ensure_bound(file)?;
         set_writable(file, true);
-        let remote = match self.route(index, to) {
-            Route::Kernel => return self.connect_loopback(node, inode, file, to),
-            Route::Nowhere => return Err(Errno::HOSTUNREACH),
+        let remote = match self.route(node, to, env.unmodelled) {
+            Route::Kernel => return self.connect_loopback(env, node, socket, file, to),
+            Route::Nowhere(_) => return Err(Errno::HOSTUNREACH),
             Route::Node(_) if local.ip().is_loopback() => return Err(Errno::INVAL),
             Route::Node(remote) => remote,
         };
-        let result = connect_now(file, Target::BlackHole.address(false));
+        let result = connect_now(file, Target::BlackHole.ipv4());
         if result == Err(Errno::INPROGRESS) {
-            let addresses = [address(node, local.port()), remote];
-            let id = self.open_connection(addresses, self.tcp_options(inode), Owner::Program(inode));
-            self.begin_connection(inode, Role::Remote(id), Some(remote));
+            let addresses = Addresses { local: node_address(node, local.port()), remote };
+            let id = self.open_connection(env, addresses, self.sockets.options(socket), Owner::Program(socket));
+            self.sockets.begin_connection(socket, Role::Remote(id), Some(remote));
         }
         result
     }
 
-    /// Resets a socket's record for a new connection.
-    pub(super) fn begin_connection(&mut self, inode: Inode, role: Role, peer: Option<SocketAddrV4>) {
-        if let Some(socket) = self.network.sockets.get_mut(&inode) {
-            (socket.role, socket.peer, socket.timed_out, socket.full) = (role, peer, false, false);
-        }
-    }
-
     /// A `connect` to `AF_UNSPEC` is about to dissolve a socket's association.
-    fn disconnect(&mut self, index: usize, fd: u64) {
-        let Some((inode, _)) = self.known_socket(index, fd) else { return };
-        match self.role(inode) {
-            Role::Remote(id) => self.abort(id),
-            Role::Udp(_) => _ = self.network.sockets.remove(&inode),
+    pub(super) fn disconnect(&mut self, env: &mut NetworkEnv, socket: SocketId) {
+        match self.sockets.role(socket) {
+            Role::Remote(id) => self.abort(env, id),
+            Role::Udp(_) => self.sockets.forget(socket),
             _ => {}
         }
-        self.begin_connection(inode, Role::Plain, None);
+        self.sockets.begin_connection(socket, Role::Plain, None);
     }
 
     /// The SYN-ACK has arrived. Fails if the program has given up meanwhile.
-    pub(super) fn complete_connect(&mut self, id: EndpointId) -> Result<(), Errno> {
-        match self.network.endpoints.get(&id).map(|endpoint| (endpoint.node, endpoint.owner)) {
-            Some((_, Owner::Client(client))) => self.events.push_back(Event::Up(client)),
-            Some((node, Owner::Program(inode))) => {
-                let file = self.connecting_socket(inode).ok_or(Errno::CONNRESET)?;
-                redirect(&file, Target::Acceptor.address(false));
-                let proxy = self.network.hosts[node].namespace.accept_proxy()?;
-                self.attach_proxy(id, proxy)?;
+    pub(super) fn complete_connect(&mut self, env: &mut NetworkEnv, id: EndpointId) -> Result<(), Errno> {
+        debug_assert!(!id.is_passive());
+        let Endpoint { node, owner, addresses, .. } = self.endpoints[&id];
+        match owner {
+            Owner::Client(client) => env.events.push_back(Event::Up(client)),
+            Owner::Program(socket) => {
+                let file = self.sockets.find_connecting(socket, env.processes).ok_or(Errno::CONNRESET)?;
+                redirect(&file, Target::Acceptor.ipv4());
+                let proxy = self.hosts[node].namespace.accept_proxy()?;
+                self.attach_proxy(env, id, proxy)?;
             }
-            _ => return Err(Errno::CONNRESET),
+            Owner::Nobody => return Err(Errno::CONNRESET),
         }
+        debug!("{addresses} is established");
         Ok(())
     }
 
-    /// Makes a connecting socket fail with `ECONNREFUSED`.
-    pub(super) fn fail_connect(&mut self, inode: Inode, ipv6: bool) {
-        if let Some(file) = self.connecting_socket(inode) {
-            redirect(&file, Target::ClosedPort.address(ipv6));
-            self.scheduler.activity.note(self.network.sockets[&inode].node);
+    /// Makes a socket that is connecting to `to` fail with `ECONNREFUSED`.
+    pub(super) fn fail_connect(&mut self, env: &mut NetworkEnv, socket: SocketId, to: SocketAddr) {
+        if let Some(file) = self.sockets.find_connecting(socket, env.processes) {
+            redirect(&file, Target::ClosedPort.in_family_of(to));
+            env.activity.note(self.sockets.node(socket));
         }
-    }
-
-    pub(super) fn connecting_socket(&mut self, inode: Inode) -> Option<OwnedFd> {
-        self.find_socket(inode).filter(|file| kernel_state(file) == KernelState::Connecting)
     }
 
     /// Completes the handshake at the passive end. Fails with `EAGAIN` if the backlog is full.
-    pub(super) fn enqueue_for_accept(&mut self, id: EndpointId) -> Result<(), Errno> {
-        let endpoint = self.network.endpoints.get(&id).ok_or(Errno::CONNRESET)?;
-        let (node, local, peer) = (endpoint.node, endpoint.local, endpoint.remote);
-        if matches!(self.choose_listener(node, local.into()), Backlog::Full) {
+    pub(super) fn enqueue_for_accept(&mut self, env: &mut NetworkEnv, id: EndpointId) -> Result<(), Errno> {
+        debug_assert!(id.is_passive());
+        let Endpoint { node, addresses, .. } = self.endpoints[&id];
+        if self.choose_listener(env, node, addresses.local.into()) == Backlog::Full {
             return Err(Errno::AGAIN);
         }
-        let host = &mut self.network.hosts[node];
-        let connected = host.namespace.connect_proxy(id.0 / 2, local);
-        let (proxy, address) = connected.map_err(|error| if error == Errno::ALREADY { Errno::AGAIN } else { error })?;
-        host.unaccepted.insert(address, Unaccepted::Remote { id, peer });
-        self.attach_proxy(id, proxy)
+        let host = &mut self.hosts[node];
+        let (proxy, address) = match host.namespace.connect_proxy(id.connection(), addresses.local) {
+            Err(Errno::ALREADY) => return Err(Errno::AGAIN),
+            result => result?,
+        };
+        host.unaccepted.insert(address, Unaccepted::Remote { id, peer: addresses.remote });
+        self.attach_proxy(env, id, proxy)
     }
 
-    fn attach_proxy(&mut self, id: EndpointId, proxy: OwnedFd) -> Result<(), Errno> {
-        self.network.watch(&proxy, Watched::Proxy(id))?;
-        let endpoint = self.network.endpoints.get_mut(&id).ok_or(Errno::CONNRESET)?;
+    fn attach_proxy(&mut self, env: &mut NetworkEnv, id: EndpointId, proxy: OwnedFd) -> Result<(), Errno> {
+        self.poller.watch(&proxy, Watched::Proxy(id))?;
+        let endpoint = self.endpoints.get_mut(&id).expect("the endpoint is in its handshake");
+        debug_assert!(endpoint.proxy.is_none(), "a handshake ends once");
         endpoint.proxy = Some(Proxy(proxy));
-        self.scheduler.activity.note(endpoint.node);
+        env.activity.note(endpoint.node);
         Ok(())
     }
 
-    pub(super) fn accept(&mut self, index: usize, listener: Inode, transfer: Transfer) -> CallResult {
-        if !is_ready(&transfer.file, PollFlags::IN).contains(PollFlags::IN) && transfer.is_blocking() {
-            return self.stream_transfer(index, transfer);
-        }
-        let output = AddressOutput::read(self, index);
-        let outcome = self.stream_transfer(index, transfer)?;
-        let outcome = self.finish(index, outcome);
-        if let Outcome::Return(fd @ 0..) = outcome
-            && let Some(file) = self.processes[index].copy_fd(fd as i32)
-            && let Some(peer) = self.adopt_accepted(index, listener, fd as i32, &file)
-        {
-            output.write(&file, peer);
-        }
-        Ok(outcome)
-    }
-
     /// Joins an accepted socket to its connection. Returns its peer if that is on another node.
-    fn adopt_accepted(&mut self, index: usize, listener: Inode, fd: i32, file: &OwnedFd) -> Option<SocketAddrV4> {
-        let (node, options) = (self.processes[index].node, self.tcp_options(listener));
-        let (inode, socket) = self.track_socket(index, fd, file)?;
-        socket.options = options;
-        match self.network.hosts[node].unaccepted.remove(&peer_address(file)?)? {
+    pub(super) fn adopt_accepted(
+        &mut self,
+        listener: SocketId,
+        holder: Holder,
+        file: &OwnedFd,
+        processes: &Processes,
+    ) -> Option<SocketAddrV4> {
+        let options = self.sockets.options(listener);
+        let socket = self.sockets.track(holder, file, processes).ok()?;
+        *self.sockets.options_mut(socket) = options;
+        match self.hosts[holder.node].unaccepted.remove(&peer_address(file)?)? {
             Unaccepted::Loopback(client) => {
-                self.pair_loopback(inode, client);
+                self.pair_loopback(socket, client);
                 None
             }
             Unaccepted::Remote { id, peer } => {
-                let endpoint = self.network.endpoints.get_mut(&id);
-                let role = endpoint.map_or(Role::Plain, |endpoint| {
-                    endpoint.owner = Owner::Program(inode);
-                    Role::Remote(id)
-                });
-                self.begin_connection(inode, role, Some(peer));
+                debug!("{} accepts {peer}", holder.node);
+                let role = match self.endpoints.get_mut(&id) {
+                    Some(endpoint) => {
+                        endpoint.owner = Owner::Program(socket);
+                        Role::Remote(id)
+                    }
+                    None => Role::Plain,
+                };
+                self.sockets.begin_connection(socket, role, Some(peer));
                 Some(peer)
             }
         }
     }
-
-    pub(crate) fn getpeername(&mut self, index: usize) -> CallResult {
-        let fd = self.processes[index].registers.rdi;
-        let Some((inode, file)) = self.known_socket(index, fd) else { return Ok(Outcome::Run) };
-        let Some(peer) = self.network.sockets[&inode].peer else { return Ok(Outcome::Run) };
-        net::getpeername(&file)?;
-        AddressOutput::read(self, index).write(&file, peer).then_some(Outcome::Return(0)).ok_or(Errno::FAULT)
-    }
-}
-
-/// The arguments in which `accept` and `getpeername` return an address.
-struct AddressOutput {
-    tid: i32,
-    at: u64,
-    length_at: u64,
-    room: usize,
-}
-
-impl AddressOutput {
-    fn read(world: &World, index: usize) -> AddressOutput {
-        let thread = &world.processes[index];
-        let (tid, [_, at, length_at, ..]) = (thread.tid, thread.arguments());
-        AddressOutput { tid, at, length_at, room: kernel::read_u32(tid, length_at).unwrap_or(0) as usize }
-    }
-
-    fn write(&self, socket: &OwnedFd, address: SocketAddrV4) -> bool {
-        let bytes = encode(socket, address);
-        kernel::write(self.tid, self.at, &bytes[..bytes.len().min(self.room)])
-            && kernel::write(self.tid, self.length_at, &(bytes.len() as u32).to_le_bytes())
-    }
-}
-
-/// Calls `connect` on a program's socket without blocking.
-pub fn connect_now(socket: &OwnedFd, to: SocketAddr) -> Result<(), Errno> {
-    let flags = rustix::fs::fcntl_getfl(socket)?;
-    rustix::fs::fcntl_setfl(socket, flags | OFlags::NONBLOCK)?;
-    let result = net::connect(socket, &for_socket(socket, to));
-    rustix::fs::fcntl_setfl(socket, flags).and(result)
-}
-
-/// Points a connecting socket at another address.
-pub fn redirect(socket: &OwnedFd, to: SocketAddr) {
-    let _ = net::connect_unspec(socket);
-    let _ = sockopt::socket_error(socket);
-    let _ = connect_now(socket, to);
 }

@@ -4,40 +4,48 @@
 use std::net::SocketAddrV4;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
+use std::{fmt, io};
 
-use fault::FlowVerdict;
+use log::{debug, trace};
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags, SendFlags, sockopt};
 
-use super::NetworkEvent;
 use super::address::node_at;
-use super::bind::Backlog;
-use super::link::Transit;
-use super::sockets::{Inode, Role, unread_bytes};
-use super::tcp::TcpOptions;
-use super::tcp::{MAX_SEGMENT_BYTES, Segment, SegmentKind, Tcp, TcpState};
-use crate::ConnectionId;
+use super::link::{Departure, PacketPath, Transit};
+use super::listeners::Backlog;
+use super::real_socket::unread_bytes;
+use super::sockets::{Role, SocketId};
+use super::tcp::{MAX_SEGMENT_BYTES, Segment, SegmentKind, Tcp, TcpOptions, TcpState};
+use super::{Network, NetworkEnv, NetworkEvent};
+use crate::data::ConnectionId;
+use crate::ids::NodeIndex;
 use crate::time::NEVER;
-use crate::world::World;
+
+/// Only the start of a write goes into the checkpoints, which keeps large transfers cheap.
+const MAX_HASHED_BYTES: usize = 4096;
 
 /// The end that connects has an even number, and its peer the next one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct EndpointId(pub u64);
+pub(crate) struct EndpointId(pub u64);
 
 impl EndpointId {
-    fn peer(self) -> EndpointId {
+    pub fn peer(self) -> EndpointId {
         EndpointId(self.0 ^ 1)
     }
 
     pub fn is_passive(self) -> bool {
         self.0 % 2 == 1
     }
+
+    /// The number of its connection.
+    pub fn connection(self) -> u64 {
+        self.0 / 2
+    }
 }
 
-pub struct Endpoint {
-    pub node: usize,
-    pub local: SocketAddrV4,
-    pub remote: SocketAddrV4,
+pub(crate) struct Endpoint {
+    pub node: NodeIndex,
+    pub addresses: Addresses,
     pub tcp: Tcp,
     pub owner: Owner,
     /// The tracer's socket that is connected to the program's.
@@ -50,16 +58,41 @@ pub struct Endpoint {
     timer: i64,
 }
 
+/// The addresses of a connection, as one end sees them.
 #[derive(Clone, Copy)]
-pub enum Owner {
+pub(crate) struct Addresses {
+    pub local: SocketAddrV4,
+    pub remote: SocketAddrV4,
+}
+
+impl Addresses {
+    /// The path of the packets that this end sends.
+    pub fn path(self) -> PacketPath {
+        let ports = [self.local.port(), self.remote.port()];
+        PacketPath { from: node_at(self.local), to: node_at(self.remote), ports: Some(ports) }
+    }
+
+    fn reversed(self) -> Addresses {
+        Addresses { local: self.remote, remote: self.local }
+    }
+}
+
+impl fmt::Display for Addresses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} -> {}", self.local, self.remote)
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Owner {
     /// The connection has not been accepted, or has been closed.
     Nobody,
-    Program(Inode),
+    Program(SocketId),
     Client(ConnectionId),
 }
 
 /// A socket that resets its connection when it is dropped, unless that has ended in order.
-pub struct Proxy(pub OwnedFd);
+pub(crate) struct Proxy(pub OwnedFd);
 
 impl Drop for Proxy {
     fn drop(&mut self) {
@@ -67,287 +100,294 @@ impl Drop for Proxy {
     }
 }
 
-pub struct Packet {
+pub(crate) struct Packet {
     transit: Transit,
-    source: SocketAddrV4,
-    destination: SocketAddrV4,
     receiver: EndpointId,
+    /// As the receiver sees them.
+    addresses: Addresses,
     segment: Segment,
 }
 
 /// Why an endpoint ceases to exist.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
     Finished,
     Reset,
     TimedOut,
 }
 
-/// Only the start of a write goes into the checkpoints, which keeps large transfers cheap.
-const MAX_HASHED_BYTES: usize = 4096;
-/// Of IP and TCP, with timestamps.
-const HEADER_BYTES: usize = 52;
-
-impl World {
-    /// Resets every connection between two nodes, at both ends at once.
-    pub fn break_connections(&mut self, a: usize, b: usize) {
-        let is_between = |it: &Endpoint| [[a, b], [b, a]].contains(&[it.node, node_at(it.remote)]);
-        let broken =
-            self.network.endpoints.iter().filter(|(_, it)| is_between(it) && it.tcp.state() != TcpState::SynSent);
-        let broken: Vec<EndpointId> = broken.map(|(id, _)| *id).collect();
-        for id in broken {
-            self.remove_endpoint(id, Ending::Reset);
-            self.link(a, b).stats.resets += u64::from(!self.network.endpoints.contains_key(&id.peer()));
-        }
-    }
-
+impl Network {
     /// Sends the SYN of a new connection.
     pub(super) fn open_connection(
         &mut self,
-        addresses: [SocketAddrV4; 2],
+        env: &mut NetworkEnv,
+        addresses: Addresses,
         options: TcpOptions,
         owner: Owner,
     ) -> EndpointId {
-        let id = EndpointId(2 * self.network.connections_opened);
-        self.network.connections_opened += 1;
-        self.add_endpoint(id, addresses, Tcp::new(TcpState::SynSent, options, self.clock.now()), owner);
-        self.flush(id);
+        debug!("{addresses} connects");
+        let id = EndpointId(2 * self.connections_opened);
+        self.connections_opened += 1;
+        self.add_endpoint(id, addresses, Tcp::new(TcpState::SynSent, options, env.clock.now()), owner);
+        self.flush(env, id);
         id
     }
 
-    fn add_endpoint(&mut self, id: EndpointId, [local, remote]: [SocketAddrV4; 2], tcp: Tcp, owner: Owner) {
-        let node = node_at(local);
+    fn add_endpoint(&mut self, id: EndpointId, addresses: Addresses, tcp: Tcp, owner: Owner) {
+        assert_eq!(id.is_passive(), tcp.state() == TcpState::SynReceived);
+        let node = node_at(addresses.local);
         let endpoint =
-            Endpoint { node, local, remote, tcp, owner, proxy: None, shut_down: false, last_arrival: 0, timer: NEVER };
-        self.network.endpoints.insert(id, endpoint);
+            Endpoint { node, addresses, tcp, owner, proxy: None, shut_down: false, last_arrival: 0, timer: NEVER };
+        let replaced = self.endpoints.insert(id, endpoint);
+        assert!(replaced.is_none(), "{addresses} exists already");
     }
 
     /// Changes an endpoint's state machine, and sends the resulting segments.
-    pub(super) fn with_tcp(&mut self, id: EndpointId, change: impl FnOnce(&mut Tcp)) {
-        if let Some(endpoint) = self.network.endpoints.get_mut(&id) {
+    pub(super) fn with_tcp(&mut self, env: &mut NetworkEnv, id: EndpointId, change: impl FnOnce(&mut Tcp)) {
+        if let Some(endpoint) = self.endpoints.get_mut(&id) {
             change(&mut endpoint.tcp);
-            self.flush(id);
+            self.flush(env, id);
         }
     }
 
     pub(super) fn tcp(&self, id: EndpointId) -> Option<&Tcp> {
-        self.network.endpoints.get(&id).map(|endpoint| &endpoint.tcp)
+        self.endpoints.get(&id).map(|endpoint| &endpoint.tcp)
     }
 
     /// Sends an owner's data.
-    pub(super) fn write_endpoint(&mut self, id: EndpointId, bytes: &[u8], expects_more: bool) {
-        let Some(endpoint) = self.network.endpoints.get_mut(&id) else { return };
-        self.inspection.checkpoints.note_bytes(endpoint.node, &bytes[..bytes.len().min(MAX_HASHED_BYTES)]);
-        endpoint.tcp.write(bytes, expects_more);
-        self.flush(id);
+    pub(super) fn write_endpoint(&mut self, env: &mut NetworkEnv, id: EndpointId, bytes: &[u8], flags: SendFlags) {
+        let Some(endpoint) = self.endpoints.get_mut(&id) else { return };
+        env.checkpoints.note_bytes(endpoint.node, &bytes[..bytes.len().min(MAX_HASHED_BYTES)]);
+        endpoint.tcp.write(bytes, flags.contains(SendFlags::MORE));
+        self.flush(env, id);
     }
 
     /// Sends an endpoint's segments, sets its timer, and shows its owner whether it can send.
-    fn flush(&mut self, id: EndpointId) {
-        let Some(&Endpoint { node, local, remote, owner, .. }) = self.network.endpoints.get(&id) else { return };
-        let largest = self.flow_packet([node, node_at(remote)], Some([local.port(), remote.port()]), MAX_SEGMENT_BYTES);
-        let round_trip = self.round_trip_ns(node, node_at(remote)) + self.flow_round_trip_ns(&largest);
-        let now = self.clock.now();
-        let Some(Endpoint { tcp, timer, .. }) = self.network.endpoints.get_mut(&id) else { return };
-        let (segments, deadline) = (tcp.flush(now, round_trip), tcp.deadline(now));
-        let (finished, full) = (tcp.is_finished(), tcp.room().map(|room| room < tcp.options.min_free_bytes()));
-        if deadline < *timer {
-            *timer = deadline;
-            self.network.schedule(deadline, NetworkEvent::TcpTimer(id));
+    fn flush(&mut self, env: &mut NetworkEnv, id: EndpointId) {
+        let Some(endpoint) = self.endpoints.get_mut(&id) else { return };
+        let Endpoint { addresses, owner, .. } = *endpoint;
+        let now = env.clock.now();
+        let round_trip = self.links.max_round_trip_ns(addresses.path(), MAX_SEGMENT_BYTES, now);
+        let segments = endpoint.tcp.flush(now, round_trip);
+        let deadline = endpoint.tcp.deadline(now);
+        if deadline < endpoint.timer {
+            endpoint.timer = deadline;
+            self.events.push(deadline, NetworkEvent::TcpTimer(id));
         }
+        let is_finished = endpoint.tcp.is_finished();
+        let is_full = endpoint.tcp.room().map(|room| room < endpoint.tcp.options.min_free_bytes());
         for segment in segments {
-            self.send_packet(id.peer(), [local, remote], segment);
+            self.send_segment(env, id, addresses, segment);
             // A lost reply ends the connection.
-            if !self.network.endpoints.contains_key(&id) {
+            if !self.endpoints.contains_key(&id) {
                 return;
             }
         }
-        if finished {
-            self.remove_endpoint(id, Ending::Finished);
-        } else if let (Owner::Program(inode), Some(full)) = (owner, full) {
-            self.set_full(inode, full);
+        if is_finished {
+            self.remove_endpoint(env, id, Ending::Finished);
+        } else if let Owner::Program(socket) = owner
+            && let Some(is_full) = is_full
+        {
+            self.sockets.set_full(env, socket, is_full);
         }
     }
 
-    fn send_packet(&mut self, receiver: EndpointId, [source, destination]: [SocketAddrV4; 2], segment: Segment) {
-        let (ends, data_bytes) = ([source, destination], segment.data_bytes());
-        let mut packet = self.flow_packet(ends.map(node_at), Some(ends.map(|it| it.port())), HEADER_BYTES + data_bytes);
-        packet.ends_write = data_bytes > 0;
-        // Without congestion control, TCP would overflow a bounded queue again and again.
-        packet.never_overflows = true;
-        let held = match self.judge(&packet) {
-            FlowVerdict::Pass(held) => held,
-            FlowVerdict::Reset => return self.abort(receiver.peer()),
-            _ => return,
+    fn send_segment(&mut self, env: &mut NetworkEnv, sender: EndpointId, addresses: Addresses, segment: Segment) {
+        trace!("{addresses} sends {segment}");
+        let transit = match self.links.send_segment(addresses.path(), segment.data_bytes(), env.clock.now(), env.rng) {
+            Departure::Sent(transit) => transit,
+            Departure::Reset => return self.abort(env, sender),
+            Departure::Dropped => return,
         };
-        let mut transit = self.transit(node_at(source), node_at(destination));
-        transit.arrival += held.as_nanos() as i64;
+        let receiver = sender.peer();
+        let mut arrival = transit.arrival;
         // A segment that overtakes another of its connection waits for it at the receiver.
-        let (arrival, is_duplicated) = self.shape(transit, transit.arrival);
-        let arrival = self.network.endpoints.get_mut(&receiver).map_or(arrival, |endpoint| {
-            endpoint.last_arrival = endpoint.last_arrival.max(arrival);
-            endpoint.last_arrival
-        });
-        for segment in std::iter::repeat_n(segment, 1 + usize::from(is_duplicated)) {
-            let packet = Packet { transit, source, destination, receiver, segment };
-            self.network.schedule(arrival, NetworkEvent::Packet(packet));
+        if let Some(endpoint) = self.endpoints.get_mut(&receiver) {
+            arrival = arrival.max(endpoint.last_arrival);
+            endpoint.last_arrival = arrival;
+        }
+        for segment in std::iter::repeat_n(segment, transit.copies) {
+            let packet = Packet { transit, receiver, addresses: addresses.reversed(), segment };
+            self.events.push(arrival, NetworkEvent::Packet(packet));
         }
     }
 
-    pub(super) fn packet_arrived(&mut self, packet: Packet) {
-        let Packet { transit, receiver: id, .. } = packet;
-        if self.drops(transit) {
-            self.link(transit.from, transit.to).stats.held += 1;
-            return;
-        } else if !self.network.hosts[transit.to].powered {
+    pub(super) fn packet_arrived(&mut self, env: &mut NetworkEnv, packet: Packet) {
+        let Packet { transit, receiver: id, addresses, .. } = packet;
+        if self.links.drops_segment(transit.path, env.rng) || !self.hosts[transit.path.to].powered {
             return;
         }
-        let now = self.clock.now();
         if !matches!(packet.segment.kind, SegmentKind::Ack | SegmentKind::Probe) {
-            self.count_arrival(transit);
-            self.inspection.checkpoints.note(transit.to, id.0, now);
+            self.links.count_arrival(transit);
+            env.checkpoints.note(transit.path.to, id.0, env.clock.now());
         }
-        let admitted = match (self.tcp(id), &packet.segment.kind) {
-            (_, SegmentKind::Reset) => return self.remove_endpoint(id, Ending::Reset),
-            (None, SegmentKind::Syn) => self.answer_syn(&packet),
-            (None, _) => Err(Errno::CONNRESET),
-            (Some(tcp), kind) => match (tcp.state(), kind) {
-                (TcpState::Established, _) | (_, SegmentKind::Syn) => Ok(()),
-                (TcpState::SynSent, _) => self.complete_connect(id),
-                (TcpState::SynReceived, SegmentKind::Ack) if tcp.defers_accept(now) => Err(Errno::AGAIN),
-                (TcpState::SynReceived, _) => self.enqueue_for_accept(id),
-            },
-        };
-        match admitted.and_then(|()| self.take_segment(id, packet.segment)) {
-            Ok(()) => self.flush(id),
+        if matches!(packet.segment.kind, SegmentKind::Reset) {
+            return self.remove_endpoint(env, id, Ending::Reset);
+        }
+        let admitted = self.admit(env, &packet);
+        match admitted.and_then(|()| self.take_segment(env, id, packet.segment)) {
+            Ok(()) => self.flush(env, id),
             Err(Errno::AGAIN) => {}
             Err(error) => {
                 if error == Errno::MFILE {
                     let text = "the connections need more descriptors than the hard limit allows; raise `ulimit -Hn`";
-                    self.watchdog.fail(std::io::Error::other(text));
+                    self.error = Some(io::Error::other(text));
                 }
-                self.remove_endpoint(id, Ending::Reset);
-                self.send_packet(id.peer(), [packet.destination, packet.source], Segment::RESET);
+                self.remove_endpoint(env, id, Ending::Reset);
+                self.send_segment(env, id, addresses, Segment::RESET);
             }
         }
     }
 
-    /// Creates the passive end of a connection. Fails with `EAGAIN` if the SYN is to be ignored.
-    fn answer_syn(&mut self, syn: &Packet) -> Result<(), Errno> {
-        match self.choose_listener(syn.transit.to, syn.destination.into()) {
+    /// Takes the step of the handshake that a packet calls for. Fails with `EAGAIN` if the packet is
+    /// to be ignored. Any other error is answered with a reset.
+    fn admit(&mut self, env: &mut NetworkEnv, packet: &Packet) -> Result<(), Errno> {
+        let id = packet.receiver;
+        let kind = &packet.segment.kind;
+        let Some(tcp) = self.tcp(id) else {
+            return if matches!(kind, SegmentKind::Syn) { self.answer_syn(env, packet) } else { Err(Errno::CONNRESET) };
+        };
+        match (tcp.state(), kind) {
+            (TcpState::Established, _) | (_, SegmentKind::Syn) => Ok(()),
+            (TcpState::SynSent, _) => self.complete_connect(env, id),
+            (TcpState::SynReceived, SegmentKind::Ack) if tcp.defers_accept(env.clock.now()) => Err(Errno::AGAIN),
+            (TcpState::SynReceived, _) => self.enqueue_for_accept(env, id),
+        }
+    }
+
+    /// Creates the passive end of a connection.
+    fn answer_syn(&mut self, env: &mut NetworkEnv, syn: &Packet) -> Result<(), Errno> {
+        match self.choose_listener(env, syn.transit.path.to, syn.addresses.local.into()) {
             Backlog::Closed => Err(Errno::CONNREFUSED),
             Backlog::Full => Err(Errno::AGAIN),
             Backlog::Open(listener) => {
-                let tcp = Tcp::new(TcpState::SynReceived, self.tcp_options(listener), self.clock.now());
-                self.add_endpoint(syn.receiver, [syn.destination, syn.source], tcp, Owner::Nobody);
+                let tcp = Tcp::new(TcpState::SynReceived, self.sockets.options(listener), env.clock.now());
+                self.add_endpoint(syn.receiver, syn.addresses, tcp, Owner::Nobody);
                 Ok(())
             }
         }
     }
 
     /// Gives a segment to an endpoint, and its data to the owner. Fails if the owner has closed.
-    fn take_segment(&mut self, id: EndpointId, segment: Segment) -> Result<(), Errno> {
-        let (now, is_probe) = (self.clock.now(), matches!(segment.kind, SegmentKind::Probe));
-        let endpoint = self.network.endpoints.get_mut(&id).ok_or(Errno::CONNRESET)?;
-        let (node, owner) = (endpoint.node, endpoint.owner);
-        for bytes in endpoint.tcp.receive(segment, now) {
-            self.network.bytes += bytes.len() as u64;
-            self.scheduler.activity.note(node);
-            match (owner, self.network.endpoints.get(&id).and_then(|endpoint| endpoint.proxy.as_ref())) {
-                (Owner::Client(client), _) => self.client_received(client, &bytes),
-                (_, proxy) => write_proxy(proxy, &bytes)?,
+    fn take_segment(&mut self, env: &mut NetworkEnv, id: EndpointId, segment: Segment) -> Result<(), Errno> {
+        let is_probe = matches!(segment.kind, SegmentKind::Probe);
+        let endpoint = self.endpoints.get_mut(&id).expect("an admitted packet has an endpoint");
+        for bytes in endpoint.tcp.receive(segment, env.clock.now()) {
+            self.delivered_bytes += bytes.len() as u64;
+            env.activity.note(endpoint.node);
+            match endpoint.owner {
+                Owner::Client(client) => self.clients.deliver(client, &bytes, env.events),
+                _ => write_proxy(endpoint.proxy.as_ref(), &bytes)?,
             }
         }
         // A probe also makes up for a read that the tracer has not seen.
-        if is_probe || matches!(owner, Owner::Client(_)) {
-            self.update_window(id);
+        if is_probe || matches!(endpoint.owner, Owner::Client(_)) {
+            self.update_window(env, id);
         }
         Ok(())
     }
 
     /// Opens the window by what the owner has read.
-    pub(super) fn update_window(&mut self, id: EndpointId) {
-        let unread = match self.network.endpoints.get(&id).filter(|it| it.tcp.window_is_stale()).map(|it| it.owner) {
-            Some(Owner::Program(inode)) => self.find_socket(inode).as_ref().map(unread_bytes),
-            Some(Owner::Client(_)) => Some(0),
-            _ => None,
+    pub(super) fn update_window(&mut self, env: &mut NetworkEnv, id: EndpointId) {
+        let Some(endpoint) = self.endpoints.get(&id) else { return };
+        if !endpoint.tcp.window_is_stale() {
+            return;
+        }
+        let unread = match endpoint.owner {
+            Owner::Program(socket) => self.sockets.find(socket, env.processes).as_ref().map(unread_bytes),
+            Owner::Client(_) => Some(0),
+            Owner::Nobody => None,
         };
         if let Some(unread) = unread {
-            self.with_tcp(id, |tcp| tcp.update_window(unread));
+            self.with_tcp(env, id, |tcp| tcp.update_window(unread));
         }
     }
 
+    /// The program has ended its stream with `shutdown`, and still has the socket open.
+    pub(super) fn note_shutdown(&mut self, id: EndpointId) {
+        self.endpoints.entry(id).and_modify(|endpoint| endpoint.shut_down = true);
+    }
+
     /// Picks up what a program did through the kernel: a `sendfile`, a shutdown or a close.
-    pub(super) fn read_proxy(&mut self, id: EndpointId) {
-        while let Some(Endpoint { proxy: Some(Proxy(proxy)), shut_down, .. }) = self.network.endpoints.get(&id) {
+    pub(super) fn read_proxy(&mut self, env: &mut NetworkEnv, id: EndpointId) {
+        while let Some(Endpoint { proxy: Some(Proxy(proxy)), shut_down, .. }) = self.endpoints.get(&id) {
             let mut bytes = vec![0; unread_bytes(proxy).max(1)];
             match net::recv(proxy, &mut bytes[..], RecvFlags::empty()) {
                 Err(Errno::AGAIN) => return,
-                Ok((length @ 1.., _)) => self.write_endpoint(id, &bytes[..length], false),
-                Ok(_) if sockopt::socket_error(proxy) != Ok(Ok(())) => return self.abort(id),
-                Ok(_) if *shut_down => return self.with_tcp(id, Tcp::shut_down),
-                Ok(_) => return self.orphan(id),
-                Err(_) => return self.abort(id),
+                Ok((length @ 1.., _)) => self.write_endpoint(env, id, &bytes[..length], SendFlags::empty()),
+                Ok(_) if sockopt::socket_error(proxy) != Ok(Ok(())) => return self.abort(env, id),
+                Ok(_) if *shut_down => return self.with_tcp(env, id, Tcp::shut_down),
+                Ok(_) => return self.orphan(env, id),
+                Err(_) => return self.abort(env, id),
             }
         }
     }
 
     /// The owner has closed its end. What it has written is still delivered.
-    pub(super) fn orphan(&mut self, id: EndpointId) {
-        let Some(endpoint) = self.network.endpoints.get_mut(&id) else { return };
+    pub(super) fn orphan(&mut self, env: &mut NetworkEnv, id: EndpointId) {
+        let Some(endpoint) = self.endpoints.get_mut(&id) else { return };
+        debug!("{} is closed with {} bytes queued", endpoint.addresses, endpoint.tcp.queued());
         if endpoint.tcp.state() != TcpState::Established {
-            self.network.endpoints.remove(&id);
+            self.endpoints.remove(&id);
             return;
         }
         if endpoint.tcp.options.lingers && endpoint.tcp.queued() > 0 {
-            self.inspection.unmodelled.note(endpoint.node, "`SO_LINGER` with a time, for which `close` does not wait");
+            env.unmodelled.note(endpoint.node, "`SO_LINGER` with a time, for which `close` does not wait");
         }
         endpoint.proxy = None;
-        if let Owner::Program(inode) = std::mem::replace(&mut endpoint.owner, Owner::Nobody) {
-            self.network.sockets.remove(&inode);
+        if let Owner::Program(socket) = endpoint.owner {
+            self.sockets.forget(socket);
         }
-        self.with_tcp(id, Tcp::close);
+        endpoint.owner = Owner::Nobody;
+        self.with_tcp(env, id, Tcp::close);
     }
 
     /// Ends a connection and sends a reset.
-    pub(super) fn abort(&mut self, id: EndpointId) {
-        if let Some(&Endpoint { local, remote, .. }) = self.network.endpoints.get(&id) {
-            self.remove_endpoint(id, Ending::Reset);
-            self.send_packet(id.peer(), [local, remote], Segment::RESET);
+    pub(super) fn abort(&mut self, env: &mut NetworkEnv, id: EndpointId) {
+        if let Some(&Endpoint { addresses, .. }) = self.endpoints.get(&id) {
+            self.remove_endpoint(env, id, Ending::Reset);
+            self.send_segment(env, id, addresses, Segment::RESET);
         }
     }
 
-    pub(super) fn tcp_timer_fired(&mut self, id: EndpointId, at: i64) {
-        let Some(endpoint) = self.network.endpoints.get_mut(&id).filter(|it| it.timer == at) else { return };
+    pub(super) fn tcp_timer_fired(&mut self, env: &mut NetworkEnv, id: EndpointId, at: i64) {
+        let Some(endpoint) = self.endpoints.get_mut(&id) else { return };
+        // An earlier deadline has replaced this one.
+        if endpoint.timer != at {
+            return;
+        }
         endpoint.timer = NEVER;
-        if endpoint.tcp.expire(self.clock.now()).is_ok() {
-            return self.flush(id);
+        if endpoint.tcp.expire(env.clock.now()).is_ok() {
+            return self.flush(env, id);
         }
-        let was_open = endpoint.tcp.state() == TcpState::Established && !endpoint.tcp.is_orphaned();
-        let (from, to) = (endpoint.node, node_at(endpoint.remote));
-        self.link(from, to).stats.resets += u64::from(was_open);
-        self.remove_endpoint(id, Ending::TimedOut);
+        if endpoint.tcp.state() == TcpState::Established && !endpoint.tcp.is_orphaned() {
+            self.links.count_reset(endpoint.node, node_at(endpoint.addresses.remote));
+        }
+        self.remove_endpoint(env, id, Ending::TimedOut);
     }
 
-    /// Forgets an endpoint without sending anything, and tells its owner.
-    fn remove_endpoint(&mut self, id: EndpointId, ending: Ending) {
-        let Some(endpoint) = self.network.endpoints.remove(&id) else { return };
-        let connecting = endpoint.tcp.state() == TcpState::SynSent;
+    /// Forgets an endpoint without sending anything, and notifies its owner.
+    pub(super) fn remove_endpoint(&mut self, env: &mut NetworkEnv, id: EndpointId, ending: Ending) {
+        let Some(endpoint) = self.endpoints.remove(&id) else { return };
+        let Endpoint { node, addresses, ref tcp, .. } = endpoint;
+        debug!("{addresses} ends: {ending:?}");
         if endpoint.proxy.is_some() {
-            self.scheduler.activity.note(endpoint.node);
+            env.activity.note(node);
         }
-        if ending == Ending::Finished && id.is_passive() && endpoint.tcp.closed_first() {
-            self.enter_time_wait(&endpoint);
+        if ending == Ending::Finished && id.is_passive() && tcp.closed_first() {
+            self.hosts[node].enter_time_wait(addresses.local.port(), tcp.options.reuses_address, env.clock.now());
         }
+        let was_connecting = tcp.state() == TcpState::SynSent;
         match endpoint.owner {
             Owner::Nobody => {}
-            Owner::Client(client) => self.client_disconnected(client, connecting, ending),
-            Owner::Program(inode) => {
-                self.set_role(inode, Role::Plain);
-                if connecting {
-                    self.fail_connect(inode, false);
+            Owner::Client(client) if was_connecting => self.clients.refuse(client, env.events),
+            Owner::Client(client) => self.clients.disconnect(client, ending, env.events),
+            Owner::Program(socket) => {
+                self.sockets.set_role(socket, Role::Plain);
+                if was_connecting {
+                    self.fail_connect(env, socket, addresses.remote.into());
                 }
-                self.network.sockets.entry(inode).and_modify(|socket| socket.timed_out = ending == Ending::TimedOut);
+                self.sockets.set_timed_out(socket, ending == Ending::TimedOut);
             }
         }
     }

@@ -4,149 +4,167 @@
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 
+use log::debug;
 use rustix::io::Errno;
 
-use super::NetworkEvent;
-use super::address::local_address;
-use super::bind::Backlog;
-use super::connect::{Unaccepted, connect_now, redirect};
+use super::address::node_ip;
+use super::host::Unaccepted;
+use super::listeners::Backlog;
 use super::namespace::Target;
-use super::sockets::{Inode, Role, unread_bytes};
+use super::real_socket::{connect_now, local_address, redirect, unread_bytes};
+use super::sockets::{Role, SocketId};
 use super::tcp::connect_timeout;
-use crate::legacy::{MILLISECOND, SECOND};
-use crate::world::World;
+use super::{Network, NetworkEnv, NetworkEvent};
+use crate::ids::NodeIndex;
+use crate::process::Processes;
+use crate::time::{MILLISECOND, SECOND};
 
 /// How often a full buffer is checked, in case the tracer has missed a read.
 const RECHECK_NS: i64 = 200 * MILLISECOND;
 
 /// The sending half of a connection.
 #[derive(Clone, Copy)]
-pub struct Loopback {
+pub(crate) struct Loopback {
     /// The socket at the other end, or the listener until that is accepted.
-    pub peer: Inode,
+    pub peer: SocketId,
     accepted: bool,
     /// An upper bound on the bytes that the peer has not read.
-    pub unread: usize,
+    unread: usize,
     recheck_at: i64,
 }
 
 /// A `connect` whose SYN was ignored.
 #[derive(Clone, Copy)]
-pub struct LoopbackConnect {
+pub(crate) struct LoopbackConnect {
     destination: SocketAddr,
     since: i64,
     retry_at: i64,
 }
 
 impl Loopback {
-    fn role(peer: Inode, accepted: bool) -> Role {
+    fn role(peer: SocketId, accepted: bool) -> Role {
         Role::Loopback(Loopback { peer, accepted, unread: 0, recheck_at: 0 })
     }
 }
 
-impl World {
+impl Network {
     pub(super) fn connect_loopback(
         &mut self,
-        node: usize,
-        inode: Inode,
+        env: &mut NetworkEnv,
+        node: NodeIndex,
+        socket: SocketId,
         file: &OwnedFd,
         to: SocketAddr,
     ) -> Result<(), Errno> {
-        let is_local = to.ip().is_loopback() || to.ip().is_unspecified() || to.ip() == *crate::address(node, 0).ip();
-        let backlog = if is_local { self.choose_listener(node, to) } else { Backlog::Closed };
-        let is_full = matches!(backlog, Backlog::Full);
-        let result = connect_now(file, if is_full { Target::BlackHole.address(to.is_ipv6()) } else { to });
+        debug!("{node} connects to {to} through the kernel");
+        let is_local = to.ip().is_loopback() || to.ip().is_unspecified() || to.ip() == node_ip(node);
+        let backlog = if is_local { self.choose_listener(env, node, to) } else { Backlog::Closed };
+        let target = if backlog == Backlog::Full { Target::BlackHole.in_family_of(to) } else { to };
+        let result = connect_now(file, target);
         if result == Err(Errno::INPROGRESS) {
-            let connect = LoopbackConnect { destination: to, since: self.clock.now(), retry_at: 0 };
-            self.follow_connect(inode, file, backlog, connect);
+            let connect = LoopbackConnect { destination: to, since: env.clock.now(), retry_at: 0 };
+            self.follow_connect(env, socket, file, backlog, connect);
         }
         result
     }
 
     /// Records the result of a SYN.
-    fn follow_connect(&mut self, inode: Inode, file: &OwnedFd, backlog: Backlog, connect: LoopbackConnect) {
-        let (node, now) = (self.network.sockets[&inode].node, self.clock.now());
-        self.scheduler.activity.note(node);
+    fn follow_connect(
+        &mut self,
+        env: &mut NetworkEnv,
+        socket: SocketId,
+        file: &OwnedFd,
+        backlog: Backlog,
+        connect: LoopbackConnect,
+    ) {
+        let node = self.sockets.node(socket);
+        let now = env.clock.now();
+        env.activity.note(node);
         let role = match backlog {
             Backlog::Closed => Role::Plain,
             Backlog::Open(listener) => {
-                let unaccepted = local_address(file).map(|address| (address, Unaccepted::Loopback(inode)));
-                self.network.hosts[node].unaccepted.extend(unaccepted);
+                if let Some(address) = local_address(file) {
+                    self.hosts[node].unaccepted.insert(address, Unaccepted::Loopback(socket));
+                }
                 Loopback::role(listener, false)
             }
             Backlog::Full => {
                 // After 1, 3, 7, ... seconds.
                 let doubled = now + (now - connect.since) + SECOND;
-                let retry_at = doubled.min(connect.since + connect_timeout(&self.tcp_options(inode)));
-                self.network.schedule(retry_at, NetworkEvent::LoopbackTimer(inode));
+                let retry_at = doubled.min(connect.since + connect_timeout(&self.sockets.options(socket)));
+                self.events.push(retry_at, NetworkEvent::LoopbackTimer(socket));
                 Role::Backlogged(LoopbackConnect { retry_at, ..connect })
             }
         };
-        self.begin_connection(inode, role, None);
+        self.sockets.begin_connection(socket, role, None);
     }
 
-    fn retry_connect(&mut self, inode: Inode, connect: LoopbackConnect) {
-        let Some(file) = self.connecting_socket(inode) else { return };
-        if self.clock.now() >= connect.since + connect_timeout(&self.tcp_options(inode)) {
-            self.fail_connect(inode, connect.destination.is_ipv6());
-            self.network.sockets.entry(inode).and_modify(|it| (it.role, it.timed_out) = (Role::Plain, true));
+    fn retry_connect(&mut self, env: &mut NetworkEnv, socket: SocketId, connect: LoopbackConnect) {
+        let Some(file) = self.sockets.find_connecting(socket, env.processes) else { return };
+        if env.clock.now() >= connect.since + connect_timeout(&self.sockets.options(socket)) {
+            self.fail_connect(env, socket, connect.destination);
+            self.sockets.set_role(socket, Role::Plain);
+            self.sockets.set_timed_out(socket, true);
             return;
         }
-        let backlog = self.choose_listener(self.network.sockets[&inode].node, connect.destination);
-        if !matches!(backlog, Backlog::Full) {
+        let backlog = self.choose_listener(env, self.sockets.node(socket), connect.destination);
+        if backlog != Backlog::Full {
             redirect(&file, connect.destination);
         }
-        self.follow_connect(inode, &file, backlog, connect);
+        self.follow_connect(env, socket, &file, backlog, connect);
     }
 
     /// Joins an accepted socket to the one that has connected.
-    pub(super) fn pair_loopback(&mut self, accepted: Inode, client: Inode) {
-        self.set_role(accepted, Loopback::role(client, true));
-        if let Role::Loopback(half) = self.role(client) {
-            self.set_role(client, Role::Loopback(Loopback { peer: accepted, accepted: true, ..half }));
+    pub(super) fn pair_loopback(&mut self, accepted: SocketId, client: SocketId) {
+        self.sockets.set_role(accepted, Loopback::role(client, true));
+        if let Role::Loopback(half) = self.sockets.role(client) {
+            self.sockets.set_role(client, Role::Loopback(Loopback { peer: accepted, accepted: true, ..half }));
         }
     }
 
     /// The bytes that a socket may send. The peer is asked only if `wanted` might fill the buffers.
-    pub(super) fn loopback_room(&mut self, inode: Inode, wanted: usize) -> Option<usize> {
-        let Role::Loopback(mut half) = self.role(inode) else { return None };
-        let options = self.tcp_options(inode);
-        let capacity = (options.send_buffer + self.tcp_options(half.peer).receive_buffer) as usize;
+    pub(super) fn loopback_room(&mut self, socket: SocketId, wanted: usize, processes: &Processes) -> Option<usize> {
+        let Role::Loopback(mut half) = self.sockets.role(socket) else { return None };
+        let options = self.sockets.options(socket);
+        let capacity = (options.send_buffer + self.sockets.options(half.peer).receive_buffer) as usize;
         if half.accepted && half.unread.saturating_add(wanted) > capacity - options.min_free_bytes() {
-            half.unread = self.find_socket(half.peer).as_ref().map_or(0, unread_bytes);
-            self.set_role(inode, Role::Loopback(half));
+            half.unread = self.sockets.find(half.peer, processes).as_ref().map_or(0, unread_bytes);
+            self.sockets.set_role(socket, Role::Loopback(half));
         }
         Some(capacity.saturating_sub(half.unread))
     }
 
     /// Counts bytes that the kernel has taken from a socket.
-    pub(super) fn loopback_sent(&mut self, inode: Inode, length: usize) {
-        if let Role::Loopback(half) = self.role(inode) {
-            self.set_role(inode, Role::Loopback(Loopback { unread: half.unread + length, ..half }));
-            self.scheduler.activity.note(self.network.sockets[&inode].node);
-            self.update_loopback(inode);
+    pub(super) fn loopback_sent(&mut self, env: &mut NetworkEnv, socket: SocketId, length: usize) {
+        if let Role::Loopback(half) = self.sockets.role(socket) {
+            self.sockets.set_role(socket, Role::Loopback(Loopback { unread: half.unread + length, ..half }));
+            env.activity.note(self.sockets.node(socket));
+            self.update_loopback(env, socket);
         }
     }
 
     /// Shows the owner of a socket whether it can send.
-    pub(super) fn update_loopback(&mut self, inode: Inode) {
-        let Some(room) = self.loopback_room(inode, 0) else { return };
-        let (full, now) = (room < self.tcp_options(inode).min_free_bytes(), self.clock.now());
-        self.set_full(inode, full);
-        if let Role::Loopback(half) = self.role(inode)
+    pub(super) fn update_loopback(&mut self, env: &mut NetworkEnv, socket: SocketId) {
+        let Some(room) = self.loopback_room(socket, 0, env.processes) else { return };
+        let full = room < self.sockets.options(socket).min_free_bytes();
+        let now = env.clock.now();
+        self.sockets.set_full(env, socket, full);
+        if let Role::Loopback(half) = self.sockets.role(socket)
             && full
             && half.accepted
             && half.recheck_at <= now
         {
-            self.set_role(inode, Role::Loopback(Loopback { recheck_at: now + RECHECK_NS, ..half }));
-            self.network.schedule(now + RECHECK_NS, NetworkEvent::LoopbackTimer(inode));
+            self.sockets.set_role(socket, Role::Loopback(Loopback { recheck_at: now + RECHECK_NS, ..half }));
+            self.events.push(now + RECHECK_NS, NetworkEvent::LoopbackTimer(socket));
         }
     }
 
-    pub(super) fn loopback_timer_fired(&mut self, inode: Inode, at: i64) {
-        match self.role(inode) {
-            Role::Backlogged(connect) if connect.retry_at == at => self.retry_connect(inode, connect),
-            Role::Loopback(_) if self.find_socket(inode).is_some() => self.update_loopback(inode),
+    pub(super) fn loopback_timer_fired(&mut self, env: &mut NetworkEnv, socket: SocketId, at: i64) {
+        match self.sockets.role(socket) {
+            Role::Backlogged(connect) if connect.retry_at == at => self.retry_connect(env, socket, connect),
+            Role::Loopback(_) if self.sockets.find(socket, env.processes).is_some() => {
+                self.update_loopback(env, socket)
+            }
             _ => {}
         }
     }

@@ -5,217 +5,180 @@
 //! its own [`tcp`] over the virtual [`link`]s, and writes what arrives to a proxy socket that is
 //! connected to the program's. The kernel's buffers never fill, so its timers never matter.
 //!
-//! - [`bind`], [`connect`], [`options`], [`stream`], [`udp`], [`unix`]: the system calls.
+//! [`handlers`] decode the system calls, and ask the [`Network`]. That consists of:
+//! - [`tcp`], [`link`]: the pure models.
 //! - [`sockets`]: what the tracer knows about the programs' sockets.
-//! - [`endpoints`]: joins the TCP state machine to links and sockets.
-//! - [`dns`]: the names and the peers of containers.
-//! - [`flows`]: faults of only some traffic.
-//! - [`loopback`]: connections within a node.
+//! - [`host`], [`listeners`], [`dns`]: the ports and the name server of each node.
 //! - [`clients`]: assize's own connections, which have buffers instead of sockets.
+//!
+//! Its methods are grouped by the kind of traffic:
+//! - [`connect`], [`endpoints`]: TCP between nodes. They join the state machine to links and sockets.
+//! - [`loopback`]: TCP within a node.
+//! - [`stream`]: the buffers of both, as a program sees them.
+//! - [`udp`]: datagrams between nodes.
+//! - [`routes`]: which of those a destination gets.
+//! - [`faults`]: the faults that end connections.
+//!
+//! [`namespace`], [`netlink`], [`poller`] and [`real_socket`] talk to the kernel.
 
 mod address;
-mod bind;
 mod clients;
 mod connect;
 mod dns;
 mod endpoints;
-mod flows;
+mod faults;
+pub(crate) mod handlers;
+mod host;
 mod link;
+mod listeners;
 mod loopback;
 mod namespace;
-mod options;
+mod netlink;
+mod poller;
+mod real_socket;
+mod routes;
 mod sockets;
 mod stream;
 mod tcp;
 mod udp;
-mod unix;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::mem::MaybeUninit;
-use std::net::SocketAddr;
-use std::os::fd::OwnedFd;
 
-use rustix::event::{Timespec, epoll};
-use rustix::io::Errno;
+use base::Rng;
 
-use self::bind::{Listener, TimeWait};
-use self::clients::Client;
-use self::connect::Unaccepted;
+use self::clients::Clients;
+use self::dns::NameServer;
 use self::endpoints::{Endpoint, EndpointId, Packet};
-use self::link::Link;
-use self::namespace::Namespace;
-use self::sockets::{Inode, Socket};
+use self::host::Host;
+use self::link::Links;
+use self::poller::{Poller, Watched};
+use self::sockets::{SocketId, Sockets};
 use self::udp::Datagram;
-use crate::ConnectionId;
-use crate::time::NEVER;
-use crate::world::World;
+use crate::data::{Event, Options};
+use crate::ids::{NodeIndex, PerNode};
+use crate::inspect::{Checkpoints, Unmodelled};
+use crate::kernel::FileId;
+use crate::process::Processes;
+use crate::scheduler::Activity;
+use crate::time::{Clock, DueQueue};
 
+/// The sockets, connections and links of all nodes.
 pub(crate) struct Network {
-    hosts: Vec<Host>,
-    /// By `from * hosts + to`.
-    links: Vec<Link>,
-    flows: fault::FlowFilter,
-    /// When the latest datagram arrives that a flow's fault has held, by its nodes and ports.
-    held_datagrams: BTreeMap<flows::DatagramPath, i64>,
-    /// By their time, and then in the order in which they were scheduled.
-    events: BTreeMap<(i64, u64), NetworkEvent>,
-    events_scheduled: u64,
+    hosts: PerNode<Host>,
+    client_node: NodeIndex,
+    links: Links,
+    events: DueQueue<NetworkEvent>,
     endpoints: BTreeMap<EndpointId, Endpoint>,
     connections_opened: u64,
-    clients: BTreeMap<ConnectionId, Client>,
-    clients_opened: u32,
-    /// Inode numbers differ between runs, so nothing may depend on this order.
-    sockets: BTreeMap<Inode, Socket>,
-    /// The size of `sockets` at which closed ones are removed.
-    sockets_limit: usize,
-    /// The node that has bound each Unix socket, by the device and inode of its file.
-    unix_sockets: BTreeMap<(u64, u64), usize>,
-    /// Watches the proxy sockets and the clients' pipes, edge-triggered.
-    epoll: OwnedFd,
-    /// The sum of the nodes' activity counters when `epoll` was last read.
+    clients: Clients,
+    sockets: Sockets,
+    /// The node that has bound each Unix socket.
+    unix_sockets: BTreeMap<FileId, NodeIndex>,
+    poller: Poller,
+    /// The nodes' total activity when `poller` was last read.
     polled: u64,
-    /// The bytes that have been delivered.
-    pub bytes: u64,
+    /// By TCP and UDP.
+    delivered_bytes: u64,
+    /// The error that ends the run.
+    error: Option<io::Error>,
 }
 
-/// A node's part of the network.
-struct Host {
-    namespace: Namespace,
-    name_server: Option<dns::NameServer>,
-    powered: bool,
-    last_port: u16,
-    /// By port. Some may have been closed.
-    listeners: BTreeMap<u16, Vec<Listener>>,
-    /// The connections in accept queues, by the peer's address as the kernel knows it.
-    unaccepted: BTreeMap<SocketAddr, Unaccepted>,
-    time_wait: BTreeMap<u16, TimeWait>,
+/// What the network reads outside itself, and where it reports. It cannot change a thread or a clock.
+pub(crate) struct NetworkEnv<'a> {
+    pub clock: &'a Clock,
+    pub processes: &'a Processes,
+    pub rng: &'a mut Rng,
+    pub activity: &'a mut Activity,
+    pub checkpoints: &'a mut Checkpoints,
+    pub unmodelled: &'a mut Unmodelled,
+    pub events: &'a mut VecDeque<Event>,
 }
 
 enum NetworkEvent {
     Packet(Packet),
     Datagram(Datagram),
     TcpTimer(EndpointId),
-    LoopbackTimer(Inode),
-}
-
-/// A descriptor in the epoll instance.
-#[derive(Clone, Copy)]
-enum Watched {
-    Proxy(EndpointId),
-    Pipe(ConnectionId),
+    LoopbackTimer(SocketId),
 }
 
 impl Network {
-    pub fn new(nodes: usize) -> io::Result<Network> {
-        let host = |node| {
-            Ok(Host {
-                namespace: Namespace::new(node)?,
-                name_server: None,
-                powered: true,
-                last_port: 40_000,
-                listeners: BTreeMap::new(),
-                unaccepted: BTreeMap::new(),
-                time_wait: BTreeMap::new(),
-            })
-        };
+    /// Creates a namespace for each node, and one for the clients.
+    pub fn new(options: &Options) -> io::Result<Network> {
+        let host_count = options.nodes + 1;
+        let (min_latency, max_latency) = options.latency;
         Ok(Network {
-            hosts: (0..nodes).map(host).collect::<io::Result<_>>()?,
-            links: vec![Link::default(); nodes * nodes],
-            flows: fault::FlowFilter::default(),
-            held_datagrams: BTreeMap::new(),
-            events: BTreeMap::new(),
-            events_scheduled: 0,
+            hosts: (0..host_count).map(NodeIndex).map(Host::new).collect::<io::Result<_>>()?,
+            client_node: NodeIndex(options.nodes),
+            links: Links::new(host_count, min_latency..=max_latency),
+            events: DueQueue::default(),
             endpoints: BTreeMap::new(),
             connections_opened: 0,
-            clients: BTreeMap::new(),
-            clients_opened: 0,
-            sockets: BTreeMap::new(),
-            sockets_limit: 0,
+            clients: Clients::default(),
+            sockets: Sockets::new(host_count),
             unix_sockets: BTreeMap::new(),
-            epoll: epoll::create(epoll::CreateFlags::CLOEXEC)?,
+            poller: Poller::new()?,
             polled: 0,
-            bytes: 0,
+            delivered_bytes: 0,
+            error: None,
         })
     }
 
     /// Connects a node that is starting a program, and moves this thread into its namespace.
-    pub fn power_on(&mut self, node: usize) -> io::Result<()> {
+    pub fn power_on(&mut self, node: NodeIndex) -> io::Result<()> {
         self.hosts[node].powered = true;
         Ok(self.hosts[node].namespace.enter()?)
     }
 
-    /// A node loses power: it forgets its connections without sending anything, and is silent
-    /// until it starts a program. Time must not pass between killing its programs and this.
-    pub fn power_off(&mut self, node: usize) {
-        self.endpoints.retain(|_, endpoint| endpoint.node != node);
-        self.sockets.retain(|_, socket| socket.node != node);
-        let host = &mut self.hosts[node];
-        host.powered = false;
-        host.listeners.clear();
-        host.unaccepted.clear();
-        host.time_wait.clear();
+    /// Gives a node a name server with these names. It reaches only their nodes, and the clients.
+    pub fn set_peers(&mut self, node: NodeIndex, names: BTreeMap<String, Vec<NodeIndex>>) -> io::Result<()> {
+        self.hosts[node].namespace.enter()?;
+        self.hosts[node].name_server = Some(NameServer::bind(node, names)?);
+        Ok(())
     }
 
-    fn schedule(&mut self, at: i64, event: NetworkEvent) {
-        self.events_scheduled += 1;
-        self.events.insert((at, self.events_scheduled), event);
-    }
-
-    fn watch(&self, socket: &OwnedFd, watched: Watched) -> Result<(), Errno> {
-        let (key, events) = match watched {
-            Watched::Proxy(id) => (2 * id.0, epoll::EventFlags::IN),
-            Watched::Pipe(id) => (2 * u64::from(id.0) + 1, epoll::EventFlags::IN | epoll::EventFlags::OUT),
-        };
-        epoll::add(&self.epoll, socket, epoll::EventData::new_u64(key), events | epoll::EventFlags::ET)
-    }
-
-    /// The descriptors on which something has happened, the oldest first.
-    fn take_ready(&self) -> Vec<Watched> {
-        const BATCH: usize = 64;
-        let (mut events, mut keys) = ([MaybeUninit::<epoll::Event>::uninit(); BATCH], Vec::new());
-        loop {
-            let Ok((ready, _)) = epoll::wait(&self.epoll, &mut events, Some(&Timespec::default())) else { continue };
-            keys.extend(ready.iter().map(|event| event.data.u64()));
-            if ready.len() < BATCH {
-                break;
-            }
-        }
-        keys.sort_unstable();
-        let watched = |key: u64| match key % 2 {
-            0 => Watched::Proxy(EndpointId(key / 2)),
-            _ => Watched::Pipe(ConnectionId((key / 2) as u32)),
-        };
-        keys.into_iter().map(watched).collect()
-    }
-}
-
-impl World {
     /// Notices what programs have closed, delivers what is due, and returns the time of the next
     /// event. Idle connections cost nothing here.
-    pub(crate) fn advance_network(&mut self) -> i64 {
-        self.answer_queries();
-        let activity = self.scheduler.activity.total();
-        if std::mem::replace(&mut self.network.polled, activity) != activity {
-            for watched in self.network.take_ready() {
+    pub fn advance(&mut self, env: &mut NetworkEnv) -> i64 {
+        for server in self.hosts.iter_mut().filter_map(|host| host.name_server.as_mut()) {
+            server.answer_queries(env.processes, env.activity);
+        }
+        let activity = env.activity.total();
+        if self.polled != activity {
+            self.polled = activity;
+            for watched in self.poller.take_ready() {
                 match watched {
-                    Watched::Proxy(id) => self.read_proxy(id),
-                    Watched::Pipe(id) => self.serve_pipe(id),
+                    Watched::Proxy(id) => self.read_proxy(env, id),
+                    Watched::Pipe(id) => self.clients.serve_pipe(env, id),
                 }
             }
         }
-        while let Some(first) = self.network.events.first_entry() {
-            let (at, _) = *first.key();
-            if at > self.clock.now() {
-                return at;
-            }
-            match first.remove() {
-                NetworkEvent::Packet(packet) => self.packet_arrived(packet),
-                NetworkEvent::Datagram(datagram) => self.datagram_arrived(datagram),
-                NetworkEvent::TcpTimer(id) => self.tcp_timer_fired(id, at),
-                NetworkEvent::LoopbackTimer(inode) => self.loopback_timer_fired(inode, at),
+        while let Some((at, event)) = self.events.pop_due(env.clock.now()) {
+            match event {
+                NetworkEvent::Packet(packet) => self.packet_arrived(env, packet),
+                NetworkEvent::Datagram(datagram) => self.datagram_arrived(env, datagram),
+                NetworkEvent::TcpTimer(id) => self.tcp_timer_fired(env, id, at),
+                NetworkEvent::LoopbackTimer(socket) => self.loopback_timer_fired(env, socket, at),
             }
         }
-        NEVER
+        self.events.next_due()
+    }
+
+    /// The error that [`advance`](Network::advance) has met, which must end the run.
+    pub fn take_error(&mut self) -> Option<io::Error> {
+        self.error.take()
+    }
+
+    /// The bytes that have reached programs and clients.
+    pub fn delivered_bytes(&self) -> u64 {
+        self.delivered_bytes + self.clients.piped_bytes()
+    }
+
+    pub fn links(&self) -> &Links {
+        &self.links
+    }
+
+    pub fn links_mut(&mut self) -> &mut Links {
+        &mut self.links
     }
 }

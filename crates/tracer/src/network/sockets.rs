@@ -7,23 +7,45 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 use std::os::fd::OwnedFd;
 
-use rustix::fs::FileType;
-use rustix::net::{ipproto, sockopt};
+use rustix::fs::{FileType, Stat};
+use rustix::io::Errno;
 
+use super::NetworkEnv;
 use super::endpoints::EndpointId;
 use super::loopback::{Loopback, LoopbackConnect};
+use super::real_socket::{KernelState, kernel_state, set_writable};
 use super::tcp::TcpOptions;
-use crate::legacy as kernel;
-use crate::world::World;
+use crate::ids::{NodeIndex, Pid};
+use crate::process::Processes;
 
-/// Identifies a socket across `dup` and `fork`.
+/// Closed sockets are looked for when the table has doubled, and grown by this many more.
+const MIN_GROWTH: usize = 1024;
+
+/// Identifies a socket across `dup` and `fork`, by its inode. That differs between runs, so nothing
+/// may depend on this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Inode(pub u64);
+pub(crate) struct SocketId(u64);
 
-pub struct Socket {
-    pub node: usize,
-    /// A process that had it open, and the descriptor. `None` after a search has failed.
-    pub holder: Option<(i32, i32)>,
+/// A descriptor of a process.
+#[derive(Clone, Copy)]
+pub(crate) struct Holder {
+    pub node: NodeIndex,
+    pub process: Pid,
+    pub fd: i32,
+}
+
+/// The records of the sockets of all nodes.
+pub(crate) struct Sockets {
+    records: BTreeMap<SocketId, Socket>,
+    /// The number of records above which those of closed sockets are removed.
+    limit: usize,
+    node_count: usize,
+}
+
+pub(crate) struct Socket {
+    pub node: NodeIndex,
+    /// Where it was last seen open. `None` after a search has failed.
+    holder: Option<Holder>,
     pub role: Role,
     pub options: TcpOptions,
     /// Its peer on another node.
@@ -35,7 +57,7 @@ pub struct Socket {
 }
 
 #[derive(Clone, Copy)]
-pub enum Role {
+pub(crate) enum Role {
     /// The kernel handles its sends.
     Plain,
     /// TCP with another node.
@@ -48,16 +70,33 @@ pub enum Role {
     Udp(SocketAddrV4),
 }
 
-impl World {
-    /// Records that a thread has a socket open as `fd`.
-    pub(super) fn track_socket(&mut self, index: usize, fd: i32, file: &OwnedFd) -> Option<(Inode, &mut Socket)> {
-        if self.network.sockets.len() > self.network.sockets_limit {
-            (0..self.network.hosts.len()).for_each(|node| self.search_sockets(node));
-            self.network.sockets_limit = 2 * self.network.sockets.len() + 1024;
+impl SocketId {
+    pub fn from_stat(stat: &Stat) -> SocketId {
+        debug_assert!(FileType::from_raw_mode(stat.st_mode).is_socket());
+        SocketId(stat.st_ino)
+    }
+
+    /// `None` if the file is not a socket.
+    pub fn from_file(file: &OwnedFd) -> Option<SocketId> {
+        let stat = rustix::fs::fstat(file).ok()?;
+        FileType::from_raw_mode(stat.st_mode).is_socket().then(|| SocketId::from_stat(&stat))
+    }
+}
+
+impl Sockets {
+    pub fn new(node_count: usize) -> Sockets {
+        Sockets { records: BTreeMap::new(), limit: 0, node_count }
+    }
+
+    /// Records that `holder` is a socket, of which `file` is a copy.
+    pub fn track(&mut self, holder: Holder, file: &OwnedFd, processes: &Processes) -> Result<SocketId, Errno> {
+        if self.records.len() > self.limit {
+            (0..self.node_count).for_each(|node| self.search(NodeIndex(node), processes));
+            self.limit = 2 * self.records.len() + MIN_GROWTH;
         }
-        let (inode, thread) = (socket_inode(file)?, &self.processes[index]);
-        let socket = self.network.sockets.entry(inode).or_insert_with(|| Socket {
-            node: thread.node,
+        let id = SocketId::from_file(file).ok_or(Errno::NOTSOCK)?;
+        let socket = self.records.entry(id).or_insert_with(|| Socket {
+            node: holder.node,
             holder: None,
             role: Role::Plain,
             options: TcpOptions::default(),
@@ -65,123 +104,125 @@ impl World {
             timed_out: false,
             full: false,
         });
-        socket.holder = Some((thread.process, fd));
-        Some((inode, socket))
+        socket.holder = Some(holder);
+        Ok(id)
     }
 
-    /// A copy of a thread's descriptor, if it is a socket that the tracer knows.
-    pub(super) fn known_socket(&self, index: usize, fd: u64) -> Option<(Inode, OwnedFd)> {
-        let file = self.processes[index].copy_fd(fd as i32)?;
-        Some((socket_inode(&file).filter(|inode| self.network.sockets.contains_key(inode))?, file))
+    /// Records where a socket is open now. Returns its role, or `None` if it is not tracked.
+    pub fn note_holder(&mut self, id: SocketId, holder: Holder) -> Option<Role> {
+        let socket = self.records.get_mut(&id)?;
+        socket.holder = Some(holder);
+        Some(socket.role)
     }
 
-    pub(super) fn role(&self, inode: Inode) -> Role {
-        self.network.sockets.get(&inode).map_or(Role::Plain, |socket| socket.role)
+    pub fn get(&self, id: SocketId) -> Option<&Socket> {
+        self.records.get(&id)
     }
 
-    pub(super) fn set_role(&mut self, inode: Inode, role: Role) {
-        self.network.sockets.entry(inode).and_modify(|socket| socket.role = role);
+    /// The node of a socket that is known to be tracked.
+    pub fn node(&self, id: SocketId) -> NodeIndex {
+        self.get(id).expect("the socket is tracked").node
     }
 
-    pub(super) fn tcp_options(&self, inode: Inode) -> TcpOptions {
-        self.network.sockets.get(&inode).map_or_else(TcpOptions::default, |socket| socket.options)
+    pub fn role(&self, id: SocketId) -> Role {
+        self.get(id).map_or(Role::Plain, |socket| socket.role)
+    }
+
+    pub fn set_role(&mut self, id: SocketId, role: Role) {
+        self.records.entry(id).and_modify(|socket| socket.role = role);
+    }
+
+    pub fn options(&self, id: SocketId) -> TcpOptions {
+        self.get(id).map_or_else(TcpOptions::default, |socket| socket.options)
+    }
+
+    /// The options of a socket that is known to be tracked.
+    pub fn options_mut(&mut self, id: SocketId) -> &mut TcpOptions {
+        &mut self.records.get_mut(&id).expect("the socket is tracked").options
+    }
+
+    pub fn set_timed_out(&mut self, id: SocketId, timed_out: bool) {
+        self.records.entry(id).and_modify(|socket| socket.timed_out = timed_out);
+    }
+
+    /// Whether a socket has timed out. As any error of a socket, that is reported once.
+    pub fn take_timed_out(&mut self, id: SocketId) -> bool {
+        self.records.get_mut(&id).is_some_and(|socket| std::mem::take(&mut socket.timed_out))
+    }
+
+    /// Resets a socket's record for a new connection.
+    pub fn begin_connection(&mut self, id: SocketId, role: Role, peer: Option<SocketAddrV4>) {
+        if let Some(socket) = self.records.get_mut(&id) {
+            socket.role = role;
+            socket.peer = peer;
+            socket.timed_out = false;
+            socket.full = false;
+        }
+    }
+
+    /// Shows a program whether the virtual send buffer of its socket is full.
+    pub fn set_full(&mut self, env: &mut NetworkEnv, id: SocketId, full: bool) {
+        if self.get(id).is_some_and(|socket| socket.full != full)
+            && let Some(file) = self.find(id, env.processes)
+            && let Some(socket) = self.records.get_mut(&id)
+        {
+            set_writable(&file, !full);
+            socket.full = full;
+            env.activity.note(socket.node);
+        }
+    }
+
+    pub fn forget(&mut self, id: SocketId) {
+        self.records.remove(&id);
+    }
+
+    pub fn forget_node(&mut self, node: NodeIndex) {
+        self.records.retain(|_, socket| socket.node != node);
     }
 
     /// A copy of a socket, unless the programs have closed it.
-    pub(super) fn find_socket(&mut self, inode: Inode) -> Option<OwnedFd> {
-        let at_holder = |world: &World| {
-            let (process, fd) = world.network.sockets.get(&inode)?.holder?;
-            world.copy_fd(process, fd).filter(|file| socket_inode(file) == Some(inode))
+    pub fn find(&mut self, id: SocketId, processes: &Processes) -> Option<OwnedFd> {
+        let copy = |holder: Holder| {
+            let file = processes.copy_fd(holder.process, holder.fd)?;
+            (SocketId::from_file(&file)? == id).then_some(file)
         };
-        at_holder(self).or_else(|| {
-            self.search_sockets(self.network.sockets.get(&inode).filter(|socket| socket.holder.is_some())?.node);
-            at_holder(self)
-        })
+        if let Some(file) = copy(self.get(id)?.holder?) {
+            return Some(file);
+        }
+        self.search(self.node(id), processes);
+        copy(self.get(id)?.holder?)
+    }
+
+    /// As [`find`](Sockets::find), if the socket is still connecting.
+    pub fn find_connecting(&mut self, id: SocketId, processes: &Processes) -> Option<OwnedFd> {
+        self.find(id, processes).filter(|file| kernel_state(file) == KernelState::Connecting)
     }
 
     /// Finds the holders of a node's sockets, and forgets the closed ones. A connection that is
     /// still open may be in transit to another process.
-    fn search_sockets(&mut self, node: usize) {
-        let threads = self.processes.threads().filter(|thread| thread.node == node && thread.is_live());
-        let processes: BTreeSet<i32> = threads.map(|thread| thread.process).collect();
-        let descriptors = processes.into_iter().flat_map(|it| self.open_fds(it).into_iter().map(move |fd| (it, fd)));
-        let holders: BTreeMap<Inode, (i32, i32)> = descriptors
-            .filter_map(|(process, fd)| Some((socket_inode(&self.copy_fd(process, fd)?)?, (process, fd))))
-            .collect();
-        self.network.sockets.retain(|inode, socket| {
+    fn search(&mut self, node: NodeIndex, processes: &Processes) {
+        let holders = open_sockets(node, processes);
+        self.records.retain(|id, socket| {
             if socket.node == node {
-                socket.holder = holders.get(inode).copied();
+                socket.holder = holders.get(id).copied();
             }
             socket.holder.is_some() || matches!(socket.role, Role::Remote(_))
         });
     }
+}
 
-    /// Shows a program whether the virtual send buffer of its socket is full.
-    pub(super) fn set_full(&mut self, inode: Inode, full: bool) {
-        if self.network.sockets.get(&inode).is_some_and(|socket| socket.full != full)
-            && let Some(file) = self.find_socket(inode)
-            && let Some(socket) = self.network.sockets.get_mut(&inode)
-        {
-            set_writable(&file, !full);
-            socket.full = full;
-            self.scheduler.activity.note(socket.node);
+fn open_sockets(node: NodeIndex, processes: &Processes) -> BTreeMap<SocketId, Holder> {
+    let threads = processes.threads().filter(|thread| thread.node == node && thread.is_live());
+    let live: BTreeSet<Pid> = threads.map(|thread| thread.process).collect();
+    let mut holders = BTreeMap::new();
+    for process in live {
+        for fd in processes.open_fds(process) {
+            if let Some(file) = processes.copy_fd(process, fd)
+                && let Some(id) = SocketId::from_file(&file)
+            {
+                holders.insert(id, Holder { node, process, fd });
+            }
         }
     }
-}
-
-/// Sets whether a TCP socket polls as writable, and wakes the threads that wait for that.
-///
-/// A socket is writable while it has fewer unsent bytes than `TCP_NOTSENT_LOWAT`. The value 0
-/// selects the namespace's default, which is 0 here, and no socket has fewer than that.
-pub fn set_writable(socket: &OwnedFd, writable: bool) {
-    let limit = if writable { i32::MAX } else { 0 };
-    let _ = kernel::set_socket_option(socket, libc::SOL_TCP, libc::TCP_NOTSENT_LOWAT, &limit.to_le_bytes());
-}
-
-/// Makes the `SO_REUSEPORT` group of a socket choose this member. The kernel would choose by a hash
-/// with a random key.
-pub fn steer(socket: &OwnedFd, member: u32) {
-    let program = [libc::sock_filter { code: (libc::BPF_RET | libc::BPF_K) as u16, jt: 0, jf: 0, k: member }];
-    // struct sock_fprog: the length, padded, and a pointer
-    let header = [1, program.as_ptr().expose_provenance()].map(usize::to_le_bytes);
-    let _ = kernel::set_socket_option(socket, libc::SOL_SOCKET, libc::SO_ATTACH_REUSEPORT_CBPF, header.as_flattened());
-}
-
-/// The bytes in the receive queue of a socket.
-pub fn unread_bytes(socket: &OwnedFd) -> usize {
-    rustix::io::ioctl_fionread(socket).unwrap_or(0) as usize
-}
-
-pub fn is_tcp(socket: &OwnedFd) -> bool {
-    sockopt::socket_protocol(socket) == Ok(Some(ipproto::TCP))
-}
-
-pub fn is_udp(socket: &OwnedFd) -> bool {
-    sockopt::socket_protocol(socket) == Ok(Some(ipproto::UDP))
-}
-
-/// The state of a TCP socket in the kernel.
-#[derive(PartialEq, Eq)]
-pub enum KernelState {
-    Connecting,
-    Listening { full: bool },
-    Closed,
-    Connected,
-}
-
-pub fn kernel_state(socket: &OwnedFd) -> KernelState {
-    let mut info = [[0; 4]; 8];
-    let _ = kernel::get_socket_option(socket, libc::SOL_TCP, libc::TCP_INFO, info.as_flattened_mut());
-    match info[0][0] {
-        2 => KernelState::Connecting,
-        7 => KernelState::Closed,
-        // For a listener, `tcpi_unacked` is the length of its queue, and `tcpi_sacked` its backlog.
-        10 => KernelState::Listening { full: u32::from_le_bytes(info[6]) > u32::from_le_bytes(info[7]) },
-        _ => KernelState::Connected,
-    }
-}
-
-fn socket_inode(file: &OwnedFd) -> Option<Inode> {
-    let stat = rustix::fs::fstat(file).ok()?;
-    (FileType::from_raw_mode(stat.st_mode) == FileType::Socket).then_some(Inode(stat.st_ino))
+    holders
 }

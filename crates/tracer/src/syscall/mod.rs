@@ -19,7 +19,5 @@ pub(crate) use outcome::{CallResult, Outcome};
 pub(crate) use transfer::{Transfer, buffers, read_iovecs, socket_deadline, stream_transfer, total_length};
 pub(crate) use waiting::{Wait, Waited, opaque_call};
 
-pub(crate) use crate::arch::Request;
 pub(crate) use crate::kernel::results::{ERESTARTSYS, failure};
-pub(crate) use crate::scheduler::WakeOn;
 pub(crate) use crate::time::read_timespec;

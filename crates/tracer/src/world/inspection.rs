@@ -17,7 +17,7 @@ use crate::inspect::{call_log, core_file, stacks};
 impl World {
     /// The counters of the tracer's work so far.
     pub fn stats(&self) -> TracerStats {
-        TracerStats { bytes: self.network.bytes, ..self.inspection.stats }
+        TracerStats { bytes: self.network.delivered_bytes(), ..self.inspection.stats }
     }
 
     /// The intercepted system calls of a node so far: a measure of work that repeats exactly.

@@ -1,20 +1,38 @@
 //! The public methods of the network and the disks, and what those two parts borrow from the others.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use base::Seed;
-use fault::FileDamage;
+use base::{NodeId, Seed};
+use fault::{FileDamage, Flow, LinkRule, PacketCounters, PacketRule};
 
 use super::World;
-use crate::data::{DiskModel, FileOwner, PowerCutReport, PowerCutStats};
+use crate::data::{ConnectionId, DiskModel, FileOwner, LinkStats, PowerCutReport, PowerCutStats};
 use crate::disk::handlers::announce_aio_event;
 use crate::disk::{Caller, DiskEnv, Storage};
 use crate::ids::NodeIndex;
 use crate::inspect::Observer;
-use crate::syscall::{CallResult, Syscall};
+use crate::network::{Network, NetworkEnv};
+use crate::syscall::{CallResult, Outcome, Syscall, Transfer};
 
 // These are macros because a method would borrow the whole world.
+macro_rules! network_env {
+    ($world:ident) => {
+        NetworkEnv {
+            clock: &$world.clock,
+            processes: &$world.processes,
+            rng: &mut $world.rng,
+            activity: &mut $world.scheduler.activity,
+            checkpoints: &mut $world.inspection.checkpoints,
+            unmodelled: &mut $world.inspection.unmodelled,
+            events: &mut $world.events,
+        }
+    };
+}
+
 macro_rules! disk_env {
     ($world:ident, $call:ident) => {
         DiskEnv {
@@ -24,6 +42,121 @@ macro_rules! disk_env {
             unmodelled: &mut $world.inspection.unmodelled,
         }
     };
+}
+
+/// The network.
+impl World {
+    /// Opens a client connection to a node. An [`Event`](crate::data::Event) reports the result.
+    pub fn connect(&mut self, to: SocketAddrV4) -> ConnectionId {
+        self.with_network(|network, env| network.connect_client(env, to))
+    }
+
+    /// Writes to a client connection. Returns false if it is not open.
+    pub fn send(&mut self, id: ConnectionId, bytes: &[u8]) -> bool {
+        self.with_network(|network, env| network.write_client(env, id, bytes))
+    }
+
+    /// Reads from a client connection. `None` means no data yet, and `Some(0)` that the peer has
+    /// closed it.
+    ///
+    /// # Errors
+    /// If it was reset, or has timed out.
+    pub fn receive(&mut self, id: ConnectionId, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        self.network.read_client(id, buffer)
+    }
+
+    /// Whether a client connection has been closed or reset. Earlier data can still be read.
+    pub fn is_closed(&self, id: ConnectionId) -> bool {
+        self.network.is_client_closed(id)
+    }
+
+    /// Closes a client connection.
+    pub fn close(&mut self, id: ConnectionId) {
+        self.with_network(|network, env| network.close_client(env, id));
+    }
+
+    /// Gives a node a name server with these names. It reaches only their nodes, and the clients.
+    ///
+    /// # Errors
+    /// If the socket cannot be made.
+    pub fn set_peers(&mut self, node: usize, names: BTreeMap<String, Vec<usize>>) -> io::Result<()> {
+        let names = names.into_iter().map(|(name, nodes)| (name, nodes.into_iter().map(NodeIndex).collect()));
+        self.network.set_peers(NodeIndex(node), names.collect())
+    }
+
+    /// Replaces the rule of a link.
+    pub fn set_link(&mut self, from: usize, to: usize, rule: LinkRule) {
+        self.with_network(|network, env| network.set_link(env, NodeIndex(from), NodeIndex(to), rule));
+    }
+
+    /// Adds a constant latency to a link, not counted as a fault. The clients' node has links too.
+    pub fn set_link_latency(&mut self, from: usize, to: usize, latency: Duration) {
+        self.network.links_mut().set_distance(NodeIndex(from), NodeIndex(to), latency);
+    }
+
+    /// Replaces the rule for duplication and reordering on a link. Its bandwidth is not modelled.
+    pub fn set_packet_rule(&mut self, from: usize, to: usize, rule: PacketRule) {
+        self.network.links_mut().set_packet_rule(NodeIndex(from), NodeIndex(to), rule);
+    }
+
+    /// What the packet rules of a link have done.
+    pub fn packet_counters(&self, from: usize, to: usize) -> PacketCounters {
+        self.network.links().packet_counters(NodeIndex(from), NodeIndex(to))
+    }
+
+    /// The counters of a link.
+    pub fn link_stats(&self, from: usize, to: usize) -> LinkStats {
+        self.network.links().stats(NodeIndex(from), NodeIndex(to))
+    }
+
+    /// Resets every connection between two nodes, at both ends at once.
+    pub fn break_connections(&mut self, a: usize, b: usize) {
+        self.with_network(|network, env| network.break_connections(env, NodeIndex(a), NodeIndex(b)));
+    }
+
+    /// Applies the effect of a fault to a flow.
+    pub fn begin_flow(&mut self, fault: u32, flow: Flow) {
+        self.with_network(|network, env| network.begin_flow(env, fault, flow));
+    }
+
+    /// Ends that, and returns the count for [`Flow::evidence`].
+    pub fn end_flow(&mut self, fault: u32, to: NodeId) -> u64 {
+        self.network.links_mut().end_flow(fault, to, self.clock.now())
+    }
+
+    /// Delivers what is due, and returns the time of the next event.
+    pub(super) fn advance_network(&mut self) -> i64 {
+        let next = self.with_network(Network::advance);
+        if let Some(error) = self.network.take_error() {
+            self.watchdog.fail(error);
+        }
+        next
+    }
+
+    /// Runs a handler of the network.
+    pub(super) fn network_call(
+        &mut self,
+        call: &mut Syscall,
+        handler: impl FnOnce(&mut Syscall, &mut Network, &mut NetworkEnv) -> CallResult,
+    ) -> CallResult {
+        self.with_network(|network, env| handler(call, network, env))
+    }
+
+    pub(super) fn socket_transfer(&mut self, call: &mut Syscall, transfer: Transfer) -> CallResult {
+        if crate::network::handlers::stops_before_send(call, &self.network, &mut self.inspection.observer, &transfer) {
+            return Ok(Outcome::Suspended);
+        }
+        self.with_network(|network, env| crate::network::handlers::socket_transfer(call, network, env, transfer))
+    }
+
+    pub(super) fn splice(&mut self, call: &mut Syscall) -> CallResult {
+        let env = &mut network_env!(self);
+        crate::handlers::sockets::splice(call, &mut self.network, &mut self.storage, env, &mut self.inspection.observer)
+    }
+
+    fn with_network<T>(&mut self, act: impl FnOnce(&mut Network, &mut NetworkEnv) -> T) -> T {
+        act(&mut self.network, &mut network_env!(self))
+    }
 }
 
 /// The disks.
@@ -108,7 +241,7 @@ impl World {
     }
 
     /// Runs a handler of the disks.
-    pub(crate) fn disk_call(
+    pub(super) fn disk_call(
         &mut self,
         call: &mut Syscall,
         handler: impl FnOnce(&mut Syscall, &mut Storage, &mut DiskEnv) -> CallResult,
@@ -118,7 +251,7 @@ impl World {
     }
 
     /// Runs a handler of the disks that reports its call to the observer.
-    pub(crate) fn observed_disk_call(
+    pub(super) fn observed_disk_call(
         &mut self,
         call: &mut Syscall,
         handler: impl FnOnce(&mut Syscall, &mut Storage, &mut DiskEnv, &mut Observer) -> CallResult,

@@ -38,27 +38,26 @@ const MAX_NODES: usize = 250;
 
 /// Runs unmodified programs in virtual time. Only the thread that created it can use it.
 pub struct World {
-    pub(crate) options: Options,
+    options: Options,
     /// Scheduler, network and disks draw from this one stream.
-    pub(crate) rng: Rng,
-    pub(crate) events: VecDeque<Event>,
+    rng: Rng,
+    events: VecDeque<Event>,
     /// Our environment, if programs start as [children](World::start_as_children).
     inherited: Option<Environment>,
 
-    pub(crate) clock: Clock,
+    clock: Clock,
     timers: Timers,
-    pub(crate) processes: Processes,
-    pub(crate) scheduler: Scheduler,
-    pub(crate) identities: Identities,
+    processes: Processes,
+    scheduler: Scheduler,
+    identities: Identities,
     machine: Machine,
-    pub(crate) network: Network,
-    pub(crate) storage: Storage,
-    pub(crate) inspection: Inspection,
+    network: Network,
+    storage: Storage,
+    inspection: Inspection,
 
-    pub(crate) watchdog: Rc<Watchdog>,
+    watchdog: Rc<Watchdog>,
     processor: Processor,
     _core: CorePin,
-    pub(crate) legacy: crate::legacy::Legacy,
 }
 
 impl World {
@@ -91,13 +90,12 @@ impl World {
             scheduler: Scheduler::new(with_clients, options.shuffle),
             identities: Identities::default(),
             machine: Machine::new(with_clients, options.seed),
-            network: Network::new(with_clients)?,
+            network: Network::new(&options)?,
             storage,
             inspection: Inspection::new(with_clients),
             watchdog: Rc::new(Watchdog::start(options.nodes)?),
             processor,
             _core: core,
-            legacy: crate::legacy::Legacy::default(),
             options,
         })
     }

@@ -45,7 +45,7 @@ impl World {
         let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
         let streams = Streams::piped(theirs, &program.log)?;
         let running = self.start_on_host(node, program, &streams)?;
-        Ok((running, self.adopt_pipe(ours, node)?))
+        Ok((running, self.network.adopt_pipe(ours, node)?))
     }
 
     /// Starts a container on a node, whose files were [installed](World::install_files). The program

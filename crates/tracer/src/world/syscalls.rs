@@ -9,9 +9,10 @@ use super::World;
 use crate::arch::nr::*;
 use crate::disk::{Caller, handlers as disk};
 use crate::handlers::open::{self, OpenCall, OpenTarget};
-use crate::handlers::{clocks, futex, identities, machine, poll, processes, signals, timers};
+use crate::handlers::{clocks, futex, identities, machine, poll, processes, signals, sockets, timers};
 use crate::ids::ThreadId;
 use crate::machine::ProcessView;
+use crate::network::handlers as network;
 use crate::process::Thread;
 use crate::scheduler::{CallProgress, ThreadState};
 use crate::spawn::Sandbox;
@@ -38,15 +39,15 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_fcntl], OneOf(1, &[F_SETLKW, F_OFD_SETLKW, F_GETFL]), World::route_fcntl),
 
     // Network
-    (&[SYS_socket], OneOf(2, &[IPPROTO_MPTCP]), |w, call| w.by_index(call, World::multipath_socket)),
-    (&[SYS_connect], Always, |w, call| w.by_index(call, World::connect_call)),
-    (&[SYS_bind], Always, |w, call| w.by_index(call, World::bind_call)),
-    (&[SYS_listen], Always, |w, call| w.by_index(call, World::listen_call)),
-    (&[SYS_shutdown], Always, |w, call| w.by_index(call, World::shutdown_call)),
-    (&[SYS_getpeername], Always, |w, call| w.by_index(call, World::getpeername)),
-    (&[SYS_setsockopt], Always, |w, call| w.by_index(call, World::setsockopt)),
+    (&[SYS_socket], OneOf(2, &[IPPROTO_MPTCP]), |_, call| network::multipath_socket(call)),
+    (&[SYS_connect], Always, |w, call| w.network_call(call, network::connect)),
+    (&[SYS_bind], Always, |w, call| sockets::bind(call, &mut w.network, &mut w.storage, &w.clock)),
+    (&[SYS_listen], Always, |w, call| network::listen(call, &mut w.network, &w.processes)),
+    (&[SYS_shutdown], Always, |w, call| w.network_call(call, network::shutdown)),
+    (&[SYS_getpeername], Always, |w, call| network::getpeername(call, &w.network)),
+    (&[SYS_setsockopt], Always, |w, call| w.network_call(call, network::setsockopt)),
     (&[SYS_getsockopt], Always, World::route_getsockopt),
-    (&[SYS_ioctl], OneOf(1, &[TIOCOUTQ as i32]), |w, call| w.by_index(call, World::send_queue_call)),
+    (&[SYS_ioctl], OneOf(1, &[TIOCOUTQ as i32]), |w, call| network::send_queue(call, &w.network)),
     (&[SYS_splice, SYS_sendfile], Always, World::splice),
 
     // Files
@@ -291,7 +292,7 @@ impl World {
                 machine::read_random_device(call, &mut self.machine)
             }
             FileType::Directory | FileType::BlockDevice => Ok(Outcome::Run),
-            FileType::Socket => self.by_index(call, |w, index| w.socket_transfer(index, transfer)),
+            FileType::Socket => self.socket_transfer(call, transfer),
             _ => stream_transfer(call, &self.clock, transfer),
         }
     }
@@ -336,6 +337,6 @@ impl World {
         if identities::wants_peer_credentials(call) {
             return identities::peer_credentials(call, &self.identities, &self.processes);
         }
-        self.by_index(call, World::getsockopt)
+        network::getsockopt(call, &mut self.network, &self.processes)
     }
 }

@@ -110,11 +110,3 @@ fn hash_vector_registers(tid: Tid) -> u64 {
     let words = banks.into_iter().flat_map(|bank| bank.as_chunks().0);
     words.fold(0, |hash, word| base::mix(hash, u64::from_ne_bytes(*word)))
 }
-
-impl std::ops::Deref for Registers {
-    type Target = user_regs_struct;
-
-    fn deref(&self) -> &user_regs_struct {
-        &self.0
-    }
-}

@@ -1,0 +1,76 @@
+//! Decodes the sockets and addresses among the arguments of a call.
+
+use std::ffi::OsStr;
+use std::net::SocketAddrV4;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
+
+use libc::socklen_t;
+use rustix::fs::{FileType, OFlags, Stat};
+use rustix::io::Errno;
+
+use crate::kernel::{Memory, ThreadPath, file_id};
+use crate::network::Network;
+use crate::network::address::RawAddress;
+use crate::network::real_socket::for_socket;
+use crate::network::sockets::{Holder, SocketId};
+use crate::syscall::Syscall;
+
+/// A descriptor of the calling process.
+pub(crate) fn holder(call: &Syscall, fd: u64) -> Holder {
+    Holder { node: call.node, process: call.process, fd: fd as i32 }
+}
+
+/// A copy of a descriptor, if it is a socket that the network tracks.
+pub(crate) fn tracked_socket(call: &Syscall, network: &Network, fd: u64) -> Option<(SocketId, OwnedFd)> {
+    let file = call.copy_fd(fd as i32)?;
+    let socket = SocketId::from_file(&file)?;
+    network.sockets.get(socket)?;
+    Some((socket, file))
+}
+
+pub(crate) fn read_address(memory: Memory, at: u64, length: socklen_t) -> RawAddress {
+    if at == 0 || length as usize > size_of::<libc::sockaddr_storage>() {
+        return RawAddress::default();
+    }
+    RawAddress(memory.read_bytes(at, length as usize).unwrap_or_default())
+}
+
+/// The file of the Unix socket that the thread finds at an address.
+pub(crate) fn unix_socket_file(call: &Syscall, address: &RawAddress) -> Option<Stat> {
+    let path = OsStr::from_bytes(address.path()?);
+    let directory = std::fs::read_link(format!("/proc/{}/cwd", call.tid)).ok()?;
+    let path = ThreadPath { tid: call.tid, path: directory.join(path) };
+    let stat = rustix::fs::fstat(path.open_below_root(OFlags::PATH | OFlags::CLOEXEC)?).ok()?;
+    FileType::from_raw_mode(stat.st_mode).is_socket().then_some(stat)
+}
+
+/// Keeps Unix sockets from connecting two nodes, although the nodes share a file system.
+pub(crate) fn check_unix_peer(call: &Syscall, network: &Network, address: &RawAddress) -> Result<(), Errno> {
+    let Some(file) = unix_socket_file(call, address) else { return Ok(()) };
+    network.check_unix_socket(call.node, file_id(&file))
+}
+
+/// The arguments in which `accept` and `getpeername` return an address.
+pub(crate) struct AddressOutput {
+    memory: Memory,
+    at: u64,
+    length_at: u64,
+    room: socklen_t,
+}
+
+impl AddressOutput {
+    /// Call before the kernel overwrites the length.
+    pub fn read(call: &Syscall) -> AddressOutput {
+        let [_, at, length_at, ..] = call.args;
+        let memory = call.memory();
+        AddressOutput { memory, at, length_at, room: memory.read(length_at).unwrap_or(0) }
+    }
+
+    pub fn write(&self, socket: &OwnedFd, address: SocketAddrV4) -> Result<(), Errno> {
+        let RawAddress(bytes) = RawAddress::from_inet(for_socket(socket, address.into()));
+        let fitting = bytes.len().min(self.room as usize);
+        self.memory.write_bytes(self.at, &bytes[..fitting])?;
+        self.memory.write(self.length_at, &(bytes.len() as socklen_t))
+    }
+}
