@@ -1,15 +1,18 @@
 //! The ids of nodes, threads and processes, and the tables that they index.
 
+use std::fmt;
 use std::ops::{Index, IndexMut};
 
 macro_rules! id_types {
     ($($(#[$doc:meta])* $name:ident($number:ty);)*) => {$(
         $(#[$doc])*
-        pub(crate) type $name = $number;
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) struct $name(pub $number);
 
-        #[expect(non_snake_case, reason = "it stands for a constructor")]
-        pub(crate) const fn $name(id: $number) -> $name {
-            id
+        impl From<$name> for $number {
+            fn from(id: $name) -> $number {
+                id.0
+            }
         }
     )*};
 }
@@ -27,6 +30,32 @@ id_types! {
     Pid(i32);
     /// The id of a thread or a process as its program sees it.
     OwnTid(i32);
+}
+
+impl From<Pid> for Tid {
+    /// The main thread.
+    fn from(process: Pid) -> Tid {
+        Tid(process.0)
+    }
+}
+
+macro_rules! display_as_number {
+    ($($name:ident),*) => {$(
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                self.0.fmt(f)
+            }
+        }
+    )*};
+}
+
+display_as_number!(Tid, Pid, OwnTid);
+
+impl fmt::Display for NodeIndex {
+    /// Its name in the log, such as `n1`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        base::NodeId(self.0 as u16).fmt(f)
+    }
 }
 
 /// A value for each node.
