@@ -1,0 +1,254 @@
+//! The table of the files that programs have seen, with an inode number and times that are the same
+//! in every run.
+
+use std::path::Path;
+
+use rustix::fs::{FileType, Stat};
+
+use super::model::InodeNumber;
+use super::model::pages::PAGE;
+use super::open_file::file_type;
+use super::{Caller, DiskEnv, Storage};
+use crate::data::{FileOwner, name};
+use crate::ids::NodeIndex;
+use crate::kernel::{FileId, file_id};
+use crate::time::SECOND;
+
+/// The minor numbers that programs see for the device of their folder, for `/dev/shm`, and for other
+/// file systems without a block device. The major number is 0, so `/sys` says nothing about them.
+const DISK_MINOR: u32 = 900;
+const SHARED_MEMORY_MINOR: u32 = 901;
+const OTHER_MINOR: u32 = 902;
+
+/// The unit of `st_blocks`.
+const BLOCK_BYTES: u64 = 512;
+
+/// Virtual inode numbers begin above the real ones.
+const FIRST_NUMBER: u64 = 1 << 40;
+const DAY: i64 = 86_400 * SECOND;
+
+/// Which node a file belongs to, and whether its changes are tracked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Location {
+    /// In the folder of this node.
+    Disk(NodeIndex),
+    /// In its `/tmp` or `/dev/shm`, or its log. Unsynced changes there are not tracked.
+    Scratch(NodeIndex),
+    Elsewhere,
+    /// The file was on a disk that is being rescanned, and has not been found yet.
+    Lost,
+}
+
+/// The virtual metadata that programs see for a file. Times are in Unix nanoseconds.
+#[derive(Clone, Copy)]
+pub(crate) struct Inode {
+    pub number: InodeNumber,
+    pub location: Location,
+    pub accessed: i128,
+    pub modified: i128,
+    pub changed: i128,
+    pub created: i128,
+    /// It has no name, so the kernel may give its real number to another file.
+    pub is_unlinked: bool,
+    /// Set if it belongs to a container.
+    pub owner: Option<FileOwner>,
+}
+
+impl Inode {
+    fn new(number: InodeNumber, time: i128) -> Inode {
+        Inode {
+            number,
+            location: Location::Elsewhere,
+            accessed: time,
+            modified: time,
+            changed: time,
+            created: time,
+            is_unlinked: false,
+            owner: None,
+        }
+    }
+
+    pub fn is_virtual(&self) -> bool {
+        self.number.0 >= FIRST_NUMBER
+    }
+
+    pub fn modify(&mut self, now: i128) {
+        self.modified = now;
+        self.changed = now;
+    }
+
+    /// Sets the times that a program has given.
+    pub fn set_times(&mut self, accessed: Option<i128>, modified: Option<i128>, now: i128) {
+        self.accessed = accessed.unwrap_or(self.accessed);
+        self.modified = modified.unwrap_or(self.modified);
+        if accessed.is_some() || modified.is_some() {
+            self.changed = now;
+        }
+    }
+
+    /// As with the default mount option `relatime`.
+    pub fn access(&mut self, now: i128) {
+        if self.accessed <= self.modified.max(self.changed).max(now - i128::from(DAY)) {
+            self.accessed = now;
+        }
+    }
+}
+
+/// A file on the disk of a node.
+#[derive(Clone, Copy)]
+pub(crate) struct DiskFile {
+    pub node: NodeIndex,
+    pub inode: InodeNumber,
+}
+
+impl Storage {
+    /// The disk that holds a file. A caller that uses the files of another node is reported.
+    pub(super) fn locate(&mut self, env: &mut DiskEnv, stat: &Stat) -> Option<DiskFile> {
+        let Inode { location, number, .. } = *self.known_inode(stat)?;
+        let (Location::Disk(node) | Location::Scratch(node)) = location else { return None };
+        if env.caller.node != node && !self.may_share_files(env.caller) {
+            let owner = name(usize::from(node), usize::from(self.client_node));
+            env.unmodelled.note(env.caller.node, format!("files of {owner}, which another machine could not open"));
+        }
+        (location == Location::Disk(node)).then_some(DiskFile { node, inode: number })
+    }
+
+    /// Like [`locate`](Storage::locate), but `None` unless unsynced changes are tracked.
+    pub(super) fn locate_tracked(&mut self, env: &mut DiskEnv, stat: &Stat) -> Option<DiskFile> {
+        let file = self.locate(env, stat)?;
+        self.power_cuts.then_some(file)
+    }
+
+    /// Containers share volumes. The clients of an embedded database open its files, which matters
+    /// only in a power cut.
+    fn may_share_files(&self, caller: Caller) -> bool {
+        caller.owner.is_some() || (caller.node == self.client_node && !self.power_cuts)
+    }
+
+    pub(super) fn has_record(&self, file: FileId) -> bool {
+        self.inodes.contains_key(&file)
+    }
+
+    pub(super) fn known_inode(&mut self, stat: &Stat) -> Option<&mut Inode> {
+        let is_another_file = self.inodes.get(&file_id(stat))?.is_unlinked && self.link_count(stat) > 0;
+        if is_another_file { None } else { self.inodes.get_mut(&file_id(stat)) }
+    }
+
+    pub(super) fn has_virtual_number(&mut self, stat: &Stat) -> bool {
+        self.known_inode(stat).is_some_and(|inode| inode.is_virtual())
+    }
+
+    /// The virtual inode of a file, created on first use.
+    pub(super) fn inode(&mut self, caller: Caller, stat: &Stat) -> &mut Inode {
+        if self.known_inode(stat).is_none() {
+            let inode = self.new_inode(caller, stat);
+            self.inodes.insert(file_id(stat), inode);
+        }
+        self.inodes.get_mut(&file_id(stat)).expect("the file has a record now")
+    }
+
+    /// The inode for a file not seen before. Host files keep their real number and modification
+    /// time.
+    fn new_inode(&mut self, caller: Caller, stat: &Stat) -> Inode {
+        let modified = real_modification_time(stat);
+        let is_new = modified >= self.started.into();
+        match file_type(stat) {
+            FileType::Fifo | FileType::Socket => Inode { owner: caller.owner, ..self.next_inode(caller) },
+            FileType::RegularFile if is_new && (self.is_on_device(stat) || stat.st_nlink == 0) => {
+                self.next_inode(caller)
+            }
+            _ if is_new => Inode::new(InodeNumber(stat.st_ino), caller.file_time()),
+            _ => Inode::new(InodeNumber(stat.st_ino), modified),
+        }
+    }
+
+    fn next_inode(&mut self, caller: Caller) -> Inode {
+        self.inodes_numbered += 1;
+        Inode::new(InodeNumber(FIRST_NUMBER + self.inodes_numbered), caller.file_time())
+    }
+
+    /// Records a file that the caller has just created.
+    pub(super) fn create_inode(&mut self, caller: Caller, stat: &Stat, location: Location) {
+        let inode = Inode { location, is_unlinked: stat.st_nlink == 0, owner: caller.owner, ..self.next_inode(caller) };
+        self.inodes.insert(file_id(stat), inode);
+    }
+
+    /// Records the owner of a socket that a container has just bound.
+    pub fn adopt_socket(&mut self, caller: Caller, stat: &Stat) {
+        if caller.owner.is_some() {
+            self.create_inode(caller, stat, Location::Elsewhere);
+        }
+    }
+
+    /// Records a file that the tracer has just created for the caller to read.
+    pub fn generated_file(&mut self, caller: Caller, path: &Path) {
+        if let Ok(mut stat) = rustix::fs::stat(path) {
+            stat.st_nlink = 0; // It is removed as soon as it is open.
+            self.create_inode(caller, &stat, Location::Elsewhere);
+        }
+    }
+
+    /// A new log may have the real number of one that was removed.
+    pub fn forget_if_empty(&mut self, log: &Stat) {
+        if log.st_size == 0 {
+            self.inodes.remove(&file_id(log));
+        }
+    }
+
+    /// Sets the time of modification.
+    pub(super) fn touch(&mut self, caller: Caller, stat: &Stat) {
+        self.inode(caller, stat).modify(caller.file_time());
+    }
+
+    /// Sets the time of the last change of status.
+    pub(super) fn touch_status(&mut self, caller: Caller, stat: &Stat) {
+        self.inode(caller, stat).changed = caller.file_time();
+    }
+
+    /// The number of names of a file, without the hidden link that keeps a removed one.
+    pub(super) fn link_count(&self, stat: &Stat) -> u64 {
+        let is_hidden = self.inodes.get(&file_id(stat)).is_some_and(|inode| match inode.location {
+            Location::Disk(node) => self.disks[node].cache.tree.is_hidden(inode.number),
+            _ => false,
+        });
+        // The field's width depends on the processor.
+        let links: u64 = stat.st_nlink as _;
+        links.saturating_sub(u64::from(is_hidden))
+    }
+
+    /// The status that the caller sees in place of a real one, and the inode that has its times.
+    pub(super) fn virtual_stat(&mut self, caller: Caller, real: &Stat) -> (Stat, Inode) {
+        let inode = *self.inode(caller, real);
+        let mut stat = *real;
+        stat.st_dev = self.virtual_device(caller.node, real.st_dev);
+        stat.st_ino = inode.number.0;
+        stat.st_nlink = self.link_count(real) as _;
+        if caller.owner.is_some() {
+            [stat.st_uid, stat.st_gid] = self.owner(real);
+        }
+        if inode.is_virtual() {
+            if file_type(real).is_dir() {
+                stat.st_size = PAGE as i64;
+            }
+            // The real number of blocks depends on when the kernel writes them, so files appear dense.
+            stat.st_blocks = ((stat.st_size as u64).next_multiple_of(PAGE) / BLOCK_BYTES) as i64;
+        }
+        (stat, inode)
+    }
+
+    fn virtual_device(&self, node: NodeIndex, real: u64) -> u64 {
+        if real == self.device {
+            libc::makedev(0, DISK_MINOR)
+        } else if Some(real) == self.disks[node].shared_memory() {
+            libc::makedev(0, SHARED_MEMORY_MINOR)
+        } else if libc::major(real) == 0 {
+            libc::makedev(0, OTHER_MINOR)
+        } else {
+            real
+        }
+    }
+}
+
+pub(crate) fn real_modification_time(stat: &Stat) -> i128 {
+    i128::from(stat.st_mtime) * i128::from(SECOND) + i128::from(stat.st_mtime_nsec)
+}

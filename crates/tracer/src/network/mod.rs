@@ -1,0 +1,184 @@
+//! The virtual network: TCP and UDP between nodes, in virtual time.
+//!
+//! Programs keep real sockets, so the kernel reports readiness and errors. But no packet leaves a
+//! node's network [`namespace`]. The tracer takes the data of a send from the program's memory, runs
+//! its own [`tcp`] over the virtual [`link`]s, and writes what arrives to a proxy socket that is
+//! connected to the program's. The kernel's buffers never fill, so its timers never matter.
+//!
+//! [`handlers`] decode the system calls, and ask the [`Network`]. That consists of:
+//! - [`tcp`], [`link`]: the pure models.
+//! - [`sockets`]: what the tracer knows about the programs' sockets.
+//! - [`host`], [`listeners`], [`dns`]: the ports and the name server of each node.
+//! - [`clients`]: assize's own connections, which have buffers instead of sockets.
+//!
+//! Its methods are grouped by the kind of traffic:
+//! - [`connect`], [`endpoints`]: TCP between nodes. They join the state machine to links and sockets.
+//! - [`loopback`]: TCP within a node.
+//! - [`stream`]: the buffers of both, as a program sees them.
+//! - [`udp`]: datagrams between nodes.
+//! - [`routes`]: which of those a destination gets.
+//! - [`faults`]: the faults that end connections.
+//!
+//! [`namespace`], [`netlink`], [`poller`] and [`real_socket`] talk to the kernel.
+
+mod address;
+mod clients;
+mod connect;
+mod dns;
+mod endpoints;
+mod faults;
+pub(crate) mod handlers;
+mod host;
+mod link;
+mod listeners;
+mod loopback;
+mod namespace;
+mod netlink;
+mod poller;
+mod real_socket;
+mod routes;
+mod sockets;
+mod stream;
+mod tcp;
+mod udp;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+
+use base::Rng;
+
+use self::clients::Clients;
+use self::dns::NameServer;
+use self::endpoints::{Endpoint, EndpointId, Packet};
+use self::host::Host;
+use self::link::Links;
+use self::poller::{Poller, Watched};
+use self::sockets::{SocketId, Sockets};
+use self::udp::Datagram;
+use crate::data::{Event, Options};
+use crate::ids::{NodeIndex, PerNode};
+use crate::inspect::{Checkpoints, Unmodelled};
+use crate::kernel::FileId;
+use crate::process::Processes;
+use crate::scheduler::Activity;
+use crate::time::{Clock, DueQueue};
+
+/// The sockets, connections and links of all nodes.
+pub(crate) struct Network {
+    hosts: PerNode<Host>,
+    client_node: NodeIndex,
+    links: Links,
+    events: DueQueue<NetworkEvent>,
+    endpoints: BTreeMap<EndpointId, Endpoint>,
+    connections_opened: u64,
+    clients: Clients,
+    sockets: Sockets,
+    /// The node that has bound each Unix socket.
+    unix_sockets: BTreeMap<FileId, NodeIndex>,
+    poller: Poller,
+    /// The nodes' total activity when `poller` was last read.
+    polled: u64,
+    /// By TCP and UDP.
+    delivered_bytes: u64,
+    /// The error that ends the run.
+    error: Option<io::Error>,
+}
+
+/// What the network reads outside itself, and where it reports. It cannot change a thread or a clock.
+pub(crate) struct NetworkEnv<'a> {
+    pub clock: &'a Clock,
+    pub processes: &'a Processes,
+    pub rng: &'a mut Rng,
+    pub activity: &'a mut Activity,
+    pub checkpoints: &'a mut Checkpoints,
+    pub unmodelled: &'a mut Unmodelled,
+    pub events: &'a mut VecDeque<Event>,
+}
+
+enum NetworkEvent {
+    Packet(Packet),
+    Datagram(Datagram),
+    TcpTimer(EndpointId),
+    LoopbackTimer(SocketId),
+}
+
+impl Network {
+    /// Creates a namespace for each node, and one for the clients.
+    pub fn new(options: &Options) -> io::Result<Network> {
+        let host_count = options.nodes + 1;
+        let (min_latency, max_latency) = options.latency;
+        Ok(Network {
+            hosts: (0..host_count).map(NodeIndex).map(Host::new).collect::<io::Result<_>>()?,
+            client_node: NodeIndex(options.nodes),
+            links: Links::new(host_count, min_latency..=max_latency),
+            events: DueQueue::default(),
+            endpoints: BTreeMap::new(),
+            connections_opened: 0,
+            clients: Clients::default(),
+            sockets: Sockets::new(host_count),
+            unix_sockets: BTreeMap::new(),
+            poller: Poller::new()?,
+            polled: 0,
+            delivered_bytes: 0,
+            error: None,
+        })
+    }
+
+    /// Connects a node that is starting a program, and moves this thread into its namespace.
+    pub fn power_on(&mut self, node: NodeIndex) -> io::Result<()> {
+        self.hosts[node].powered = true;
+        Ok(self.hosts[node].namespace.enter()?)
+    }
+
+    /// Gives a node a name server with these names. It reaches only their nodes, and the clients.
+    pub fn set_peers(&mut self, node: NodeIndex, names: BTreeMap<String, Vec<NodeIndex>>) -> io::Result<()> {
+        self.hosts[node].namespace.enter()?;
+        self.hosts[node].name_server = Some(NameServer::bind(node, names)?);
+        Ok(())
+    }
+
+    /// Notices what programs have closed, delivers what is due, and returns the time of the next
+    /// event. Idle connections cost nothing here.
+    pub fn advance(&mut self, env: &mut NetworkEnv) -> i64 {
+        for server in self.hosts.iter_mut().filter_map(|host| host.name_server.as_mut()) {
+            server.answer_queries(env.processes, env.activity);
+        }
+        let activity = env.activity.total();
+        if self.polled != activity {
+            self.polled = activity;
+            for watched in self.poller.take_ready() {
+                match watched {
+                    Watched::Proxy(id) => self.read_proxy(env, id),
+                    Watched::Pipe(id) => self.clients.serve_pipe(env, id),
+                }
+            }
+        }
+        while let Some((at, event)) = self.events.pop_due(env.clock.now()) {
+            match event {
+                NetworkEvent::Packet(packet) => self.packet_arrived(env, packet),
+                NetworkEvent::Datagram(datagram) => self.datagram_arrived(env, datagram),
+                NetworkEvent::TcpTimer(id) => self.tcp_timer_fired(env, id, at),
+                NetworkEvent::LoopbackTimer(socket) => self.loopback_timer_fired(env, socket, at),
+            }
+        }
+        self.events.next_due()
+    }
+
+    /// The error that [`advance`](Network::advance) has met, which must end the run.
+    pub fn take_error(&mut self) -> Option<io::Error> {
+        self.error.take()
+    }
+
+    /// The bytes that have reached programs and clients.
+    pub fn delivered_bytes(&self) -> u64 {
+        self.delivered_bytes + self.clients.piped_bytes()
+    }
+
+    pub fn links(&self) -> &Links {
+        &self.links
+    }
+
+    pub fn links_mut(&mut self) -> &mut Links {
+        &mut self.links
+    }
+}

@@ -1,0 +1,267 @@
+//! The public methods of the network and the disks, and what those two parts borrow from the others.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddrV4;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use base::{NodeId, Seed};
+use fault::{FileDamage, Flow, LinkRule, PacketCounters, PacketRule};
+
+use super::World;
+use crate::data::{ConnectionId, DiskModel, FileOwner, LinkStats, PowerCutReport, PowerCutStats};
+use crate::disk::handlers::announce_aio_event;
+use crate::disk::{Caller, DiskEnv, Storage};
+use crate::ids::NodeIndex;
+use crate::inspect::Observer;
+use crate::network::{Network, NetworkEnv};
+use crate::syscall::{CallResult, Outcome, Syscall, Transfer};
+
+// These are macros because a method would borrow the whole world.
+macro_rules! network_env {
+    ($world:ident) => {
+        NetworkEnv {
+            clock: &$world.clock,
+            processes: &$world.processes,
+            rng: &mut $world.rng,
+            activity: &mut $world.scheduler.activity,
+            checkpoints: &mut $world.inspection.checkpoints,
+            unmodelled: &mut $world.inspection.unmodelled,
+            events: &mut $world.events,
+        }
+    };
+}
+
+macro_rules! disk_env {
+    ($world:ident, $call:ident) => {
+        DiskEnv {
+            caller: Caller::from_call($call, &$world.clock),
+            processes: &$world.processes,
+            rng: &mut $world.rng,
+            unmodelled: &mut $world.inspection.unmodelled,
+        }
+    };
+}
+
+/// The network.
+impl World {
+    /// Opens a client connection to a node. An [`Event`](crate::data::Event) reports the result.
+    pub fn connect(&mut self, to: SocketAddrV4) -> ConnectionId {
+        self.with_network(|network, env| network.connect_client(env, to))
+    }
+
+    /// Writes to a client connection. Returns false if it is not open.
+    pub fn send(&mut self, id: ConnectionId, bytes: &[u8]) -> bool {
+        self.with_network(|network, env| network.write_client(env, id, bytes))
+    }
+
+    /// Reads from a client connection. `None` means no data yet, and `Some(0)` that the peer has
+    /// closed it.
+    ///
+    /// # Errors
+    /// If it was reset, or has timed out.
+    pub fn receive(&mut self, id: ConnectionId, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        self.network.read_client(id, buffer)
+    }
+
+    /// Whether a client connection has been closed or reset. Earlier data can still be read.
+    pub fn is_closed(&self, id: ConnectionId) -> bool {
+        self.network.is_client_closed(id)
+    }
+
+    /// Closes a client connection.
+    pub fn close(&mut self, id: ConnectionId) {
+        self.with_network(|network, env| network.close_client(env, id));
+    }
+
+    /// Gives a node a name server with these names. It reaches only their nodes, and the clients.
+    ///
+    /// # Errors
+    /// If the socket cannot be made.
+    pub fn set_peers(&mut self, node: usize, names: BTreeMap<String, Vec<usize>>) -> io::Result<()> {
+        let names = names.into_iter().map(|(name, nodes)| (name, nodes.into_iter().map(NodeIndex).collect()));
+        self.network.set_peers(NodeIndex(node), names.collect())
+    }
+
+    /// Replaces the rule of a link.
+    pub fn set_link(&mut self, from: usize, to: usize, rule: LinkRule) {
+        self.with_network(|network, env| network.set_link(env, NodeIndex(from), NodeIndex(to), rule));
+    }
+
+    /// Adds a constant latency to a link, not counted as a fault. The clients' node has links too.
+    pub fn set_link_latency(&mut self, from: usize, to: usize, latency: Duration) {
+        self.network.links_mut().set_distance(NodeIndex(from), NodeIndex(to), latency);
+    }
+
+    /// Replaces the rule for duplication and reordering on a link. Its bandwidth is not modelled.
+    pub fn set_packet_rule(&mut self, from: usize, to: usize, rule: PacketRule) {
+        self.network.links_mut().set_packet_rule(NodeIndex(from), NodeIndex(to), rule);
+    }
+
+    /// What the packet rules of a link have done.
+    pub fn packet_counters(&self, from: usize, to: usize) -> PacketCounters {
+        self.network.links().packet_counters(NodeIndex(from), NodeIndex(to))
+    }
+
+    /// The counters of a link.
+    pub fn link_stats(&self, from: usize, to: usize) -> LinkStats {
+        self.network.links().stats(NodeIndex(from), NodeIndex(to))
+    }
+
+    /// Resets every connection between two nodes, at both ends at once.
+    pub fn break_connections(&mut self, a: usize, b: usize) {
+        self.with_network(|network, env| network.break_connections(env, NodeIndex(a), NodeIndex(b)));
+    }
+
+    /// Applies the effect of a fault to a flow.
+    pub fn begin_flow(&mut self, fault: u32, flow: Flow) {
+        self.with_network(|network, env| network.begin_flow(env, fault, flow));
+    }
+
+    /// Ends that, and returns the count for [`Flow::evidence`].
+    pub fn end_flow(&mut self, fault: u32, to: NodeId) -> u64 {
+        self.network.links_mut().end_flow(fault, to, self.clock.now())
+    }
+
+    /// Delivers what is due, and returns the time of the next event.
+    pub(super) fn advance_network(&mut self) -> i64 {
+        let next = self.with_network(Network::advance);
+        if let Some(error) = self.network.take_error() {
+            self.watchdog.fail(error);
+        }
+        next
+    }
+
+    /// Runs a handler of the network.
+    pub(super) fn network_call(
+        &mut self,
+        call: &mut Syscall,
+        handler: impl FnOnce(&mut Syscall, &mut Network, &mut NetworkEnv) -> CallResult,
+    ) -> CallResult {
+        self.with_network(|network, env| handler(call, network, env))
+    }
+
+    pub(super) fn socket_transfer(&mut self, call: &mut Syscall, transfer: Transfer) -> CallResult {
+        if crate::network::handlers::stops_before_send(call, &self.network, &mut self.inspection.observer, &transfer) {
+            return Ok(Outcome::Suspended);
+        }
+        self.with_network(|network, env| crate::network::handlers::socket_transfer(call, network, env, transfer))
+    }
+
+    pub(super) fn splice(&mut self, call: &mut Syscall) -> CallResult {
+        let env = &mut network_env!(self);
+        crate::handlers::sockets::splice(call, &mut self.network, &mut self.storage, env, &mut self.inspection.observer)
+    }
+
+    fn with_network<T>(&mut self, act: impl FnOnce(&mut Network, &mut NetworkEnv) -> T) -> T {
+        act(&mut self.network, &mut network_env!(self))
+    }
+}
+
+/// The disks.
+impl World {
+    /// Chooses what a power cut may do to the disks. Call it before any program starts.
+    pub fn set_disk_model(&mut self, model: DiskModel) {
+        self.storage.set_model(model);
+    }
+
+    /// As [`power_off`](World::power_off), without the list of files.
+    pub fn cut_power(&mut self, node: usize) -> PowerCutStats {
+        self.power_off(node).stats
+    }
+
+    /// Cuts a node's power. Its programs are killed, its `/dev/shm` is emptied, and the seed decides
+    /// which of the unsynced changes on its disk are lost.
+    pub fn power_off(&mut self, node: usize) -> PowerCutReport {
+        let node = NodeIndex(node);
+        self.kill_programs_on(node);
+        self.network.power_off(node);
+        let report = self.storage.power_off(node, &self.clock, Seed(self.rng.next_u64()));
+        if let Some(error) = self.storage.take_error() {
+            self.watchdog.fail(error);
+        }
+        report
+    }
+
+    /// The disk of a node was emptied or replaced, or is about to be: a power cut has nothing to undo.
+    pub fn new_disk(&mut self, node: usize) {
+        self.storage.replace_disk(NodeIndex(node));
+    }
+
+    /// Makes all that a node has written durable at once. None of its programs may be running.
+    pub fn make_durable(&mut self, node: usize) {
+        self.storage.make_durable(NodeIndex(node), &self.clock);
+    }
+
+    /// As `sync` on every node, but it takes no time.
+    pub fn sync_disks(&mut self) {
+        self.storage.sync_at_once(&self.clock);
+    }
+
+    /// Sets whether reads, writes and syncs of files in the node's folder fail. Mapped memory can
+    /// still be read and written.
+    pub fn fail_disk(&mut self, node: usize, fails: bool) {
+        self.storage.set_failing(NodeIndex(node), fails);
+    }
+
+    /// The number of calls on a node that failed because of [`fail_disk`](World::fail_disk).
+    pub fn disk_errors(&self, node: usize) -> u64 {
+        self.storage.errors(NodeIndex(node))
+    }
+
+    /// Writes back the files of a stopped node, and damages one that the seed chooses. Returns what
+    /// was done, or `None` if no file matches and holds data.
+    ///
+    /// # Errors
+    /// If the file cannot be changed.
+    pub fn damage_file(&mut self, node: usize, damage: &FileDamage) -> io::Result<Option<String>> {
+        self.storage.damage_file(NodeIndex(node), damage, &self.clock, &mut self.rng)
+    }
+
+    /// Exempts a file from disk faults. It must lie outside the nodes' folders. `fstat` reports it
+    /// as a terminal, so that the C library flushes every line.
+    ///
+    /// # Errors
+    /// If it does not exist.
+    pub fn exempt_from_disk_faults(&mut self, file: &Path) -> io::Result<()> {
+        self.storage.exempt(file)
+    }
+
+    /// Adopts the files that were put into a node's folder for its containers. They belong to root,
+    /// except for these, which are given by their real paths.
+    pub fn install_files(&mut self, node: usize, owners: &[(PathBuf, FileOwner)]) {
+        self.storage.install_files(NodeIndex(node), owners, &self.clock);
+    }
+
+    /// Ends the requests that are due, and returns the time of the next.
+    pub(super) fn advance_disks(&mut self) -> i64 {
+        let announce = |context| announce_aio_event(context, &self.processes, &mut self.scheduler);
+        self.storage.advance(self.clock.now(), &self.processes, announce)
+    }
+
+    /// Runs a handler of the disks.
+    pub(super) fn disk_call(
+        &mut self,
+        call: &mut Syscall,
+        handler: impl FnOnce(&mut Syscall, &mut Storage, &mut DiskEnv) -> CallResult,
+    ) -> CallResult {
+        let env = &mut disk_env!(self, call);
+        handler(call, &mut self.storage, env)
+    }
+
+    /// Runs a handler of the disks that reports its call to the observer.
+    pub(super) fn observed_disk_call(
+        &mut self,
+        call: &mut Syscall,
+        handler: impl FnOnce(&mut Syscall, &mut Storage, &mut DiskEnv, &mut Observer) -> CallResult,
+    ) -> CallResult {
+        let env = &mut disk_env!(self, call);
+        handler(call, &mut self.storage, env, &mut self.inspection.observer)
+    }
+
+    pub(super) fn io_submit(&mut self, call: &mut Syscall) -> CallResult {
+        let env = &mut disk_env!(self, call);
+        crate::disk::handlers::io_submit(call, &mut self.storage, env, &mut self.scheduler)
+    }
+}
