@@ -16,7 +16,7 @@ fn logging_shows_the_chosen_parts_in_virtual_time_and_changes_no_digest() {
 
     let all = run("trace");
     assert_eq!(bench.digest(), digest);
-    for target in ["runner::faults", "virtual_backend"] {
+    for target in ["runner::faults", "virtual_backend", "tracer::network", "tracer::disk"] {
         assert!(all.contains(&format!("virtual] DEBUG {target}")), "nothing from {target}");
     }
     let faults = run("runner::faults=debug");
