@@ -43,6 +43,8 @@ pub(crate) struct UnreadyNode {
 pub(crate) struct StepProbeRecord {
     /// Its index among the workload's steps.
     pub step: usize,
+    /// Set if the step fails only on this node, counted from 0.
+    pub node: Option<u16>,
     pub outcome: StepOutcome,
     pub error: String,
 }

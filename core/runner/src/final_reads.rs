@@ -11,6 +11,7 @@ use sut::System;
 use workload::Generator;
 
 use crate::end_record::{FailedRead, FinalReadsRecord, NodeFailure};
+use crate::operation_tally::is_unauthorized;
 
 /// The pause before a retry.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -152,14 +153,18 @@ impl FinalReads {
     }
 
     /// The unanswered reads that the system is to blame for. A response that was not understood may be
-    /// a mistake in the plan.
+    /// a mistake in the plan, and a restart may end the session of an audit.
     fn failed_reads(&self) -> Vec<FailedRead> {
         let untried = BTreeSet::from_iter(self.pending.iter().filter(|it| it.failure.is_none()).map(|it| it.id));
         let mut failed = BTreeMap::new();
         for read in self.pending.iter().filter(|read| !self.answered[read.id] && !untried.contains(&read.id)) {
             let Some(ReadFailure::Error(answer)) = &read.failure else { continue };
             let error = answer.completion.error;
-            if error.is_bad_response() || read.was_redirected() || !read.may_repeat() {
+            if error.is_bad_response()
+                || is_unauthorized(&answer.completion)
+                || read.was_redirected()
+                || !read.may_repeat()
+            {
                 continue;
             }
             let key = read.invocation.request.key;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use base::Time;
-use history::{Completion, ErrorKind, Function, History, Operation, Outcome, Request};
+use history::{Completion, ErrorKind, Function, Operation, Outcome, Request};
 use workload::scenario::POLL_PENDING;
 
 use crate::record::FaultRecord;
@@ -48,7 +48,8 @@ impl FaultPeriod {
 pub(crate) struct OperationTally {
     pub sent: u64,
     pub succeeded: u64,
-    /// Whether the last one was sent after the last heal, and was served.
+    pub worked_before_faults: bool,
+    /// Whether the last one was sent after the last heal, and has succeeded.
     pub works_at_end: bool,
     /// The failures since the last success that had ended before any fault.
     early_failures: u64,
@@ -57,9 +58,9 @@ pub(crate) struct OperationTally {
 pub(crate) type Tallies = BTreeMap<OperationKind, OperationTally>;
 
 impl OperationTally {
-    pub fn by_kind(history: &History, has_steps: bool, faults: FaultPeriod) -> Tallies {
+    pub fn by_kind(history: impl Iterator<Item = Operation>, has_steps: bool, faults: FaultPeriod) -> Tallies {
         let mut tallies = Tallies::new();
-        for operation in history.iter() {
+        for operation in history {
             let kind = OperationKind::from_request(&operation.request, has_steps);
             tallies.entry(kind).or_default().add(&operation, has_steps, faults);
         }
@@ -78,12 +79,14 @@ impl OperationTally {
     fn add(&mut self, operation: &Operation, is_step: bool, faults: FaultPeriod) {
         let completion = &operation.completion;
         if is_step && is_pending_poll(completion) {
+            self.works_at_end = false;
             return;
         }
         self.sent += 1;
-        self.works_at_end = completion.is_answer() && operation.sent >= faults.healed;
+        self.works_at_end = is_success(completion) && operation.sent >= faults.healed;
         if is_success(completion) {
             self.succeeded += 1;
+            self.worked_before_faults |= operation.done < faults.start;
             self.early_failures = 0;
         } else if !completion.is_answer() && has_failed_before(operation, faults.start) {
             self.early_failures += 1;
@@ -100,6 +103,19 @@ fn has_failed_before(operation: &Operation, time: Time) -> bool {
 
 pub(crate) fn is_success(completion: &Completion) -> bool {
     completion.outcome == Outcome::Ok && completion.error != ErrorKind::Unexpected
+}
+
+/// Whether a step has a status with which a working application says that something is used up, or
+/// exists already.
+pub(crate) fn has_refusal_status(completion: &Completion) -> bool {
+    const GRPC: [u64; 3] = [6, 9, 11];
+    const HTTP: [u64; 5] = [402, 409, 410, 412, 422];
+    GRPC.contains(&completion.result) || HTTP.contains(&completion.result)
+}
+
+/// Whether a step has failed for want of a valid session, in HTTP or gRPC.
+pub(crate) fn is_unauthorized(completion: &Completion) -> bool {
+    matches!(completion.result, 401 | 16)
 }
 
 /// Whether a step polls, and its condition does not hold yet.

@@ -25,6 +25,7 @@ mod probes;
 mod readiness;
 mod replicas;
 mod scenario_probes;
+mod scenario_progress;
 mod setup;
 mod trial;
 

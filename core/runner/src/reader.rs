@@ -560,9 +560,6 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
 /// Reports the settings that need operations, in a plan that has only test commands.
 fn check_without_load(root: &Table<'_>, system: &System) {
     let help = "add `load.rate = \"20/s\"`";
-    if root.section("system").keys().contains(&"replica") {
-        root.section("system").warning("replica", "the plan has no `[load]`, so replicas are not compared", help);
-    }
     if root.section("client").keys().into_iter().any(|key| root.section("client").has_tables(key))
         && system.driver_properties().is_user_defined
     {

@@ -1,7 +1,7 @@
 //! `unique-ids`: every process requests new ids.
 //!
 //! **Object**: a source of ids. **Guarantee under test**: no id is given out twice. **Anomalies**:
-//! duplicates. **Final reads**: nothing.
+//! duplicates. **Final reads**: one more id, which shows whether a restart has forgotten the others.
 
 use history::{Datum, Function, Invocation};
 
@@ -26,6 +26,6 @@ impl Generator for UniqueIdsGenerator {
     }
 
     fn last(&self) -> Vec<Invocation> {
-        Vec::new()
+        vec![Invocation::new("ids", Function::Generate, 0, Datum::Nil)]
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use base::Time;
-use history::{Operation, Phase};
+use history::{Function, Operation, Phase};
 use report::{Finding, FindingKind};
 
 use super::EvidenceSource;
-use crate::operation_tally::OperationKind;
+use crate::operation_tally::{OperationKind, has_refusal_status};
 
 /// Fewer failures in a row than this, or than this share of the load phase, may be chance.
 const MIN_FAILURES: u64 = 5;
@@ -28,7 +28,7 @@ pub(super) fn finding(run: &EvidenceSource<'_>, has_recovered: impl Fn(Operation
     let mut streaks = final_streaks(run, !steps.is_empty());
     streaks.retain(|kind, streak| {
         let is_lasting = streak.failures >= MIN_FAILURES && streak.last.sent.since(streak.since) >= min_length;
-        is_lasting && !has_recovered(*kind)
+        is_lasting && !has_recovered(*kind) && !has_run_out(run, streak)
     });
     let (kind, FailureStreak { since, failures, last }) = streaks.into_iter().min_by_key(|(_, it)| it.since)?;
     let name = match kind {
@@ -41,6 +41,17 @@ pub(super) fn finding(run: &EvidenceSource<'_>, has_recovered: impl Fn(Operation
         last.completion.error
     );
     Some(Finding::new(FindingKind::LoadEndsInFailures).with("operation", name).with_detail(detail))
+}
+
+/// Whether a step is refused, and no fault lies between its last success and its first refusal.
+fn has_run_out(run: &EvidenceSource<'_>, streak: &FailureStreak) -> bool {
+    let request = streak.last.request;
+    if request.function != Function::Submit || !has_refusal_status(&streak.last.completion) {
+        return false;
+    }
+    let mut later = run.history.iter().filter(|it| it.request.key == request.key && it.sent >= streak.since);
+    let first = later.find(|operation| has_refusal_status(&operation.completion)).unwrap_or(streak.last);
+    run.faults.iter().all(|fault| Time(fault.end_ns) < streak.since || first.sent < Time(fault.start_ns))
 }
 
 fn final_streaks(run: &EvidenceSource<'_>, has_steps: bool) -> BTreeMap<OperationKind, FailureStreak> {

@@ -9,7 +9,7 @@ use report::checks::RECOVERY;
 use report::{EvidenceLine, Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource, failure_streaks};
-use crate::end_record::{EndRecord, ProbeRecord, StepOutcome, UnreadyNode};
+use crate::end_record::{EndRecord, ProbeRecord, StepOutcome, StepProbeRecord, UnreadyNode};
 use crate::operation_tally::{OperationKind, is_pending_poll, is_success};
 use crate::timeline::OutputLine;
 
@@ -66,6 +66,7 @@ fn failed_functions(run: &EvidenceSource<'_>, end: &EndRecord) -> Option<Finding
 fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
     let names = run.plan.generator.steps();
     let mut failed = Vec::from_iter(end.steps.iter().filter(|probe| probe.outcome.is_failure()));
+    failed.retain(|probe| probe.node.is_none_or(|node| run.exemption(NodeId(node)).is_none()));
     failed.sort_by_key(|probe| probe.outcome != StepOutcome::Failed);
     let mut scenarios = BTreeSet::new();
     let mut findings = Vec::new();
@@ -74,15 +75,16 @@ fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
         if !scenarios.insert(&name.scenario) {
             continue;
         }
-        let since = last_success_of_step(run, probe.step);
+        let since = last_success_of_step(run, probe);
         let detail = format!("`{}` has not succeeded since {:.1} s ({})", name.step, since.seconds(), probe.error);
         let finding = if probe.outcome == StepOutcome::Failed {
             no_recovery(run, end, since).with_detail(detail)
         } else {
-            let hint = "if that says that its data has run out, list the status under `refused`";
+            let hint = "its data may have run out, or a session of `workload.setup` may have ended";
             Finding::new(FindingKind::RecoveryNotShown).with_detail(format!("{detail}; {hint}"))
         };
-        findings.push(finding.with("scenario", &name.scenario));
+        let node = probe.node.map(|node| NodeId(node).to_string()).unwrap_or_default();
+        findings.push(finding.with("scenario", &name.scenario).with("node", node));
     }
     findings
 }
@@ -135,8 +137,9 @@ fn no_recovery(run: &EvidenceSource<'_>, end: &EndRecord, since: Time) -> Findin
     Finding::new(FindingKind::NoRecovery).with_time(ended).with_evidence(lines)
 }
 
-fn last_success_of_step(run: &EvidenceSource<'_>, step: usize) -> Time {
-    let of_step = run.history.iter().filter(|operation| operation.request.key as usize == step);
+fn last_success_of_step(run: &EvidenceSource<'_>, probe: &StepProbeRecord) -> Time {
+    let of_step = run.history.iter().filter(|operation| operation.request.key as usize == probe.step);
+    let of_step = of_step.filter(|operation| probe.node.is_none_or(|node| node == operation.node.0));
     let succeeded = of_step.filter(|it| is_success(&it.completion) && !is_pending_poll(&it.completion));
     succeeded.map(|operation| operation.done).max().unwrap_or(Time::ZERO)
 }

@@ -167,8 +167,13 @@ impl TestResults {
         }
         let should_meet_faults = self.chosen().any(|(record, _)| record.meets_faults) && !self.has_load;
         let has_met_none = !self.faults.is_empty() && self.faults_without_tests().count() == self.faults.len();
+        let reads_back = self.chosen().any(|(record, runs)| {
+            let is_last = |run: &TestRun| self.faults.iter().all(|fault| fault.end_ns <= run.start_ns);
+            !record.meets_faults && runs.iter().any(is_last)
+        });
         let hint = "let the faults begin earlier, or the tests repeat";
-        (should_meet_faults && has_met_none).then(|| Finding::new(FindingKind::TestsMetNoFault).with_detail(hint))
+        (should_meet_faults && has_met_none && !reads_back)
+            .then(|| Finding::new(FindingKind::TestsMetNoFault).with_detail(hint))
     }
 
     /// Commands that run once are not retried. If there are no others, one must outlast the faults.

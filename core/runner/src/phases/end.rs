@@ -94,16 +94,16 @@ impl PhaseRunner<'_> {
         record: &mut EndRecord,
         stages: &mut dyn Stages,
     ) -> Result<(), RunError> {
-        let has_steps = self.generator.sessions().is_some();
-        let tallies = match faults {
-            Some(faults) => OperationTally::by_kind(&self.read_history()?, has_steps, faults),
-            None => Tallies::new(),
-        };
         self.probe_index = stages.next_index();
-        if has_steps {
-            record.steps = self.probe_scenarios(&tallies, stages)?;
-        } else {
-            record.probes = self.probe_functions(&tallies, stages)?;
+        match faults {
+            None => record.probes = self.probe_functions(&Tallies::new(), stages)?,
+            Some(faults) if self.generator.sessions().is_some() => {
+                record.steps = self.probe_scenarios(faults, &record.unready, stages)?;
+            }
+            Some(faults) => {
+                let tallies = OperationTally::by_kind(self.read_history()?.iter(), false, faults);
+                record.probes = self.probe_functions(&tallies, stages)?;
+            }
         }
         Ok(())
     }

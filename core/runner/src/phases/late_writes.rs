@@ -58,8 +58,8 @@ impl PhaseRunner<'_> {
 
     fn reads_may_lag(&self, reads: &[Invocation]) -> bool {
         let is_strict = self.checker.model.as_deref().is_none_or(|model| MODELS_WITHOUT_LAG.contains(&model));
-        // The final polls of a log wait for its last acknowledged record themselves.
-        let has_reads = reads.iter().any(|read| read.request.function != Function::Poll);
+        // The final polls of a log wait for its last acknowledged record themselves, and a new id reads nothing.
+        let has_reads = reads.iter().any(|read| !matches!(read.request.function, Function::Poll | Function::Generate));
         has_reads && !is_strict && !self.system.driver_properties().runs_jobs
     }
 

@@ -109,8 +109,10 @@ impl PhaseRunner<'_> {
         for target in self.probe_targets() {
             let Some(answer) = self.run_session_until(function, target, stages)? else { continue };
             record.function = function.name().into();
-            // A healthy system may refuse it, as it does a compare-and-set.
-            add_attempt(record, &answer, answer.completion.is_answer());
+            // A healthy system may refuse a compare-and-set, but not the release of a lock that it has just given.
+            let has_succeeded =
+                if function == Function::Release { answer.is_ok() } else { answer.completion.is_answer() };
+            add_attempt(record, &answer, has_succeeded);
             if record.succeeded {
                 break;
             }

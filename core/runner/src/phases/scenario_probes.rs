@@ -4,197 +4,183 @@
 //! Steps have side effects, so a scenario is left alone if the load has already shown that. The user
 //! alternates between keeping its session and logging in anew, since a restart may end sessions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use base::Time;
-use history::{Answer, ErrorKind, Function, NIL, Phase};
+use base::{NodeId, Time};
+use history::{History, Phase};
 use proto::Target;
 use sut::RunError;
-use workload::scenario::{ProbeUser, ScenarioOutline, Sessions};
+use workload::scenario::{ProbeUser, Sessions};
 
 use super::PhaseRunner;
-use super::setup::failure_reason;
+use super::scenario_progress::ScenarioProgress;
 use crate::backend::Stages;
-use crate::end_record::{StepOutcome, StepProbeRecord};
-use crate::operation_tally::{OperationKind, OperationTally, Tallies, is_pending_poll, is_success};
-use crate::oracles::excerpt;
+use crate::end_record::{StepProbeRecord, UnreadyNode};
+use crate::operation_tally::{FaultPeriod, OperationTally, Tallies};
 
-/// After this many iterations without a failure, a step that conditions skip is given up.
-const MAX_CLEAN_ITERATIONS: usize = 30;
-/// Bounds an iteration, which may contain an endless loop.
+/// After this many iterations, a step that conditions skip is given up. One that has failed gets more.
+const MAX_ITERATIONS: usize = 30;
+const MAX_ITERATIONS_AFTER_FAILURE: usize = 300;
+/// Bounds an iteration, which may contain an endless loop. Polls do not count.
 const MAX_ITERATION_STEPS: usize = 1000;
-
-/// The statuses with which a working application says that something is used up or exists already.
-/// The first three are gRPC's.
-const REFUSALS: [u64; 8] = [6, 9, 11, 402, 409, 410, 412, 422];
-/// Statuses that may mean the same if the request changes something.
-const POSSIBLE_REFUSALS: [u64; 5] = [3, 5, 400, 403, 404];
+/// The least pause between polls beyond that bound.
+const LATE_POLL_PAUSE: Duration = Duration::from_millis(20);
 
 impl PhaseRunner<'_> {
+    /// Probes the system as a whole, and if that works, each of its nodes.
     pub(super) fn probe_scenarios(
         &mut self,
-        tallies: &Tallies,
+        faults: FaultPeriod,
+        unready: &[UnreadyNode],
         stages: &mut dyn Stages,
     ) -> Result<Vec<StepProbeRecord>, RunError> {
-        let Some(user) = self.generator.sessions_mut().map(Sessions::end_load) else { return Ok(Vec::new()) };
+        let history = self.read_history()?;
+        let user = self.sessions().end_load();
+        let tallies = OperationTally::by_kind(history.iter(), true, faults);
+        let mut records = self.probe_on(&self.probe_targets(), &tallies, &user, stages)?;
+        let nodes = self.system.info().serving_nodes();
+        if nodes < 2 || !self.recovery.every_node || records.iter().any(|record| record.outcome.is_failure()) {
+            return Ok(records);
+        }
+        for (node, tallies) in NodeId::all(nodes).zip(tallies_by_node(&history, nodes, faults)) {
+            if unready.iter().all(|unready| unready.node != node.0) {
+                let of_node = self.probe_on(&[Target::Only(node)], &tallies, &user, stages)?;
+                let failed = of_node.into_iter().filter(|record| record.outcome.is_failure());
+                records.extend(failed.map(|record| StepProbeRecord { node: Some(node.0), ..record }));
+            }
+        }
+        Ok(records)
+    }
+
+    fn probe_on(
+        &mut self,
+        targets: &[Target],
+        tallies: &Tallies,
+        user: &ProbeUser,
+        stages: &mut dyn Stages,
+    ) -> Result<Vec<StepProbeRecord>, RunError> {
         let mut records = Vec::new();
-        for scenario in self.generator.sessions().map(Sessions::outlines).unwrap_or_default() {
-            let mut probe = ScenarioProbe::new(scenario, tallies, self.retry_deadline(stages.now()));
-            self.probe_scenario(&mut probe, &user, stages)?;
-            self.has_timed_out |= probe.has_failed_late;
-            records.extend(probe.into_records());
+        for scenario in self.sessions().outlines() {
+            let mut progress = ScenarioProgress::new(&scenario, tallies, self.retry_deadline(stages.now()));
+            self.probe_scenario(&mut progress, targets, user, stages)?;
+            self.has_timed_out |= progress.has_failed_late;
+            records.extend(progress.into_records());
         }
         Ok(records)
     }
 
     fn probe_scenario(
         &mut self,
-        probe: &mut ScenarioProbe<'_>,
+        progress: &mut ScenarioProgress<'_>,
+        targets: &[Target],
         user: &ProbeUser,
         stages: &mut dyn Stages,
     ) -> Result<(), RunError> {
-        let new_user = user.without_session();
-        let targets = self.probe_targets();
-        let with_targets = |user| targets.iter().map(move |target| (user, *target));
-        let attempts = Vec::from_iter([user, &new_user].into_iter().flat_map(with_targets));
-        let mut clean_iterations = 0;
-        for (count, (user, target)) in attempts.iter().cycle().enumerate() {
-            let has_failed = probe.has_failed_late && count >= attempts.len();
-            let is_given_up = clean_iterations == MAX_CLEAN_ITERATIONS || stages.now() >= self.latest_end(probe);
-            if probe.awaited.is_empty() || has_failed || is_given_up || stages.is_stopped() {
+        // Retries before the deadline do not count.
+        let mut iterations = 0;
+        for (attempt, target) in targets.iter().cycle().enumerate() {
+            let round = attempt / targets.len();
+            let has_failed = progress.has_failed_late && round >= 2;
+            let limit = if progress.has_failures() { MAX_ITERATIONS_AFTER_FAILURE } else { MAX_ITERATIONS };
+            let is_given_up = iterations >= limit || stages.now() >= self.latest_end(progress);
+            if progress.is_complete() || has_failed || is_given_up || stages.is_stopped() {
                 break;
             }
-            if probe.has_failures() && stages.now() < probe.deadline {
+            if progress.has_failures() && stages.now() < progress.deadline {
                 self.pause(Phase::Final, stages)?;
             } else {
-                clean_iterations += 1;
+                iterations += 1;
             }
-            self.run_probe_iteration(probe, user, *target, stages)?;
+            let new_user = self.sessions().without_session(user, &progress.refused_steps());
+            let user = if round.is_multiple_of(2) { user } else { &new_user };
+            // Consecutive indices go through the rows of the data.
+            let index = self.probe_index;
+            self.probe_index += 1;
+            self.sessions().begin_probe(user, progress.scenario.index, index, stages.now());
+            self.run_probe_iteration(progress, index, *target, stages)?;
         }
         Ok(())
-    }
-
-    /// An iteration that begins at the deadline gets as much time as one of the load could have had.
-    fn latest_end(&self, probe: &ScenarioProbe<'_>) -> Time {
-        probe.deadline + self.phases.total() + self.client.timeout
     }
 
     fn run_probe_iteration(
         &mut self,
-        probe: &mut ScenarioProbe<'_>,
-        user: &ProbeUser,
+        progress: &mut ScenarioProgress<'_>,
+        index: u64,
         target: Target,
         stages: &mut dyn Stages,
     ) -> Result<(), RunError> {
-        // Consecutive indices go through the rows of the data.
-        let index = self.probe_index;
-        self.probe_index += 1;
-        if let Some(sessions) = self.generator.sessions_mut() {
-            sessions.begin_probe(user, probe.scenario.index, index, stages.now());
-        }
         // An application may need the think times, but most do not.
-        let thinks = probe.has_failures();
-        for _ in 0..MAX_ITERATION_STEPS {
-            let continuation = match self.generator.prepare(index, 0, stages.now()) {
-                Some(continuation) => continuation,
-                None => {
-                    let invocation = self.generator.invocation(index, 0);
-                    let Some(mut answer) = self.send_one(&invocation, target, stages)? else { break };
-                    self.generator.complete(0, &invocation, &mut answer, stages.now());
-                    probe.add(invocation.request.key as usize, invocation.request.function, &answer, stages.now());
-                    self.generator.rest(0)
-                }
-            };
-            // A loop may be endless. Other iterations end, so that their last steps can clean up.
-            let is_done = probe.awaited.is_empty() && !probe.scenario.is_linear;
-            let is_too_late = stages.now() >= self.latest_end(probe);
-            if continuation.then.is_none() || is_done || is_too_late || stages.is_stopped() {
+        let thinks = progress.has_failures();
+        let mut last_step = None;
+        for count in 0.. {
+            if self.generator.prepare(index, 0, stages.now()).is_none() {
+                last_step = self.send_probe_step(progress, index, target, stages)?;
+            }
+            let continuation = self.generator.rest(0);
+            let is_polling =
+                self.sessions().is_polling() || (self.sessions().is_in_while_loop() && progress.scenario.has_ended);
+            let time_left = self.latest_end(progress).since(stages.now());
+            if let Some(step) = last_step
+                && is_polling
+                && time_left.is_zero()
+            {
+                progress.add_endless_poll(step);
+            }
+            // An iteration that can end goes on, so that its last steps clean up.
+            let is_done = progress.is_complete() && !progress.scenario.has_ended;
+            let is_long = count >= MAX_ITERATION_STEPS;
+            if continuation.then.is_none()
+                || is_done
+                || (is_long && !is_polling)
+                || time_left.is_zero()
+                || stages.is_stopped()
+            {
                 break;
             }
-            if thinks || self.generator.sessions().is_some_and(Sessions::is_polling) {
-                stages.idle(continuation.pause.min(self.latest_end(probe).since(stages.now())))?;
+            if thinks || is_polling {
+                let pause = if is_long { continuation.pause.max(LATE_POLL_PAUSE) } else { continuation.pause };
+                stages.idle(pause.min(time_left))?;
             }
         }
         Ok(())
     }
+
+    /// Returns the step, if it has an answer.
+    fn send_probe_step(
+        &mut self,
+        progress: &mut ScenarioProgress<'_>,
+        index: u64,
+        target: Target,
+        stages: &mut dyn Stages,
+    ) -> Result<Option<usize>, RunError> {
+        let invocation = self.generator.invocation(index, 0);
+        let step = invocation.request.key as usize;
+        let Some(mut answer) = self.send_one(&invocation, target, stages)? else { return Ok(None) };
+        self.generator.complete(0, &invocation, &mut answer, stages.now());
+        let finds_nothing = self.sessions().finds_nothing(step, &answer);
+        progress.add(&invocation.request, &answer, finds_nothing, stages.now());
+        Ok(Some(step))
+    }
+
+    /// An iteration that begins at the deadline gets as much time as one of the load could have had.
+    fn latest_end(&self, progress: &ScenarioProgress<'_>) -> Time {
+        progress.deadline + self.phases.total() + self.client.timeout
+    }
+
+    fn sessions(&mut self) -> &mut Sessions {
+        self.generator.sessions_mut().expect("the workload has scenarios")
+    }
 }
 
-/// What the probes of one scenario have shown so far.
-struct ScenarioProbe<'t> {
-    scenario: ScenarioOutline,
-    tallies: &'t Tallies,
-    deadline: Time,
-    /// The steps that have yet to work again.
-    awaited: BTreeSet<usize>,
-    /// The latest outcome of each step that was sent. One that has recovered stays so.
-    records: BTreeMap<usize, StepProbeRecord>,
-    /// Whether a step has failed after the deadline.
-    has_failed_late: bool,
-}
-
-impl<'t> ScenarioProbe<'t> {
-    fn new(scenario: ScenarioOutline, tallies: &'t Tallies, deadline: Time) -> ScenarioProbe<'t> {
-        let needs_probe = |step: &usize| tallies.get(&OperationKind::Step(*step)).is_some_and(|it| it.needs_probe());
-        let awaited = scenario.repeated_steps.iter().copied().filter(needs_probe).collect();
-        ScenarioProbe { scenario, tallies, deadline, awaited, records: BTreeMap::new(), has_failed_late: false }
+/// Leaves out the steps that only one node served before the faults, because a failover moves those.
+fn tallies_by_node(history: &History, nodes: usize, faults: FaultPeriod) -> Vec<Tallies> {
+    let of_node =
+        |node| OperationTally::by_kind(history.iter().filter(|operation| operation.node == node), true, faults);
+    let mut all = Vec::from_iter(NodeId::all(nodes).map(of_node));
+    all.iter_mut().for_each(|tallies| tallies.retain(|_, tally| tally.worked_before_faults));
+    let served = Vec::from_iter(all.iter().flat_map(|tallies| tallies.keys().copied()));
+    for tallies in &mut all {
+        tallies.retain(|kind, _| served.iter().filter(|other| *other == kind).count() > 1);
     }
-
-    fn has_failures(&self) -> bool {
-        self.records.values().any(|record| record.outcome.is_failure())
-    }
-
-    fn add(&mut self, step: usize, function: Function, answer: &Answer, now: Time) {
-        let Some(tally) = self.tallies.get(&OperationKind::Step(step)) else { return };
-        let has_recovered = self.records.get(&step).is_some_and(|record| record.outcome == StepOutcome::Recovered);
-        let is_late = now >= self.deadline;
-        let is_polling = is_pending_poll(&answer.completion);
-        if !tally.has_worked() || has_recovered || (is_polling && !is_late) {
-            return;
-        }
-        let mut outcome = if is_polling { StepOutcome::Failed } else { self.outcome(tally, function, answer) };
-        if outcome.is_failure() {
-            self.has_failed_late |= is_late;
-            if !is_late {
-                outcome = StepOutcome::Undecided;
-            }
-        } else {
-            self.awaited.remove(&step);
-        }
-        let error = if is_polling { Some("`until` does not hold".into()) } else { failure_reason(answer) };
-        self.records.insert(step, StepProbeRecord { step, outcome, error: excerpt(&error.unwrap_or_default()) });
-    }
-
-    fn outcome(&self, tally: &OperationTally, function: Function, answer: &Answer) -> StepOutcome {
-        let completion = &answer.completion;
-        let status = completion.result;
-        if is_success(completion) {
-            return StepOutcome::Recovered;
-        }
-        if completion.error == ErrorKind::Precondition || REFUSALS.contains(&status) {
-            return StepOutcome::Refused;
-        }
-        let has_response = answer.is_ok() || (status != NIL && completion.error == ErrorKind::Other);
-        if function != Function::Submit || !has_response {
-            return StepOutcome::Failed;
-        }
-        // Every row has been sent, and none is known to work twice.
-        let rows = self.scenario.rows as u64;
-        let may_be_used_up = tally.succeeded <= rows && rows <= tally.sent;
-        match (may_be_used_up, POSSIBLE_REFUSALS.contains(&status)) {
-            (true, true) => StepOutcome::Refused,
-            (false, false) => StepOutcome::Failed,
-            _ => StepOutcome::Undecided,
-        }
-    }
-
-    fn into_records(mut self) -> impl Iterator<Item = StepProbeRecord> {
-        if self.awaited.is_empty() {
-            // The load has shown that the others work.
-            self.records.retain(|_, record| !record.outcome.is_failure());
-        }
-        for step in self.awaited {
-            self.records.entry(step).or_insert(StepProbeRecord { step, ..StepProbeRecord::default() });
-        }
-        self.records.into_values()
-    }
+    all
 }

@@ -43,6 +43,11 @@ def answer(method, path, body):
         return 500, "broken"
     if defect == f"gone-{kind}":
         return 404, "no such page"
+    if kind == "job":
+        return 200, {"state": "open" if defect == "no-worker" else "done"}
+    if kind == "ids":
+        append(path, 0)
+        return 200, len(values(path))
     if kind == "login":
         return 200, {"ticket": int(started)}
     if kind == "account":

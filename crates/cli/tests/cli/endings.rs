@@ -39,6 +39,12 @@ client.dequeue = { request = "POST /dequeue/{key}", missing = [404] }
 client.drain = { request = "POST /drain/{key}" }
 "#;
 
+const IDS: &str = r#"
+load.rate = "20/s"
+workload.kind = "unique-ids"
+client.generate = { request = "POST /ids" }
+"#;
+
 const SCENARIOS: &str = r#"
 load.rate = "20/s"
 [workload]
@@ -101,7 +107,7 @@ fn scenario(fields: &str) -> String {
 fn no_kind_of_workload_passes_a_system_that_is_dead_hung_or_forgetful() {
     testkit::require!(&["curl"]);
     let bench = bench();
-    for workload in [REGISTERS, SET, QUEUE, SCENARIOS, TESTS, TEMPLATE, JOB] {
+    for workload in [REGISTERS, SET, QUEUE, IDS, SCENARIOS, TESTS, TEMPLATE, JOB] {
         // A last job that differs from the first may just not be deterministic.
         let forgetful = if workload == JOB { 2 } else { 1 };
         for (defect, code) in [("none", 0), ("slow", 0), ("dead", 1), ("hung", 1), ("forgetful", forgetful)] {
@@ -122,6 +128,21 @@ fn each_scenario_must_recover_by_itself() {
 }
 
 #[test]
+fn a_dead_worker_login_or_node_is_noticed_while_the_rest_works() {
+    let bench = bench();
+    let poll = "{ request = 'GET /job', take.state = '/state'";
+    let polling =
+        scenario(&format!("step = [{poll} }}, {poll}, name = 'wait', while = '{{state}} == open', think = '1s' }}]"));
+    let polling = polling.replacen("take.state = '/state'", "set.state = 'open'", 1);
+    check(&bench, &polling, "none", &[], 0, "VALID");
+    check(&bench, &polling, "no-worker", &[], 1, "what it polls for no longer happens");
+    let visit = scenario("step = [{ request = 'GET /login', once = true }, { request = 'GET /set' }]");
+    check(&bench, &visit, "dead-login", &[], 1, "`GET /login` has not succeeded");
+    check(&bench, &visit, "dead", &["system.nodes=2"], 1, "did not recover on n1");
+    check(&bench, &visit, "dead", &["system.nodes=2", "recovery.nodes=any"], 0, "VALID");
+}
+
+#[test]
 fn each_function_must_recover_by_itself() {
     let cas = "client.cas = { request = 'POST /cas/{key}', body = '{expected},{value}', fail = [412] }";
     let workload = REGISTERS.replace("\"register\"", "'cas-register'") + cas;
@@ -136,6 +157,7 @@ fn data_that_has_run_out_and_sessions_that_have_ended_are_no_failure_to_recover(
     let buy = scenario("step = [{ request = 'POST /buy', refused = 409 }]");
     check(&bench, &buy, "none", &[], 0, "as if their data had run out");
     check(&bench, &buy, "dead", &[], 1, "did not recover");
+    check(&bench, &buy.replace(", refused = 409", ""), "none", &["phases.load=4s"], 0, "VALID");
     let signup =
         scenario("step = [{ request = 'POST /signup/{users.name}' }]\n[workload.data.users]\nfile = 'users.csv'");
     bench.write("users.csv", &(0..18).fold("name\n".to_string(), |rows, row| rows + &format!("u{row}\n")));
@@ -144,6 +166,8 @@ fn data_that_has_run_out_and_sessions_that_have_ended_are_no_failure_to_recover(
     let login = "{ request = 'GET /login', once = true, take.ticket = '/ticket' }";
     let account = scenario(&format!("step = [{login}, {{ request = 'GET /account/{{ticket}}' }}]"));
     check(&bench, &account, "none", &[], 0, "VALID");
+    let registered = account.replace("step = [", "step = [{ request = 'POST /signup/{user}', once = true }, ");
+    check(&bench, &registered, "none", &[], 0, "VALID");
     check(&bench, &account, "dead-login", &[], 1, "did not recover");
 }
 

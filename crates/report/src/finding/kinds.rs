@@ -111,6 +111,7 @@ finding_kinds! {
         fields: [function, scenario, test, node],
         title: [
             "the test `{test}` does not pass again after the faults",
+            "the scenario `{scenario}` did not recover on {node}",
             "the scenario `{scenario}` did not recover",
             "{node} did not recover",
             "did not recover",

@@ -125,6 +125,12 @@ impl Step {
         if changes { Function::Submit } else { Function::Visit }
     }
 
+    /// Whether the answer has every value that it must take.
+    pub(super) fn has_all_values(&self, answer: &history::Answer) -> bool {
+        let is_found = |name: &String| answer.body.get("took").is_some_and(|took| took.get(name).is_some());
+        self.takes.iter().all(|name| is_found(name) || self.optional.contains(name))
+    }
+
     /// The values that an error sets, unless its response has others.
     pub(super) fn defaults_on_error(&self) -> impl Iterator<Item = (&str, &Datum)> {
         take::defaults(&self.take).filter(|_| self.takes_on_error)

@@ -60,7 +60,9 @@ pub(super) struct User {
     idle_moves: u32,
     idle_pause: Duration,
     /// The `once` blocks that are done.
-    done_once: BTreeSet<usize>,
+    pub done_once: BTreeSet<usize>,
+    /// The scenarios with loops or conditions of which it has completed an iteration.
+    pub completed_scenarios: BTreeSet<usize>,
     /// The round-robin counter of each group with `choose = "in-turn"`.
     round_robin: BTreeMap<usize, usize>,
     /// For each scenario, the `[values, redacted]` from `once` steps, which outlive an iteration.
@@ -187,15 +189,13 @@ impl User {
             true => self.store_extracted(&answer.body),
             false => self.store_after_error(script, step_index, answer),
         }
-        let is_found = |name: &String| answer.body.get("took").is_some_and(|took| took.get(name).is_some());
-        let has_all_values = step.takes.iter().all(|name| is_found(name) || step.optional.contains(name));
         let failed_check = answer.completion.error == ErrorKind::Unexpected;
         self.last_failed = failed_check || !answer.is_ok();
         self.iteration.failures += u32::from(self.last_failed);
         self.iteration.has_error |= !answer.completion.is_answer();
         // Later steps depend on a login or a poll, so there a failed check counts as an error.
         let is_prerequisite = step.schedule.is_once || step.poll.is_some();
-        let has_failed = !answer.is_ok() || !has_all_values || (failed_check && is_prerequisite);
+        let has_failed = !answer.is_ok() || !step.has_all_values(answer) || (failed_check && is_prerequisite);
         (self.step, self.iteration.tries) = (None, 0);
         if (has_failed && !step.continues_on_error) || (failed_check && step.ends_on_failed_check) {
             self.note(|| format!("the iteration ends, because `{}` failed", step.name.step));
@@ -205,6 +205,7 @@ impl User {
         self.advance(script, pools);
         let is_complete = self.index.is_none() && !self.iteration.has_error && answer.is_ok();
         if is_complete && !script.scenarios[self.iteration.scenario].is_linear {
+            self.completed_scenarios.insert(self.iteration.scenario);
             let duration = Datum::from(self.now.since(self.iteration.began).as_nanos() as i64);
             answer.body = with_field(&answer.body, LAST_MARK, &duration);
         }
@@ -213,6 +214,10 @@ impl User {
     /// Whether its next request repeats a poll.
     pub(super) fn is_polling(&self) -> bool {
         self.step.is_some() && self.iteration.tries > 0
+    }
+
+    pub(super) fn is_in_while_loop(&self, script: &Script) -> bool {
+        self.index.is_some() && self.stack.iter().any(|frame| !script.blocks[frame.block].while_conditions.is_empty())
     }
 
     /// Stores the values extracted from a response.
