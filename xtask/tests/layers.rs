@@ -1,11 +1,13 @@
 //! Checks the dependencies between the crates against the `layers` block of ARCHITECTURE.md.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The folder of the reference protocols, which are one layer.
 const PROTOCOLS: &str = "protocols";
+
+const TRACER: &str = "crates/tracer/src";
 
 type Layers = BTreeMap<String, BTreeSet<String>>;
 
@@ -81,35 +83,83 @@ fn the_verifier_cannot_import_a_checker() {
     assert_eq!(reached, BTreeSet::from(["base", "check-types", "history"]));
 }
 
-/// The names of the crate's top-level modules that the files of `module` mention as `crate::NAME`.
-fn imports(source: &Path, module: &str) -> BTreeSet<String> {
-    let (mut paths, mut found) = (vec![source.join(format!("{module}.rs")), source.join(module)], BTreeSet::new());
-    while let Some(path) = paths.pop() {
-        paths.extend(std::fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
-        for rest in
-            text.lines().filter(|line| !line.trim().starts_with("//")).flat_map(|line| line.split("crate::").skip(1))
-        {
-            let name: String = rest.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-            assert!(source.join(format!("{name}.rs")).exists(), "{path:?}: import `crate::{rest}` from its module");
-            found.insert(name);
+/// The files at or below a path, without their lines of comments.
+fn code_below(path: &Path) -> BTreeMap<PathBuf, String> {
+    if let Ok(entries) = std::fs::read_dir(path) {
+        return entries.flatten().flat_map(|entry| code_below(&entry.path())).collect();
+    }
+    let Ok(text) = std::fs::read_to_string(path) else { return BTreeMap::new() };
+    let code = text.split_inclusive('\n').filter(|line| !line.trim().starts_with("//"));
+    BTreeMap::from([(path.to_path_buf(), code.collect())])
+}
+
+fn words(code: &str) -> impl Iterator<Item = &str> {
+    code.split(|c: char| !c.is_alphanumeric() && c != '_')
+}
+
+fn top_level_modules(source: &Path) -> BTreeSet<String> {
+    let paths = std::fs::read_dir(source).expect("the crate").flatten().map(|entry| entry.path());
+    let modules = paths.filter(|path| path.extension().is_some_and(|it| it == "rs") || path.join("mod.rs").exists());
+    modules.filter_map(|path| Some(path.file_stem()?.to_str()?.to_string())).collect()
+}
+
+/// Those of `modules` that the files of `module` mention as `crate::NAME`. They may mention nothing else so.
+fn imports(source: &Path, module: &str, modules: &BTreeSet<String>) -> BTreeSet<String> {
+    let mut files = code_below(&source.join(format!("{module}.rs")));
+    files.extend(code_below(&source.join(module)));
+    let mut found = BTreeSet::new();
+    for (path, code) in &files {
+        for rest in code.lines().flat_map(|line| line.split("crate::").skip(1)) {
+            let name = words(rest).next().unwrap_or_default();
+            assert!(modules.contains(name), "{path:?}: import `crate::{rest}` from its module");
+            found.insert(name.to_string());
         }
     }
-    found.into_iter().filter(|name| name != module).collect()
+    found.remove(module);
+    found
+}
+
+/// The modules `above` use the crate as its callers do, and no other module may import them.
+fn assert_no_circle(folder: &str, above: &[&str]) {
+    let source = root().join(folder);
+    let mut modules = top_level_modules(&source);
+    modules.retain(|module| !above.contains(&module.as_str()));
+    let mut left: Layers = modules.iter().map(|module| (module.clone(), imports(&source, module, &modules))).collect();
+    while let Some(leaf) = left.keys().find(|module| left[*module].iter().all(|used| !left.contains_key(used))).cloned()
+    {
+        left.remove(&leaf);
+    }
+    assert!(left.is_empty(), "these modules are in a circle, or depend on one: {left:?}");
 }
 
 #[test]
 fn the_modules_of_the_core_import_each_other_in_no_circle() {
-    for source in ["core/sut/src", "core/runner/src"].map(|folder| root().join(folder)) {
-        let files = std::fs::read_dir(&source).expect("the crate").flatten().map(|entry| entry.file_name());
-        let modules = files.filter_map(|file| Some(file.to_str()?.strip_suffix(".rs")?.to_string()));
-        let mut left: Layers = modules.map(|module| (module.clone(), imports(&source, &module))).collect();
-        while let Some(leaf) =
-            left.keys().find(|module| left[*module].iter().all(|used| !left.contains_key(used))).cloned()
-        {
-            left.remove(&leaf);
-        }
-        assert!(left.is_empty(), "these modules are in a circle, or depend on one: {left:?}");
+    assert_no_circle("core/sut/src", &[]);
+    assert_no_circle("core/runner/src", &[]);
+}
+
+/// `world` imports every part, so no part can know `World`.
+#[test]
+fn the_modules_of_the_tracer_import_each_other_in_no_circle() {
+    assert_no_circle(TRACER, &["compat", "probe", "unsupported"]);
+}
+
+#[test]
+fn the_facade_of_the_tracer_has_at_most_eight_files() {
+    let mut files = code_below(&root().join(TRACER));
+    files.retain(|_, code| code.contains("impl World"));
+    assert!((1..=8).contains(&files.len()), "give the code to a part instead: {:?}", files.keys());
+}
+
+#[test]
+fn one_module_of_the_tracer_knows_the_processor() {
+    let specific = ["x86_64", "X86_64", "EM_X86_64", "user_regs_struct", "global_asm", "rax", "rdi", "rip", "cpuid"];
+    let source = root().join(TRACER);
+    let mut files = code_below(&source);
+    files.retain(|_, code| words(code).any(|word| specific.contains(&word)));
+    assert!(!files.is_empty(), "no source file was read");
+    for path in files.keys() {
+        assert!(path.starts_with(source.join("arch")), "{path:?}: move what depends on the processor to `arch`");
     }
 }
 
