@@ -253,6 +253,8 @@ PROBE(invalid_arguments) {
   SHOW(FUTEX(&word, FUTEX_WAIT_BITSET, 0, 0, 0, 0));
   SHOW(FUTEX(&word, 77, 0, 0, 0, 0));
   SHOW(getrusage(5, (void *)buffer));
+  SHOW(syscall(SYS_times, 1L));
+  SHOW(syscall(SYS_times, buffer) > 0);
   SHOW(getrandom(buffer, 1, 64));
   SHOW(sched_getaffinity(0, 3, (void *)buffer));
   SHOW(timerfd_settime(ends[0], 0, AFTER(1), 0));
