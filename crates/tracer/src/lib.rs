@@ -20,7 +20,7 @@
 //! - [`World::record_calls`]: keeps each node's latest system calls.
 //! - [`World::run_until`]: advances time until a deadline or an [`Event`].
 //!
-//! `docs/internals/tracer.md` explains how it works.
+//! `docs/internals/tracer.md` explains how it works, and has a picture of the modules.
 //!
 //! This works only on x86-64. On other architectures the same types exist, and [`World::new`]
 //! fails. To check that build on x86-64: `RUSTFLAGS='--cfg assize_foreign'

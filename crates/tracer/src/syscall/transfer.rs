@@ -63,9 +63,11 @@ impl Transfer {
 
     /// Whether a blocking call goes on until its whole buffer is transferred.
     fn wants_all(&self) -> bool {
-        self.writes
-            || self.flags & (libc::MSG_WAITALL | libc::MSG_PEEK) == libc::MSG_WAITALL
-                && sockopt::socket_type(&self.file) == Ok(SocketType::STREAM)
+        if self.writes {
+            return true;
+        }
+        let waits_for_all = self.flags & (libc::MSG_WAITALL | libc::MSG_PEEK) == libc::MSG_WAITALL;
+        waits_for_all && sockopt::socket_type(&self.file) == Ok(SocketType::STREAM)
     }
 
     /// Whether a read may fail at once although the descriptor does not poll as ready.

@@ -2,6 +2,9 @@
 
 use rustix::io::Errno;
 
+/// In the id of a CPU-time clock: it is that of a thread, not of a process.
+const THREAD_CLOCK_BIT: i32 = 4;
+
 /// A reading of a node's clock at which something happens. The true time of that moment changes
 /// when the clock is stepped or drifts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +43,8 @@ impl ClockKind {
             libc::CLOCK_BOOTTIME | libc::CLOCK_BOOTTIME_ALARM => ClockKind::Monotonic,
             libc::CLOCK_PROCESS_CPUTIME_ID => ClockKind::ProcessCpu,
             libc::CLOCK_THREAD_CPUTIME_ID => ClockKind::ThreadCpu,
-            // A negative id is `!pid << 3`, with bit 2 set for a thread.
-            id if id < 0 && id & 4 != 0 => ClockKind::ThreadCpu,
+            // A negative id is `!pid << 3`, with flags in the lower bits.
+            id if id < 0 && id & THREAD_CLOCK_BIT != 0 => ClockKind::ThreadCpu,
             id if id < 0 => ClockKind::ProcessCpu,
             _ => return Err(Errno::INVAL),
         })

@@ -26,14 +26,16 @@ type Route = fn(&mut World, &mut Syscall) -> CallResult;
 #[rustfmt::skip]
 const CALLS: &[(&[i64], Condition, Route)] = &[
     // Descriptors
-    (&[SYS_read, SYS_readv, SYS_recvfrom, SYS_recvmsg, SYS_recvmmsg, SYS_accept, SYS_accept4, SYS_pread64, SYS_preadv, SYS_preadv2],
+    (&[SYS_read, SYS_readv, SYS_recvfrom, SYS_recvmsg, SYS_recvmmsg, SYS_accept, SYS_accept4,
+        SYS_pread64, SYS_preadv, SYS_preadv2],
         Always, |w, call| w.route_transfer(call, false)),
     (&[SYS_write, SYS_writev, SYS_sendto, SYS_sendmsg, SYS_sendmmsg, SYS_pwrite64, SYS_pwritev, SYS_pwritev2],
         Always, |w, call| w.route_transfer(call, true)),
     (&[SYS_epoll_wait, SYS_epoll_pwait2, SYS_poll, SYS_ppoll, SYS_select, SYS_pselect6],
         Always, |w, call| poll::poll(call, &w.clock)),
-    // A poll without a timeout stops only so that a spinning thread can be preempted. Go's scheduler never spins on one,
-    // and makes one in five calls so. It asks for 128 events and, unlike a C library, gives no size of a signal mask.
+    // A poll without a timeout stops only so that a spinning thread can be preempted. Go's scheduler
+    // never spins on one, and makes one in five calls so. It asks for 128 events and, unlike a C
+    // library, gives no size of a signal mask.
     (&[SYS_epoll_pwait], Unless(&[(2, 128), (3, 0), (4, 0)], (5, 8)), |w, call| poll::poll(call, &w.clock)),
     (&[SYS_tee, SYS_vmsplice, SYS_flock], Always, |w, call| opaque_call(call, &w.clock)),
     (&[SYS_fcntl], OneOf(1, &[F_SETLKW, F_OFD_SETLKW, F_GETFL]), World::route_fcntl),

@@ -1,4 +1,5 @@
-//! The numbers of the system calls that programs make.
+//! The numbers of the system calls that programs make. Handlers take them from here instead of from
+//! `libc`, so that a processor that lacks a call, such as `open`, can give it an unused number.
 
 #![expect(non_upper_case_globals, reason = "libc names system calls so")]
 
