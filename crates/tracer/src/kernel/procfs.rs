@@ -71,7 +71,7 @@ impl Mapping<'_> {
             offset: parse_hex(fields.next()?)?,
             device: fields.next()?,
             inode: fields.next()?,
-            path: fields.next()?.trim(),
+            path: fields.next()?.trim_start(),
         })
     }
 
@@ -108,4 +108,17 @@ fn read_lossy(path: &str) -> String {
 
 fn parse_hex(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mapped_path_keeps_its_spaces_and_an_anonymous_mapping_has_none() {
+        let maps =
+            MemoryMaps("1000-3000 rw-s 00004000 08:01 7      /data/a b \n5000-6000 rw-p 00000000 00:00 0 \n".into());
+        assert_eq!(Vec::from_iter(maps.iter().map(|mapping| mapping.path)), ["/data/a b ", ""]);
+        assert_eq!(maps.iter().next().unwrap().offset_of(0x1008), 0x4008);
+    }
 }
