@@ -247,6 +247,7 @@ impl Clock {
 
 impl Drop for Clock {
     fn drop(&mut self) {
+        base::logging::clear_virtual_time();
         // SAFETY: the mapping was made in `new` with this size and is not used any more.
         unsafe { libc::munmap(self.memory.cast(), self.size) };
     }

@@ -83,6 +83,15 @@ impl Timer {
         TimerSetting { interval: self.interval, value }
     }
 
+    /// Its id in a form that is the same in every run.
+    fn stable_id(&self, id: TimerId) -> TimerId<OwnTid> {
+        match id {
+            TimerId::Fd(number) => TimerId::Fd(number),
+            TimerId::Posix { id, .. } => TimerId::Posix { process: self.creator, id },
+            TimerId::Alarm { .. } => TimerId::Alarm { process: self.creator },
+        }
+    }
+
     /// The true time at which it fires next.
     fn due(&self, clock: &Clock) -> i64 {
         clock.due(self.node, self.next).max(self.fired + MIN_FIRING_INTERVAL_NS)
@@ -146,7 +155,7 @@ impl Timers {
         timer.interval = setting.interval;
         timer.count = 0;
         timer.fired = 0;
-        log::debug!("{}: timer {id:?} is set to {:?}, interval {} ns", timer.node, timer.next, timer.interval);
+        log::debug!("{}: timer {:?} is set to {setting:?}", timer.node, timer.stable_id(id));
         self.next_due = self.next_due.min(clock.due(timer.node, timer.next));
         self.armed.insert(id);
         self.has_new_setting = true;
@@ -168,7 +177,7 @@ impl Timers {
         for id in self.expired(clock) {
             let timer = self.all.get_mut(&id).expect("an expired timer exists");
             let expirations = timer.expire(clock);
-            log::debug!("{}: timer {id:?} fires, expirations: {expirations}", timer.node);
+            log::debug!("{}: timer {:?} fires, expirations: {expirations}", timer.node, timer.stable_id(id));
             if !notify(id, timer, expirations) {
                 self.remove(id);
             }
@@ -182,13 +191,8 @@ impl Timers {
     /// The timers that are due, in the same order in every run.
     fn expired(&self, clock: &Clock) -> Vec<TimerId> {
         let is_due = |id: &TimerId| self.all.get(id).is_some_and(|timer| timer.due(clock) <= clock.now());
-        let stable_id = |id: TimerId| match id {
-            TimerId::Fd(number) => TimerId::Fd(number),
-            TimerId::Posix { id: number, .. } => TimerId::Posix { process: self.all[&id].creator, id: number },
-            TimerId::Alarm { .. } => TimerId::Alarm { process: self.all[&id].creator },
-        };
         let mut expired: Vec<TimerId> = self.armed.iter().copied().filter(is_due).collect();
-        expired.sort_by_key(|id| (self.all[id].due(clock), self.all[id].program, stable_id(*id)));
+        expired.sort_by_key(|id| (self.all[id].due(clock), self.all[id].program, self.all[id].stable_id(*id)));
         expired
     }
 
