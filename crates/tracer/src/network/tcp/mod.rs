@@ -327,7 +327,7 @@ impl Tcp {
     fn assert_invariants(&self) {
         debug_assert!(self.acknowledged <= self.sent);
         debug_assert!(self.sent <= self.peer_window_end + u64::from(self.fin_sent), "only the FIN exceeds the window");
-        debug_assert!(self.in_flight.len() <= MAX_SEGMENTS_IN_FLIGHT);
+        debug_assert!(self.in_flight.len() <= MAX_SEGMENTS_IN_FLIGHT + usize::from(self.fin_sent));
         debug_assert!(self.in_flight.iter().is_sorted_by_key(|(number, _)| number));
         debug_assert!(!self.out_of_order.contains_key(&self.received), "data that is in order is delivered");
     }

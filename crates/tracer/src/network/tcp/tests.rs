@@ -75,7 +75,7 @@ impl Pair {
         Pair { ends, now: 0, loss: 0.0, duplication: 0.0, rng: Seed(0).rng() }
     }
 
-    /// The client hears from the server last at `2 * LATENCY_NS`. It is then one second after the start.
+    /// One second after the start. The client received its last segment at `2 * LATENCY_NS`.
     fn connected(options: TcpOptions) -> Pair {
         let mut pair = Pair::new(options);
         pair.run(SECOND);
@@ -222,6 +222,23 @@ fn a_partial_frame_waits_200_ms_for_more() {
         pair.client().write(&vec![7; length], true);
         pair.run(SECOND);
         assert_eq!(pair.ends[CLIENT].sent_at, [SECOND + delay]);
+    }
+}
+
+#[test]
+fn the_limit_on_segments_in_flight_holds_data_back_but_not_the_fin() {
+    for (writes, segments) in [(128, 129), (129, 128)] {
+        let mut pair = Pair::connected(TcpOptions::default());
+        for _ in 0..writes {
+            pair.client().write(b"x", false);
+            pair.run(0);
+        }
+        pair.client().shut_down();
+        pair.run(0);
+        assert_eq!(pair.ends[CLIENT].sent_at.len(), segments);
+        pair.run(SECOND);
+        assert_eq!(pair.ends[SERVER].received.len(), writes);
+        assert_eq!(pair.ends[SERVER].fins, 1);
     }
 }
 
