@@ -67,11 +67,10 @@ impl Network {
         self.unix_sockets.insert(file, node);
     }
 
-    /// Refuses the Unix socket of another node, as on a network file system. The clients' node is
-    /// exempt, because commands such as `ready` run there in place of a node.
+    /// Refuses the Unix socket of another node, as on a network file system.
     pub(super) fn check_unix_socket(&self, from: NodeIndex, file: FileId) -> Result<(), Errno> {
         match self.unix_sockets.get(&file) {
-            Some(owner) if from != *owner && from != self.client_node => Err(Errno::CONNREFUSED),
+            Some(owner) if from != *owner => Err(Errno::CONNREFUSED),
             _ => Ok(()),
         }
     }

@@ -47,6 +47,10 @@ pub(crate) fn unix_socket_file(call: &Syscall, address: &RawAddress) -> Option<S
 
 /// Keeps Unix sockets from connecting two nodes, although the nodes share a file system.
 pub(crate) fn check_unix_peer(call: &Syscall, network: &Network, address: &RawAddress) -> Result<(), Errno> {
+    // Commands such as `ready` run on the clients' node in place of another.
+    if call.node == network.client_node {
+        return Ok(());
+    }
     let Some(file) = unix_socket_file(call, address) else { return Ok(()) };
     network.check_unix_socket(call.node, file_id(&file))
 }

@@ -159,7 +159,8 @@ impl Links {
         Some(self.shape(transit, rng))
     }
 
-    /// Whether the link drops a segment that would arrive now. TCP sends it again, so it counts as held.
+    /// Whether the link drops a segment that would arrive now. TCP sends it again, so it
+    /// counts as held.
     pub(super) fn drops_segment(&mut self, path: PacketPath, rng: &mut Rng) -> bool {
         let is_dropped = self.drops(path, rng);
         self.links[path.from][path.to].stats.held += u64::from(is_dropped);
