@@ -62,9 +62,6 @@ impl Storage {
         bytes: Range<u64>,
         descriptor: Option<&OpenFile>,
     ) -> Result<i64, Errno> {
-        if descriptor.is_some_and(OpenFile::take_sync_error) {
-            return Err(Errno::IO);
-        }
         let Some(DiskFile { node, inode }) = self.locate(env, stat) else {
             self.check_space(env.caller, stat)?;
             return Ok(self.occupy_disk(env));

@@ -10,7 +10,8 @@ use crate::kernel::Plain;
 use crate::syscall::{CallResult, Syscall};
 use crate::time::{Clock, SECOND};
 
-/// The major number of pseudo-terminals. glibc buffers what it writes to one only up to the end of a line.
+/// The major number of pseudo-terminals. glibc buffers what it writes to one only up to the end
+/// of a line.
 const TERMINAL_MAJOR: u32 = 136;
 
 /// Every file system reports 100 GiB, half of it free.

@@ -93,6 +93,9 @@ pub(crate) fn begin_sync(
     file: &OpenFile,
     bytes: Range<u64>,
 ) -> Result<i64, Errno> {
+    if file.take_sync_error() {
+        return Err(Errno::IO);
+    }
     note_untracked_sync(call, storage, env, &file.stat, Some(file.fd));
     storage.sync_file(env, &file.stat, bytes, Some(file))
 }
