@@ -168,7 +168,7 @@ fn an_abort_leaves_at_once_and_nothing_unaccounted() {
     let work = Work::Load { profile: &profile, generator: &mut Writes, limit: Limit::Time(ms(10_000)) };
     let stage = Stage { phase: Phase::Load, work, drain: ms(10_000) };
     let report = engine.run(stage, &control, |_| control.abort()).unwrap();
-    assert!(engine.now() <= Time::ZERO + load::TICK + ms(10), "{}", engine.now());
+    assert!(engine.now() < Time::ZERO + 2 * load::TICK, "{}", engine.now());
     assert_eq!((report.counts.info, report.counts.total()), (4, report.asked), "{report}");
     assert_eq!(report.counts.never_sent, report.asked - 4);
     assert!((20..60).contains(&report.asked), "{report}");

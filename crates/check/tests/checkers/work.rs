@@ -8,10 +8,9 @@ use std::fmt;
 
 use testkit::cpu_seconds;
 
-/// A broken history may cost this many valid ones, and always these amounts.
+/// A broken history may cost this many valid ones, and always this time.
 const MAX_RATIO: f64 = 10.0;
 const ALLOWED_SECONDS: f64 = 0.5;
-const ALLOWED_MEGABYTES: f64 = 1.0;
 
 #[derive(Clone, Copy)]
 pub struct Work {
@@ -30,7 +29,7 @@ impl Work {
     /// Whether it is too much for a broken history, beside the work for a valid one.
     pub fn exceeds(self, valid: Work) -> bool {
         if cfg!(debug_assertions) {
-            self.megabytes > ALLOWED_MEGABYTES.max(MAX_RATIO * valid.megabytes)
+            self.megabytes > MAX_RATIO * valid.megabytes
         } else {
             self.seconds > ALLOWED_SECONDS.max(MAX_RATIO * valid.seconds)
         }
