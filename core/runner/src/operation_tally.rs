@@ -88,32 +88,18 @@ impl OperationTally {
             self.succeeded += 1;
             self.worked_before_faults |= operation.done < faults.start;
             self.early_failures = 0;
-        } else if !completion.is_answer() && has_failed_before(operation, faults.start) {
+        } else if !completion.is_answer() && operation.done < faults.start {
             self.early_failures += 1;
         }
     }
-}
-
-/// An operation of unknown outcome has no end. If its status was 4xx, no later fault has caused
-/// that.
-fn has_failed_before(operation: &Operation, time: Time) -> bool {
-    let has_client_error = (400..500).contains(&operation.completion.result);
-    operation.done < time || (has_client_error && operation.sent < time)
 }
 
 pub(crate) fn is_success(completion: &Completion) -> bool {
     completion.outcome == Outcome::Ok && completion.error != ErrorKind::Unexpected
 }
 
-/// Whether a step has a status with which a working application says that something is used up, or
-/// exists already.
-pub(crate) fn has_refusal_status(completion: &Completion) -> bool {
-    const GRPC: [u64; 3] = [6, 9, 11];
-    const HTTP: [u64; 5] = [402, 409, 410, 412, 422];
-    GRPC.contains(&completion.result) || HTTP.contains(&completion.result)
-}
-
-/// Whether a step has failed for want of a valid session, in HTTP or gRPC.
+/// Whether a step has failed for want of a valid session, in HTTP or gRPC. Only an answer has the
+/// status; the history keeps the text in its place.
 pub(crate) fn is_unauthorized(completion: &Completion) -> bool {
     matches!(completion.result, 401 | 16)
 }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use base::Time;
-use history::{Function, Operation, Phase};
+use history::{ErrorKind, Operation, Phase};
 use report::{Finding, FindingKind};
 
 use super::EvidenceSource;
-use crate::operation_tally::{OperationKind, has_refusal_status};
+use crate::end_record::StepOutcome;
+use crate::operation_tally::OperationKind;
 
 /// Fewer failures in a row than this, or than this share of the load phase, may be chance.
 const MIN_FAILURES: u64 = 5;
@@ -22,13 +23,13 @@ struct FailureStreak {
 }
 
 /// The earliest streak of a kind that is not known to have recovered.
-pub(super) fn finding(run: &EvidenceSource<'_>, has_recovered: impl Fn(OperationKind) -> bool) -> Option<Finding> {
+pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
     let steps = run.plan.generator.steps();
     let min_length = run.span.length().mul_f64(MIN_SHARE);
     let mut streaks = final_streaks(run, !steps.is_empty());
     streaks.retain(|kind, streak| {
         let is_lasting = streak.failures >= MIN_FAILURES && streak.last.sent.since(streak.since) >= min_length;
-        is_lasting && !has_recovered(*kind) && !has_run_out(run, streak)
+        is_lasting && !is_excused(run, *kind, streak)
     });
     let (kind, FailureStreak { since, failures, last }) = streaks.into_iter().min_by_key(|(_, it)| it.since)?;
     let name = match kind {
@@ -43,15 +44,22 @@ pub(super) fn finding(run: &EvidenceSource<'_>, has_recovered: impl Fn(Operation
     Some(Finding::new(FindingKind::LoadEndsInFailures).with("operation", name).with_detail(detail))
 }
 
-/// Whether a step is refused, and no fault lies between its last success and its first refusal.
-fn has_run_out(run: &EvidenceSource<'_>, streak: &FailureStreak) -> bool {
-    let request = streak.last.request;
-    if request.function != Function::Submit || !has_refusal_status(&streak.last.completion) {
-        return false;
+/// Whether a probe has shown that a step works, or that its data has run out. Refusals that began with
+/// a fault may as well come from a lock that is never released.
+fn is_excused(run: &EvidenceSource<'_>, kind: OperationKind, streak: &FailureStreak) -> bool {
+    let mut probes = run.end.iter().flat_map(|end| &end.steps);
+    match probes.find(|probe| OperationKind::Step(probe.step) == kind).map(|probe| probe.outcome) {
+        Some(StepOutcome::Recovered) => true,
+        Some(StepOutcome::Refused) => !began_with_fault(run, streak),
+        _ => false,
     }
-    let mut later = run.history.iter().filter(|it| it.request.key == request.key && it.sent >= streak.since);
-    let first = later.find(|operation| has_refusal_status(&operation.completion)).unwrap_or(streak.last);
-    run.faults.iter().all(|fault| Time(fault.end_ns) < streak.since || first.sent < Time(fault.start_ns))
+}
+
+fn began_with_fault(run: &EvidenceSource<'_>, streak: &FailureStreak) -> bool {
+    let step = streak.last.request.key;
+    let mut later = run.history.iter().filter(|it| it.request.key == step && it.sent >= streak.since);
+    let first = later.find(|operation| operation.completion.error == ErrorKind::Other).unwrap_or(streak.last);
+    run.faults.iter().any(|fault| streak.since <= Time(fault.end_ns) && Time(fault.start_ns) <= first.sent)
 }
 
 fn final_streaks(run: &EvidenceSource<'_>, has_steps: bool) -> BTreeMap<OperationKind, FailureStreak> {

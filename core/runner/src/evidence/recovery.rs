@@ -10,7 +10,7 @@ use report::{EvidenceLine, Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource, failure_streaks};
 use crate::end_record::{EndRecord, ProbeRecord, StepOutcome, StepProbeRecord, UnreadyNode};
-use crate::operation_tally::{OperationKind, is_pending_poll, is_success};
+use crate::operation_tally::{is_pending_poll, is_success};
 use crate::timeline::OutputLine;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
@@ -31,15 +31,11 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         }
     }
     if findings.is_empty() && end.probes.is_empty() {
-        findings.extend(failure_streaks::finding(run, |kind| has_recovered(end, kind)));
+        findings.extend(failure_streaks::finding(run));
     }
     if !findings.is_empty() || !end.probes.is_empty() || !end.steps.is_empty() {
         evidence.report(RECOVERY, findings);
     }
-}
-
-fn has_recovered(end: &EndRecord, kind: OperationKind) -> bool {
-    end.steps.iter().any(|probe| OperationKind::Step(probe.step) == kind && probe.outcome == StepOutcome::Recovered)
 }
 
 fn failed_functions(run: &EvidenceSource<'_>, end: &EndRecord) -> Option<Finding> {

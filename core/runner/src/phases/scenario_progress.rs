@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
-use history::{Answer, ErrorKind, Function, NIL, Request};
+use history::{Answer, Completion, ErrorKind, Function, NIL, Request};
 use workload::scenario::ScenarioOutline;
 
 use super::setup::failure_reason;
 use crate::end_record::{StepOutcome, StepProbeRecord};
-use crate::operation_tally::{
-    OperationKind, OperationTally, Tallies, has_refusal_status, is_pending_poll, is_success, is_unauthorized,
-};
+use crate::operation_tally::{OperationKind, OperationTally, Tallies, is_pending_poll, is_success, is_unauthorized};
 use crate::oracles::excerpt;
 
 /// Statuses of gRPC and HTTP that may be refusals if the request changes something.
@@ -126,4 +124,12 @@ impl<'a> ScenarioProgress<'a> {
         }
         self.records.into_values()
     }
+}
+
+/// Whether a step has a status with which a working application says that something is used up, or
+/// exists already.
+fn has_refusal_status(completion: &Completion) -> bool {
+    const GRPC: [u64; 3] = [6, 9, 11];
+    const HTTP: [u64; 5] = [402, 409, 410, 412, 422];
+    GRPC.contains(&completion.result) || HTTP.contains(&completion.result)
 }
