@@ -105,7 +105,7 @@ fn mistakes_are_reported_before_anything_runs() {
         (&["raft-kv.toml", "--over", "system.nodes=3"], 64, "one value"),
         (&["raft-kv.toml", "etcd.toml", "--fail-if", "p98 > 1%"], 64, "there is no metric `p98`"),
         (&["raft-kv.toml", "--baseline", "nowhere"], 66, "assize run raft-kv.toml --times 10 --runs nowhere"),
-        (&["etcd.toml", "--over", "system.bin=etcd,./nothing"], 69, "./nothing"),
+        (&["etcd.toml", "--over", "system.bin=/bin/true,./nothing"], 69, "./nothing"),
         (&["raft-kv.toml", "--over", "system.nodez=1,3"], 65, "nodez"),
         (&["raft-kv.toml", "--over", "system.nodes=1,x"], 65, "x"),
     ] {

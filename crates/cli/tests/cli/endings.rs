@@ -95,7 +95,9 @@ fn bench() -> Bench {
 fn check(bench: &Bench, workload: &str, defect: &str, settings: &[&str], code: i32, part: &str) {
     bench.write("plan.toml", &format!("{COMMON}system.vars.defect = '{defect}'\n{workload}"));
     eprintln!("the defect `{defect}` under {workload}");
-    bench.assize(&with_settings(&["run", "plan.toml"], settings)).expect(code).says(&[part]);
+    let output = bench.assize(&with_settings(&["run", "plan.toml"], settings)).expect(code).out;
+    let unwrapped = Vec::from_iter(output.split_whitespace()).join(" ");
+    assert!(unwrapped.contains(part), "`{part}` is missing in:\n{output}");
     bench.assize(&["check", "runs/latest"]).expect(code);
 }
 
