@@ -6,14 +6,16 @@ use crate::bench::Bench;
 fn a_race_shows_only_where_the_order_of_threads_is_drawn() {
     testkit::require!(&["python3"]);
     let in_turn = ["virtual.threads=in-turn"];
-    let (found, again) = (run("racy", &[]), run("racy", &[]));
-    assert_eq!((found.0, &found), (1, &again), "the same seed has the same end");
-    assert_eq!(run("racy", &in_turn).0, 0, "threads that take turns hide it");
-    assert_eq!(run("locked", &[]).0, 0, "a lock repairs it");
+    // Which seeds show it depends on the machine's Python.
+    let mut runs = (1..=20).map(|seed| (seed, run("racy", seed, &[])));
+    let (seed, found) = runs.find(|(_, (code, _))| *code == 1).expect("some seed shows the race");
+    assert_eq!(run("racy", seed, &[]), found, "the same seed has the same end");
+    assert_eq!(run("racy", seed, &in_turn).0, 0, "threads that take turns hide it");
+    assert_eq!(run("locked", seed, &[]).0, 0, "a lock repairs it");
 }
 
 /// Runs a plan of the example, and returns its exit code and digest.
-fn run(plan: &str, settings: &[&str]) -> (i32, String) {
+fn run(plan: &str, seed: u64, settings: &[&str]) -> (i32, String) {
     let bench = Bench::new();
-    (bench.run_example(&format!("race/{plan}"), 1, settings).0, bench.digest())
+    (bench.run_example(&format!("race/{plan}"), seed, settings).0, bench.digest())
 }
