@@ -12,7 +12,7 @@ const ITEMS: &[(&str, &[&str])] = &[
     ("crates/testbed/src/nodes/footprint.rs", &["fn field("]),
     ("crates/testbed/src/process.rs", &["struct Process ", "fn parse_stat(", "fn parse_ticks("]),
     ("crates/tracer/src/machine/text.rs", &["fn replace_fields(", "fn zero_numbers("]),
-    ("crates/tracer/src/network/dns.rs", &["fn parse_query("]),
+    ("crates/tracer/src/network/dns.rs", &["const MAX_LABEL_BYTES:", "fn take_name("]),
     ("tools/audit/src/checks/lock.rs", &["const HEADER:", "fn read_lock("]),
     ("tools/audit/src/checks/plaintext.rs", &["fn parse_packet("]),
     ("tools/audit/src/checks/replay.rs", &["fn splice("]),

@@ -44,6 +44,6 @@ fn line(input: &[u8]) {
 }
 
 fn packet(input: &[u8]) {
-    let _ = (attributes(input).count(), parse_query(input).map(|(_, _, end)| &input[..end]));
+    let _ = (attributes(input).count(), take_name(&mut &input[..]));
     let _ = (parse_packet(input), parts(input).zip(parts(input).skip(1)).map(|(one, other)| splice(one, other)).last());
 }
