@@ -63,8 +63,7 @@ impl Registry {
     pub fn open() -> Result<Self> {
         let uid = rustix::process::geteuid().as_raw();
         let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
-        let runtime =
-            runtime.filter(|dir| fs::metadata(dir).is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == uid));
+        let runtime = runtime.filter(|dir| is_own_folder(dir));
         let fallback = PathBuf::from(format!("/tmp/assize-{uid}"));
         match runtime {
             Some(dir) => Ok(Registry { fallback_dirs: vec![fallback], ..Registry::at(&dir.join("assize"))? }),
@@ -136,7 +135,7 @@ impl Registry {
     /// Cleans up after dead owners, and leaves live ones alone. Returns a report per run.
     pub fn sweep(&self) -> Result<Vec<SweepReport>> {
         let mut swept = sweep_dir(&self.dir)?;
-        for dir in self.fallback_dirs.iter().filter(|dir| dir.is_dir()) {
+        for dir in self.fallback_dirs.iter().filter(|dir| is_own_folder(dir)) {
             swept.extend(sweep_dir(dir)?);
         }
         Ok(swept)
@@ -148,6 +147,11 @@ impl Registry {
         let living = entries.filter(|entry| entry.owner.status() != OwnerStatus::Dead);
         Ok(living.map(|entry| (entry.run, entry.owner.pid, entry.run_dir)).collect())
     }
+}
+
+/// In a user namespace, the folder with our id in its name may be that of another user.
+fn is_own_folder(dir: &Path) -> bool {
+    fs::metadata(dir).is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == rustix::process::geteuid().as_raw())
 }
 
 /// What was cleaned up for one run whose owner is dead.
