@@ -3,7 +3,7 @@
 
 services:
   app:
-    image: checkout-python
+    image: ${PYTHON_IMAGE:-checkout-python}
     command: gunicorn --bind 0.0.0.0:8000 --threads 64 --keep-alive 600 --chdir /app app:app
     volumes: ["./app.py:/app/app.py:ro"]
     environment:

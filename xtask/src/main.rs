@@ -13,6 +13,7 @@ mod python;
 mod site;
 mod skips;
 mod test;
+mod time_to_bug;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -30,6 +31,8 @@ usage: cargo xtask COMMAND
                        the long acceptance runs that CI has no time for: the suites of suites/accept (green, red, power, ...), and
                        api, outside, kill, truth, bench, build, fixes, protocols, load, choice, ...; without a name,
                        all of them; NAME/PART for a part of one; --times N runs of each kind
+  time-to-bug OLD NEW [--subset | BUG...]
+                       the CPU time that the searches of two binaries need to find known bugs; it resumes where it was stopped
   fuzz [SECONDS] [TARGET]
                        coverage-guided fuzzing of our parsers: every target of fuzz/src/main.rs or one, 10 seconds each without a number
   pgo                  builds assize for speed, guided by the profile of a training run; needs `rustup component add llvm-tools`
@@ -48,6 +51,7 @@ fn main() -> ExitCode {
         Some("search" | "hunt") => test::search(),
         Some("accept") => accept::run(rest),
         Some("fuzz") => fuzz::run(rest),
+        Some("time-to-bug") => time_to_bug::run(rest),
         Some("pgo") => pgo::run(),
         Some("dist") => dist::run(),
         Some("docs") if rest.iter().any(|argument| argument == "--site") => site::run(),

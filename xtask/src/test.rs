@@ -66,7 +66,7 @@ fn tests_and_lints(environment: &[(&str, &str)], with_install: bool) -> Result<(
     })
 }
 
-fn join<T>(thread: std::thread::ScopedJoinHandle<'_, T>) -> T {
+pub fn join<T>(thread: std::thread::ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 

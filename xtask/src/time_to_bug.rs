@@ -1,0 +1,92 @@
+//! `cargo xtask time-to-bug`: the CPU time that the searches of two binaries need to find known bugs.
+//!
+//! Each core takes one bug and seed at a time, and searches with both binaries in turn. Results are
+//! stored by the content of the binary, so the command resumes, and a baseline is measured once.
+
+mod bugs;
+mod search;
+mod table;
+
+use std::hash::{DefaultHasher, Hasher};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+
+use self::bugs::KnownBug;
+use self::search::SearchCost;
+use self::table::BugCosts;
+use crate::{error_at, root};
+
+const SEEDS: [u64; 3] = [1, 1001, 2001];
+
+struct Binary {
+    path: PathBuf,
+    /// The folder of its results.
+    results: PathBuf,
+}
+
+pub fn run(arguments: &[String]) -> Result<(), String> {
+    let [old, new, names @ ..] = arguments else { return Err("name two binaries of assize, the older first".into()) };
+    let binaries = [Binary::open(Path::new(old))?, Binary::open(Path::new(new))?];
+    let bugs = bugs::choose(names)?;
+    bugs::install(&bugs, &binaries[0].path)?;
+    measure_all(&bugs, &binaries)?;
+    let costs = |bug| {
+        let [old, new] = binaries.each_ref().map(|binary| SEEDS.iter().filter_map(|seed| binary.stored(bug, *seed)).collect());
+        BugCosts { bug, old, new }
+    };
+    print!("{}", table::render(&Vec::from_iter(bugs.iter().map(costs))));
+    Ok(())
+}
+
+fn folder() -> PathBuf {
+    root().join("target/time-to-bug")
+}
+
+fn measure_all(bugs: &[KnownBug], binaries: &[Binary; 2]) -> Result<(), String> {
+    let jobs = Vec::from_iter(bugs.iter().flat_map(|bug| SEEDS.map(|seed| (bug, seed))));
+    let next = AtomicUsize::new(0);
+    let work = |core: usize| {
+        let mut only = CpuSet::new();
+        only.set(core);
+        sched_setaffinity(None, &only).map_err(|error| error.to_string())?;
+        while let Some((bug, seed)) = jobs.get(next.fetch_add(1, Ordering::Relaxed)) {
+            binaries.iter().try_for_each(|binary| binary.measure(bug, *seed, core))?;
+        }
+        Ok(())
+    };
+    let allowed = sched_getaffinity(None).map_err(|error| error.to_string())?;
+    std::thread::scope(|scope| {
+        let cores = (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core));
+        let workers = Vec::from_iter(cores.map(|core| scope.spawn(move || work(core))));
+        workers.into_iter().try_for_each(crate::test::join)
+    })
+}
+
+impl Binary {
+    fn open(path: &Path) -> Result<Binary, String> {
+        let path = path.canonicalize().map_err(|error| error_at(path, &error))?;
+        let mut content = DefaultHasher::new();
+        content.write(&std::fs::read(&path).map_err(|error| error_at(&path, &error))?);
+        Ok(Binary { path, results: folder().join(format!("{:016x}", content.finish())) })
+    }
+
+    fn search_folder(&self, bug: &KnownBug, seed: u64) -> PathBuf {
+        self.results.join(format!("{}-{seed}", bug.name))
+    }
+
+    fn stored(&self, bug: &KnownBug, seed: u64) -> Option<SearchCost> {
+        SearchCost::read(&self.search_folder(bug, seed))
+    }
+
+    fn measure(&self, bug: &KnownBug, seed: u64, core: usize) -> Result<(), String> {
+        if self.stored(bug, seed).is_some() {
+            return Ok(());
+        }
+        let folder = self.search_folder(bug, seed);
+        let cost = search::measure(&self.path, bug, seed, core, &folder)?;
+        eprintln!("{}, seed {seed}, {}: {cost}", bug.name, self.path.display());
+        cost.write(&folder)
+    }
+}
