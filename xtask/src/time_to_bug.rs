@@ -33,7 +33,8 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     bugs::install(&bugs, &binaries[0].path)?;
     measure_all(&bugs, &binaries)?;
     let costs = |bug| {
-        let [old, new] = binaries.each_ref().map(|binary| SEEDS.iter().filter_map(|seed| binary.stored(bug, *seed)).collect());
+        let [old, new] =
+            binaries.each_ref().map(|binary| SEEDS.iter().filter_map(|seed| binary.stored(bug, *seed)).collect());
         BugCosts { bug, old, new }
     };
     print!("{}", table::render(&Vec::from_iter(bugs.iter().map(costs))));

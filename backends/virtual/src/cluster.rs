@@ -57,7 +57,18 @@ pub(crate) struct VirtualCluster<'a> {
     /// The leader commands of this round, each with its deadline.
     commands: Vec<(NodeId, ProgramId, Time)>,
     statuses: Vec<(NodeId, NodeStatus)>,
-    next_round: Time,
+    /// When the last round of leader probes began.
+    last_round: Option<Time>,
+    /// Whether the leader is probed often only while a fault waits for it.
+    pub(crate) probes_on_demand: bool,
+    /// Whether the plan's commands are slowed down when they poll.
+    pub(crate) limits_polling: bool,
+    /// When the last round ended, and whether a fault has asked for the leader since.
+    leader_seen: Time,
+    is_leader_wanted: bool,
+    /// The faults that wait for a change of leader.
+    awaiting_election: BTreeSet<u32>,
+    leader_period: Duration,
     admin_client: Option<AdminClient<AdminTransport>>,
     /// The pending admin operation and its deadline.
     pending_admin: Option<(Token, AdminOperation, Time)>,
@@ -78,6 +89,9 @@ pub(crate) struct VirtualCluster<'a> {
     pub(crate) supervisor: Option<Supervisor>,
     mechanisms: FaultMechanisms<Self>,
 }
+
+/// With shortcuts, the leader is probed this often for the report.
+const IDLE_LEADER_PERIOD: Duration = Duration::from_secs(3);
 
 /// The connect timeout of the admin client.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
@@ -103,7 +117,13 @@ impl<'a> VirtualCluster<'a> {
             probes: Vec::new(),
             commands: Vec::new(),
             statuses: Vec::new(),
-            next_round: Time::ZERO,
+            last_round: None,
+            probes_on_demand: false,
+            limits_polling: false,
+            leader_seen: Time::ZERO,
+            is_leader_wanted: false,
+            awaiting_election: BTreeSet::new(),
+            leader_period: leader::period(system, site),
             admin_client: None,
             pending_admin: None,
             admin_count: 0,
@@ -152,7 +172,13 @@ impl<'a> VirtualCluster<'a> {
 
     /// The time of the next round of leader probes; never while a round is pending.
     pub(crate) fn next_probe(&self) -> Time {
-        if self.probes.is_empty() && self.commands.is_empty() { self.next_round } else { Time::MAX }
+        if self.probes.is_empty() && self.commands.is_empty() { self.next_round() } else { Time::MAX }
+    }
+
+    fn next_round(&self) -> Time {
+        let is_needed = !self.probes_on_demand || self.is_leader_wanted || !self.awaiting_election.is_empty();
+        let period = if is_needed { self.leader_period } else { IDLE_LEADER_PERIOD };
+        self.last_round.map_or(Time::ZERO, |last| last + period)
     }
 
     /// Advances the leader probes: starts a round when it is due, and records it once it is
@@ -177,9 +203,11 @@ impl<'a> VirtualCluster<'a> {
         }
         if !self.statuses.is_empty() {
             self.leaders.record_round(now, std::mem::take(&mut self.statuses));
+            self.leader_seen = now;
+            self.is_leader_wanted = false;
         }
-        if now >= self.next_round {
-            self.next_round = now + leader::period(self.system, self.site);
+        if now >= self.next_round() {
+            self.last_round = Some(now);
             for node in NodeId::all(self.running.len()).filter(|node| !self.leaders.is_down(*node)) {
                 match self.system.deployment.leader_probe(node, self.site) {
                     Some(LeaderProbe::Request(probe)) => {
@@ -230,6 +258,14 @@ impl<'a> VirtualCluster<'a> {
         };
         let violations = shared.stdio.iter().flat_map(|stdio| stdio.router.violations());
         NodeId::all(self.running.len()).filter_map(finding).chain(violations.map(violation)).collect()
+    }
+
+    /// Whether a node has crashed, or has ended without a fault to excuse it.
+    pub(crate) fn has_failed_node(&self) -> bool {
+        let has_usable_disk = |node| !self.failing.contains(&node) && !self.full.contains_key(&node);
+        let has_ended = |node| has_usable_disk(node) && !self.is_in_setup(node) && self.unexpected_exit(node).is_some();
+        !self.hidden_exits.is_empty()
+            || NodeId::all(self.running.len()).any(|node| has_ended(node) || self.crash(node).is_some())
     }
 
     fn finding(&self, node: NodeId) -> Option<Finding> {
@@ -419,6 +455,8 @@ impl Cluster for VirtualCluster<'_> {
     }
 
     fn inject_fault(&mut self, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
+        self.awaiting_election.remove(&fault.id);
+        self.is_leader_wanted = false;
         self.mechanisms.handle().inject(self, fault)
     }
 
@@ -472,7 +510,11 @@ impl Cluster for VirtualCluster<'_> {
     }
 
     fn leader(&mut self) -> Option<NodeId> {
-        self.leaders.leader()
+        // A fault that needs the leader waits until it is known.
+        let is_current = !self.probes_on_demand || self.now().since(self.leader_seen) <= self.leader_period;
+        let leader = if is_current { self.leaders.leader() } else { None };
+        self.is_leader_wanted = leader.is_none();
+        leader
     }
 
     fn expects_leader(&self) -> bool {
@@ -536,6 +578,9 @@ impl Restartable for VirtualCluster<'_> {
 
 impl EventSource for VirtualCluster<'_> {
     fn watch(&mut self, id: u32, trigger: &Trigger) -> bool {
+        if trigger.event == EventKind::LeaderChange {
+            self.awaiting_election.insert(id);
+        }
         let shared = self.shared.borrow();
         let is_traced = shared.world.world().is_some() && trigger.event != EventKind::LeaderChange;
         if is_traced {
@@ -545,6 +590,7 @@ impl EventSource for VirtualCluster<'_> {
     }
 
     fn unwatch(&mut self, id: u32) {
+        self.awaiting_election.remove(&id);
         self.shared.borrow().events.borrow_mut().armed.disarm(id);
     }
 

@@ -4,30 +4,37 @@
 //! - `engine`: finds, builds and pulls the images.
 //! - `service`: what a service's image and settings say about its program.
 //! - `files`: the roots, volumes and other mounts, in the folders of the machines.
+//! - `disk`: fills those folders, from an `overlay` of the image and a `saved_disk`, and from `host_paths`.
 //! - `supervisor`: starts, health checks and restarts, on the virtual clock.
 //!
 //! Each network namespace of the project is a *machine*: a node of the tracer. The plan's nodes come
 //! first. The others are its jobs, and the services that no fault hits.
 
 use std::collections::BTreeMap;
+use std::hash::{Hash as _, Hasher as _};
 use std::path::Path;
 
-use base::NodeId;
+use base::{Fingerprint, NodeId};
 use compose_system::{ComposeProject, ComposeService, ComposeSystem};
-use images::ImageCache;
-use runner::{Journal, RunPlan, SdkMount};
+use images::{Image, ImageCache};
+use runner::{Event, Journal, RunPlan, SdkMount};
 use serde_json::Value;
 use sut::{CLIENT_PORT, Layout, NodeAddress, RunError};
 use tracer::{ContainerMount, World};
 
+use self::disk::{InitialFile, MachineDisk};
 pub use self::engine::clean_images;
-use self::files::MachineFiles;
+use self::saved_disk::SavedDisk;
 use self::service::ServiceSpec;
 pub(crate) use self::supervisor::Supervisor;
 
+mod disk;
 mod engine;
 mod files;
+mod host_paths;
 mod limits;
+mod overlay;
+mod saved_disk;
 mod service;
 mod supervisor;
 
@@ -38,90 +45,144 @@ pub(crate) struct VirtualProject {
     pub layout: Layout,
     services: Vec<ServiceSpec>,
     /// By machine.
-    files: Vec<MachineFiles>,
+    disks: Vec<MachineDisk>,
     peers: Vec<BTreeMap<String, Vec<usize>>>,
     nodes: usize,
     keeps_restart_policy: bool,
-    /// Keeps the images from being removed.
+    /// Whether its disks are those of a saved start, in which its jobs have run.
+    is_restored: bool,
+}
+
+/// The image of each service, by its name.
+pub(crate) struct ProjectImages {
+    images: BTreeMap<String, Image>,
+    /// Keeps them from being removed.
     _cache: ImageCache,
 }
 
-impl VirtualProject {
-    /// `None` unless the plan's system is a Compose project. Call it before the world is made: the
+impl ProjectImages {
+    /// `None` unless the plan's system is a Compose project. Call it before any world is made: the
     /// engine's clients need our real user and network.
-    pub fn prepare(
-        plan: &RunPlan,
-        guard: &testbed::Guard,
-        journal: &mut Journal<'_>,
-    ) -> Result<Option<VirtualProject>, RunError> {
-        let Some(system) = ComposeSystem::from_deployment(&*plan.system.deployment) else { return Ok(None) };
-        let project =
-            system.project.as_ref().ok_or(RunError::Unavailable("the plan's Compose file was not read".into()))?;
-        limits::check(project, plan)?.into_iter().try_for_each(|note| journal.note(note))?;
-        let (machines, cache) = (machines(system, project), ImageCache::open()?);
-        let images = engine::load_images(project, &system.image_archives, &cache, journal)?;
-        let machine_of = |service: &str| {
-            machines.iter().position(|it| project.network_owner(it) == project.network_owner(service)).unwrap_or(0)
-        };
-        let nodes = journal.folder().path().canonicalize()?.join("nodes");
+    pub fn load(plan: &RunPlan, emit: &mut dyn FnMut(&Event)) -> Result<Option<ProjectImages>, RunError> {
+        if ComposeSystem::from_deployment(&*plan.system.deployment).is_none() {
+            return Ok(None);
+        }
+        let (system, project) = compose_of(plan)?;
+        limits::check(project, plan)?;
+        let cache = ImageCache::open()?;
+        let images = engine::load_images(project, &system.image_archives, &cache, emit)?;
+        Ok(Some(ProjectImages { images, _cache: cache }))
+    }
+
+    /// A hash of what the services start with: images, settings, secrets and mounted files.
+    pub fn fingerprint(&self, plan: &RunPlan) -> Result<u64, RunError> {
+        let (_, project) = compose_of(plan)?;
+        let nowhere = Path::new("/nonexistent");
+        let (services, disks) = self.place_services(plan, nowhere)?;
+        let mut fingerprint = Fingerprint::new();
+        serde_json::to_string(project).unwrap_or_default().hash(&mut fingerprint);
+        self.images.values().for_each(|image| image.digest.hash(&mut fingerprint));
+        let mounts = services.iter().flat_map(|service| &service.container.mounts);
+        let mut mounted = Vec::from_iter(mounts.filter_map(|mount| mount.source.as_ref()));
+        for file in disks.iter().flat_map(|disk| disk.files.values()) {
+            match file {
+                InitialFile::Host(path) => mounted.push(path),
+                InitialFile::Text { text, .. } => text.hash(&mut fingerprint),
+                InitialFile::Image { .. } | InitialFile::Folder => {}
+            }
+        }
+        Ok(sut::memo::remember(("mounted files", fingerprint.finish()), || {
+            for path in mounted.iter().filter_map(|path| path.canonicalize().ok()) {
+                host_paths::add_to_fingerprint(&path, &mut fingerprint);
+            }
+            fingerprint.finish()
+        }))
+    }
+
+    /// The services in the order of their machines, and the disks of those, below `nodes`.
+    fn place_services(&self, plan: &RunPlan, nodes: &Path) -> Result<(Vec<ServiceSpec>, Vec<MachineDisk>), RunError> {
+        let (system, project) = compose_of(plan)?;
+        let machines = machines(system, project);
         let mut services = Vec::new();
-        for name in project.services.keys() {
-            let spec = ServiceSpec::new(name, project, &images[name], machine_of(name), &nodes);
+        for (name, image) in &self.images {
+            let spec = ServiceSpec::new(name, project, image, machine_of(name, &machines, project), nodes);
             let mut spec = spec.map_err(|why| RunError::Unavailable(format!("the service `{name}` {why}")))?;
             spec.is_job = system.selection.jobs.contains(name);
-            if !plan.test_services().is_empty() {
-                let SdkMount { source, env, .. } = SdkMount::create(journal.folder(), name)?;
-                spec.container.mounts.push(ContainerMount::new(Some(source), SdkMount::TARGET, false));
-                spec.program.env.extend(env);
-            }
             services.push(spec);
         }
         services.sort_by_key(|service| service.machine);
-        let files = files::assign(
-            project,
-            &images,
-            &mut services,
-            &Vec::from_iter(machines.iter().map(|it| nodes.join(it).join("data"))),
-        )?;
-        files.iter().try_for_each(|files| guard.tag().add_temporary(&files.generated()))?;
-        for service in services.iter().filter(|service| !service.is_job) {
-            let is_elsewhere = |source: &Path| {
-                source.starts_with(&nodes) && !source.starts_with(nodes.join(&machines[service.machine]))
-            };
-            let shared = service
-                .container
-                .mounts
-                .iter()
-                .filter(|it| !it.is_read_only && it.source.as_deref().is_some_and(is_elsewhere));
-            for mount in shared.filter(|mount| mount.target != Path::new(SdkMount::TARGET)) {
-                let (target, name) = (mount.target.display(), &service.name);
-                journal.note(format!(
-                    "`{target}` of `{name}` is on the disk of another service, and only that one's disk faults reach it"
-                ))?;
+        let folders = Vec::from_iter(machines.iter().map(|machine| nodes.join(machine).join("data")));
+        let disks = files::assign(project, &self.images, &mut services, &folders)?;
+        Ok((services, disks))
+    }
+}
+
+impl VirtualProject {
+    /// Call it before the world is made, in which the files of other users cannot be read.
+    pub fn prepare(
+        plan: &RunPlan,
+        images: &ProjectImages,
+        guard: &testbed::Guard,
+        journal: &mut Journal<'_>,
+    ) -> Result<VirtualProject, RunError> {
+        let (system, project) = compose_of(plan)?;
+        limits::check(project, plan)?.into_iter().try_for_each(|note| journal.note(note))?;
+        journal
+            .set_versions(images.images.iter().map(|(name, image)| (format!("image of {name}"), image.digest.clone())));
+        let machines = machines(system, project);
+        let nodes = journal.folder().path().canonicalize()?.join("nodes");
+        let (mut services, mut disks) = images.place_services(plan, &nodes)?;
+        for service in &mut services {
+            note_shared_mounts(service, &nodes, &machines[service.machine], journal)?;
+            if !plan.test_services().is_empty() {
+                let SdkMount { source, env, .. } = SdkMount::create(journal.folder(), &service.name)?;
+                service.container.mounts.insert(0, ContainerMount::new(Some(source), SdkMount::TARGET, false));
+                service.program.env.extend(env);
             }
         }
-        let peers =
-            machines.iter().map(|machine| peers(project.network_owner(machine), project, &machine_of)).collect();
-        let (layout, nodes, keeps_restart_policy) =
-            (layout(system), system.selection.nodes.len(), system.keeps_restart_policy);
-        let project =
-            VirtualProject { machines, layout, services, files, peers, nodes, keeps_restart_policy, _cache: cache };
-        project.files.iter().try_for_each(MachineFiles::install)?;
-        Ok(Some(project))
+        let saved_start = plan.system.fixture.restore.as_ref();
+        for (index, disk) in disks.iter_mut().enumerate() {
+            guard.tag().add_temporary(&disk.generated())?;
+            disk.saved = saved_start.map(|folder| SavedDisk::open(&folder.join(index.to_string()))).transpose()?;
+        }
+        let find_machine = |service: &str| machine_of(service, &machines, project);
+        let project = VirtualProject {
+            peers: machines.iter().map(|it| peers(project.network_owner(it), project, &find_machine)).collect(),
+            machines,
+            layout: layout(system),
+            services,
+            disks,
+            nodes: system.selection.nodes.len(),
+            keeps_restart_policy: system.keeps_restart_policy,
+            is_restored: saved_start.is_some(),
+        };
+        project.disks.iter().try_for_each(MachineDisk::create_files)?;
+        Ok(project)
     }
 
-    /// Tells a new world of the files and the peers.
-    pub fn enter(&self, world: &mut World) -> std::io::Result<()> {
-        for (machine, (files, peers)) in self.files.iter().zip(&self.peers).enumerate() {
-            world.install_files(machine, &files.owners());
+    /// Tells a new world of the files and the peers. Returns why the images were copied, if they were.
+    pub fn enter(&self, world: &mut World) -> std::io::Result<Option<std::io::Error>> {
+        let mut refusal = None;
+        for (machine, (disk, peers)) in self.disks.iter().zip(&self.peers).enumerate() {
+            refusal = disk.attach(machine, world)?.or(refusal);
             world.set_peers(machine, peers.clone())?;
         }
-        Ok(())
+        Ok(refusal)
+    }
+
+    /// Keeps the disks of the stopped services in a folder, from which a later run can start.
+    pub fn save(&self, world: &mut World, folder: &Path) -> std::io::Result<()> {
+        self.disks.iter().enumerate().try_for_each(|(index, disk)| disk.save(world, &folder.join(index.to_string())))
+    }
+
+    /// Lets the files of a saved start stay in the run folder, also those that the run has not used.
+    pub fn keep_saved_files(&self) {
+        self.disks.iter().for_each(MachineDisk::keep_saved_files);
     }
 
     /// After the run: keeps only what the services have changed, and takes secrets out of their logs.
     pub fn tidy(&self) {
-        self.files.iter().for_each(MachineFiles::prune);
+        self.disks.iter().for_each(MachineDisk::prune);
         self.services.iter().for_each(|service| redact_file(&service.program.log));
     }
 }
@@ -130,6 +191,35 @@ impl Drop for VirtualProject {
     fn drop(&mut self) {
         self.tidy();
     }
+}
+
+fn compose_of(plan: &RunPlan) -> Result<(&ComposeSystem, &ComposeProject), RunError> {
+    let system = ComposeSystem::from_deployment(&*plan.system.deployment);
+    let project = system.and_then(|system| system.project.as_ref());
+    system.zip(project).ok_or(RunError::Unavailable("the plan's Compose file was not read".into()))
+}
+
+fn note_shared_mounts(
+    service: &ServiceSpec,
+    nodes: &Path,
+    machine: &str,
+    journal: &mut Journal<'_>,
+) -> Result<(), RunError> {
+    let is_elsewhere = |source: &Path| source.starts_with(nodes) && !source.starts_with(nodes.join(machine));
+    for mount in &service.container.mounts {
+        if !service.is_job && !mount.is_read_only && mount.source.as_deref().is_some_and(is_elsewhere) {
+            journal.note(format!(
+                "`{}` of `{}` is on the disk of another service, and only that one's disk faults reach it",
+                mount.target.display(),
+                service.name
+            ))?;
+        }
+    }
+    Ok(())
+}
+
+fn machine_of(service: &str, machines: &[String], project: &ComposeProject) -> usize {
+    machines.iter().position(|machine| project.network_owner(machine) == project.network_owner(service)).unwrap_or(0)
 }
 
 fn redact_file(file: &Path) {
@@ -179,9 +269,7 @@ fn peers(own: &str, project: &ComposeProject, machine_of: &dyn Fn(&str) -> usize
 
 /// By default twelve hexadecimal digits, like the id of a container.
 fn hostname(name: &str, service: &ComposeService) -> String {
-    service.spec["hostname"]
-        .as_str()
-        .map_or_else(|| format!("{:012x}", base::Fingerprint::of(&name) >> 16), String::from)
+    service.spec["hostname"].as_str().map_or_else(|| format!("{:012x}", Fingerprint::of(&name) >> 16), String::from)
 }
 
 fn items(list: &Value) -> &[Value] {

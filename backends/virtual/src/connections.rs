@@ -13,6 +13,7 @@ use load::{Readiness, TlsCodec};
 use tracer::{ConnectionId, Event};
 
 use crate::compose::VirtualProject;
+use crate::cost::Stopwatch;
 use crate::events::EventWatcher;
 use crate::host::ProgramHost;
 use crate::stdio::StdioLinks;
@@ -58,6 +59,7 @@ pub(crate) struct SharedState {
     pub(crate) fork: Option<(Time, base::Seed)>,
     /// Present if the system is a Compose project.
     pub(crate) project: Option<Rc<VirtualProject>>,
+    pub(crate) stopwatch: Stopwatch,
 }
 
 impl SharedState {
@@ -66,7 +68,18 @@ impl SharedState {
         world.world_mut().into_iter().for_each(|world| EventWatcher::attach(&events, world));
         let (connections, ready) = (BTreeMap::new(), Vec::new());
         let (client_round_trip, stop_at) = (Duration::ZERO, Time::MAX);
-        SharedState { world, connections, ready, stdio, client_round_trip, events, stop_at, fork: None, project: None }
+        SharedState {
+            world,
+            connections,
+            ready,
+            stdio,
+            client_round_trip,
+            events,
+            stop_at,
+            fork: None,
+            project: None,
+            stopwatch: Stopwatch::default(),
+        }
     }
 
     /// Connects to a node.

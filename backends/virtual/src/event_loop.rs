@@ -15,6 +15,7 @@ use sut::{MessageRecord, RunError, StartContext};
 use crate::cluster::VirtualCluster;
 use crate::connections::{ConnectionOwner, SharedState};
 use crate::console::Console;
+use crate::early_end::{EarlyEnd, EndReason, LoadProgress};
 use crate::livelock::LivelockDetector;
 
 /// The limit of `messages.jsonl`, so that the run folder stays small.
@@ -35,6 +36,8 @@ pub(crate) struct VirtualRun<'a, 'j> {
     message_log: Option<(JsonLinesFile, usize)>,
     console: Console,
     pub(crate) livelock: LivelockDetector,
+    /// Set with `virtual.shortcuts`.
+    pub(crate) early_end: Option<EarlyEnd>,
     /// The last time at which a fault was in force.
     last_fault: Option<Time>,
     /// From `fixture.setup` until its writes are durable. A search must not crash a node then.
@@ -69,6 +72,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             message_log,
             console,
             livelock: LivelockDetector::new(max_calls),
+            early_end: None,
             last_fault: None,
             is_in_fixture: false,
             late_node: Cell::new(None),
@@ -137,6 +141,31 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         drop(shared);
         self.nodes.give_up(node, problem);
         self.scheduler.cancel(&mut self.nodes, self.journal)
+    }
+
+    /// Ends the faults if more load would show nothing more. Returns whether the load is to end.
+    pub(crate) fn ends_load_early(&mut self) -> Result<bool, RunError> {
+        let Some(early_end) = self.early_end.as_mut().filter(|it| it.reason.is_none()) else { return Ok(false) };
+        let progress = LoadProgress {
+            now: self.nodes.now(),
+            start: self.shared.borrow().events.borrow().load_start.unwrap_or_default(),
+            last_fault: self.last_fault,
+            has_faults_left: !self.scheduler.is_over(),
+        };
+        early_end.reason = match self.nodes.has_failed_node() {
+            true => Some(EndReason::NodeFailed),
+            false => early_end.decide(&progress, self.journal.folder()),
+        };
+        self.scheduler.set_suspended(early_end.is_stalled);
+        let Some(reason) = early_end.reason else { return Ok(false) };
+        self.shared.borrow().events.borrow_mut().load_is_over = true;
+        self.journal.load_ends_early(reason.text())?;
+        self.scheduler.end_faults(&mut self.nodes, self.journal)?;
+        if reason == EndReason::NodeFailed {
+            self.journal.stopped_by_node();
+            self.scheduler.cancel(&mut self.nodes, self.journal)?;
+        }
+        Ok(true)
     }
 
     /// An error before the load is a failure of the system if a fault has left a node broken.

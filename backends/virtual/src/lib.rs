@@ -16,18 +16,20 @@ use std::time::{Duration, SystemTime};
 use base::units::show_duration;
 use base::{NodeId, Time};
 use history::{ClockDomain, Recorder};
-use load::{Control, Engine};
+use load::Engine;
 use plan::reference::{Section, field};
 use plan::{DurationRange, Table};
-use runner::{Backend, BackendKind, FaultScheduler, Journal, PhaseRunner, RunPlan, Stop};
+use runner::{Backend, BackendKind, CachedSnapshot, Event, FaultScheduler, Journal, PhaseRunner, RunPlan, Stop};
 use sut::{Launch, Layout, NodeAddress, PortSpec, RunError, Site, StdioProtocol, System, Transport};
 use tracer::{DiskModel, Program};
 
 use self::activity::Activity;
 use self::cluster::VirtualCluster;
-use self::compose::VirtualProject;
 pub use self::compose::clean_images;
+use self::compose::{ProjectImages, VirtualProject};
 use self::connections::{ConnectionOwner, SharedState};
+use self::cost::{CostPart, RunCost, Stopwatch};
+use self::early_end::EarlyEnd;
 use self::event_loop::VirtualRun;
 use self::host::ProgramHost;
 use self::stages::VirtualStages;
@@ -41,18 +43,22 @@ mod compat;
 mod compose;
 mod connections;
 mod console;
+pub mod cost;
 mod date;
 mod determinism;
 pub mod digest;
+mod early_end;
 mod environment;
 mod event_loop;
 pub mod events;
+mod file_copy;
 mod host;
 mod launcher;
 mod livelock;
 mod network;
 mod pipes;
 mod probes;
+pub mod saved_start;
 mod stages;
 mod stdio;
 mod tls;
@@ -130,6 +136,19 @@ const SECTION: Section = Section {
             "whether `activity.json` lists the functions that ran during the load",
         ),
         field(
+            "saved_start",
+            "`true` or `false`",
+            "`false`, but a search decides",
+            "whether the nodes begin with the disks that an earlier, [cached first start](../guides/exploring.md#where-the-time-goes) has left",
+        ),
+        field(
+            "shortcuts",
+            "`true` or `false`",
+            "`false`, but a search decides",
+            "whether the run [saves work](../internals/search-cost.md#shortcuts): the load ends early, the leader is probed less, and tests \
+             that poll are slowed down",
+        ),
+        field(
             "stop_at",
             "duration",
             "none",
@@ -171,6 +190,29 @@ impl Backend for VirtualSettings {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
         run(self, false, plan, stop, journal)
     }
+
+    fn saved_start(
+        &self,
+        plan: &mut RunPlan,
+        stop: &Stop,
+        emit: &mut dyn FnMut(&Event),
+    ) -> Result<Option<CachedSnapshot>, RunError> {
+        if !self.uses_saved_start || saved_start::obstacle(plan).is_some() {
+            return Ok(None);
+        }
+        supported_ports(plan)?;
+        require_available(plan, false)?;
+        let mut stopwatch = Stopwatch::default();
+        let images = ProjectImages::load(plan, emit)?.map(Rc::new);
+        let project = images.as_ref().map(|images| images.fingerprint(plan)).transpose()?;
+        let first_start = VirtualSettings { date: self.date, ..VirtualSettings::default() };
+        first_start.prepared.borrow_mut().images.clone_from(&images);
+        let saved =
+            saved_start::find_or_make(saved_start::key(plan, self.date, project), plan, &first_start, stop, emit)?;
+        stopwatch.charge(CostPart::Preparation);
+        self.prepared.replace(PreparedRun { images, cost: stopwatch.cost });
+        Ok(Some(saved))
+    }
 }
 
 /// All settings of `[virtual]`. The public [`VirtualBackend`] cannot get more fields.
@@ -184,6 +226,16 @@ struct VirtualSettings {
     fork: Option<(Duration, u64)>,
     max_calls: Option<u64>,
     records_functions: bool,
+    uses_saved_start: bool,
+    takes_shortcuts: bool,
+    prepared: RefCell<PreparedRun>,
+}
+
+/// What the search for a saved start leaves to the run.
+#[derive(Default)]
+struct PreparedRun {
+    images: Option<Rc<ProjectImages>>,
+    cost: RunCost,
 }
 
 impl VirtualSettings {
@@ -201,6 +253,9 @@ impl VirtualSettings {
             fork: table.get("fork_at").zip(table.get("fork_seed")),
             max_calls: table.get("max_calls"),
             records_functions: table.get_or_declared(SECTION.fields, "functions"),
+            uses_saved_start: table.get("saved_start").unwrap_or(false),
+            takes_shortcuts: table.get("shortcuts").unwrap_or(false),
+            prepared: RefCell::default(),
         }
     }
 }
@@ -285,13 +340,24 @@ fn run(
     )?;
     journal.left_out(left_out)?;
     let folder = journal.folder().path().canonicalize()?;
-    let project = VirtualProject::prepare(plan, &guard, journal)?.map(Rc::new);
+    let mut stopwatch = Stopwatch::default();
+    let PreparedRun { mut images, cost } = settings.prepared.take();
+    stopwatch.cost = cost;
+    if images.is_none() {
+        images = ProjectImages::load(plan, &mut |event| drop(journal.emit(event.clone())))?.map(Rc::new);
+    }
+    stopwatch.charge(CostPart::Preparation);
+    let project =
+        images.as_ref().map(|it| VirtualProject::prepare(plan, it, &guard, journal).map(Rc::new)).transpose()?;
     let _names = project.as_ref().map(|project| base::NodeNames::set(&project.machines));
-    let world = match wall_clock {
+    let mut world = match wall_clock {
         true => ProgramHost::wall_clock(plan.system.nodes(), guard.tag()),
         false => ProgramHost::Virtual(Box::new(world(settings, plan, project.as_deref(), &folder)?)),
     };
-    let machines = world.client_node();
+    if let Some(world) = world.world_mut() {
+        install_disks(settings, plan, project.as_deref(), world, journal, &mut stopwatch.cost)?;
+    }
+    stopwatch.charge(CostPart::Files);
     plan.start_date = world.world().map(tracer::World::start_date);
     let site = Site {
         layout: project.as_ref().map_or_else(|| layout(plan.system.nodes(), &ports), |project| project.layout.clone()),
@@ -306,20 +372,81 @@ fn run(
     let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
     let shared = Rc::new(RefCell::new(shared_state(world, settings, plan, stop)));
     shared.borrow_mut().project.clone_from(&project);
+    shared.borrow_mut().stopwatch = stopwatch;
     let outcome = run_phases(settings, plan, stop, journal, &site, &shared, recorder);
-    if let Some(world) = shared.borrow().world.world().filter(|_| settings.stop_at.is_some()) {
-        write_states(world, settings.writes_core_files, journal.folder())?;
-    }
-    project.iter().for_each(|project| project.tidy());
-    // The checkpoints are useful however the run ended.
-    let recorded = determinism::record(&shared.borrow().world, machines, journal);
+    let shared = &mut *shared.borrow_mut();
+    let recorded = leave_nodes(settings, plan, shared, journal);
     outcome.and(recorded)?;
-    if wall_clock {
+    if wall_clock || plan.system.fixture.saves_start {
         return Ok(());
     }
-    shared.borrow().events.borrow().write(journal.folder())?;
-    journal.folder().write_json(Activity::FILE, &shared.borrow().world.world().map(Activity::from_world))?;
-    digest::write(journal.folder())
+    write_records(shared, plan, journal.folder())
+}
+
+/// Gives the nodes the files of their images and of a saved start.
+fn install_disks(
+    settings: &VirtualSettings,
+    plan: &RunPlan,
+    project: Option<&VirtualProject>,
+    world: &mut tracer::World,
+    journal: &mut Journal<'_>,
+    cost: &mut RunCost,
+) -> Result<(), RunError> {
+    cost.is_restored = plan.system.fixture.is_saved_start;
+    if cost.is_restored
+        && let Some(saved) = &plan.system.fixture.restore
+    {
+        saved_start::restore(saved, plan, world, journal.folder())?;
+        journal.note("the nodes begin with the disks that an earlier first start has left".into())?;
+    } else if settings.uses_saved_start
+        && let Some(obstacle) = saved_start::obstacle(plan)
+    {
+        journal.note(format!("`virtual.saved_start` has no effect, because {obstacle}"))?;
+    }
+    if let Some(project) = project
+        && let Some(error) = project.enter(world)?
+    {
+        journal.note(format!("the images are copied, because no overlay can be mounted in the run folder: {error}"))?;
+        cost.overlay_error = Some(error.to_string());
+    }
+    Ok(())
+}
+
+/// Keeps what is useful of the nodes, however the run has ended.
+fn leave_nodes(
+    settings: &VirtualSettings,
+    plan: &RunPlan,
+    shared: &mut SharedState,
+    journal: &mut Journal<'_>,
+) -> Result<(), RunError> {
+    shared.stopwatch.charge(CostPart::End);
+    if settings.stop_at.is_some()
+        && let Some(world) = shared.world.world()
+    {
+        write_states(world, settings.writes_core_files, journal.folder())?;
+    }
+    if let Some(project) = &shared.project {
+        if !sut::memo::is_run_of_search() || plan.settings.has("check.command") {
+            project.keep_saved_files();
+        }
+        project.tidy();
+    }
+    shared.stopwatch.charge(CostPart::Files);
+    determinism::record(&shared.world, shared.world.client_node(), journal)
+}
+
+/// Writes what a search reads, and the digest.
+fn write_records(shared: &mut SharedState, plan: &RunPlan, folder: &runner::Folder) -> Result<(), RunError> {
+    shared.events.borrow().write(folder)?;
+    folder.write_json(Activity::FILE, &shared.world.world().map(Activity::from_world))?;
+    if plan.settings.has("virtual.shortcuts")
+        && let Some(world) = shared.world.world()
+    {
+        let calls = |node| (tracer::name(node, world.client_node()), world.node_calls(node));
+        shared.stopwatch.cost.calls = (0..=world.client_node()).map(calls).collect();
+        folder.write_json(RunCost::FILE, &shared.stopwatch.cost)?;
+    }
+    digest::write(folder)
 }
 
 /// The ports of the nodes, or which part of the plan this backend cannot run.
@@ -406,7 +533,9 @@ fn world(
     if plan.system.transport() == Transport::Stdio {
         world.start_as_children();
     }
-    project.iter().try_for_each(|project| project.enter(&mut world))?;
+    if plan.system.fixture.saves_start {
+        world.record_host_files();
+    }
     Ok(world)
 }
 
@@ -423,15 +552,26 @@ fn run_phases(
     let folder = journal.folder().path().canonicalize()?;
     let scheduler = FaultScheduler::from_plan(plan);
     let options = plan.engine_options(site);
+    // Such a fault does not wait until the leader is known.
+    let hits_follower = plan.faults.iter().any(|fault| fault.spec().target == fault::FaultTarget::Follower);
+    let early_end = settings.takes_shortcuts.then(|| EarlyEnd::from_plan(plan));
     let (mut phases, system) = PhaseRunner::new(plan);
-    let nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
+    let mut nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
+    nodes.probes_on_demand = settings.takes_shortcuts && !hits_follower;
+    nodes.limits_polling = settings.takes_shortcuts;
     let run_state = RefCell::new(VirtualRun::new(nodes, scheduler, journal, stop.clone(), settings.max_calls)?);
+    run_state.borrow_mut().early_end = early_end;
     let started = run_state.borrow_mut().start_all();
+    shared.borrow_mut().stopwatch.charge(CostPart::Boot);
     if let Err(error) = started {
         let mut run_state = run_state.into_inner();
         run_state.blame_fault(error).and(run_state.tear_down())?;
         run_state.finish();
         return recorder.finish().map(drop).map_err(|error| RunError::Unavailable(error.to_string()));
+    }
+    if system.fixture.saves_start {
+        let run_state = run_state.into_inner();
+        return saved_start::save(&run_state.nodes, run_state.journal.folder());
     }
     let tls = system.tls().settings(&system.servers(site));
     let dialer = Dialer {
@@ -444,9 +584,8 @@ fn run_phases(
     let transport =
         LoadTransport { run_state: &run_state, dialer, programs, started: BTreeMap::new(), answered: false };
     let engine = Engine::with_transport(transport, options, recorder)?;
-    let (control, records_functions) = (Control::new(), settings.records_functions);
-    let mut stages =
-        VirtualStages { engine, control, run_state: &run_state, answered: 0, settling: false, records_functions };
+    let records_functions = settings.records_functions;
+    let mut stages = VirtualStages { engine, run_state: &run_state, answered: 0, settling: false, records_functions };
     let outcome = phases.run_phases(&mut stages).or_else(|error| run_state.borrow_mut().blame_fault(error));
     let answered = stages.answered;
     let finished = stages.finish();

@@ -12,6 +12,8 @@ use runner::startup::NotReady;
 use runner::{Cluster as _, EndRecord, POLL_INTERVAL, Stages};
 use sut::RunError;
 
+use crate::cost::CostPart;
+use crate::early_end::EndReason;
 use crate::event_loop::VirtualRun;
 use crate::probes::{PendingCall, PendingReadiness};
 use crate::transport::LoadTransport;
@@ -19,7 +21,6 @@ use crate::transport::LoadTransport;
 /// The load engine and the run that it drives.
 pub(crate) struct VirtualStages<'s, 'a, 'j> {
     pub(crate) engine: Engine<LoadTransport<'s, 'a, 'j>>,
-    pub(crate) control: Control,
     pub(crate) run_state: &'s RefCell<VirtualRun<'a, 'j>>,
     /// Operations of the load that were answered.
     pub(crate) answered: u64,
@@ -53,8 +54,11 @@ impl Stages for VirtualStages<'_, '_, '_> {
         let run_state = &mut *self.run_state.borrow_mut();
         let now = run_state.nodes.now();
         run_state.scheduler.begin(now);
-        run_state.nodes.shared.borrow().events.borrow_mut().load_start = Some(now);
-        if let Some(world) = run_state.nodes.shared.borrow_mut().world.world_mut() {
+        let shared = &mut *run_state.nodes.shared.borrow_mut();
+        shared.stopwatch.charge(CostPart::WarmUp);
+        shared.events.borrow_mut().load_start = Some(now);
+        if let Some(world) = shared.world.world_mut() {
+            shared.stopwatch.cost.calls_before_load = crate::activity::node_calls(world);
             world.record_functions(self.records_functions);
         }
         run_state.journal.set_now(now);
@@ -63,13 +67,20 @@ impl Stages for VirtualStages<'_, '_, '_> {
 
     fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         let phase = stage.phase;
+        let control = Control::new();
         let mut reported = Ok(());
         let on_tick = |tick: &load::Tick| {
             if phase != Phase::Final && reported.is_ok() {
                 reported = self.run_state.borrow_mut().journal.tick(tick, None);
             }
+            if phase == Phase::Load && reported.is_ok() {
+                match self.run_state.borrow_mut().ends_load_early() {
+                    Ok(true) => control.stop(),
+                    other => reported = other.map(drop),
+                }
+            }
         };
-        let report = self.engine.run(stage, &self.control, on_tick);
+        let report = self.engine.run(stage, &control, on_tick);
         reported?;
         let run_state = &mut *self.run_state.borrow_mut();
         let report = match (report, run_state.error.take()) {
@@ -83,6 +94,7 @@ impl Stages for VirtualStages<'_, '_, '_> {
             run_state.journal.metrics.gauges = run_state.nodes.gauges();
             run_state.journal.load_ended(&report);
             run_state.journal.clients_ended(&report, self.engine.client_stats().clone())?;
+            run_state.nodes.shared.borrow_mut().stopwatch.charge(CostPart::Load);
             self.answered = report.counts.answered;
         }
         Ok(self.engine.take_answers())
@@ -130,6 +142,10 @@ impl Stages for VirtualStages<'_, '_, '_> {
         let Some(call) = run_state.nodes.system.read_replica(node, run_state.nodes.site) else { return Ok(None) };
         let mut call = PendingCall::new(&run_state.nodes, call);
         run_state.wait_for(|nodes| call.poll(nodes)).map(Some)
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.run_state.borrow().early_end.as_ref().is_some_and(|it| it.reason == Some(EndReason::NodeFailed))
     }
 
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {

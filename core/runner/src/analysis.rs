@@ -40,6 +40,10 @@ mod timeline;
 pub fn write_reports(registry: &Registry, folder: &Folder) -> Result<RunResults, RunError> {
     let results = results(registry, folder)?;
     folder.write("results.json", results.to_json().as_bytes())?;
+    // A search removes the runs that pass.
+    if results.exit_code == 0 && sut::memo::is_run_of_search() {
+        return Ok(results);
+    }
     folder.write("report.html", results.to_html().as_bytes())?;
     folder.write("junit.xml", results.to_junit().as_bytes())?;
     Ok(results)
@@ -302,8 +306,12 @@ impl StoredRun {
     fn unexplained_stop(&self, check: &check::Report) -> Option<Finding> {
         let explained = check.verdict == check::Verdict::Invalid || self.checker.hides_values(&self.history);
         let reason = "a violation ended the run that the check of the whole history does not find (a bug in assize)";
-        (self.record.stopped_ns.is_some() && !explained)
-            .then(|| Finding::new(FindingKind::CheckerBug).with_detail(reason))
+        (self.was_stopped_by_checker() && !explained).then(|| Finding::new(FindingKind::CheckerBug).with_detail(reason))
+    }
+
+    /// Otherwise a run is stopped only by the failure of a node.
+    fn was_stopped_by_checker(&self) -> bool {
+        self.record.stopped_ns.is_some() && (self.plan.check.stop || self.nodes_check().verdict == Verdict::Valid)
     }
 
     /// A remark on lost writes that neither the model nor an objective forbids.
@@ -329,7 +337,7 @@ impl StoredRun {
             results.checks.extend(of_nodes.filter(|check| check.verdict == Verdict::Invalid).chain(evidence_checks));
             results.checks.extend(self.agents_check());
         }
-        if self.record.stopped_ns.is_some() && results.anomalies.is_empty() && results.reasons.is_empty() {
+        if self.was_stopped_by_checker() && results.anomalies.is_empty() && results.reasons.is_empty() {
             findings::add_reason(results, Finding::new(FindingKind::StoppedEarly));
         }
         for done in self.admin.iter().filter(|done| done.outcome != "ok") {

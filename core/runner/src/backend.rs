@@ -16,9 +16,11 @@ use sut::{LinkCounters, RunError};
 
 use crate::command_host::CommandHost;
 use crate::end_record::EndRecord;
+use crate::event::Event;
 use crate::journal::Journal;
 use crate::plan::RunPlan;
 use crate::record::LeaderRecord;
+use crate::snapshot_cache::CachedSnapshot;
 use crate::startup::NotReady;
 use crate::stop::Stop;
 
@@ -37,6 +39,20 @@ pub trait Backend {
     /// # Errors
     /// If the nodes do not come up, the load engine fails, or the user stops the run.
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError>;
+
+    /// The disks after a first start, if the run is to begin with those. It then finds their path in
+    /// [`Fixture::restore`](sut::Fixture::restore).
+    ///
+    /// # Errors
+    /// If they must be made, and the first start fails.
+    fn saved_start(
+        &self,
+        _plan: &mut RunPlan,
+        _stop: &Stop,
+        _emit: &mut dyn FnMut(&Event),
+    ) -> Result<Option<CachedSnapshot>, RunError> {
+        Ok(None)
+    }
 }
 
 /// An observation that shows whether a fault action took effect.

@@ -12,6 +12,7 @@ use crate::fault_support::upgrade_binaries;
 use crate::folder::{Folder, describe_client_log, short_path};
 use crate::journal::Journal;
 use crate::plan::RunPlan;
+use crate::record::RunRecord;
 use crate::registry::Registry;
 use crate::secrets::Redact;
 use crate::stop::Stop;
@@ -104,8 +105,14 @@ pub(crate) fn run_backend<'a>(
     }
     plan.settings = plan.edited_settings()?;
     plan.system.fixture.restore = crate::snapshot::find_or_make(&mut plan, backend, stop, emit)?;
+    let own_snapshot = plan.system.fixture.restore.clone();
+    let saved_start = if own_snapshot.is_none() { backend.saved_start(&mut plan, stop, emit)? } else { None };
+    if let Some(saved) = &saved_start {
+        plan.system.fixture.restore = Some(saved.path().into());
+        plan.system.fixture.is_saved_start = true;
+    }
     let mut journal = Journal::open(&plan, crate::run_files::create_folder(runs, &plan)?, command, emit)?;
-    if let Some(snapshot) = &plan.system.fixture.restore {
+    if let Some(snapshot) = &own_snapshot {
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
     plan.folder = Some(journal.folder().clone());
@@ -136,7 +143,13 @@ fn review(plan: &RunPlan, folder: &Folder) -> std::io::Result<()> {
     plan.system.deployment.review(folder.path())?;
     plan.system.driver.review(folder.path())?;
     plan.extensions.review(folder)?;
-    crate::oracles::run(plan, folder)?;
+    // The nodes of a run that was stopped have had no time to converge.
+    let was_stopped = folder.read_json("run.json").is_some_and(|it: RunRecord| it.stopped_ns.is_some());
+    if was_stopped && !plan.check.stop {
+        crate::oracles::run_cut_short(plan, folder)?;
+    } else {
+        crate::oracles::run(plan, folder)?;
+    }
     let collect = |settings| crate::coverage::collect(settings, plan.system.nodes(), &plan.faults, folder);
     plan.fixture.coverage.as_ref().map_or(Ok(()), collect)
 }

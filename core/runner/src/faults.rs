@@ -63,6 +63,8 @@ pub struct FaultScheduler {
     /// After an interrupt: the nodes that are not ready yet, each with its deadline.
     restarting: Vec<(NodeId, Time)>,
     is_interrupted: bool,
+    /// While this is set, the faults that come due are skipped.
+    is_suspended: bool,
     after_start: RestartHooks,
     hooks: RunHooks,
     /// The ends of the faults that are over.
@@ -117,6 +119,7 @@ impl FaultScheduler {
             has_teardown: false,
             restarting: Vec::new(),
             is_interrupted: false,
+            is_suspended: false,
             after_start: RestartHooks::default(),
             hooks: RunHooks::default(),
             outages: Outages::default(),
@@ -151,6 +154,11 @@ impl FaultScheduler {
     /// Whether `faults.max_down` lets this node go down now.
     pub fn may_take_down(&self, node: NodeId) -> bool {
         !self.down_limit.is_exceeded_by(self.down_nodes().into_iter().chain([node]).collect())
+    }
+
+    /// Sets whether faults at fixed times are skipped, because the system has not recovered from the last.
+    pub fn set_suspended(&mut self, is_suspended: bool) {
+        self.is_suspended = is_suspended;
     }
 
     /// The latest time at which [`run_due`](Self::run_due) must be called again.
@@ -249,10 +257,22 @@ impl FaultScheduler {
         self.admin.clear();
         self.pending_admin = None;
         let cancelled = self.call_hooks(RunHooks::cancel, cluster, journal);
+        self.end_faults(cluster, journal)?;
+        cancelled
+    }
+
+    /// Heals the active faults, and records the others as missed. Hooks and admin operations go on.
+    ///
+    /// # Errors
+    /// If the journal cannot be written.
+    pub fn end_faults(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        for transition in self.transitions.drain(..).filter(|transition| transition.begins) {
+            let why = "the load had ended before its time".into();
+            journal.fault_missed(&missed_record(&transition.injection, cluster.now(), why))?;
+        }
         let active_ids: Vec<u32> =
             self.open.keys().copied().chain(self.events.waiting().iter().map(|it| it.id)).collect();
-        active_ids.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
-        cancelled
+        active_ids.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))
     }
 
     /// As [`cancel`](Self::cancel), for a run that is interrupted. Call [`run_due`](Self::run_due)
@@ -312,9 +332,13 @@ impl FaultScheduler {
         }
         let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
         let down = self.down_nodes().into_iter().chain(taken_down(&actions)).collect();
-        if injection.spec().effect.rolling_restart().is_none() && self.down_limit.is_exceeded_by(down) {
+        let exceeds_limit = injection.spec().effect.rolling_restart().is_none() && self.down_limit.is_exceeded_by(down);
+        if exceeds_limit || (self.is_suspended && trigger.is_none()) {
             let Some(mut trigger) = trigger else {
-                let why = "it was skipped, because more than `faults.max_down` nodes would be down";
+                let why = match exceeds_limit {
+                    true => "it was skipped, because more than `faults.max_down` nodes would be down",
+                    false => "it was skipped, because the system had not recovered from the last fault",
+                };
                 return journal.fault_missed(&missed_record(&injection, now, why.into()));
             };
             trigger.nth = 1;

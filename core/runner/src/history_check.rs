@@ -76,10 +76,28 @@ impl HistoryChecker {
     pub(crate) fn for_run(self, folder: &Path) -> HistoryChecker {
         let lacks_reads = |run: Folder| match run.read_json::<EndRecord>(EndRecord::FILE) {
             Some(end) => end.final_reads.unanswered > 0,
-            None => run.read_json::<RunRecord>("run.json").is_some_and(|record| !record.complete),
+            None => run
+                .read_json::<RunRecord>("run.json")
+                .is_some_and(|record| !record.complete || record.stopped_ns.is_some()),
         };
         let lacks_end = self.lacks_end || Folder::open(folder).is_ok_and(lacks_reads);
         HistoryChecker { lacks_end, folder: Some(folder.into()), ..self }
+    }
+
+    /// Whether the history of a run in progress has an anomaly that a short search finds.
+    pub(crate) fn finds_anomaly_so_far(&self, folder: &Path) -> bool {
+        const BUDGET: usize = 20_000;
+        let checker = HistoryChecker { lacks_end: true, ..self.clone() };
+        let options = Options { budget: BUDGET, anomalies: 1, own_run: true, ..Options::default() };
+        let report = || {
+            if self.workload.is_none() {
+                let model = Model::find(self.model.as_deref()?)?;
+                return Some(checker.check(&History::open(folder).ok()?, model, &options));
+            }
+            let events = history::recorded::events(folder).ok()?;
+            checker.check_events(&events, &CheckRequest { options, ..CheckRequest::default() }).ok()
+        };
+        report().is_some_and(|report| report.verdict == Verdict::Invalid)
     }
 
     /// Drops the anomalies that the missing end of a run could explain. `is_final` says whether an

@@ -255,6 +255,19 @@ impl<'a> Journal<'a> {
         self.emit(Event::Stopped { at: at.seconds(), reason })
     }
 
+    /// Records that the load ends now, before its time. `reason` follows "because".
+    pub fn load_ends_early(&mut self, reason: &str) -> Result<(), RunError> {
+        let length = self.now().since(Time(self.record.load_start_ns.unwrap_or_default()));
+        self.record.load_length_ns = self.record.load_length_ns.min(length.as_nanos() as u64 + 1);
+        self.ends_by_count = false;
+        self.note(format!("the load was ended after {:.1} s, because {reason}", length.as_secs_f64()))
+    }
+
+    /// Records that the run has no final reads and probes, because a node has failed.
+    pub fn stopped_by_node(&mut self) {
+        self.record.stopped_ns = Some(self.now().nanos());
+    }
+
     /// Records the failures of nodes that no fault explains.
     pub fn nodes_ended(&mut self, findings: Vec<Finding>) {
         let mut findings = Vec::from_iter(findings.into_iter().map(Finding::with_crash_site));

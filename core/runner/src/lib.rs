@@ -12,6 +12,7 @@
 //! - [`export`]: a run's measurements in the formats of other tools; [`prune`]: removes old runs.
 //! - [`oracles`]: log patterns, assertions inside the nodes, and a command that checks their data.
 //! - [`CommandHost`]: where the plan's own test commands run.
+//! - [`snapshot`], [`SnapshotCache`]: the disks after the first start, from which later runs begin.
 //! - [`seeds`]: one job for many seeds, in parallel.
 //! - [`fixture`], [`leader`], [`logs`], [`online`], [`tls`], [`secrets`], [`threads`], [`machine`]:
 //!   parts for backends.
@@ -39,6 +40,7 @@ mod flows;
 pub mod folder;
 mod history_check;
 mod hook;
+mod interim_check;
 mod journal;
 pub mod leader;
 pub mod logs;
@@ -57,7 +59,8 @@ mod run_files;
 pub mod secrets;
 pub mod seeds;
 mod sessions;
-mod snapshot;
+pub mod snapshot;
+mod snapshot_cache;
 pub mod startup;
 mod stop;
 mod tap;
@@ -89,6 +92,7 @@ pub use flows::{FlowFaults, FlowNetwork};
 pub use folder::Folder;
 pub use history_check::HistoryChecker;
 pub use hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
+pub use interim_check::InterimCheck;
 pub use journal::{Journal, tick_event};
 pub use leader::LeaderTracker;
 pub use mechanism::{FaultMechanism, FaultMechanisms};
@@ -96,6 +100,7 @@ pub use phases::PhaseRunner;
 pub use reader::{NAME_FIELD, PlanSource, PortablePlan};
 pub use registry::{BackendKind, Registry};
 pub use sessions::further_endpoints;
+pub use snapshot_cache::{CachedSnapshot, SnapshotCache};
 pub use stop::Stop;
 pub use test_commands::SdkMount;
 pub use timeline::{LogFollower, OutputLine};

@@ -73,6 +73,14 @@ pub(crate) fn read_test_records(plan: &RunPlan, folder: &Folder) -> OracleFindin
     findings
 }
 
+/// Whether a test, an assertion or a log pattern has already failed a run in virtual time.
+pub(crate) fn have_failed(patterns: &[regex_lite::Regex], nodes: usize, folder: &Folder) -> bool {
+    let matches = || log_patterns::search(patterns, nodes, folder).iter().any(Finding::is_failure);
+    test_results::has_certain_failure(folder)
+        || assertions::has_failed_so_far(folder)
+        || (!patterns.is_empty() && matches())
+}
+
 /// The oracles that only read what the run has recorded.
 fn read_records(plan: &RunPlan, folder: &Folder) -> io::Result<OracleFindings> {
     let (settings, nodes) = (&plan.oracles, plan.system.nodes());

@@ -219,6 +219,23 @@ impl RunPlan {
         self.tests().iter().flat_map(|test| &test.services).filter_map(Option::as_deref).collect()
     }
 
+    /// Whether the load is the same all the time, so that a run may have more of it, or less.
+    pub fn has_steady_load(&self) -> bool {
+        let is_constant = match &self.profile {
+            Profile::Open(arrivals) => !self.has_load || matches!(arrivals.shape, workload::Shape::Constant { .. }),
+            Profile::Closed { .. } => true,
+        };
+        // A template runs a number of commands, and then checks their work.
+        let has_templates =
+            self.tests().iter().any(|test| matches!(test.source, test_commands::TestSource::Templates { .. }));
+        is_constant
+            && !has_templates
+            && self.shape == LoadShape::default()
+            && self.admin.is_empty()
+            && self.generator.sessions().is_none_or(|sessions| sessions.loads().is_empty())
+            && !self.system.driver_properties().runs_jobs
+    }
+
     /// The longest round trip between the clients' region and a node.
     pub fn client_round_trip(&self) -> Duration {
         let latencies =

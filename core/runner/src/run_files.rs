@@ -15,7 +15,7 @@ use crate::plan::RunPlan;
 pub(crate) fn create_folder(runs: &Path, plan: &RunPlan) -> io::Result<Folder> {
     let folder = Folder::create(runs, &plan.name, plan.seed.0)?;
     folder.write("plan.toml", plan.effective.as_bytes())?;
-    if let Some(commit) = GitCommit::current() {
+    if let Some(commit) = sut::memo::remember("the commit", GitCommit::current) {
         folder.write_json(GitCommit::FILE, &commit)?;
     }
     let client_files = plan.system.programs().files();

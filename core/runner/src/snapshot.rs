@@ -12,7 +12,7 @@ use sut::RunError;
 
 use crate::backend::Backend;
 use crate::event::Event;
-use crate::folder::short_path;
+use crate::folder::{Folder, short_path};
 use crate::journal::Journal;
 use crate::plan::RunPlan;
 use crate::stop::Stop;
@@ -47,18 +47,36 @@ pub(crate) fn find_or_make(
 }
 
 fn fingerprint(plan: &RunPlan) -> u64 {
-    Seed(0).derive(&format!("{}{:?}", plan.settings.only(&INPUTS).effective(), plan.system.deployment.versions())).0
+    Seed(0).derive(&inputs(plan)).0
 }
 
-/// Runs the plan up to the end of its setup, and returns the folder of the stopped nodes.
-fn prepare(plan: &mut RunPlan, backend: &dyn Backend, stop: &Stop, runs: &Path) -> Result<PathBuf, RunError> {
+/// The settings and versions on which a snapshot depends, as text.
+pub fn inputs(plan: &RunPlan) -> String {
+    format!("{}{:?}", plan.settings.only(&INPUTS).effective(), plan.system.deployment.versions())
+}
+
+/// Whether a snapshot depends on the setting with this path.
+pub fn depends_on(setting: &str) -> bool {
+    setting.split('.').next().is_some_and(|section| INPUTS.contains(&section))
+}
+
+/// Runs the plan up to the end of its setup, in a new folder below `runs`.
+///
+/// # Errors
+/// As [`Backend::run`].
+pub fn run_setup(plan: &mut RunPlan, backend: &dyn Backend, stop: &Stop, runs: &Path) -> Result<Folder, RunError> {
     let saved = (take(&mut plan.faults), take(&mut plan.system.fixture.teardown));
     plan.fixture.stops_after_setup = true;
     let (folder, mut ignore) = (crate::run_files::create_folder(runs, plan)?, |_: &Event| {});
     let result = backend.run(plan, stop, &mut Journal::open(plan, folder.clone(), Vec::new(), &mut ignore)?);
     plan.fixture.stops_after_setup = false;
     (plan.faults, plan.system.fixture.teardown) = saved;
-    result?;
+    result.map(|()| folder)
+}
+
+/// Runs the setup, and returns the folder of the stopped nodes.
+fn prepare(plan: &mut RunPlan, backend: &dyn Backend, stop: &Stop, runs: &Path) -> Result<PathBuf, RunError> {
+    let folder = run_setup(plan, backend, stop, runs)?;
     // Each run writes the plan's `files` and its certificates itself, with its own addresses and paths.
     for node in NodeId::all(plan.system.nodes()) {
         let data = folder.file("nodes").join(node.to_string()).join("data");

@@ -111,7 +111,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
             startup.wait_ready(group[0])?;
         }
     }
-    let init = system.lifecycle().cluster_init(site);
+    let init = if system.fixture.is_saved_start { None } else { system.lifecycle().cluster_init(site) };
     if let Some(command) = &init {
         for &node in &nodes[..info.serving_nodes()] {
             let port = || Probe::open_port(site.address(node, CLIENT_PORT), Duration::from_secs(1));
@@ -124,7 +124,9 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
     }
     startup.run_after_start(system, site, if has_early_hooks { &[] } else { &nodes })?;
     nodes.iter().try_for_each(|node| startup.wait_ready(*node))?;
-    let client_setup = system.programs().prepare_command(&system.servers(site));
+    // It belongs to the workload, so each run has its own. Only a fixture may need it earlier.
+    let skips_clients = system.fixture.saves_start && system.fixture.setup.is_empty();
+    let client_setup = if skips_clients { None } else { system.programs().prepare_command(&system.servers(site)) };
     if let Some(command) = &client_setup {
         startup.deadline = startup.launcher.now() + info.start_timeout;
         startup.run(NodeId(0), command, "the setup of the clients", &|code| code == TRY_AGAIN)?;

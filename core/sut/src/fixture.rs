@@ -18,6 +18,11 @@ pub struct Fixture {
     pub files: Vec<(String, PathBuf)>,
     /// The snapshot to restore. Each node copies `NODE/data` from it instead of running its setup.
     pub restore: Option<PathBuf>,
+    /// Whether the backend has saved that snapshot, and restores it. The nodes then start as after a
+    /// restart, and the cluster is formed already.
+    pub is_saved_start: bool,
+    /// Whether the run only makes such a snapshot.
+    pub saves_start: bool,
     /// Environment variables for the nodes, as (name, path relative to the node's folder).
     pub path_variables: Vec<(String, PathBuf)>,
 }

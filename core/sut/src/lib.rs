@@ -14,6 +14,7 @@
 //! [`SystemKind`] and [`DriverKind`] are the entries of the registry.
 //!
 //! [`tls`] reads the TLS settings of drivers, and [`log_scan`] finds crashes in the logs of nodes.
+//! [`memo`] keeps what the runs of a search would each find out again.
 
 #![forbid(unsafe_code)]
 
@@ -26,6 +27,7 @@ mod init_output;
 mod layout;
 mod links;
 pub mod log_scan;
+pub mod memo;
 mod node_call;
 mod node_start;
 mod probe;

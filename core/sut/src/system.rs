@@ -118,6 +118,9 @@ impl System {
 
     /// How to prepare a node's empty data folder: as its deployment says, or from a snapshot.
     pub fn node_setup(&self, node: NodeId, site: &Site) -> NodeSetup {
+        if self.fixture.is_saved_start {
+            return NodeSetup::default();
+        }
         let mut setup = self.lifecycle().node_setup(node, site);
         if let Some(snapshot) = &self.fixture.restore {
             let folder = site.node_folder(node);

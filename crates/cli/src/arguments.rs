@@ -170,7 +170,7 @@ pub enum Command {
         #[arg(long, value_enum, default_value = "jsonl")]
         format: crate::export::ExportFormat,
     },
-    /// Undo what killed runs left behind, run their pending heals, and with `--keep` remove old runs
+    /// Undo what killed runs left behind, run their pending heals, remove saved first starts, and with `--keep` remove old runs
     Clean {
         /// Also remove all but the newest N runs that passed. Other runs and baselines stay
         #[arg(long, value_name = "N")]

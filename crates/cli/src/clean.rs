@@ -1,5 +1,5 @@
-//! `assize clean`: undoes what killed runs have left, runs their pending heals, and removes old
-//! runs.
+//! `assize clean`: undoes what killed runs have left, runs their pending heals, empties the cache of
+//! saved first starts, and removes old runs.
 
 use std::io;
 use std::path::Path;
@@ -23,8 +23,20 @@ pub fn command(keep: Option<usize>, images: bool, runs: &Path) -> CliResult {
         let (unpacked, built) = virtual_backend::clean_images().map_err(|error| Exit::Unavailable.error(error))?;
         println!("images removed: {unpacked} from the cache, {built} from the engine");
     }
+    let saved_starts = runner::SnapshotCache::of_user().map_or(Ok(0), |cache| cache.empty());
+    let saved_starts = saved_starts.map_err(|error| Exit::Unavailable.error(error))?;
+    if saved_starts > 0 {
+        println!("saved first starts removed: {saved_starts}");
+    }
     if swept.is_empty() && healed.is_empty() {
-        println!("{}", if keep.is_some() || images { "nothing else to clean up" } else { "nothing to clean up" });
+        println!(
+            "{}",
+            if keep.is_some() || images || saved_starts > 0 {
+                "nothing else to clean up"
+            } else {
+                "nothing to clean up"
+            }
+        );
     }
     swept.iter().for_each(|swept| println!("{swept}"));
     let is_clean = swept.iter().all(|swept| swept.left.is_empty()) && !healed.contains(&false);

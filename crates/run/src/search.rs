@@ -191,7 +191,22 @@ pub fn run_in_child(
     runs: &Path,
     must_stop: &mut dyn FnMut() -> Option<StopReason>,
 ) -> Result<ChildRun, RunError> {
+    run_in_child_with(&[], plan, options, runs, must_stop)
+}
+
+/// As [`run_in_child`], with further environment variables.
+///
+/// # Errors
+/// If the process cannot be started.
+pub fn run_in_child_with(
+    variables: &[(String, String)],
+    plan: &OsStr,
+    options: &[String],
+    runs: &Path,
+    must_stop: &mut dyn FnMut() -> Option<StopReason>,
+) -> Result<ChildRun, RunError> {
     let mut command = Command::new(std::env::current_exe()?);
+    command.envs(variables.iter().cloned());
     command.envs(plan::secret::hidden_credentials());
     command.arg("run").arg(plan).args(options).args(["--json", "--runs"]).arg(runs);
     let output = SupervisedChild::output(&mut command, must_stop)?;

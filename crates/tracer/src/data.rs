@@ -53,6 +53,30 @@ pub struct Container {
     pub user: ContainerUser,
 }
 
+/// What programs see of a file on a node's disk, where that differs from the real file.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct FileState {
+    /// Its owner in a container.
+    pub owner: FileOwner,
+    /// When it was last modified.
+    pub modified: std::time::SystemTime,
+    /// If false, it is still as it was [installed](crate::World::install_layers), with all below it.
+    pub is_touched: bool,
+}
+
+/// How programs outside containers have used a path of this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum HostFileUse {
+    /// They have asked for its status.
+    Status,
+    /// They have opened or executed it, or tried to.
+    Content,
+    /// They have opened it for writing.
+    Written,
+}
+
 /// A mount of a [`Container`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]

@@ -72,6 +72,7 @@ mod spawn;
 mod syscall;
 #[cfg(can_trace)]
 mod time;
+mod uninterrupted;
 #[cfg(not(can_trace))]
 mod unsupported;
 #[cfg(can_trace)]
@@ -81,11 +82,12 @@ mod world;
 pub use compat::*;
 pub use data::{
     Breakpoint, BusyThread, Checkpoint, ConnectionId, Container, ContainerMount, ContainerUser, Crash, DiskModel,
-    Event, EventObserver, Exit, FileOwner, HOME, HoldStats, LinkStats, LogLine, MachineFaultStats, ModuleCoverage,
-    NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport, PowerCutStats, Program, ProgramId, TracerStats,
-    address, name,
+    Event, EventObserver, Exit, FileOwner, FileState, HOME, HoldStats, HostFileUse, LinkStats, LogLine,
+    MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport, PowerCutStats,
+    Program, ProgramId, TracerStats, address, name,
 };
 pub use probe::try_world;
+pub use uninterrupted::uninterrupted;
 #[cfg(not(can_trace))]
 pub use unsupported::{World, setup_hint};
 #[cfg(can_trace)]

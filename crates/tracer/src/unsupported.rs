@@ -47,6 +47,11 @@ methods! {
     start_as_children(&mut Self);
     set_start_date(&mut Self, std::time::SystemTime);
     install_files(&mut Self, usize, &[(std::path::PathBuf, crate::FileOwner)]);
+    install_layers(&mut Self, usize, &std::path::Path, &[std::path::PathBuf], &[(std::path::PathBuf, crate::FileOwner)]) -> io::Result<()>;
+    file_state(&mut Self, &std::path::Path) -> Option<crate::FileState>;
+    record_host_files(&mut Self);
+    host_files(&Self) -> &std::collections::BTreeMap<std::path::PathBuf, crate::HostFileUse>;
+    limit_polling(&mut Self, ProgramId);
     set_peers(&mut Self, usize, std::collections::BTreeMap<String, Vec<usize>>) -> io::Result<()>;
     start_container(&mut Self, usize, &crate::Container, &Program) -> io::Result<ProgramId>;
     exec_in(&mut Self, ProgramId, &Program) -> io::Result<ProgramId>;

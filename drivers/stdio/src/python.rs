@@ -109,8 +109,10 @@ impl PythonClient {
     fn inspect(&self, python: &str) -> Option<Interpreter> {
         let mut command = Command::new(python);
         command.args(["-c", INSPECT]).args(self.modules.iter().map(|module| &module.name));
-        let output = command.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
-        let text = String::from_utf8(output.stdout).ok()?;
+        let text: String = sut::memo::remember(format!("{command:?}"), || {
+            let output = command.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
+            String::from_utf8(output.stdout).ok()
+        })?;
         let mut lines = text.lines().map(String::from);
         let path = lines.next()?;
         let module_folders = lines.next()?.split_terminator(':').map(String::from).collect();

@@ -47,7 +47,7 @@ impl Software {
     pub fn version(&self, bin: Option<&str>) -> Option<String> {
         let bin: Vec<_> = bin.map(|bin| ("{bin}", bin.to_string())).into_iter().collect();
         let command = self.export_path() + &shell::fill(self.version.as_ref()?, &bin);
-        let output = sut::run_command(&command, VERSION_TIMEOUT).unwrap_or_default();
+        let output = sut::memo::remember(&command, || sut::run_command(&command, VERSION_TIMEOUT).unwrap_or_default());
         let words = output.split(|c: char| !c.is_ascii_digit() && c != '.').map(|word| word.trim_matches('.'));
         let version = words.into_iter().find(|word| word.contains('.')).or(output.lines().next());
         Some(version.unwrap_or("unknown").to_string())

@@ -22,8 +22,8 @@ impl ComposeProgram {
     /// # Errors
     /// If neither is installed.
     pub fn find() -> Result<ComposeProgram, MissingDependency> {
-        let plugin = ComposeProgram::Plugin.command().arg("version").output();
-        if plugin.is_ok_and(|output| output.status.success()) {
+        let version = || ComposeProgram::Plugin.command().arg("version").output();
+        if sut::memo::remember("the Compose plugin", || version().is_ok_and(|output| output.status.success())) {
             return Ok(ComposeProgram::Plugin);
         }
         find_program("docker-compose").map(|_| ComposeProgram::Standalone).ok_or_else(|| MissingDependency {

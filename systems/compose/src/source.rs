@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -44,13 +42,12 @@ impl ComposeSource {
         command.args(self.files.iter().flat_map(|file| ["--file".as_ref(), file.as_os_str()]));
         command.args(self.profiles.iter().map(|profile| format!("--profile={profile}")));
         command.arg("config").envs(&self.env).current_dir(self.folder());
-        let output =
-            output_once(&mut command, &file_contents).map_err(|error| format!("`{name}` does not start: {error}"))?;
-        let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+        let printed = sut::memo::try_remember((format!("{command:?}"), &file_contents), || output(&mut command));
+        let (has_succeeded, [stdout, stderr]) = printed.map_err(|error| format!("`{name}` does not start: {error}"))?;
         let config = crate::yaml::parse(&stdout);
         let written = String::from_utf8_lossy(&file_contents);
         crate::secrets::register(&self, &written, config.as_ref().unwrap_or(&Value::Null), &stderr);
-        if !output.status.success() {
+        if !has_succeeded {
             return Err(format!("`{name} config` refuses it: {}", stderr.trim()));
         }
         let config = config.map_err(|error| format!("what `{name} config` prints cannot be read: {error}"))?;
@@ -60,16 +57,10 @@ impl ComposeSource {
     }
 }
 
-/// A search reads its plan for each run, and Compose may take a second. So the last output is used
-/// again for a short time, while the command and the files are the same.
-fn output_once(command: &mut Command, files: &[u8]) -> std::io::Result<Output> {
-    const MAX_AGE: Duration = Duration::from_secs(30);
-    static LAST: Mutex<Option<(u64, Instant, Output)>> = Mutex::new(None);
-    let (key, mut last) = (base::Fingerprint::of(&(format!("{command:?}"), files)), base::thread::lock(&LAST));
-    match last.as_ref().filter(|(other, at, _)| *other == key && at.elapsed() < MAX_AGE) {
-        Some((.., output)) => Ok(output.clone()),
-        None => Ok(last.insert((key, Instant::now(), command.output()?)).2.clone()),
-    }
+/// Whether a command succeeds, and its standard output and error.
+fn output(command: &mut Command) -> std::io::Result<(bool, [String; 2])> {
+    let Output { status, stdout, stderr } = command.output()?;
+    Ok((status.success(), [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned())))
 }
 
 /// Rewords Compose's warning that a variable is not set.

@@ -335,8 +335,10 @@ fn too_old(bin: &str) -> Option<MissingDependency> {
 
 /// The version that the program prints: `3.4.23`.
 fn version(program: &Path) -> Option<String> {
-    let output = Command::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let text: String = sut::memo::remember(("version", program), || {
+        let output = Command::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
+        Some(String::from_utf8_lossy(&output.stdout).into_owned())
+    })?;
     Some(text.lines().next()?.split_once(": ")?.1.trim().to_string())
 }
 

@@ -11,7 +11,7 @@ use base::Rng;
 use plan::FromValue;
 
 use crate::base_plan::BasePlan;
-use crate::case::{Case, DrawnFault, Failpoint, LOAD};
+use crate::case::{Case, DrawnFault, Failpoint};
 use crate::crash_points::{CrashPoints, Witness};
 
 const CRASH_LENGTH_MS: RangeInclusive<u64> = 10..=200;
@@ -37,10 +37,20 @@ pub(crate) fn draw(plan: &BasePlan, points: &mut CrashPoints, rng: &mut Rng) -> 
     // The runner sorts by length, and the aimed fault must be the last.
     let earlier = case.faults.iter().filter(|fault| fault.from_start).map(|fault| fault.lasts_ms).max();
     (target.from_start, target.lasts_ms) = (true, target.lasts_ms.max(earlier.unwrap_or(0)));
+    // The run ends with the round of its event, whether its witness had more load or less.
+    if case.takes_shortcuts && case.load_ms().is_some() {
+        let round_end_ms = (event_ms + 1).next_multiple_of(plan.load_ms);
+        // A fault waits for its event only while it would still end in time.
+        let end_ms = |fault: &DrawnFault| {
+            fault.end_ms().max(fault.trigger.as_ref().map_or(0, |_| event_ms + 1 + fault.lasts_ms))
+        };
+        let last_end_ms = case.faults.iter().map(end_ms).max().unwrap_or(0);
+        case.set_load_ms(round_end_ms.max(last_end_ms + plan.recover_ms));
+    }
     let load_ms = case.load_ms().unwrap_or(plan.load_ms);
     let needed_ms = event_ms + 1 + target.lasts_ms + plan.recover_ms;
     if needed_ms > load_ms {
-        case.settings.insert(LOAD.into(), format!("{}ms", needed_ms.next_multiple_of(1000)));
+        case.set_load_ms(needed_ms.next_multiple_of(1000));
     }
     points.count_try(&point);
     if plan.min_gap_ms.is_none() && rng.chance(0.75) {

@@ -65,6 +65,14 @@ pub(crate) struct BasePlan {
     /// How many times the work of the first run another may need without any progress.
     pub budget_factor: u64,
     pub ranges: Vec<(String, SettingRange)>,
+    /// Whether its system is a Compose project, whose first start is no part of the test.
+    pub has_containers: bool,
+    pub has_tests: bool,
+    pub may_take_shortcuts: bool,
+    /// Why the search cannot choose `virtual.saved_start`, if it cannot.
+    pub saved_start_obstacle: Option<&'static str>,
+    /// Whether the load is the same all the time, so that a run may have more of it, or less.
+    pub has_steady_load: bool,
     pub load_ms: u64,
     /// The end of the load phase that is free of faults.
     pub recover_ms: u64,
@@ -139,6 +147,14 @@ impl BasePlan {
             budget_factor: (2 * millis(longest_wait) / millis(plan.phases.total()).max(1)).max(10),
             beyond_quorum: plan.fault_policy.beyond_quorum,
             ranges: space.settings.clone(),
+            has_containers: plan.system.transport() == sut::Transport::Containers,
+            has_tests: plan.settings.has("tests"),
+            saved_start_obstacle: match plan.settings.has("virtual.saved_start") {
+                true => Some("the plan sets `virtual.saved_start`"),
+                false => virtual_backend::saved_start::obstacle(&plan),
+            },
+            has_steady_load: plan.has_steady_load(),
+            may_take_shortcuts: is_traced && root.section("virtual").get("shortcuts") != Some(false),
             load_ms: millis(plan.phases.load),
             recover_ms: millis(root.section("faults").or("recover", Duration::from_secs(3)).min(plan.phases.load / 3)),
             settle_ms: millis(plan.phases.settle),
@@ -200,11 +216,24 @@ impl BasePlan {
             if case.records_functions {
                 document.set("virtual.functions", "true")?;
             }
+            for (setting, is_on) in
+                [("virtual.shortcuts", case.takes_shortcuts), ("virtual.saved_start", case.uses_saved_start)]
+            {
+                if is_on && !document.has(setting) {
+                    document.set(setting, "true")?;
+                }
+            }
             inspect(document);
             Ok(())
         };
         let source = PlanSource { name: &self.file, text: &self.text, set: &self.set, seed: Some(case.seed) };
         REGISTRY.read_plan_with(&source, &edit, &[])
+    }
+
+    /// Whether the drawn settings give runs different first starts.
+    pub(crate) fn varies_first_start(&self) -> bool {
+        let varies = |range: &SettingRange| !matches!(range, SettingRange::OneOf(values) if values.len() == 1);
+        self.ranges.iter().any(|(setting, range)| runner::snapshot::depends_on(setting) && varies(range))
     }
 
     /// Whether faults may hit any node.

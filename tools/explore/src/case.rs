@@ -19,6 +19,12 @@ pub(crate) struct Case {
     /// `virtual.functions`.
     #[serde(default)]
     pub records_functions: bool,
+    /// `virtual.shortcuts`.
+    #[serde(default)]
+    pub takes_shortcuts: bool,
+    /// `virtual.saved_start`.
+    #[serde(default)]
+    pub uses_saved_start: bool,
     /// Whether it repeats an earlier run to reach a crash point. Its last fault is then the one there.
     #[serde(default)]
     pub is_aimed: bool,
@@ -65,6 +71,10 @@ impl Case {
     /// The length of its load, if it sets one.
     pub(crate) fn load_ms(&self) -> Option<u64> {
         self.settings.get(LOAD)?.strip_suffix("ms")?.parse().ok()
+    }
+
+    pub(crate) fn set_load_ms(&mut self, load_ms: u64) {
+        self.settings.insert(LOAD.into(), format!("{load_ms}ms"));
     }
 
     /// The value of `faults.at`.

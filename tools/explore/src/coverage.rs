@@ -8,6 +8,7 @@ use virtual_backend::activity::ReachedFunctions;
 
 use crate::base_plan::BasePlan;
 use crate::case::Case;
+use crate::costs::SearchCosts;
 use crate::crash_points::CrashPoints;
 use crate::trial::{Outcome, Trial};
 use crate::value_size;
@@ -20,6 +21,7 @@ const CHEAP_RUN_CALLS: u64 = 50_000;
 #[derive(Default)]
 pub(crate) struct Coverage {
     pub points: CrashPoints,
+    pub costs: SearchCosts,
     /// By the name of an executable or library.
     pub modules: BTreeMap<String, ReachedFunctions>,
     /// The most threads that a node has had.
@@ -32,8 +34,8 @@ pub(crate) struct Coverage {
     pub dropped_sizes: BTreeSet<String>,
     /// In how many new cases each kind of fault was drawn.
     draws: BTreeMap<String, u32>,
-    /// The runs and their system calls, by their lower rate; `None` is the plan's own.
-    costs: BTreeMap<Option<String>, (u64, u64)>,
+    /// The milliseconds of load and the system calls of the runs, by their lower rate; `None` is the plan's own.
+    work: BTreeMap<Option<String>, (u64, u64)>,
 }
 
 impl Coverage {
@@ -41,6 +43,7 @@ impl Coverage {
     pub(crate) fn add(&mut self, trial: &mut Trial, plan: &BasePlan) {
         let mut is_new = Vec::from_iter(trial.points.iter().map(|point| !self.points.is_known(point))).into_iter();
         self.points.add(trial, plan);
+        self.costs.add(trial);
         trial.points.retain(|_| is_new.next() == Some(true));
         trial.assertions.retain(|new| {
             let key = (new.kind.clone(), new.message.clone());
@@ -60,8 +63,11 @@ impl Coverage {
         for (key, value) in &trial.case.settings {
             self.settings.entry((key.clone(), value.clone())).or_default()[usize::from(is_decided)] += 1;
         }
-        let (runs, calls) = self.costs.entry(trial.case.settings.get(plan.rate_setting).cloned()).or_default();
-        (*runs, *calls) = (*runs + u64::from(trial.calls > 0), *calls + trial.calls);
+        let (load_ms, calls) = self.work.entry(trial.case.settings.get(plan.rate_setting).cloned()).or_default();
+        if trial.load_ms > 0 && trial.calls > 0 {
+            *load_ms += trial.load_ms;
+            *calls += trial.load_calls();
+        }
     }
 
     /// Counts the kinds of the timed faults in a new case.
@@ -88,16 +94,18 @@ impl Coverage {
     /// The lower rate for the next case, if any. A rate is used if it saves a third of the work of
     /// the next higher one. Those rates get equal shares of the work, so the lowest gets most runs.
     pub(crate) fn next_rate(&self, plan: &BasePlan) -> Option<String> {
-        let cost = |rate: Option<&String>| self.costs.get(&rate.cloned()).filter(|(runs, _)| *runs > 0).copied();
-        let (runs, mut least_calls) = cost(None)?;
-        let (mut higher_mean, mut best) = (least_calls / runs, None);
+        let cost = |rate: Option<&String>| self.work.get(&rate.cloned()).filter(|(load_ms, _)| *load_ms > 0).copied();
+        let mean = |load_ms: u64, calls: u64| calls.saturating_mul(plan.load_ms) / load_ms;
+        let (load_ms, mut least_calls) = cost(None)?;
+        let mut higher_mean = mean(load_ms, least_calls);
+        let mut best = None;
         for rate in &plan.lower_rates {
             match cost(Some(rate)) {
                 _ if higher_mean < CHEAP_RUN_CALLS => break,
                 None => return Some(rate.clone()),
-                Some((runs, calls)) if runs > 1 && 3 * calls / runs > 2 * higher_mean => break,
-                Some((runs, calls)) => {
-                    higher_mean = calls / runs;
+                Some((load_ms, calls)) if load_ms > plan.load_ms && 3 * mean(load_ms, calls) > 2 * higher_mean => break,
+                Some((load_ms, calls)) => {
+                    higher_mean = mean(load_ms, calls);
                     if calls < least_calls {
                         (best, least_calls) = (Some(rate.clone()), calls);
                     }

@@ -6,7 +6,9 @@
 //! - `base_plan`: the user's plan, its failure model, and the plan of a case.
 //! - `case`: what a case is. `swarm` draws a new one, and `aim` adds a crash to an earlier one.
 //! - `trial`: runs a case and reads its outcome, on this machine or through `spark`.
-//! - `coverage`: what the trials have reached and cost. `crash_points` says which is tried next.
+//! - `first_run`: the trial without faults, which also shows how later ones can save work.
+//! - `coverage`: what the trials have reached. `crash_points` says which is tried next.
+//! - `costs`: where their time has gone, and how many rounds a run should therefore have.
 //! - [`Exploration`]: the search and its folder, from which it can resume.
 //! - `minimize`: groups the failures, and shrinks one of each group.
 //! - [`ExploreSummary`]: the result, as JSON and as a page.
@@ -18,8 +20,10 @@ mod aim;
 mod base_plan;
 mod case;
 mod cause;
+mod costs;
 mod coverage;
 mod crash_points;
+mod first_run;
 mod minimize;
 mod page;
 mod search;

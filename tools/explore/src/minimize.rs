@@ -85,7 +85,8 @@ fn split_deadline(deadline: Instant, parts: usize) -> Instant {
 /// Makes smaller cases, the most promising first.
 type ShrinkRule = fn(&Case) -> Vec<Case>;
 
-const RULES: [ShrinkRule; 8] = [
+const RULES: [ShrinkRule; 9] = [
+    with_last_faults,
     without_later_faults,
     without_a_class,
     without_some_faults,
@@ -138,7 +139,7 @@ fn candidates(mut cases: Vec<Case>, seed_offset: u64, plan: &BasePlan) -> Vec<Ca
         (case.seed, case.records_functions) = (case.seed.wrapping_add(seed_offset), false);
         if let Some(end_ms) = case.faults.iter().map(DrawnFault::end_ms).max() {
             let load_ms = (end_ms + plan.recover_ms).next_multiple_of(1000).min(case.load_ms().unwrap_or(plan.load_ms));
-            case.settings.insert(LOAD.into(), format!("{load_ms}ms"));
+            case.set_load_ms(load_ms);
         }
     }
     cases.retain(|case| plan.render(case).is_ok());
@@ -148,6 +149,16 @@ fn candidates(mut cases: Vec<Case>, seed_offset: u64, plan: &BasePlan) -> Vec<Ca
 fn filter_faults(case: &Case, keep: impl Fn(usize, &DrawnFault) -> bool) -> Case {
     let kept = case.effective_faults().enumerate().filter(|(index, fault)| keep(*index, fault));
     Case { faults: kept.map(|(_, fault)| fault.clone()).collect(), ..case.clone() }
+}
+
+/// A run ends soon after it has failed, so its last faults are the likely cause. They move to the
+/// start, which drops the earlier rounds.
+fn with_last_faults(case: &Case) -> Vec<Case> {
+    let mut starts: Vec<u64> = case.faults.iter().filter_map(|fault| fault.began_ms).collect();
+    starts.sort_unstable();
+    let counts = [1, 3, 9].into_iter().filter(|count| case.takes_shortcuts && *count < starts.len());
+    let last = counts.map(|count| filter_faults(case, |_, fault| fault.began_ms >= Some(starts[starts.len() - count])));
+    last.map(|case| with_earlier_faults(&case).into_iter().next().unwrap_or(case)).collect()
 }
 
 /// A run stays the same up to the first fault that is taken out, so this rule rarely loses a bug by

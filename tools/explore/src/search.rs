@@ -14,16 +14,17 @@ use std::time::{Duration, Instant};
 use base::Seed;
 use run::{PlanSource, RunError, Stop};
 use runner::seeds::{self, SeedJob};
+use sut::memo::SearchMemo;
 
 use crate::aim;
 use crate::base_plan::BasePlan;
 use crate::case::Case;
 use crate::coverage::Coverage;
-use crate::minimize;
 use crate::spark::SparkExecutors;
 use crate::summary::{ExploreSummary, reason_signature};
 use crate::swarm::Swarm;
 use crate::trial::{Outcome, Trial, TrialRunner};
+use crate::{first_run, minimize};
 
 const PLAN_FILE: &str = "search.toml";
 const TRIALS_FILE: &str = "trials.jsonl";
@@ -126,6 +127,7 @@ impl<'a> Exploration<'a> {
     /// # Errors
     /// If the plan is wrong, or does not run even without faults.
     pub fn run(&self, stop: &Stop, emit: &mut dyn FnMut(ExploreEvent<'_>)) -> Result<ExploreSummary, RunError> {
+        let memo = SearchMemo::begin()?;
         let plan = BasePlan::read(&self.source, self.real_time)?;
         let folder = self.open_folder(&plan)?;
         // Parallel real-time runs would disturb each other.
@@ -134,7 +136,7 @@ impl<'a> Exploration<'a> {
         let spark = self.spark_command.as_ref().map(|command| SparkExecutors::start(command, &runs)).transpose()?;
         let cores = spark.as_ref().map_or(cores, |spark| vec![0; spark.cores]);
         let (timeout, first_run) = (self.run_timeout, OnceLock::new());
-        let runner = TrialRunner { plan: &plan, runs, timeout, stop, cores, spark, first_run };
+        let runner = TrialRunner { plan: &plan, runs, timeout, stop, cores, spark, first_run, memo };
         let state = self.search(&runner, state, &folder, emit)?;
         let mut on_progress = |symptom: &str, case: &Case| {
             emit(ExploreEvent::Minimizing { symptom, faults: case.effective_faults().count() });
@@ -178,7 +180,7 @@ impl<'a> Exploration<'a> {
     ) -> Result<SearchState, RunError> {
         let (plan, deadline) = (runner.plan, deadline(self.time));
         let stored_first = state.trials.iter().find(|trial| trial.number == 0);
-        stored_first.inspect(|trial| _ = runner.first_run.set((trial.seconds, trial.calls)));
+        stored_first.inspect(|trial| _ = runner.first_run.set(trial.work_of_whole_load(plan)));
         let first_seed = stored_first.map(|trial| trial.case.seed).or(self.source.seed).unwrap_or(1);
         let first = state.trials.iter().map(|trial| trial.number + 1).max().unwrap_or(0);
         emit(ExploreEvent::Started { folder, kinds: &plan.kinds, seed: first_seed.wrapping_add(first) });
@@ -189,16 +191,20 @@ impl<'a> Exploration<'a> {
             if runner.stop.is_set() || (job.seed > first && Instant::now() + lock().mean_run_time() >= deadline) {
                 return Ok(None);
             }
-            let case = lock().draw(plan, job.seed, first_seed.wrapping_add(job.seed))?;
-            let case = Case { max_calls: runner.call_budget(), ..case };
-            let Some(trial) = runner.run_with_control(case, job.worker, &|| job.is_obsolete())? else {
-                return Ok(None);
+            let trial = if job.seed == 0 {
+                first_run::run(runner, first_seed)?
+            } else {
+                let time_left = deadline.saturating_duration_since(Instant::now()).min(runner.timeout / 4);
+                let case = lock().draw(plan, first_seed.wrapping_add(job.seed), time_left)?;
+                let case = Case { max_calls: runner.call_budget(), ..case };
+                runner.run_with_control(case, job.worker, &|| job.is_obsolete())?
             };
+            let Some(trial) = trial else { return Ok(None) };
             if let (0, Outcome::Error(error)) = (job.seed, &trial.outcome) {
                 let hint = if plan.is_traced { "\nif it cannot run in virtual time, add `--real-time`" } else { "" };
                 return Err(RunError::Unavailable(format!("the plan does not run even without faults: {error}{hint}")));
             }
-            let _ = runner.first_run.set((trial.seconds, trial.calls));
+            let _ = runner.first_run.set(trial.work_of_whole_load(plan));
             let (has_failed, run) =
                 (trial.symptoms().next().is_some(), runner.runs.join(trial.run.clone().unwrap_or_default()));
             let new_symptoms = lock().add(Trial { number: job.seed, ..trial }, runner)?;
@@ -263,17 +269,15 @@ impl SearchState {
         Ok(state)
     }
 
-    /// The first trial is the plan without faults: it shows that the plan runs, and its crash points.
-    fn draw(&mut self, plan: &BasePlan, number: u64, seed: u64) -> Result<Case, RunError> {
-        if number == 0 {
-            return Ok(Case { seed, records_functions: plan.is_traced, ..Case::default() });
-        }
+    /// A case whose run should not take longer than `time_left`.
+    fn draw(&mut self, plan: &BasePlan, seed: u64, time_left: Duration) -> Result<Case, RunError> {
+        let rounds = self.coverage.costs.rounds(plan, time_left);
         let mut attempt = 0;
         loop {
             let mut rng = Seed(seed).derive("aim").nth(attempt).rng();
             let share = if plan.applications.is_empty() { AIMED_SHARE } else { AIMED_SHARE_BEHIND_APPLICATION };
             let aimed = rng.chance(share).then(|| aim::draw(plan, &mut self.coverage.points, &mut rng)).flatten();
-            let swarm = || Swarm::new(plan, &self.coverage, Seed(seed).derive("swarm").nth(attempt)).draw(seed);
+            let swarm = || Swarm::new(plan, &self.coverage, Seed(seed).derive("swarm").nth(attempt)).draw(seed, rounds);
             let mut case = aimed.unwrap_or_else(swarm);
             plan.set_settle_time(&mut case);
             attempt += 1;

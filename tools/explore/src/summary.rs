@@ -42,6 +42,12 @@ pub struct ExploreSummary {
     pub undecided: BTreeMap<String, usize>,
     /// The sum of the runs' times. A run in virtual time uses one core.
     pub run_seconds: f64,
+    /// Where that time went, as far as the runs have recorded it.
+    pub seconds_by_part: BTreeMap<String, f64>,
+    /// The system calls of each node, and of the programs beside the `clients`.
+    pub calls_by_node: BTreeMap<String, u64>,
+    /// What could be changed to make the search faster.
+    pub hints: Vec<String>,
     /// The faults that had an effect.
     pub faults: usize,
     /// The same by kind.
@@ -119,6 +125,9 @@ impl ExploreSummary {
             failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
             undecided,
             run_seconds: trials.iter().map(|trial| trial.seconds).sum(),
+            seconds_by_part: coverage.costs.seconds_by_part(),
+            calls_by_node: coverage.costs.calls_by_node(),
+            hints: coverage.costs.hints(plan),
             faults: faults_by_kind.values().sum(),
             faults_by_kind,
             aimed_runs: (aimed.clone().filter(|has_hit| *has_hit).count(), aimed.count()),
@@ -198,6 +207,12 @@ impl ExploreSummary {
                 .iter()
                 .map(|(reason, runs)| format!("{} without a verdict: {reason}", counted(*runs, "run"))),
         );
+        lines.extend(listed("time", percentages(self.seconds_by_part.iter().map(|(part, seconds)| (part, *seconds)))));
+        if self.calls_by_node.values().filter(|calls| **calls > 0).count() > 1 {
+            let calls = self.calls_by_node.iter().map(|(node, calls)| (node, *calls as f64));
+            lines.extend(listed("system calls", percentages(calls)));
+        }
+        lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
         lines
     }
 
@@ -271,6 +286,15 @@ impl Failure {
 pub(crate) fn reason_signature(outcome: &Outcome) -> Option<String> {
     let (Outcome::Undecided(reason) | Outcome::Error(reason)) = outcome else { return None };
     Some(run_index::message_signature(reason))
+}
+
+/// Each name with its share, like `boot 12 %`, the largest first. Those below 1 % are left out.
+fn percentages<'a>(amounts: impl Iterator<Item = (&'a String, f64)>) -> impl Iterator<Item = String> {
+    let mut amounts = Vec::from_iter(amounts);
+    let percent = amounts.iter().map(|(_, amount)| amount).sum::<f64>() / 100.0;
+    amounts.retain(|(_, amount)| *amount >= percent);
+    amounts.sort_by(|(_, a), (_, b)| b.total_cmp(a));
+    amounts.into_iter().map(move |(name, amount)| format!("{name} {:.0} %", amount / percent))
 }
 
 /// `title: a, b`; `None` without any items.

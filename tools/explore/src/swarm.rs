@@ -59,11 +59,19 @@ impl<'a> Swarm<'a> {
         Swarm { victim: rng.pick(&plan.targets).clone(), next_action: rng.below(1000) as usize, plan, coverage, rng }
     }
 
-    pub(crate) fn draw(mut self, seed: u64) -> Case {
-        let mut case = Case { seed, ..Case::default() };
-        self.add_faults(&mut case);
-        case.records_functions = self.plan.is_traced && self.rng.chance(0.2);
+    pub(crate) fn draw(mut self, seed: u64, rounds: u64) -> Case {
+        let costs = &self.coverage.costs;
+        let mut case = Case { seed, takes_shortcuts: costs.takes_shortcuts, ..Case::default() };
+        for round in 0..rounds {
+            self.add_round(&mut case, round * self.plan.load_ms);
+        }
+        self.plan.min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
+        if rounds > 1 {
+            case.set_load_ms(rounds * self.plan.load_ms);
+        }
+        case.records_functions = self.plan.kinds.contains(&"hold") && self.rng.chance(0.2);
         case.settings.extend(self.settings(case.longest_fault_ms()));
+        case.uses_saved_start = !self.plan.varies_first_start() && self.rng.chance(costs.saved_start.share());
         case
     }
 
@@ -133,29 +141,40 @@ impl<'a> Swarm<'a> {
         }
     }
 
-    fn add_faults(&mut self, case: &mut Case) {
-        let (plan, mut kinds) = (self.plan, self.plan.kinds.clone());
+    /// Adds faults of a few kinds, which end in time for the system to recover before the next round.
+    fn add_round(&mut self, case: &mut Case, start_ms: u64) {
+        let plan = self.plan;
+        let mut kinds = plan.kinds.clone();
         kinds.retain(|kind| *kind != "hold" || self.coverage.can_hold());
+        // A fault of an earlier round may still wait for its event.
+        if case.faults.iter().any(|fault| fault.trigger.is_some()) {
+            kinds.retain(|kind| !EXCLUSIVE_FAULTS.contains(kind));
+        }
         if kinds.is_empty() {
             return;
         }
-        for series in self.all_series(kinds) {
-            case.faults.extend(self.faults(&series));
+        let mut round = Case::default();
+        for series in self.all_series(kinds, &case.faults) {
+            round.faults.extend(self.faults(&series));
         }
-        let is_exclusive = case.faults.iter().any(|fault| EXCLUSIVE_FAULTS.contains(&&*fault.kind));
+        let is_exclusive = round.faults.iter().any(|fault| EXCLUSIVE_FAULTS.contains(&&*fault.kind));
         let min_gap_ms = plan.min_gap_ms.max(is_exclusive.then_some(EXCLUSIVE_GAP_MS));
         if min_gap_ms.is_none() && self.rng.chance(0.4) {
             let span_ms = 0..=plan.load_ms - plan.recover_ms;
-            case.faults.extend(aim::further_faults(plan, &self.coverage.points, span_ms, &mut self.rng));
+            round.faults.extend(aim::further_faults(plan, &self.coverage.points, span_ms, &mut self.rng));
         }
-        case.sort_faults();
-        min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
+        round.sort_faults();
+        min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut round.faults, min_gap_ms));
+        case.faults.extend(round.faults.into_iter().map(|fault| DrawnFault { at_ms: start_ms + fault.at_ms, ..fault }));
     }
 
-    /// One to three kinds, either in turn or overlapping. The first is the one that was drawn least.
-    fn all_series(&mut self, mut model: Vec<&'static str>) -> Vec<Series> {
+    /// One to three kinds, either in turn or overlapping. The first is the one that was drawn least,
+    /// of those that the `earlier` rounds lack.
+    fn all_series(&mut self, mut model: Vec<&'static str>, earlier: &[DrawnFault]) -> Vec<Series> {
         self.rng.shuffle(&mut model);
-        let mut kinds = Vec::from_iter(model.iter().copied().min_by_key(|kind| self.coverage.draws(kind)));
+        let uses =
+            |kind: &&str| (earlier.iter().filter(|fault| fault.kind == *kind).count(), self.coverage.draws(kind));
+        let mut kinds = Vec::from_iter(model.iter().copied().min_by_key(uses));
         for _ in 0..*self.rng.pick(&[0, 1, 1, 2, 2]) {
             kinds.push(self.kind(&model));
         }
@@ -342,7 +361,7 @@ mod tests {
         let plan = BasePlan::read(&PlanSource { name: "plan", text: &text, ..PlanSource::default() }, false).unwrap();
         let mut coverage = Coverage::default();
         let cases = (0..60).map(|seed| {
-            let case = Swarm::new(&plan, &coverage, Seed(seed)).draw(seed);
+            let case = Swarm::new(&plan, &coverage, Seed(seed)).draw(seed, 1 + seed % 3);
             coverage.count_draws(&case);
             case
         });
@@ -366,6 +385,14 @@ mod tests {
             let runs = cases.iter().filter(|case| case.faults.iter().any(|fault| fault.kind == kind)).count();
             assert!(runs >= cases.len() / 6, "{kind} is in {runs} runs");
         }
+    }
+
+    #[test]
+    fn each_round_ends_with_time_to_recover() {
+        let cases = cases("");
+        let faults = Vec::from_iter(cases.iter().flat_map(|case| &case.faults));
+        assert!(faults.iter().any(|fault| fault.at_ms > 60_000));
+        assert!(faults.iter().all(|fault| fault.at_ms % 30_000 + fault.lasts_ms <= 27_000));
     }
 
     #[test]

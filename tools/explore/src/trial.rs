@@ -13,13 +13,16 @@ use run::record::RunRecord;
 use run::{Folder, RunError, Stop};
 use runner::oracles::{AssertionRecord, OracleFindings};
 use serde::{Deserialize, Serialize};
+use sut::memo::SearchMemo;
 use testbed::child::StopReason;
 use virtual_backend::activity::{Activity, ReachedFunctions};
+use virtual_backend::cost::{CostPart, RunCost};
 use virtual_backend::events::{self, CrashPoint};
 
 use crate::base_plan::BasePlan;
 use crate::case::{Case, DrawnFault, Failpoint};
 use crate::crash_points::failpoint;
+use crate::first_run::SavedStartUse;
 use crate::spark::SparkExecutors;
 use crate::{symptoms, value_size};
 
@@ -66,6 +69,15 @@ pub(crate) struct Trial {
     /// Its failures, without their evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Finding>,
+    /// Where its time went.
+    #[serde(default)]
+    pub cost: RunCost,
+    /// How long its load has lasted.
+    #[serde(default)]
+    pub load_ms: u64,
+    /// Set in the first trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_start: Option<SavedStartUse>,
 }
 
 /// How a run has ended, wherever it ran.
@@ -92,6 +104,24 @@ pub(crate) enum Outcome {
 impl Trial {
     pub(crate) fn symptoms(&self) -> impl Iterator<Item = &String> {
         (if let Outcome::Failed(symptoms) = &self.outcome { Some(symptoms) } else { None }).into_iter().flatten()
+    }
+
+    /// Adds the time of a further run that it has needed.
+    pub(crate) fn add_seconds(&mut self, part: CostPart, seconds: f64) {
+        self.seconds += seconds;
+        *self.cost.seconds.entry(part).or_default() += seconds;
+    }
+
+    /// Its seconds and system calls, as if it had had the plan's whole load.
+    pub(crate) fn work_of_whole_load(&self, plan: &BasePlan) -> (f64, u64) {
+        let factor = self.case.load_ms().map_or(1.0, |load_ms| plan.load_ms as f64 / load_ms as f64);
+        let seconds = self.seconds + (factor - 1.0) * self.cost.of(CostPart::Load);
+        (seconds, self.cost.calls_before_load + (factor * self.load_calls() as f64) as u64)
+    }
+
+    /// The system calls from the start of its load on.
+    pub(crate) fn load_calls(&self) -> u64 {
+        self.calls.saturating_sub(self.cost.calls_before_load)
     }
 
     /// The signature of one of its symptoms.
@@ -171,6 +201,7 @@ pub(crate) struct TrialRunner<'a> {
     pub spark: Option<SparkExecutors>,
     /// The seconds and the system calls of the first run, to which the budgets are relative.
     pub first_run: OnceLock<(f64, u64)>,
+    pub memo: SearchMemo,
 }
 
 impl TrialRunner<'_> {
@@ -180,31 +211,45 @@ impl TrialRunner<'_> {
         Some(MIN_CALL_BUDGET.max(calls * self.plan.budget_factor))
     }
 
-    fn time_budget(&self) -> Duration {
-        let relative =
-            |(seconds, _): &(f64, u64)| MIN_TIME_BUDGET.max(Duration::from_secs_f64(seconds * TIME_BUDGET_FACTOR));
+    fn time_budget(&self, case: &Case) -> Duration {
+        let rounds = (case.load_ms().unwrap_or(0) / self.plan.load_ms.max(1)).max(1) as f64;
+        let relative = |(seconds, _): &(f64, u64)| {
+            MIN_TIME_BUDGET.max(Duration::from_secs_f64(seconds * (TIME_BUDGET_FACTOR + rounds)))
+        };
         self.first_run.get().map_or(Duration::MAX, relative).min(self.timeout)
     }
 
-    fn run_here(&self, plan: &str, worker: usize, is_cancelled: &dyn Fn() -> bool) -> Result<RunExit, RunError> {
+    fn run_here(
+        &self,
+        plan: &str,
+        worker: usize,
+        budget: Duration,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<RunExit, RunError> {
         if self.plan.is_traced {
             run::search::pin_to_core(self.cores[worker]);
         }
         let file = self.runs.join(format!("worker-{worker}.toml"));
         fs::write(&file, plan)?;
-        let (start, budget) = (Instant::now(), self.time_budget());
+        let start = Instant::now();
         let mut must_stop = || StopReason::from_flags(self.stop.is_set(), is_cancelled() || start.elapsed() > budget);
-        let child = run::search::run_in_child(file.as_os_str(), &[], &self.runs, &mut must_stop)?;
+        let child =
+            run::search::run_in_child_with(&[self.memo.variable()], file.as_os_str(), &[], &self.runs, &mut must_stop)?;
         fs::remove_file(file)?;
         Ok(RunExit { folder: child.folder, error: child.error, seconds: start.elapsed().as_secs_f64() })
     }
 
     /// Runs a case. `None` if the user has stopped the search, or `is_obsolete` has returned true.
-    fn run(&self, case: Case, worker: usize, is_obsolete: &dyn Fn() -> bool) -> Result<Option<Trial>, RunError> {
-        let (plan, budget) = (self.plan.render(&case)?, self.time_budget());
+    pub(crate) fn run(
+        &self,
+        case: Case,
+        worker: usize,
+        is_obsolete: &dyn Fn() -> bool,
+    ) -> Result<Option<Trial>, RunError> {
+        let (plan, budget) = (self.plan.render(&case)?, self.time_budget(&case));
         let RunExit { folder, error, seconds } = match &self.spark {
             Some(spark) => spark.run(&plan, budget, &|| self.stop.is_set() || is_obsolete())?,
-            None => self.run_here(&plan, worker, is_obsolete)?,
+            None => self.run_here(&plan, worker, budget, is_obsolete)?,
         };
         let folder = folder.and_then(|folder| Folder::open(&folder).ok());
         let error = match seconds > budget.as_secs_f64() {
@@ -229,6 +274,9 @@ impl TrialRunner<'_> {
             dropped_size: None,
             signatures: Vec::new(),
             findings: Vec::new(),
+            cost: RunCost::default(),
+            load_ms: 0,
+            saved_start: None,
         };
         trial.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
         if self.stop.is_set() || is_obsolete() {
@@ -255,10 +303,13 @@ impl TrialRunner<'_> {
         }
         let mut works_without_faults = false;
         if trial.case.effective_faults().next().is_some() {
-            let control = Case { faults: Vec::new(), ..trial.case.clone() };
+            let mut control = Case { faults: Vec::new(), records_functions: false, ..trial.case.clone() };
+            if control.takes_shortcuts && self.plan.has_steady_load {
+                control.set_load_ms(trial.load_ms.max(1).next_multiple_of(1000));
+            }
             let Some(mut control) = run(control)? else { return Ok(None) };
             self.remove_run(&mut control);
-            trial.seconds += control.seconds;
+            trial.add_seconds(CostPart::End, control.seconds);
             works_without_faults = matches!(control.outcome, Outcome::Passed | Outcome::Failed(_))
                 && !control.has_symptom(FindingKind::NoRecovery);
         }
@@ -279,8 +330,11 @@ impl TrialRunner<'_> {
 fn read_run(trial: &mut Trial, folder: &Folder) {
     let has_outcome = |results: &RunResults| !results.cut_short || results.verdict == Verdict::Invalid;
     let Some(results) = folder.read_json("results.json").filter(has_outcome) else { return };
+    let record: RunRecord = folder.read_json("run.json").unwrap_or_default();
+    trial.load_ms = record.load_start_ns.map_or(0, |_| record.load_length_ns / 1_000_000);
+    trial.cost = folder.read_json(RunCost::FILE).unwrap_or_default();
     // A kill of a node that another fault holds down has no evidence. Without a load, every fault counts as before it.
-    let load_start_ns = folder.read_json("run.json").and_then(|it: RunRecord| it.load_start_ns).unwrap_or(u64::MAX);
+    let load_start_ns = record.load_start_ns.unwrap_or(u64::MAX);
     for fault in results.faults.iter().filter(|fault| fault.proven && !fault.evidence.is_empty()) {
         if let Some(drawn) = (fault.id as usize).checked_sub(1).and_then(|index| trial.case.faults.get_mut(index)) {
             drawn.began_ms = Some((fault.start * 1e3 - load_start_ns as f64 / 1e6).ceil() as u64);

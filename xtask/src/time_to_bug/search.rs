@@ -56,7 +56,7 @@ pub fn measure(assize: &Path, bug: &KnownBug, seed: u64, core: usize, folder: &P
         .map_err(|error| error_at(&cache, &error))?;
     let mut command = Command::new(assize);
     command.arg("explore").arg(&bug.plan).args(bug.options());
-    command.args(["--for=1h", "--minimize-for=0s", &format!("--seed={seed}")]);
+    command.args(["--for=1h", "--minimize-for=0s", "--json", &format!("--seed={seed}")]);
     // A version manager's `python3` would start twenty programs before each node.
     command.env("PATH", format!("/usr/bin:{}", std::env::var("PATH").unwrap_or_default()));
     command.env("XDG_CACHE_HOME", folder).current_dir(folder).stdout(Stdio::null());

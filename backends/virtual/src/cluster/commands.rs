@@ -16,17 +16,23 @@ impl CommandHost for VirtualCluster<'_> {
     }
 
     fn start_command(&mut self, command: &HostCommand) -> Result<usize, String> {
-        if let Some(started) =
-            command.service.as_ref().and_then(|service| self.supervised(|it, world| it.exec(command, service, world)))
+        let in_service = |service: &String| self.supervised(|it, world| it.exec(command, service, world));
+        let started = match command.service.as_ref().and_then(in_service) {
+            Some(started) => started.map_err(|error| error.to_string())?,
+            None => {
+                let mut program = self.helper_program(command.words[0].clone().into(), command.words[1..].to_vec(), "");
+                program.env.clone_from(&command.env);
+                program.log.clone_from(&command.output);
+                let world = &mut self.shared.borrow_mut().world;
+                world.start(world.client_node(), &program).map_err(|error| tracer::setup_hint(&error))?
+            }
+        };
+        if self.limits_polling
+            && let Some(world) = self.shared.borrow_mut().world.world_mut()
         {
-            self.host_commands.push(started.map_err(|error| error.to_string())?);
-            return Ok(self.host_commands.len() - 1);
+            world.limit_polling(started);
         }
-        let mut program = self.helper_program(command.words[0].clone().into(), command.words[1..].to_vec(), "");
-        (program.env, program.log) = (command.env.clone(), command.output.clone());
-        let world = &mut self.shared.borrow_mut().world;
-        self.host_commands
-            .push(world.start(world.client_node(), &program).map_err(|error| tracer::setup_hint(&error))?);
+        self.host_commands.push(started);
         Ok(self.host_commands.len() - 1)
     }
 

@@ -58,8 +58,9 @@ impl VirtualCluster<'_> {
 
     fn start_programs(&mut self, node: NodeId) -> Result<(), RunError> {
         self.running[node.index()] = NodePrograms { setup: SetupState::Done, ..NodePrograms::default() };
-        let context = self.starts.next_start(node);
+        let mut context = self.starts.next_start(node);
         *self.restarts.entry(node).or_default() += u64::from(context.is_restart);
+        context.is_restart |= self.system.fixture.is_saved_start;
         for mut program in self.system.node_programs(node, self.site, &context) {
             let file = create_assertion_file(&self.folder, node)?;
             if let Some(world) = self.shared.borrow_mut().world.world_mut() {
@@ -76,11 +77,37 @@ impl VirtualCluster<'_> {
         self.shared.borrow_mut().world.world_mut().into_iter().for_each(|world| world.new_disk(node.index()));
         self.running[node.index()] = NodePrograms::default();
         let data = self.node_folder(node).join("data");
-        std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir_all(&data))?;
-        let supervised = self.supervisor.as_ref();
-        supervised
-            .zip(self.shared.borrow_mut().world.world_mut())
-            .map_or(Ok(()), |(supervisor, world)| supervisor.reinstall(node, world))
+        self.supervised(|supervisor, world| supervisor.reinstall(node, world))
+            .unwrap_or_else(|| std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir_all(&data)))
+    }
+
+    /// Stops all programs as an operator would, and kills those that take too long.
+    pub(crate) fn shut_down(&self) -> std::io::Result<()> {
+        // As `docker stop` does.
+        const GRACE_PERIOD: std::time::Duration = std::time::Duration::from_secs(10);
+        let shared = &mut *self.shared.borrow_mut();
+        let Some(world) = shared.world.world_mut() else { return Ok(()) };
+        loop {
+            let mut programs = match &self.supervisor {
+                Some(supervisor) => supervisor.next_to_stop(world),
+                None => self.running.iter().flat_map(|node| &node.programs).map(|(_, program)| *program).collect(),
+            };
+            programs.retain(|program| world.exit(*program).is_none());
+            if programs.is_empty() {
+                return Ok(());
+            }
+            programs.iter().for_each(|program| _ = world.terminate(*program));
+            let deadline = world.now() + GRACE_PERIOD;
+            while world.now() < deadline && programs.iter().any(|program| world.exit(*program).is_none()) {
+                let before = world.now();
+                world.run_until(deadline)?;
+                // The world stands still only if the user has stopped the run.
+                if std::iter::from_fn(|| world.take_event()).count() == 0 && world.now() == before {
+                    return Err(std::io::ErrorKind::Interrupted.into());
+                }
+            }
+            programs.iter().for_each(|program| _ = world.kill(*program));
+        }
     }
 
     /// Lets the supervisor of a Compose project start, check and restart its services.

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use compose_system::ComposeProject;
 use images::{Image, ImageArchive, ImageCache};
-use runner::{Event, Journal};
+use runner::Event;
 use serde_json::{Value, json};
 use sut::RunError;
 use testbed::command_output;
@@ -21,7 +21,7 @@ pub(super) fn load_images(
     project: &ComposeProject,
     archives: &[String],
     cache: &ImageCache,
-    journal: &mut Journal<'_>,
+    emit: &mut dyn FnMut(&Event),
 ) -> Result<BTreeMap<String, Image>, RunError> {
     let open = |path: &String| {
         ImageArchive::open(Path::new(path))
@@ -37,8 +37,7 @@ pub(super) fn load_images(
             [&service.spec].into_iter().chain(same_image).map(|spec| &spec["build"]).find(|build| build.is_object());
         let key = (image.to_string(), build.map(Value::to_string));
         if !loaded.contains_key(&key) {
-            let announce =
-                &mut |what: &str| drop(journal.emit(Event::Note { text: format!("{what} the image of `{name}`") }));
+            let announce = &mut |what: &str| emit(&Event::Note { text: format!("{what} the image of `{name}`") });
             let image = load(project, image.as_str(), build, &archives, cache, announce);
             let image = image
                 .map_err(|error| RunError::Unavailable(format!("the image of `{name}` cannot be had: {error}")))?;
@@ -46,8 +45,6 @@ pub(super) fn load_images(
         }
         images.insert(name.clone(), loaded[&key].clone());
     }
-    let versions = images.iter().map(|(name, image)| (format!("image of {name}"), image.digest.clone()));
-    journal.set_versions(versions);
     Ok(images)
 }
 
@@ -67,6 +64,21 @@ fn load(
     if sut::find_program("docker").is_none() {
         return Err(io::Error::other("no archive of `system.images` has it, and `docker` is not installed"));
     }
+    let question = ("image", name, build.map(Value::to_string));
+    let id = sut::memo::try_remember(question, || image_id(project, name, build, announce))?;
+    cache.load_saved(id.trim(), |file| {
+        announce("unpacking");
+        docker(&["save", "--output", &file.to_string_lossy(), id.trim()]).map(drop)
+    })
+}
+
+/// The engine's id of an image, which it builds or pulls if necessary.
+fn image_id(
+    project: &ComposeProject,
+    name: Option<&str>,
+    build: Option<&Value>,
+    announce: &mut dyn FnMut(&str),
+) -> io::Result<String> {
     let name = match build {
         Some(build) => {
             announce("building");
@@ -75,13 +87,9 @@ fn load(
         None => name.unwrap_or_default().to_string(),
     };
     let inspect = || docker(&["image", "inspect", "--format={{.Id}}", "--", &name]);
-    let id = inspect().or_else(|_| {
+    inspect().or_else(|_| {
         announce("pulling");
         docker(&["pull", "--quiet", "--", &name]).and_then(|_| inspect())
-    })?;
-    cache.load_saved(id.trim(), |file| {
-        announce("unpacking");
-        docker(&["save", "--output", &file.to_string_lossy(), id.trim()]).map(drop)
     })
 }
 

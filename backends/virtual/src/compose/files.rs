@@ -1,147 +1,21 @@
 //! Puts all that services can write into the data folders of their machines, where the disk model
-//! applies: `root/` is a copy of the image, `volumes/` has the volumes, and `mounts/` the copies of
+//! applies: `root/` has the image, `volumes/` has the volumes, and `mounts/` the copies of
 //! writable host paths. What several services share is on the first machine that mounts it.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use compose_system::{ComposeProject, bound_folder, paths_to_copy, resolve_path};
-use images::{Image, create_folders, resolve_in_root};
+use images::{Image, resolve_in_root};
 use serde_json::Value;
 use sut::RunError;
-use tracer::{ContainerMount, FileOwner};
+use tracer::ContainerMount;
 
+use super::disk::{GENERATED, InitialFile, MachineDisk, ROOT};
 use super::service::ServiceSpec;
 use super::{items, scalar, texts};
-
-/// The folder of `/etc/hosts`, secrets and the like. It is removed after the run.
-const GENERATED: &str = "generated";
-
-/// The files with which a machine starts.
-pub(super) struct MachineFiles {
-    data: PathBuf,
-    /// By their real paths.
-    files: BTreeMap<PathBuf, InitialFile>,
-}
-
-enum InitialFile {
-    /// A copy of a folder of an image. The owners' paths are relative to it.
-    Image {
-        from: PathBuf,
-        owners: Vec<(PathBuf, FileOwner)>,
-        is_root: bool,
-    },
-    Host(PathBuf),
-    Folder,
-    Text {
-        text: String,
-        mode: u32,
-        owner: FileOwner,
-    },
-}
-
-impl MachineFiles {
-    /// Creates them in an empty data folder.
-    pub fn install(&self) -> io::Result<()> {
-        // They may have secrets, and files that anybody may write.
-        fs::create_dir_all(&self.data)
-            .and_then(|()| fs::set_permissions(&self.data, fs::Permissions::from_mode(0o700)))?;
-        for (path, file) in &self.files {
-            create_folders(path.parent().unwrap_or(path))?;
-            match file {
-                InitialFile::Image { from, .. } => copy(from, path)?,
-                InitialFile::Host(from) => copy_without_runs(from, path)?,
-                InitialFile::Folder => create_folders(path)?,
-                InitialFile::Text { text, mode, .. } => {
-                    fs::write(path, text)?;
-                    fs::File::open(path)?.set_modified(std::time::UNIX_EPOCH)?;
-                    fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o400))?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// The owners that containers see, by real path.
-    pub fn owners(&self) -> Vec<(PathBuf, FileOwner)> {
-        let mut all = Vec::new();
-        for (path, file) in &self.files {
-            match file {
-                InitialFile::Image { owners, .. } => {
-                    all.extend(owners.iter().map(|(below, owner)| (path.join(below), *owner)))
-                }
-                InitialFile::Host(from) => host_owners(from, path, &mut all),
-                InitialFile::Folder => {}
-                InitialFile::Text { owner, .. } => all.push((path.clone(), *owner)),
-            }
-        }
-        all
-    }
-
-    pub fn generated(&self) -> PathBuf {
-        self.data.join(GENERATED)
-    }
-
-    /// Removes the generated files, and what is still as in the image.
-    pub fn prune(&self) {
-        let _ = fs::remove_dir_all(self.generated());
-        for (path, file) in &self.files {
-            if let InitialFile::Image { from, is_root: true, .. } = file {
-                remove_unchanged(path, from);
-            }
-        }
-    }
-}
-
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let mut copy = Command::new("cp");
-    copy.args(["-dRT", "--preserve=mode,timestamps,links", "--reflink=auto"]).args([from, to]);
-    testbed::command_output(&mut copy).map(drop).map_err(|error| io::Error::other(error.to_string()))
-}
-
-/// A project that is mounted as a whole has the folders of this run and of earlier ones in it.
-fn copy_without_runs(from: &Path, to: &Path) -> io::Result<()> {
-    if !to.starts_with(from) && !from.join("runs").is_dir() {
-        return copy(from, to);
-    }
-    fs::create_dir(to)?;
-    for entry in fs::read_dir(from)? {
-        let path = entry?.path();
-        let has_run = |folder: &Path| folder.join("run.json").exists();
-        let holds_runs = fs::read_dir(&path).is_ok_and(|mut all| all.any(|it| it.is_ok_and(|it| has_run(&it.path()))));
-        let is_ours = holds_runs || has_run(&path) || path.ends_with("runs") && to.starts_with(&path);
-        let to = to.join(path.file_name().unwrap_or_default());
-        if !is_ours {
-            if to.starts_with(&path) { copy_without_runs(&path, &to) } else { copy(&path, &to) }?;
-        }
-    }
-    fs::set_permissions(to, from.metadata()?.permissions())
-}
-
-fn host_owners(original: &Path, copy: &Path, owners: &mut Vec<(PathBuf, FileOwner)>) {
-    let Ok(file) = copy.symlink_metadata().and_then(|_| original.symlink_metadata()) else { return };
-    owners.push((copy.into(), [file.uid(), file.gid()]));
-    for entry in file.is_dir().then(|| fs::read_dir(original)).into_iter().flatten().flatten().flatten() {
-        host_owners(&entry.path(), &copy.join(entry.file_name()), owners);
-    }
-}
-
-fn remove_unchanged(copy: &Path, original: &Path) {
-    for entry in fs::read_dir(copy).into_iter().flatten().flatten() {
-        let (path, original) = (entry.path(), original.join(entry.file_name()));
-        let (Ok(new), Ok(old)) = (entry.metadata(), original.symlink_metadata()) else { continue };
-        if new.is_dir() && old.is_dir() {
-            remove_unchanged(&path, &original);
-            let _ = fs::remove_dir(path);
-        } else if (new.len(), new.mtime(), new.mtime_nsec()) == (old.len(), old.mtime(), old.mtime_nsec()) {
-            let _ = fs::remove_file(path);
-        }
-    }
-}
 
 /// Sets the root and the mounts of each service. `folders` are the data folders of the machines.
 pub(super) fn assign(
@@ -149,14 +23,14 @@ pub(super) fn assign(
     images: &BTreeMap<String, Image>,
     services: &mut [ServiceSpec],
     folders: &[PathBuf],
-) -> Result<Vec<MachineFiles>, RunError> {
-    let machines = folders.iter().map(|data| MachineFiles { data: data.clone(), files: BTreeMap::new() }).collect();
+) -> Result<Vec<MachineDisk>, RunError> {
+    let machines = folders.iter().map(|data| MachineDisk::new(data.clone())).collect();
     let mut placement = Placement { project, copied: paths_to_copy(project), shared: BTreeMap::new(), machines };
     let mut volumes = BTreeMap::new();
     for service in services.iter_mut() {
         let (image, spec) = (&images[&service.name], &project.services[&service.name].spec);
         let is_first = !placement.machines[service.machine].files.keys().any(|path| path.ends_with("data/root"));
-        let root = if is_first { "root".into() } else { format!("root-{}", service.name) };
+        let root = if is_first { ROOT.into() } else { format!("root-{}", service.name) };
         let copy = InitialFile::Image { from: image.root.clone(), owners: image.owners.clone(), is_root: true };
         service.container.root = placement.add(service.machine, Path::new(&root), copy);
         let mounts = placement.volumes(service, image)?;
@@ -213,13 +87,13 @@ struct Placement<'a> {
     copied: Vec<PathBuf>,
     /// The machine of each volume and copy, by its path in the data folder.
     shared: BTreeMap<PathBuf, usize>,
-    machines: Vec<MachineFiles>,
+    machines: Vec<MachineDisk>,
 }
 
 impl Placement<'_> {
     /// Returns its real path. As under Docker, a volume gets the files of the first image that has any.
     fn add(&mut self, machine: usize, path: &Path, file: InitialFile) -> PathBuf {
-        let MachineFiles { data, files } = &mut self.machines[machine];
+        let MachineDisk { data, files, .. } = &mut self.machines[machine];
         let is_empty = |known: &InitialFile| match known {
             InitialFile::Image { from, .. } => {
                 matches!(file, InitialFile::Image { .. })

@@ -53,6 +53,8 @@ enum Phase {
     /// Its program may have ended since.
     Started(ProgramId),
     Restarting(Time),
+    /// A job that has run before the disks were saved.
+    Done,
 }
 
 #[derive(Default)]
@@ -68,7 +70,11 @@ struct HealthState {
 
 impl Supervisor {
     pub fn new(project: Rc<VirtualProject>, run_folder: &Path) -> Supervisor {
-        let states = project.services.iter().map(|_| ServiceState::default()).collect();
+        let state = |service: &ServiceSpec| {
+            let phase = if service.is_job && project.is_restored { Phase::Done } else { Phase::Waiting };
+            ServiceState { phase, ..ServiceState::default() }
+        };
+        let states = project.services.iter().map(state).collect();
         Supervisor { project, states, logs: run_folder.join("clients"), is_ready: false, new_restarts: Vec::new() }
     }
 
@@ -97,10 +103,22 @@ impl Supervisor {
             .try_for_each(|index| self.start_service(index, world))
     }
 
-    /// Gives a node whose data folder was emptied its first files again.
+    /// Gives a node that is not running its first files again.
     pub fn reinstall(&self, node: NodeId, world: &mut World) -> io::Result<()> {
-        let files = &self.project.files[node.index()];
-        files.install().map(|()| world.install_files(node.index(), &files.owners()))
+        let disk = &self.project.disks[node.index()];
+        disk.detach();
+        std::fs::remove_dir_all(&disk.data)?;
+        disk.create_files()?;
+        disk.attach(node.index(), world).map(drop)
+    }
+
+    /// The running services on which no other running one depends. Compose stops those first.
+    pub fn next_to_stop(&self, world: &World) -> Vec<ProgramId> {
+        let services = self.project.services.iter().enumerate();
+        let started = services.filter_map(|(index, service)| Some((service, self.program(index)?)));
+        let running = Vec::from_iter(started.filter(|(_, program)| world.exit(*program).is_none()));
+        let needed = Vec::from_iter(running.iter().flat_map(|(it, _)| &it.dependencies).map(|(name, _)| name));
+        running.iter().filter(|(service, _)| !needed.contains(&&service.name)).map(|(_, program)| *program).collect()
     }
 
     /// The programs of a node, with the names of those that share its network.
@@ -165,6 +183,7 @@ impl Supervisor {
                 None if self.states[index].phase == Phase::Waiting => {
                     awaited = self.awaited_by(service, world).or(awaited).or(Some((index, "it has not started".into())))
                 }
+                None if self.states[index].phase == Phase::Done => {}
                 None if service.is_job => awaited = awaited.or(Some((index, "it is a job, and has not ended".into()))),
                 _ => {}
             }
@@ -247,6 +266,7 @@ impl Supervisor {
     fn unmet(&self, index: usize, condition: &str, world: &World) -> Option<String> {
         let (state, has_check) = (&self.states[index], self.project.services[index].healthcheck.is_some());
         match (state.phase, condition) {
+            (Phase::Done, _) => None,
             (Phase::Waiting, _) => Some("it waits for its dependencies".into()),
             (Phase::Restarting(_), "service_healthy" | "service_completed_successfully") => {
                 Some("it keeps ending".into())

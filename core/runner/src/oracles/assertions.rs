@@ -96,6 +96,15 @@ pub(super) fn read(folder: &Folder, virtual_time: bool) -> (Vec<AssertionRecord>
     (assertions.into_values().collect(), missing)
 }
 
+/// Whether an assertion has failed in a run that goes on. Its programs still need their files.
+pub(super) fn has_failed_so_far(folder: &Folder) -> bool {
+    let mut assertions = BTreeMap::new();
+    for file in fs::read_dir(folder.file(FOLDER)).into_iter().flatten().flatten() {
+        lines(&file.path()).into_iter().flatten().for_each(|line| add_line(&mut assertions, "", &line));
+    }
+    assertions.values().any(|assertion| !assertion.failures.is_empty())
+}
+
 /// Whether the C++ SDK has written to the file through a buffer, and ended without flushing it.
 fn is_unflushed(path: &Path, virtual_time: bool) -> io::Result<bool> {
     let (file, mut last) = (fs::File::open(path)?, [0]);

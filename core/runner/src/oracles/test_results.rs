@@ -250,6 +250,13 @@ fn read_faults(folder: &Folder) -> Vec<FaultRecord> {
     faults
 }
 
+/// Whether a command has failed that no fault excuses.
+pub(super) fn has_certain_failure(folder: &Folder) -> bool {
+    let records: Vec<TestRecord> = folder.read_json(TestRecord::FILE).unwrap_or_default();
+    let must_pass = |run: &TestRun| records.iter().any(|record| record.name == run.command && !record.may_fail);
+    folder.read_lines(TestRun::FILE).iter().any(|run: &TestRun| run.outcome == TestOutcome::Failed && must_pass(run))
+}
+
 /// Why a command that has not failed proves too little, if it does.
 fn missing_pass(record: &TestRecord, runs: &[TestRun]) -> Option<Finding> {
     let finding = |kind| Finding::new(kind).with("command", &record.name);

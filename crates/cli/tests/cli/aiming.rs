@@ -11,7 +11,7 @@ const PLAN: &str = "testbed = 'virtual'\nseed = 1\nload.rate = '20/s'\nphases = 
     workload = { kind = 'register', keys = 4 }\nfaults.recover = '1s'\nexplore.settings.workload.value_size = ['16B']\n";
 
 /// Builds the store in the bench's folder `app`, beside its plan.
-fn with_store(bench: Bench) -> Bench {
+pub fn with_store(bench: Bench) -> Bench {
     std::fs::create_dir(bench.path("app")).unwrap();
     bench.write("app/store.c", include_str!("aiming/store.c"));
     bench.write("app/plan.toml", PLAN);
@@ -27,16 +27,16 @@ fn with_store(bench: Bench) -> Bench {
     bench
 }
 
-fn run(bench: &Bench, set: &[&str]) -> CommandOutput {
+pub fn run(bench: &Bench, set: &[&str]) -> CommandOutput {
     bench.assize(&with_settings(&["run", "app/plan.toml"], set))
 }
 
-fn explore(bench: &Bench, options: &[&str], set: &[&str]) -> Value {
+pub fn explore(bench: &Bench, options: &[&str], set: &[&str]) -> Value {
     let arguments = [&["explore", "app/plan.toml", "--json", "--until-invalid"], options].concat();
     serde_json::from_str(&bench.assize(&with_settings(&arguments, set)).out).expect("a summary")
 }
 
-fn fault(settings: &str) -> String {
+pub fn fault(settings: &str) -> String {
     format!("faults.at=[{{ {settings} }}]")
 }
 

@@ -7,6 +7,7 @@ use base::Seed;
 use fault::MachineRule;
 use log::debug;
 
+use super::inodes::Location;
 use super::model::pages::open_for_update;
 use super::model::survival::Survival;
 use super::model::tree::empty_directory;
@@ -65,6 +66,10 @@ impl Storage {
         // Restored files must keep their inode records instead of being treated as new.
         for inode in self.inodes.values_mut().filter(|inode| cache.tree.is_hidden(inode.number)) {
             inode.is_unlinked = false;
+        }
+        // These would pass for untouched files of an overlay.
+        for directory in cache.tree.take_restored_directories() {
+            self.create_inode(caller, &directory, Location::Disk(caller.node));
         }
         let after = self.scan(caller, caller.node);
         let mut changes = name_changes(before, &after);

@@ -39,11 +39,21 @@ pub(crate) enum Location {
     Lost,
 }
 
+/// Whether a file is one of the [initial files](super::initial_files).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Untouched,
+    Touched,
+    /// Any other file.
+    Run,
+}
+
 /// The virtual metadata that programs see for a file. Times are in Unix nanoseconds.
 #[derive(Clone, Copy)]
 pub(crate) struct Inode {
     pub number: InodeNumber,
     pub location: Location,
+    pub origin: Origin,
     pub accessed: i128,
     pub modified: i128,
     pub changed: i128,
@@ -55,10 +65,11 @@ pub(crate) struct Inode {
 }
 
 impl Inode {
-    fn new(number: InodeNumber, time: i128) -> Inode {
+    pub fn new(number: InodeNumber, time: i128) -> Inode {
         Inode {
             number,
             location: Location::Elsewhere,
+            origin: Origin::Run,
             accessed: time,
             modified: time,
             changed: time,
@@ -130,6 +141,7 @@ impl Storage {
     }
 
     pub(super) fn known_inode(&mut self, stat: &Stat) -> Option<&mut Inode> {
+        self.adopt_if_initial(stat);
         let is_another_file = self.inodes.get(&file_id(stat))?.is_unlinked && self.link_count(stat) > 0;
         if is_another_file { None } else { self.inodes.get_mut(&file_id(stat)) }
     }
@@ -163,13 +175,18 @@ impl Storage {
     }
 
     fn next_inode(&mut self, caller: Caller) -> Inode {
+        Inode::new(self.next_number(), caller.file_time())
+    }
+
+    pub(super) fn next_number(&mut self) -> InodeNumber {
         self.inodes_numbered += 1;
-        Inode::new(InodeNumber(FIRST_NUMBER + self.inodes_numbered), caller.file_time())
+        InodeNumber(FIRST_NUMBER + self.inodes_numbered)
     }
 
     /// Records a file that the caller has just created.
     pub(super) fn create_inode(&mut self, caller: Caller, stat: &Stat, location: Location) {
         let inode = Inode { location, is_unlinked: stat.st_nlink == 0, owner: caller.owner, ..self.next_inode(caller) };
+        self.forget_alias(file_id(stat));
         self.inodes.insert(file_id(stat), inode);
     }
 
@@ -226,6 +243,10 @@ impl Storage {
         if caller.owner.is_some() {
             [stat.st_uid, stat.st_gid] = self.owner(real);
         }
+        // An overlay does not count the subdirectories of a directory in a layer.
+        if inode.origin != Origin::Run && file_type(real).is_dir() {
+            stat.st_nlink = 1;
+        }
         if inode.is_virtual() {
             if file_type(real).is_dir() {
                 stat.st_size = PAGE as i64;
@@ -237,7 +258,7 @@ impl Storage {
     }
 
     fn virtual_device(&self, node: NodeIndex, real: u64) -> u64 {
-        if real == self.device {
+        if real == self.device || self.is_overlay(real) {
             libc::makedev(0, DISK_MINOR)
         } else if Some(real) == self.disks[node].shared_memory() {
             libc::makedev(0, SHARED_MEMORY_MINOR)

@@ -5,6 +5,7 @@
 //! - [`model`]: what survives a power cut.
 //! - [`node_disk`]: one node's disk, with that model, its faults and its timing.
 //! - [`inodes`], [`scan`]: inode numbers and file times that are the same in every run.
+//! - [`initial_files`]: the files of images, which cost nothing until they are used.
 //! - [`owners`]: the owners of files in containers.
 //! - [`aio`]: the contexts of native asynchronous I/O.
 //!
@@ -16,6 +17,7 @@ mod content;
 mod damage;
 mod faults;
 pub(crate) mod handlers;
+mod initial_files;
 mod inodes;
 mod model;
 mod names;
@@ -31,9 +33,10 @@ use std::path::{Path, PathBuf};
 
 use base::Rng;
 use log::debug;
-use rustix::fs::Stat;
+use rustix::fs::{FsWord, Stat};
 
 use self::aio::{AioCompletion, AioContextId, AioContexts};
+use self::initial_files::InitialFiles;
 use self::inodes::{Inode, Location};
 use self::model::cache::{PendingSync, WRITE_BACK_INTERVAL_NS};
 use self::node_disk::NodeDisk;
@@ -51,12 +54,14 @@ pub(crate) struct Storage {
     inodes: BTreeMap<FileId, Inode>,
     inodes_numbered: u64,
     disks: PerNode<NodeDisk>,
+    initial: BTreeMap<NodeIndex, InitialFiles>,
     client_node: NodeIndex,
     /// Whether power cuts are possible, so that unsynced changes are tracked.
     power_cuts: bool,
-    /// The run's folder, and its real device.
+    /// The run's folder, and its real device and type of file system.
     folder: PathBuf,
     device: u64,
+    file_system: FsWord,
     /// The real time of the start. Files that are older show their real times.
     started: i64,
     /// Our ids outside the user namespace.
@@ -108,10 +113,12 @@ impl Storage {
             inodes: BTreeMap::new(),
             inodes_numbered: 0,
             disks: PerNode::from_fn(options.nodes + 1, disk),
+            initial: BTreeMap::new(),
             client_node: NodeIndex(options.nodes),
             power_cuts: options.power_cuts,
             folder: options.folder.clone(),
             device: rustix::fs::stat(&nodes)?.st_dev,
+            file_system: rustix::fs::statfs(&nodes)?.f_type,
             started: started.tv_sec * SECOND + started.tv_nsec,
             real_owner,
             exempt_files: BTreeSet::new(),
@@ -179,9 +186,9 @@ impl Storage {
         self.error.take()
     }
 
-    /// Whether a file is on the real file system that holds the nodes' folders.
+    /// Whether a file is on the real file system that holds the nodes' folders, or on an overlay there.
     fn is_on_device(&self, stat: &Stat) -> bool {
-        stat.st_dev == self.device
+        stat.st_dev == self.device || self.is_overlay(stat.st_dev)
     }
 }
 

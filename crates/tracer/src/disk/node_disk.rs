@@ -14,7 +14,6 @@ use rustix::mount::{MountFlags, UnmountFlags};
 
 use super::model::InodeNumber;
 use super::model::cache::{DiskCache, SyncScope};
-use super::model::tree::HIDDEN;
 use super::open_file::OpenFile;
 use crate::data::{DiskModel, MachineFaultStats, Options};
 use crate::ids::{NodeIndex, Pid};
@@ -98,7 +97,7 @@ impl NodeDisk {
     }
 
     pub fn create_hidden_folder(&self) -> io::Result<()> {
-        std::fs::create_dir_all(self.folder().join(HIDDEN))
+        std::fs::create_dir_all(self.cache.tree.hidden_folder())
     }
 
     /// Creates the node's `/tmp`, and mounts its `/dev/shm`.

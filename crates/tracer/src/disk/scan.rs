@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use log::debug;
 use rustix::fs::{FileType, Stat};
 
-use super::inodes::{DiskFile, Location};
+use super::initial_files::WORK_FOLDER;
+use super::inodes::{DiskFile, Location, Origin};
 use super::model::InodeNumber;
 use super::model::tree::{Child, Entry, HIDDEN};
 use super::node_disk::{SHARED_MEMORY, TEMPORARY};
@@ -25,6 +26,7 @@ pub(crate) type ScannedFiles = Vec<(PathBuf, InodeNumber)>;
 impl Storage {
     /// Call when assize has put files into a node's folder. They are durable.
     pub fn adopt_new_files(&mut self, node: NodeIndex, clock: &Clock) {
+        self.find_copied_files(node);
         self.scan(Caller::tracer(node, clock), node);
     }
 
@@ -37,6 +39,7 @@ impl Storage {
     pub fn replace_disk(&mut self, node: NodeIndex) {
         debug!("{node} gets a new disk");
         self.forget_unsynced(node);
+        self.initial.remove(&node);
         self.inodes.retain(|_, inode| inode.location != Location::Disk(node));
     }
 
@@ -46,7 +49,7 @@ impl Storage {
         // The kernel may reuse the number of any file that the scan does not find.
         for inode in self.inodes.values_mut() {
             debug_assert_ne!(inode.location, Location::Lost, "files are lost only during a scan");
-            if inode.location == Location::Disk(node) {
+            if inode.location == Location::Disk(node) && inode.origin != Origin::Untouched {
                 inode.location = Location::Lost;
             }
         }
@@ -61,7 +64,7 @@ impl Storage {
         self.disks[node].forget_unsynced();
     }
 
-    /// Adopts everything in a node's folder.
+    /// Adopts everything in a node's folder, except the initial files that were not touched.
     pub(super) fn scan(&mut self, caller: Caller, node: NodeIndex) -> ScannedFiles {
         let folder = self.disks[node].folder().to_path_buf();
         let mut files = Vec::new();
@@ -91,6 +94,9 @@ impl Storage {
             let Ok(stat) = rustix::fs::lstat(&path) else { continue };
             if is_root && SCRATCH_NAMES.iter().any(|scratch| name == *scratch) {
                 self.adopt_file(caller, &stat, Location::Scratch(node));
+                continue;
+            }
+            if self.disk_of_untouched(&stat).is_some() || (is_root && name == WORK_FOLDER) {
                 continue;
             }
             let child = self.adopt_file(caller, &stat, Location::Disk(node));

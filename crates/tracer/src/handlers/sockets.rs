@@ -1,10 +1,19 @@
-//! The calls that concern both the network and the disks.
+//! The calls that concern both the network and another part.
+
+use base::Fingerprint;
+use rustix::net::{SocketType, sockopt};
 
 use crate::disk::{self, Caller, DiskEnv, Storage};
 use crate::inspect::Observer;
 use crate::network::{self, Network, NetworkEnv};
-use crate::syscall::{CallResult, Syscall};
+use crate::scheduler::PollingLimit;
+use crate::syscall::{CallResult, Syscall, Transfer, buffers};
 use crate::time::Clock;
+
+/// Requests that differ only after this many bytes count as the same.
+const MAX_COMPARED_BYTES: u64 = 4096;
+/// A test may repeat these HTTP requests on purpose, to count or to race.
+const WRITING_METHODS: [&[u8]; 4] = [b"POST ", b"PUT ", b"PATCH ", b"DELETE "];
 
 /// The bind of a Unix socket creates a file.
 pub(crate) fn bind(call: &mut Syscall, network: &mut Network, storage: &mut Storage, clock: &Clock) -> CallResult {
@@ -25,6 +34,37 @@ pub(crate) fn splice(
         let mut env = disk_env(call, env);
         disk::handlers::copy(call, storage, &mut env, observer)
     })
+}
+
+/// A program that waits for a port connects to it again and again.
+pub(crate) fn note_connect(call: &Syscall, polling: &mut PollingLimit, clock: &Clock) {
+    if polling.watches(call.program) && !call.has_waited() {
+        // The family, the port and an IPv4 address.
+        let address = call.memory().read(call.args[1]).unwrap_or_default();
+        polling.note_request(call.program, call.thread, address, clock.now());
+    }
+}
+
+/// Counts a send on a stream. Datagrams are mostly DNS queries, with a new id each time.
+pub(crate) fn note_request(call: &Syscall, transfer: &Transfer, polling: &mut PollingLimit, clock: &Clock) {
+    if !polling.watches(call.program) || call.has_waited() {
+        return;
+    }
+    if !transfer.writes {
+        return polling.note_receive(call.thread);
+    }
+    if sockopt::socket_type(&transfer.file) != Ok(SocketType::STREAM) {
+        return;
+    }
+    let mut request = Vec::new();
+    for buffer in buffers(call) {
+        let length = buffer.length.min(MAX_COMPARED_BYTES) as usize;
+        request.extend(call.memory().read_bytes(buffer.address, length).unwrap_or_default());
+    }
+    if !polling.begins_request(call.thread) || WRITING_METHODS.iter().any(|method| request.starts_with(method)) {
+        return polling.note_progress(call.program);
+    }
+    polling.note_request(call.program, call.thread, Fingerprint::of(&request), clock.now());
 }
 
 fn disk_env<'a>(call: &Syscall, env: &'a mut NetworkEnv) -> DiskEnv<'a> {

@@ -9,6 +9,7 @@ mod code_patches;
 pub(crate) mod core_file;
 mod crashes;
 mod functions;
+mod host_files;
 mod observer;
 mod output;
 pub(crate) mod stacks;
@@ -19,6 +20,7 @@ use self::call_log::CallLog;
 pub(crate) use self::checkpoints::Checkpoints;
 use self::crashes::Crashes;
 pub(crate) use self::functions::{FunctionBreakpoints, FunctionHit};
+use self::host_files::HostFiles;
 pub(crate) use self::observer::Observer;
 pub(crate) use self::output::Output;
 pub(crate) use self::unmodelled::Unmodelled;
@@ -32,6 +34,7 @@ pub(crate) struct Inspection {
     pub checkpoints: Checkpoints,
     pub crashes: Crashes,
     pub functions: FunctionBreakpoints,
+    pub host_files: HostFiles,
     pub observer: Observer,
     pub output: Output,
     pub stats: TracerStats,
@@ -46,6 +49,7 @@ impl Inspection {
             checkpoints: Checkpoints::new(nodes),
             crashes: Crashes::default(),
             functions: FunctionBreakpoints::default(),
+            host_files: HostFiles::default(),
             observer: Observer::new(nodes),
             output: Output::default(),
             stats: TracerStats::default(),

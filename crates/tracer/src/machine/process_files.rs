@@ -5,6 +5,7 @@ use std::path::Path;
 use super::text::replace_fields;
 use super::{Machine, RESIDENT_KIB, VIRTUAL_KIB};
 use crate::arch::PAGE_BYTES;
+use crate::data::Container;
 use crate::data::HOME;
 use crate::identity::Identities;
 use crate::ids::{OwnTid, ThreadId};
@@ -77,13 +78,12 @@ impl<'a> ProcessFolder<'a> {
         let escaped = |path: &Path| path.to_string_lossy().replace(' ', "\\040");
         let working = escaped(&std::fs::read_link(format!("/proc/{}/cwd", self.owner.tid)).ok()?);
         let real = self.real(name)?;
-        let is_in_container = self.view.identities.of(self.owner.id).is_some();
-        if is_in_container {
-            return Some(real);
+        let mount_point_column = if name == "mounts" { 1 } else { 4 };
+        if let Some(container) = &self.view.processes.program(self.owner.program).container {
+            return Some(real.lines().map(|line| container_mount(container, line, mount_point_column)).collect());
         }
         // The mounts of the run's real folder have its name, which has the time of the run.
         let run_folder = escaped(self.view.run_folder) + "/";
-        let mount_point_column = if name == "mounts" { 1 } else { 4 };
         let is_stable = |line: &&str| {
             let point = line.split(' ').nth(mount_point_column).unwrap_or_default();
             is_shown_mount(Path::new(point), Path::new(&working)) && !line.contains(&run_folder)
@@ -132,6 +132,23 @@ impl<'a> ProcessFolder<'a> {
         };
         let fields: Vec<String> = (3..).zip(fields.split_whitespace()).map(field).collect();
         Some(format!("{name}) {}\n", fields.join(" ")))
+    }
+}
+
+/// A container's root and volumes look the same on every file system, and with or without an overlay.
+fn container_mount(container: &Container, line: &str, mount_point_column: usize) -> String {
+    let columns = Vec::from_iter(line.split(' '));
+    let point = columns.get(mount_point_column).copied().unwrap_or_default();
+    let is_of_system = ["/proc", "/sys", "/dev"].iter().any(|folder| Path::new(point).starts_with(folder));
+    let is_tmpfs = container.mounts.iter().any(|mount| mount.source.is_none() && mount.target == Path::new(point));
+    if is_of_system || is_tmpfs {
+        return format!("{line}\n");
+    }
+    let is_read_only = columns.iter().any(|options| options.split(',').next() == Some("ro"));
+    let access = if is_read_only { "ro" } else { "rw" };
+    match mount_point_column {
+        1 => format!("/dev/root {point} ext4 {access},relatime 0 0\n"),
+        _ => format!("0 0 0:0 / {point} {access},relatime - ext4 /dev/root rw\n"),
     }
 }
 

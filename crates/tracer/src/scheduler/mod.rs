@@ -4,8 +4,10 @@
 //! - [`Scheduler`]: the run queue, and the threads that wait.
 //! - [`Task`]: the time slice of one thread, and how far its call has got.
 //! - [`WakeOn`], [`Activity`]: what ends a wait.
+//! - [`PollingLimit`]: slows down tests that poll without sleeping.
 //! - [`Watchdog`]: takes the processor back from a thread that makes no system call.
 
+mod polling;
 mod queues;
 mod spin_loops;
 mod task;
@@ -14,6 +16,7 @@ mod tests;
 mod waits;
 mod watchdog;
 
+pub(crate) use polling::PollingLimit;
 pub(crate) use queues::Scheduler;
 pub(crate) use task::{CallProgress, PendingCall, Task, ThreadState};
 pub(crate) use waits::{Activity, FutexWait, WakeOn};

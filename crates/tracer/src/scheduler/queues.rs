@@ -6,6 +6,7 @@ use std::ops::{Index, IndexMut};
 use base::Rng;
 use rustix::event::PollFd;
 
+use super::polling::PollingLimit;
 use super::task::{CallProgress, Task, ThreadState};
 use super::waits::{Activity, FutexWait, WakeOn};
 use crate::data::Nondeterminism;
@@ -27,6 +28,7 @@ const SLICES_PER_PREEMPTION: u64 = 4;
 
 pub(crate) struct Scheduler {
     pub activity: Activity,
+    pub polling: PollingLimit,
     tasks: PerThread<Task>,
     nodes: PerNode<NodeQueues>,
     /// Whether the seed picks the next thread, instead of round-robin scheduling.
@@ -80,6 +82,7 @@ impl Scheduler {
     pub fn new(nodes: usize, shuffles: bool) -> Scheduler {
         Scheduler {
             activity: Activity::new(nodes),
+            polling: PollingLimit::default(),
             tasks: PerThread::default(),
             nodes: PerNode::from_fn(nodes, |_| NodeQueues::default()),
             shuffles,
@@ -101,6 +104,7 @@ impl Scheduler {
     pub fn remove(&mut self, thread: ThreadId) {
         self.set_state(thread, ThreadState::Ended, NEVER);
         self.tasks[thread].pending = None;
+        self.polling.take_pause(thread);
         self.run_queue.retain(|queued| *queued != thread);
         self.paused.retain(|queued| *queued != thread);
     }
@@ -175,12 +179,17 @@ impl Scheduler {
         self.suspend(thread, ThreadState::Preempted, until);
     }
 
-    /// Ends a call, and preempts the thread if it is spinning.
+    /// Ends a call, and preempts the thread if it is spinning or polling.
     pub fn count_call(&mut self, thread: ThreadId, progress: CallProgress, now: i64) {
         if let Some(pause) = self.tasks[thread].count_call(progress)
             && self[thread].is_ready()
         {
             self.preempt(thread, now + pause);
+        }
+        if self[thread].is_ready()
+            && let Some(until) = self.polling.take_pause(thread)
+        {
+            self.preempt(thread, until);
         }
     }
 

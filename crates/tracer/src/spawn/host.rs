@@ -17,6 +17,8 @@ use crate::setup_error::SetupStep;
 /// # Errors
 /// If the machine does not allow it, or if this process has several threads.
 pub(crate) fn become_ordinary() -> io::Result<FileOwner> {
+    // A second world must be like the first.
+    static REAL_IDS: OnceLock<FileOwner> = OnceLock::new();
     let user = rustix::process::geteuid().as_raw();
     let group = rustix::process::getegid().as_raw();
     // SAFETY: takes a number. The kernel refuses it if there are other threads.
@@ -26,7 +28,7 @@ pub(crate) fn become_ordinary() -> io::Result<FileOwner> {
     std::fs::write("/proc/self/setgroups", "deny")
         .and_then(|()| std::fs::write("/proc/self/gid_map", format!("{USER} {group} 1")))
         .and_then(|()| std::fs::write("/proc/self/uid_map", format!("{USER} {user} 1")))
-        .map(|()| [user, group])
+        .map(|()| *REAL_IDS.get_or_init(|| [user, group]))
         .map_err(|error| SetupStep::Identity.refused(error))
 }
 

@@ -104,7 +104,11 @@ impl MountCall {
                     true
                 }
                 MountAction::File => {
-                    libc::close(libc::open(path, libc::O_CREAT | libc::O_NONBLOCK, 0o644));
+                    if libc::access(path, libc::F_OK) != 0 {
+                        libc::close(libc::open(path, libc::O_CREAT | libc::O_NONBLOCK, 0o644));
+                        // It counts as a file of the image, whose real time programs see.
+                        libc::utime(path, &libc::utimbuf { actime: 0, modtime: 0 });
+                    }
                     true
                 }
                 MountAction::Link(target) => {

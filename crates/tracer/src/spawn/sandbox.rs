@@ -63,9 +63,9 @@ impl Sandbox {
     }
 }
 
-/// Our environment, without the variable that switches the log on: that must not change a run.
+/// Our environment, without the variables of the log and of a search: those must not change a run.
 pub(crate) fn inherited_environment() -> Environment {
-    std::env::vars_os().filter(|(name, _)| name != "ASSIZE_LOG").collect()
+    std::env::vars_os().filter(|(name, _)| name != "ASSIZE_LOG" && name != "ASSIZE_SEARCH").collect()
 }
 
 fn default_environment(host: &str) -> Environment {

@@ -1,5 +1,6 @@
 //! The public methods that look at a run.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -8,8 +9,8 @@ use fault::Hold;
 
 use super::World;
 use crate::data::{
-    BusyThread, Checkpoint, Crash, EventObserver, HoldStats, LogLine, ModuleCoverage, NodeObserver, Nondeterminism,
-    ProgramId, TracerStats, name,
+    BusyThread, Checkpoint, Crash, EventObserver, HoldStats, HostFileUse, LogLine, ModuleCoverage, NodeObserver,
+    Nondeterminism, ProgramId, TracerStats, name,
 };
 use crate::ids::NodeIndex;
 use crate::inspect::{call_log, core_file, stacks};
@@ -39,6 +40,16 @@ impl World {
     /// The features that programs have used and the tracer does not model, each with a node.
     pub fn unmodelled(&self) -> Vec<(String, usize)> {
         self.inspection.unmodelled.iter().map(|(feature, node)| (feature.clone(), usize::from(*node))).collect()
+    }
+
+    /// From now on, keeps the paths that programs outside containers use.
+    pub fn record_host_files(&mut self) {
+        self.inspection.host_files.is_recording = true;
+    }
+
+    /// Those paths, whether they exist or not.
+    pub fn host_files(&self) -> &BTreeMap<PathBuf, HostFileUse> {
+        &self.inspection.host_files.used
     }
 
     /// The lines that programs have written since the last call.

@@ -10,7 +10,7 @@ use base::{NodeId, Seed};
 use fault::{FileDamage, Flow, LinkRule, PacketCounters, PacketRule};
 
 use super::World;
-use crate::data::{ConnectionId, DiskModel, FileOwner, LinkStats, PowerCutReport, PowerCutStats};
+use crate::data::{ConnectionId, DiskModel, FileOwner, FileState, LinkStats, PowerCutReport, PowerCutStats};
 use crate::disk::handlers::announce_aio_event;
 use crate::disk::{Caller, DiskEnv, Storage};
 use crate::ids::NodeIndex;
@@ -146,6 +146,7 @@ impl World {
         if crate::network::handlers::stops_before_send(call, &self.network, &mut self.inspection.observer, &transfer) {
             return Ok(Outcome::Suspended);
         }
+        crate::handlers::sockets::note_request(call, &transfer, &mut self.scheduler.polling, &self.clock);
         self.with_network(|network, env| crate::network::handlers::socket_transfer(call, network, env, transfer))
     }
 
@@ -232,6 +233,27 @@ impl World {
     /// except for these, which are given by their real paths.
     pub fn install_files(&mut self, node: usize, owners: &[(PathBuf, FileOwner)]) {
         self.storage.install_files(NodeIndex(node), owners, &self.clock);
+    }
+
+    /// As [`install_files`](World::install_files), but files cost nothing until a program uses them.
+    /// `folder` lies directly in the node's folder. Beside its own files it has those of the `layers`,
+    /// as copies, or as an overlay whose work folder is `.overlay` beside it.
+    ///
+    /// # Errors
+    /// If the folder cannot be written.
+    pub fn install_layers(
+        &mut self,
+        node: usize,
+        folder: &Path,
+        layers: &[PathBuf],
+        owners: &[(PathBuf, FileOwner)],
+    ) -> io::Result<()> {
+        self.storage.install_layers(NodeIndex(node), folder, layers, owners, &self.clock)
+    }
+
+    /// What programs see of the file at this real path; `None` if the tracer does not know it.
+    pub fn file_state(&mut self, path: &Path) -> Option<FileState> {
+        self.storage.file_state(path)
     }
 
     /// Ends the requests that are due, and returns the time of the next.

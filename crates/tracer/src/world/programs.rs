@@ -93,6 +93,11 @@ impl World {
         ThreadPath { tid, path: path.into() }.open(OFlags::empty())
     }
 
+    /// Slows a program down while it sends the same requests again and again, without a pause.
+    pub fn limit_polling(&mut self, program: ProgramId) {
+        self.scheduler.polling.watch(program);
+    }
+
     /// How a program ended, if it has.
     pub fn exit(&self, running: ProgramId) -> Option<Exit> {
         self.processes.program(running).exit

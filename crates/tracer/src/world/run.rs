@@ -258,8 +258,9 @@ impl World {
 
     fn executed(&mut self, thread: ThreadId) {
         let thread = &self.processes[thread];
-        if let Some(credentials) = self.identities.of_mut(thread.id) {
-            credentials.exec();
+        match self.identities.of_mut(thread.id) {
+            Some(credentials) => credentials.exec(),
+            None => self.inspection.host_files.note_executable(thread.tid),
         }
         self.timers.delete_posix_timers(thread.process);
         self.inspection.functions.forget_code(thread.process);

@@ -42,7 +42,7 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
 
     // Network
     (&[SYS_socket], OneOf(2, &[IPPROTO_MPTCP]), |_, call| network::multipath_socket(call)),
-    (&[SYS_connect], Always, |w, call| w.network_call(call, network::connect)),
+    (&[SYS_connect], Always, World::route_connect),
     (&[SYS_bind], Always, |w, call| sockets::bind(call, &mut w.network, &mut w.storage, &w.clock)),
     (&[SYS_listen], Always, |w, call| network::listen(call, &mut w.network, &w.processes)),
     (&[SYS_shutdown], Always, |w, call| w.network_call(call, network::shutdown)),
@@ -62,11 +62,12 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_getdents64], Always, |w, call| disk::list_directory(call, &mut w.storage, &w.clock)),
     (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat], Always, |w, call| disk::stat(call, &mut w.storage, &w.clock)),
     (&[SYS_statx], Always, |w, call| disk::statx(call, &mut w.storage, &w.clock)),
-    (&[SYS_statfs, SYS_fstatfs], Always, |_, call| disk::statfs(call)),
+    (&[SYS_statfs, SYS_fstatfs], Always, |w, call| disk::statfs(call, &w.storage)),
     (&[SYS_utime, SYS_utimes, SYS_futimesat, SYS_utimensat],
         Always, |w, call| disk::set_times(call, &mut w.storage, &w.clock)),
-    (&[SYS_chmod, SYS_fchmod, SYS_fchmodat], Always, |w, call| disk::chmod(call, &mut w.storage, &w.clock)),
-    (&[SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat], Always, |w, call| disk::chown(call, &mut w.storage, &w.clock)),
+    (&[SYS_chmod, SYS_fchmod, SYS_fchmodat, SYS_fchmodat2],
+        Always, |w, call| disk::chmod(call, &mut w.storage, &w.clock)),
+    (&[SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat], Always, |w, call| w.disk_call(call, disk::chown)),
     (&[SYS_truncate, SYS_ftruncate], Always, |w, call| w.disk_call(call, disk::truncate)),
     (&[SYS_fallocate], Always, |w, call| w.disk_call(call, disk::fallocate)),
     (&[SYS_copy_file_range], Always, |w, call| w.observed_disk_call(call, disk::copy)),
@@ -148,6 +149,9 @@ const CONTAINER_CALLS: &[(&[i64], Condition, Route)] = &[
         Always, |w, call| identities::change_credentials(call, &mut w.identities)),
     (&[SYS_prctl],
         OneOf(0, identities::PRCTL_OPTIONS), |w, call| identities::change_credentials(call, &mut w.identities)),
+    // These only touch their files.
+    (&[SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_removexattr, SYS_lremovexattr, SYS_fremovexattr],
+        Always, |_, _| Ok(Outcome::Run)),
     // These only have their permissions checked.
     (&[SYS_access, SYS_faccessat, SYS_faccessat2], Always, |_, _| Ok(Outcome::Run)),
 ];
@@ -217,7 +221,11 @@ impl World {
     }
 
     fn handle(&mut self, call: &mut Syscall) -> CallResult {
+        self.inspection.host_files.note_call(call);
         disk::check_permissions(call, &mut self.storage)?;
+        if let Some(mut files) = disk::ContainerFiles::from_call(call, &mut self.storage, &self.processes) {
+            files.before_call(call)?;
+        }
         match ROUTES.get(call.number as usize) {
             Some(Some(route)) => route(self, call),
             // A program's own seccomp filter has asked for this stop.
@@ -297,6 +305,11 @@ impl World {
             FileType::Socket => self.socket_transfer(call, transfer),
             _ => stream_transfer(call, &self.clock, transfer),
         }
+    }
+
+    fn route_connect(&mut self, call: &mut Syscall) -> CallResult {
+        sockets::note_connect(call, &mut self.scheduler.polling, &self.clock);
+        self.network_call(call, network::connect)
     }
 
     fn route_open(&mut self, call: &mut Syscall) -> CallResult {

@@ -1,6 +1,8 @@
 //! Decodes the caller, the descriptors and the paths of a call.
 
-use rustix::fs::{OFlags, Stat};
+use std::os::fd::OwnedFd;
+
+use rustix::fs::OFlags;
 
 use crate::arch::nr;
 use crate::disk::Caller;
@@ -66,13 +68,32 @@ impl PathArgument {
         })
     }
 
+    /// The file whose size, attributes or links a call changes, with the flags for [`open`](Self::open).
+    pub fn changed_file(call: &Syscall) -> Option<(PathArgument, i32)> {
+        let [first, second, _, fourth, fifth, _] = call.args;
+        let at = PathArgument::at(first, second);
+        Some(match call.number {
+            nr::SYS_truncate | nr::SYS_chmod | nr::SYS_utime | nr::SYS_utimes => (PathArgument::in_cwd(first), 0),
+            nr::SYS_setxattr | nr::SYS_removexattr => (PathArgument::in_cwd(first), 0),
+            nr::SYS_fchmod | nr::SYS_fsetxattr | nr::SYS_fremovexattr => (PathArgument::descriptor(first), 0),
+            nr::SYS_fchmodat | nr::SYS_futimesat => (at, 0),
+            nr::SYS_utimensat | nr::SYS_fchmodat2 => (at, fourth as i32),
+            nr::SYS_link | nr::SYS_lsetxattr | nr::SYS_lremovexattr => {
+                (PathArgument::in_cwd(first), libc::AT_SYMLINK_NOFOLLOW)
+            }
+            nr::SYS_linkat if fifth as i32 & libc::AT_SYMLINK_FOLLOW != 0 => (at, 0),
+            nr::SYS_linkat => (at, libc::AT_SYMLINK_NOFOLLOW),
+            _ => return None,
+        })
+    }
+
     pub fn read(self, call: &Syscall) -> Option<ThreadPath> {
         ThreadPath::read(call.tid, self.directory, self.address)
     }
 
-    /// The status of its file. `flags` may have `AT_SYMLINK_NOFOLLOW`.
-    pub fn stat(self, call: &Syscall, flags: i32) -> Option<Stat> {
+    /// An `O_PATH` descriptor of its file. `flags` may have `AT_SYMLINK_NOFOLLOW`.
+    pub fn open(self, call: &Syscall, flags: i32) -> Option<OwnedFd> {
         let follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0;
-        self.read(call)?.stat(if follows { OFlags::empty() } else { OFlags::NOFOLLOW })
+        self.read(call)?.open(if follows { OFlags::empty() } else { OFlags::NOFOLLOW })
     }
 }

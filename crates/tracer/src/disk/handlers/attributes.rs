@@ -1,15 +1,18 @@
 //! Handles the calls that set the times, the mode and the owner of a file.
 
+use std::os::fd::OwnedFd;
+
 use libc::{timespec, timeval, utimbuf};
-use rustix::fs::Stat;
+use rustix::fs::{Stat, StatVfsMountFlags};
 use rustix::io::Errno;
 
 use super::arguments::PathArgument;
+use super::initial_files::ContainerFiles;
 use crate::arch::nr;
-use crate::disk::{Caller, Storage};
+use crate::disk::{Caller, DiskEnv, Storage};
 use crate::identity::UNCHANGED;
 use crate::kernel::Plain;
-use crate::syscall::{CallResult, Syscall};
+use crate::syscall::{CallResult, Outcome, Syscall};
 use crate::time::{Clock, SECOND};
 
 // SAFETY: integers without padding.
@@ -17,15 +20,13 @@ unsafe impl Plain for utimbuf {}
 
 /// `utimensat` and its predecessors.
 pub(crate) fn set_times(call: &mut Syscall, storage: &mut Storage, clock: &Clock) -> CallResult {
-    let [first, second, third, fourth, ..] = call.args;
+    let [_, second, third, ..] = call.args;
     let is_at = matches!(call.number, nr::SYS_futimesat | nr::SYS_utimensat);
-    let path = if is_at { PathArgument::at(first, second) } else { PathArgument::in_cwd(first) };
-    let flags = if call.number == nr::SYS_utimensat { fourth as i32 } else { 0 };
     let times = read_times(call, if is_at { third } else { second });
     let result = call.execute();
     if result == Some(0)
         && let Ok(times) = times
-        && let Some(stat) = path.stat(call, flags)
+        && let Some(stat) = changed_file(call)
     {
         let caller = Caller::from_call(call, clock);
         let now = caller.file_time();
@@ -74,22 +75,40 @@ pub(crate) fn chmod(call: &mut Syscall, storage: &mut Storage, clock: &Clock) ->
 }
 
 /// `chown` and its variants. In a container the kernel checks the path, and changes nothing.
-pub(crate) fn chown(call: &mut Syscall, storage: &mut Storage, clock: &Clock) -> CallResult {
-    let file = changed_file(call);
+pub(crate) fn chown(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
+    let file = file_of_chown(call);
+    let status = || rustix::fs::fstat(file.as_ref()?).ok();
     if call.credentials().is_none() {
-        return change_status(call, storage, clock, file);
+        return change_status(call, storage, env.caller.clock, status());
     }
     let [user, group] = if call.number == nr::SYS_fchownat { [2, 3] } else { [1, 2] };
     let wanted = [user, group].map(|position| call.args[position] as u32);
-    let harmless = call.request().with_argument(user, UNCHANGED.into()).with_argument(group, UNCHANGED.into());
-    let result = call.execute_as(harmless);
+    // Entrypoints run `chown -R` at each start, and the kernel would copy every file out of its layer.
+    let result = if file.as_ref().is_some_and(|file| stays_untouched(storage, file, wanted)) {
+        Some(0)
+    } else {
+        if let Some(file) = &file
+            && let Some(mut files) = ContainerFiles::from_call(call, storage, env.processes)
+        {
+            files.touch(file)?;
+        }
+        call.execute_as(call.request().with_argument(user, UNCHANGED.into()).with_argument(group, UNCHANGED.into()))
+    };
     if result == Some(0)
-        && let Some(stat) = &file
+        && let Some(file) = file_of_chown(call)
         && let Some(credentials) = call.credentials()
     {
-        storage.change_owner(Caller::from_call(call, clock), credentials, stat, wanted)?;
+        storage.change_owner(env.caller, credentials, &rustix::fs::fstat(file)?, wanted)?;
     }
-    Ok(result.into())
+    Ok(Outcome::from(result))
+}
+
+/// Whether it is an untouched file on a writable mount, and has this owner already.
+fn stays_untouched(storage: &mut Storage, file: &OwnedFd, wanted: [u32; 2]) -> bool {
+    let Ok(stat) = rustix::fs::fstat(file) else { return false };
+    storage.disk_of_untouched(&stat).is_some()
+        && storage.owner(&stat).into_iter().zip(wanted).all(|(old, new)| [old, UNCHANGED].contains(&new))
+        && rustix::fs::fstatvfs(file).is_ok_and(|mount| !mount.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
 fn change_status(call: &mut Syscall, storage: &mut Storage, clock: &Clock, file: Option<Stat>) -> CallResult {
@@ -102,14 +121,17 @@ fn change_status(call: &mut Syscall, storage: &mut Storage, clock: &Clock, file:
     Ok(result.into())
 }
 
-/// The file of a `chmod` or a `chown`.
 fn changed_file(call: &Syscall) -> Option<Stat> {
+    let (path, flags) = PathArgument::changed_file(call)?;
+    rustix::fs::fstat(path.open(call, flags)?).ok()
+}
+
+fn file_of_chown(call: &Syscall) -> Option<OwnedFd> {
     let [first, second, _, _, flags, _] = call.args;
     match call.number {
-        nr::SYS_chmod | nr::SYS_chown => PathArgument::in_cwd(first).stat(call, 0),
-        nr::SYS_lchown => PathArgument::in_cwd(first).stat(call, libc::AT_SYMLINK_NOFOLLOW),
-        nr::SYS_fchmod | nr::SYS_fchown => PathArgument::descriptor(first).stat(call, 0),
-        nr::SYS_fchownat => PathArgument::at(first, second).stat(call, flags as i32),
-        _ => PathArgument::at(first, second).stat(call, 0),
+        nr::SYS_chown => PathArgument::in_cwd(first).open(call, 0),
+        nr::SYS_lchown => PathArgument::in_cwd(first).open(call, libc::AT_SYMLINK_NOFOLLOW),
+        nr::SYS_fchown => PathArgument::descriptor(first).open(call, 0),
+        _ => PathArgument::at(first, second).open(call, flags as i32),
     }
 }

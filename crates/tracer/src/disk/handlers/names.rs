@@ -36,14 +36,17 @@ pub(crate) fn remove_name(call: &mut Syscall, storage: &mut Storage, env: &mut D
 
 /// `rename` and its variants.
 pub(crate) fn rename(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
-    let [.., flags, _] = call.args;
-    let exchanges = call.number == nr::SYS_renameat2 && flags as u32 & libc::RENAME_EXCHANGE != 0;
-    let mode = if exchanges { RenameMode::Exchange } else { RenameMode::Replace };
     let from = target(call, storage, env, PathArgument::old_name(call));
     let to = target(call, storage, env, PathArgument::new_name(call));
     let (Some(from), Some(to)) = (from, to) else { return Ok(Outcome::Run) };
-    let Some(planned) = storage.plan_rename(env.caller, from, to, mode) else { return Ok(Outcome::Run) };
+    let Some(planned) = storage.plan_rename(env.caller, from, to, rename_mode(call)) else { return Ok(Outcome::Run) };
     execute_change(call, storage, env.caller, planned)
+}
+
+pub(super) fn rename_mode(call: &Syscall) -> RenameMode {
+    let [.., flags, _] = call.args;
+    let exchanges = call.number == nr::SYS_renameat2 && flags as u32 & libc::RENAME_EXCHANGE != 0;
+    if exchanges { RenameMode::Exchange } else { RenameMode::Replace }
 }
 
 fn execute_change(call: &mut Syscall, storage: &mut Storage, caller: Caller, planned: PlannedChange) -> CallResult {

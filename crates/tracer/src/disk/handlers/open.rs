@@ -5,14 +5,16 @@ use std::path::PathBuf;
 use fault::EventKind;
 use libc::{O_CREAT, O_PATH, O_SYNC, O_TRUNC};
 use rustix::fs::{OFlags, Stat};
+use rustix::io::Errno;
 
 use super::arguments::{PathArgument, open_file};
+use super::initial_files::ContainerFiles;
 use crate::arch::{Request, nr};
 use crate::disk::open_file::{OpenFile, file_type};
 use crate::disk::{DiskEnv, Storage};
 use crate::inspect::Observer;
 use crate::kernel::ThreadPath;
-use crate::syscall::{CallResult, Outcome, Syscall};
+use crate::syscall::{CallResult, Outcome, Syscall, failure};
 
 /// Host folders that hold no node's files, so plain opens there need no tracking.
 const HOST_FOLDERS: [&str; 4] = ["/usr", "/lib", "/etc", "/opt"];
@@ -66,6 +68,9 @@ fn open(
     arguments: &OpenArguments,
 ) -> CallResult {
     let path = &arguments.path;
+    if let Some(mut files) = ContainerFiles::from_call(call, storage, env.processes) {
+        files.before_open(path, arguments.flags)?;
+    }
     if !arguments.may_change() && HOST_FOLDERS.iter().any(|folder| path.path.starts_with(folder)) {
         return Ok(Outcome::Run);
     }
@@ -90,6 +95,9 @@ fn open(
     // The new descriptor may take the number of one that was closed.
     storage.disks[call.node].flush_closed_files(env.processes);
     let result = call.execute_as(arguments.without_sync(call));
+    if result == Some(failure(Errno::OPNOTSUPP)) && before.is_some_and(|folder| storage.is_overlay(folder.st_dev)) {
+        call.note_unmodelled("`O_TMPFILE`, which fails in an overlay before Linux 6.10");
+    }
     let Some(fd @ 0..) = result else { return Ok(result.into()) };
     let Some(file) = open_file(call, fd as u64) else { return Ok(result.into()) };
     if arguments.flags_position.is_some() && arguments.has(O_SYNC) {
@@ -101,19 +109,22 @@ fn open(
     match before {
         Some(directory) if arguments.has(O_TMPFILE) => storage.unnamed_file_created(env.caller, &directory, &file.stat),
         Some(_) => {}
-        None => record_new_file(call, storage, env, &file),
+        None => record_new_file(call, storage, env, &file)?,
     }
     Ok(result.into())
 }
 
 /// The name comes from the descriptor, because the path may have ended in a symbolic link.
-fn record_new_file(call: &Syscall, storage: &mut Storage, env: &mut DiskEnv, file: &OpenFile) {
-    if let Some(path) = ThreadPath::of_descriptor(call.tid, file.fd.into())
-        && let Some(name) = path.name()
-        && let Some(target) = storage.name_target(env, name)
-    {
+fn record_new_file(call: &Syscall, storage: &mut Storage, env: &mut DiskEnv, file: &OpenFile) -> Result<(), Errno> {
+    let path = ThreadPath::of_descriptor(call.tid, file.fd.into());
+    let Some(name) = path.and_then(|path| path.name()) else { return Ok(()) };
+    if let Some(mut files) = ContainerFiles::from_call(call, storage, env.processes) {
+        files.touch(&name.directory)?;
+    }
+    if let Some(target) = storage.name_target(env, name) {
         storage.file_created(env.caller, &target, &file.stat);
     }
+    Ok(())
 }
 
 impl OpenArguments {

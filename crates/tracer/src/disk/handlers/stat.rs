@@ -28,9 +28,13 @@ unsafe impl Plain for libc::statx {}
 unsafe impl Plain for libc::statfs {}
 
 /// `statfs` and `fstatfs`.
-pub(crate) fn statfs(call: &mut Syscall) -> CallResult {
+pub(crate) fn statfs(call: &mut Syscall, storage: &Storage) -> CallResult {
+    let is_in_container = call.credentials().is_some();
     let [_, output, ..] = call.args;
     execute_and_edit(call, output, |system: &mut libc::statfs| {
+        if is_in_container && [libc::OVERLAYFS_SUPER_MAGIC, storage.file_system].contains(&system.f_type) {
+            system.f_type = libc::EXT4_SUPER_MAGIC;
+        }
         system.f_bsize = PAGE as i64;
         system.f_blocks = BLOCKS;
         system.f_bfree = BLOCKS / 2;

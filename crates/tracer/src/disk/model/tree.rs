@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-use rustix::fs::{CWD, Mode, RenameFlags};
+use rustix::fs::{CWD, Mode, RenameFlags, Stat};
 
 use super::InodeNumber;
 
@@ -84,12 +84,36 @@ pub(crate) struct Tree {
     directories: BTreeMap<InodeNumber, Entry>,
     /// How many unsynced changes need the hidden link, by inode.
     hidden: BTreeMap<InodeNumber, usize>,
+    hidden_folder: PathBuf,
     discarded: u64,
+    restored_directories: Vec<Stat>,
 }
 
 impl Tree {
     pub fn new(folder: PathBuf) -> Tree {
-        Tree { folder, root: InodeNumber(0), directories: BTreeMap::new(), hidden: BTreeMap::new(), discarded: 0 }
+        Tree {
+            hidden_folder: folder.join(HIDDEN),
+            folder,
+            root: InodeNumber(0),
+            directories: BTreeMap::new(),
+            hidden: BTreeMap::new(),
+            discarded: 0,
+            restored_directories: Vec::new(),
+        }
+    }
+
+    pub fn hidden_folder(&self) -> &Path {
+        &self.hidden_folder
+    }
+
+    /// Keeps the hidden links below another folder than the node's own.
+    pub fn hide_files_in(&mut self, folder: &Path) {
+        self.hidden_folder = folder.join(HIDDEN);
+    }
+
+    /// The directories that [`undo`](Tree::undo) has made again.
+    pub fn take_restored_directories(&mut self) -> Vec<Stat> {
+        std::mem::take(&mut self.restored_directories)
     }
 
     /// The real path of an entry; `None` if its directory does not exist any more.
@@ -149,7 +173,7 @@ impl Tree {
     }
 
     fn hidden_link(&self, inode: InodeNumber) -> PathBuf {
-        self.folder.join(HIDDEN).join(inode.to_string())
+        self.hidden_folder.join(inode.to_string())
     }
 
     /// Undoes a change, after all later changes of the same entries. Fails if its directory is gone.
@@ -181,13 +205,16 @@ impl Tree {
         }
         self.discarded += 1;
         self.directories.remove(&child.inode);
-        std::fs::rename(path, self.folder.join(HIDDEN).join(format!("discarded-{}", self.discarded)))
+        std::fs::rename(path, self.hidden_folder.join(format!("discarded-{}", self.discarded)))
     }
 
     fn restore(&mut self, child: Child, entry: &Entry) -> io::Result<()> {
         let path = self.existing_path(entry)?;
         match child.directory_mode {
-            Some(mode) => rustix::fs::mkdir(path, Mode::from_raw_mode(mode))?,
+            Some(mode) => {
+                rustix::fs::mkdir(&path, Mode::from_raw_mode(mode))?;
+                self.restored_directories.push(rustix::fs::lstat(path)?);
+            }
             None => std::fs::hard_link(self.hidden_link(child.inode), path)?,
         }
         self.place(child, entry);
@@ -202,13 +229,13 @@ impl Tree {
     pub fn clear(&mut self) {
         self.directories.clear();
         self.hidden.clear();
-        empty_directory(&self.folder.join(HIDDEN));
+        empty_directory(&self.hidden_folder);
     }
 }
 
 impl Drop for Tree {
     fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(self.folder.join(HIDDEN));
+        let _ = std::fs::remove_dir_all(&self.hidden_folder);
     }
 }
 

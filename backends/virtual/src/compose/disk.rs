@@ -1,0 +1,205 @@
+//! The data folder of a machine during a run: how it gets its files, and what is left of them.
+//!
+//! The image is a read-only layer, and so is a saved first start. Where no overlay can be mounted,
+//! the layers are copied.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use base::io_error::at;
+use images::create_folders;
+use tracer::{FileOwner, World};
+
+use super::host_paths;
+use super::overlay::{Overlay, WORK_FOLDER};
+use super::saved_disk::SavedDisk;
+use crate::file_copy::{FileCopier, is_folder, sorted_names};
+
+/// The folder of `/etc/hosts`, secrets and the like. It is removed after the run.
+pub(super) const GENERATED: &str = "generated";
+/// The root of a machine's first service. The cache of images has the same name for it.
+pub(super) const ROOT: &str = "root";
+
+pub(super) struct MachineDisk {
+    pub data: PathBuf,
+    /// What it starts with, by real path.
+    pub files: BTreeMap<PathBuf, InitialFile>,
+    /// If set, it replaces those files, except the first root and the generated ones.
+    pub saved: Option<SavedDisk>,
+    overlay: RefCell<Option<Overlay>>,
+}
+
+pub(super) enum InitialFile {
+    /// A folder of an image. The owners' paths are relative to it.
+    Image {
+        from: PathBuf,
+        owners: Vec<(PathBuf, FileOwner)>,
+        is_root: bool,
+    },
+    /// A copy of a path of this machine.
+    Host(PathBuf),
+    Folder,
+    Text {
+        text: String,
+        mode: u32,
+        owner: FileOwner,
+    },
+}
+
+impl MachineDisk {
+    pub fn new(data: PathBuf) -> MachineDisk {
+        MachineDisk { data, files: BTreeMap::new(), saved: None, overlay: RefCell::default() }
+    }
+
+    pub fn generated(&self) -> PathBuf {
+        self.data.join(GENERATED)
+    }
+
+    /// Creates the files that are in no layer, in an empty data folder.
+    pub fn create_files(&self) -> io::Result<()> {
+        fs::create_dir_all(&self.data)?;
+        // They may have secrets, and files that anybody may write.
+        fs::set_permissions(&self.data, fs::Permissions::from_mode(0o700))?;
+        for (path, file) in &self.files {
+            if *path == self.data.join(ROOT) || (self.saved.is_some() && !path.starts_with(self.generated())) {
+                continue;
+            }
+            create_folders(path.parent().unwrap_or(path))?;
+            match file {
+                InitialFile::Image { from, .. } => FileCopier::default().copy_missing(from, path)?,
+                InitialFile::Host(from) => host_paths::copy(from, path)?,
+                InitialFile::Folder => create_folders(path)?,
+                InitialFile::Text { text, mode, .. } => {
+                    fs::write(path, text)?;
+                    fs::File::open(path)?.set_modified(std::time::UNIX_EPOCH)?;
+                    fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o400))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the layers, and gives the folder to the tracer. Returns why they were copied, if they were.
+    pub fn attach(&self, machine: usize, world: &mut World) -> io::Result<Option<io::Error>> {
+        let copy = |layer: &PathBuf| FileCopier::default().copy_missing(layer, &self.data);
+        let mut layers = Vec::from_iter(self.image_layer());
+        match &self.saved {
+            // An overlay would separate the names of a file at its first change.
+            Some(saved) if saved.has_hard_links => copy(&saved.files)?,
+            Some(saved) => layers.insert(0, saved.files.clone()),
+            None => {}
+        }
+        let refusal = Overlay::mount(&self.data, &layers).map(|overlay| self.overlay.replace(Some(overlay))).err();
+        if refusal.is_some() {
+            layers.iter().try_for_each(copy)?;
+        }
+        for path in self.saved.iter().flat_map(|saved| &saved.removed).map(|path| self.data.join(path)) {
+            let removed = if is_folder(&path) { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+            removed.map_err(|error| at(&path, error))?;
+        }
+        world.install_layers(machine, &self.data, &layers, &self.owners())?;
+        Ok(refusal)
+    }
+
+    /// Takes the layers away again, unless they were copied.
+    pub fn detach(&self) {
+        self.overlay.take();
+        let _ = fs::remove_dir_all(self.data.with_file_name(WORK_FOLDER));
+    }
+
+    /// Keeps in `folder` what the services have changed. They must have stopped.
+    pub fn save(&self, world: &mut World, folder: &Path) -> io::Result<()> {
+        let is_disk = |name: &&std::ffi::OsString| {
+            *name != GENERATED && self.files.keys().any(|path| path.starts_with(self.data.join(name)))
+        };
+        let names = Vec::from_iter(sorted_names(&self.data).iter().filter(is_disk).map(PathBuf::from));
+        SavedDisk::save(world, &self.data, &names, &self.image_layer().unwrap_or_default(), self.owners(), folder)
+    }
+
+    /// Takes the files of the saved start out of their layer, so that they stay after the run.
+    pub fn keep_saved_files(&self) {
+        if let Some(saved) = &self.saved {
+            tracer::uninterrupted(|| copy_up(&saved.files, &self.data));
+        }
+    }
+
+    /// Removes the generated files, and what is still as in the image.
+    pub fn prune(&self) {
+        self.detach();
+        let _ = fs::remove_dir_all(self.generated());
+        remove_whiteouts(&self.data);
+        if let Some(image) = self.image_layer() {
+            remove_unchanged(&self.data, &image);
+        }
+        for (path, file) in &self.files {
+            if let InitialFile::Image { from, is_root: true, .. } = file {
+                remove_unchanged(path, from);
+                let _ = fs::create_dir(path);
+            }
+        }
+    }
+
+    /// The folder that has the image of the first service as [`ROOT`].
+    fn image_layer(&self) -> Option<PathBuf> {
+        let InitialFile::Image { from, .. } = self.files.get(&self.data.join(ROOT))? else { return None };
+        from.parent().map(PathBuf::from)
+    }
+
+    /// The owners that containers see, by real path.
+    fn owners(&self) -> Vec<(PathBuf, FileOwner)> {
+        if let Some(saved) = &self.saved {
+            return saved.owners.iter().map(|(path, owner)| (self.data.join(path), *owner)).collect();
+        }
+        let mut all = Vec::new();
+        for (path, file) in &self.files {
+            match file {
+                InitialFile::Image { owners, .. } => {
+                    all.extend(owners.iter().map(|(below, owner)| (path.join(below), *owner)))
+                }
+                InitialFile::Host(from) => host_paths::add_owners(from, path, &mut all),
+                InitialFile::Folder => {}
+                InitialFile::Text { owner, .. } => all.push((path.clone(), *owner)),
+            }
+        }
+        all
+    }
+}
+
+fn copy_up(layer: &Path, merged: &Path) {
+    // Any change of attributes makes overlayfs copy a file, even this empty one.
+    let _ = std::os::unix::fs::lchown(merged, None, None);
+    if is_folder(layer) && is_folder(merged) {
+        sorted_names(layer).iter().for_each(|name| copy_up(&layer.join(name), &merged.join(name)));
+    }
+}
+
+/// An overlay marks a removed file with a character device.
+fn remove_whiteouts(folder: &Path) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        match entry.file_type() {
+            Ok(kind) if kind.is_dir() => remove_whiteouts(&entry.path()),
+            Ok(kind) if kind.is_char_device() => drop(fs::remove_file(entry.path())),
+            _ => {}
+        }
+    }
+}
+
+fn remove_unchanged(copy: &Path, original: &Path) {
+    for entry in fs::read_dir(copy).into_iter().flatten().flatten() {
+        let path = entry.path();
+        let original = original.join(entry.file_name());
+        let (Ok(new), Ok(old)) = (entry.metadata(), original.symlink_metadata()) else { continue };
+        let is_same_link = new.is_symlink() && path.read_link().ok() == original.read_link().ok();
+        if new.is_dir() && old.is_dir() {
+            remove_unchanged(&path, &original);
+            let _ = fs::remove_dir(path);
+        } else if is_same_link
+            || (new.len(), new.mtime(), new.mtime_nsec()) == (old.len(), old.mtime(), old.mtime_nsec())
+        {
+            let _ = fs::remove_file(path);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The paths of this machine that services mount. A project that is mounted as a whole has the folders
+//! of runs in it, which are left out.
+
+use std::hash::Hash as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use base::Fingerprint;
+use tracer::FileOwner;
+
+use crate::file_copy::{FileCopier, is_folder, sorted_names};
+
+pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    copy_with(&mut FileCopier::default(), from, to)
+}
+
+fn copy_with(copier: &mut FileCopier, from: &Path, to: &Path) -> io::Result<()> {
+    if !is_folder(from) {
+        return copier.copy_missing(from, to);
+    }
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from).map_err(|error| base::io_error::at(from, error))? {
+        let entry = entry?;
+        if !holds_runs(&entry.path()) {
+            copy_with(copier, &entry.path(), &to.join(entry.file_name()))?;
+        }
+    }
+    fs::set_permissions(to, from.metadata()?.permissions())
+}
+
+/// Whether it is the folder of a run or of runs, or assize's cache.
+fn holds_runs(path: &Path) -> bool {
+    if !is_folder(path) {
+        return path.ends_with("latest") && leads_to_run(path);
+    }
+    let has_latest = ["latest", "explore/latest", "suites/latest"].iter().any(|link| leads_to_run(&path.join(link)));
+    has_latest
+        || (path.join("run.json").exists() && path.join("events.jsonl").exists())
+        || (path.ends_with("runs") && sorted_names(path).is_empty())
+        || (path.ends_with("assize") && path.join("images").exists())
+}
+
+/// Whether it is a link to a name like `20261121-104600-plan-1`, which may be gone.
+fn leads_to_run(link: &Path) -> bool {
+    let name = link.read_link().unwrap_or_default().to_string_lossy().replace(|c: char| c.is_ascii_digit(), "0");
+    name.starts_with("00000000-000000-") && name.ends_with('0')
+}
+
+/// Lists the owners of the originals by the paths of their copies.
+pub(super) fn add_owners(original: &Path, copy: &Path, owners: &mut Vec<(PathBuf, FileOwner)>) {
+    let Ok(file) = copy.symlink_metadata().and_then(|_| original.symlink_metadata()) else { return };
+    owners.push((copy.into(), [file.uid(), file.gid()]));
+    if file.is_dir() {
+        sorted_names(original).iter().for_each(|name| add_owners(&original.join(name), &copy.join(name), owners));
+    }
+}
+
+/// Adds what changes with any file at or below a path.
+pub(super) fn add_to_fingerprint(path: &Path, fingerprint: &mut Fingerprint) {
+    let Ok(file) = path.symlink_metadata() else { return };
+    (path, file.mode(), file.uid(), file.gid()).hash(fingerprint);
+    if file.is_dir() {
+        let children = sorted_names(path).into_iter().map(|name| path.join(name));
+        children.filter(|child| !holds_runs(child)).for_each(|child| add_to_fingerprint(&child, fingerprint));
+    } else if file.is_file() || file.is_symlink() {
+        (file.len(), file.ino(), file.ctime(), file.ctime_nsec()).hash(fingerprint);
+    }
+}

@@ -1,0 +1,184 @@
+//! `virtual.saved_start`: the nodes start once, are set up and stopped. Runs begin with those disks.
+//!
+//! That first start has a fixed seed and the default world, so it is the same for every run, and on a
+//! machine without the cache. Its folder has `start.json`, and the disk of each machine by its index.
+
+use std::collections::BTreeMap;
+use std::hash::{Hash as _, Hasher as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+use std::{fs, io};
+
+use base::{Fingerprint, NodeId, Seed};
+use runner::{Backend, CachedSnapshot, Event, Folder, InterimCheck, RunPlan, SnapshotCache, Stop};
+use serde::{Deserialize, Serialize};
+use sut::{RunError, Transport};
+use tracer::{HostFileUse, World};
+
+use crate::cluster::VirtualCluster;
+use crate::file_copy::{FileCopier, sorted_names};
+
+/// Where the run that makes it puts it, in its own folder.
+const FOLDER: &str = "saved";
+const DESCRIPTION: &str = "start.json";
+
+/// Each run has other values for these.
+const PLACEHOLDERS_OF_ONE_RUN: [&str; 3] = ["{secret.", "{tls.", "{seed"];
+/// These need a disk that a first start has written in the same run.
+const DESTRUCTIVE_FAULTS: [&str; 3] = ["wipe", "flip-bit", "truncate-file"];
+
+#[derive(Serialize, Deserialize)]
+struct StartDescription {
+    /// How long the first start took, in virtual time.
+    seconds: u64,
+    /// The files of this machine that its programs have used.
+    inputs: BTreeMap<PathBuf, InputFile>,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+struct InputFile {
+    was_opened: bool,
+    /// `None` if it did not exist.
+    version: Option<u64>,
+}
+
+/// Why a plan's runs cannot start from saved disks, if they cannot.
+pub fn obstacle(plan: &RunPlan) -> Option<&'static str> {
+    let inputs = runner::snapshot::inputs(plan);
+    let has_own_values = PLACEHOLDERS_OF_ONE_RUN.iter().any(|placeholder| inputs.contains(placeholder));
+    if plan.system.transport() == Transport::Stdio {
+        Some("nodes without sockets have no disks")
+    } else if has_own_values || !plan.system.info().init_output.values().is_empty() {
+        Some("`{secret.NAME}`, `{tls.NAME}`, `{init.NAME}` and `{seed}` differ in each run")
+    } else if plan.settings.has("fixture.snapshots") {
+        Some("the plan has `fixture.snapshots`")
+    } else if plan.faults.iter().any(|fault| DESTRUCTIVE_FAULTS.contains(&fault.spec().kind.name)) {
+        Some("a fault destroys stored data")
+    } else {
+        None
+    }
+}
+
+/// The key of a plan's first start in the cache. `project` is the fingerprint of a Compose project.
+pub(crate) fn key(plan: &RunPlan, date: Option<SystemTime>, project: Option<u64>) -> u64 {
+    let mut key = Fingerprint::new();
+    let inputs = runner::snapshot::inputs(plan);
+    let credentials = plan::secret::hidden_credentials();
+    for name in plan::template::placeholders(&inputs).filter_map(|it| Some(it.name().strip_prefix("env.")?.to_string()))
+    {
+        credentials.get(&name).cloned().or_else(|| std::env::var(name).ok()).hash(&mut key);
+    }
+    (inputs, date, project, plan.test_services()).hash(&mut key);
+    plan.settings.only(&["regions", "coverage"]).effective().hash(&mut key);
+    plan.settings.document().root().section("check").get::<Vec<String>>("log_patterns").hash(&mut key);
+    if !plan.system.fixture.setup.is_empty() {
+        plan.system.programs().files().hash(&mut key);
+    }
+    (std::env::current_dir().ok(), std::env::var_os("PATH")).hash(&mut key);
+    InputFile::read(Path::new("/proc/self/exe"), true).version.hash(&mut key);
+    key.finish()
+}
+
+/// The saved start with this key. If it is missing or out of date, `backend` runs the first start.
+pub(crate) fn find_or_make(
+    key: u64,
+    plan: &mut RunPlan,
+    backend: &dyn Backend,
+    stop: &Stop,
+    emit: &mut dyn FnMut(&Event),
+) -> Result<CachedSnapshot, RunError> {
+    let no_cache = || RunError::Unavailable("`virtual.saved_start` needs a cache; set `XDG_CACHE_HOME`".into());
+    SnapshotCache::of_user().ok_or_else(no_cache)?.find_or_make(key, stop, &is_current, &mut |scratch| {
+        emit(&Event::Note { text: "running the first start, to save its disks".into() });
+        let seed = std::mem::replace(&mut plan.seed, Seed(0));
+        plan.system.fixture.saves_start = true;
+        let folder = runner::snapshot::run_setup(plan, backend, stop, scratch);
+        plan.system.fixture.saves_start = false;
+        plan.seed = seed;
+        let folder = folder?;
+        if InterimCheck::from_plan(plan).has_failed(&folder) {
+            return Err(failed_start("an assertion or a log pattern"));
+        }
+        Ok(folder.file(FOLDER))
+    })
+}
+
+/// Stops the nodes, which are ready, and keeps their disks.
+pub(crate) fn save(nodes: &VirtualCluster<'_>, run: &Folder) -> Result<(), RunError> {
+    if let Some(failure) = nodes.findings().iter().find(|finding| finding.is_failure()) {
+        return Err(failed_start(&failure.title()));
+    }
+    nodes.shut_down()?;
+    let shared = &mut *nodes.shared.borrow_mut();
+    let world = shared.world.world_mut().expect("nodes with sockets run in virtual time");
+    if world.nondeterminism().is_some() {
+        return Err(failed_start("it would not repeat exactly"));
+    }
+    let folder = run.file(FOLDER);
+    fs::create_dir(&folder)?;
+    match &shared.project {
+        Some(project) => project.save(world, &folder)?,
+        None => {
+            for node in NodeId::all(nodes.system.nodes()) {
+                fs::rename(run.node(node).join("data"), folder.join(node.index().to_string()))?;
+            }
+        }
+    }
+    let began = run.file("plan.toml").metadata()?;
+    let input = |(path, used): (&PathBuf, &HostFileUse)| (path.clone(), InputFile::after_use(path, *used, &began));
+    let seconds = world.now().seconds().ceil() as u64;
+    let description = StartDescription { seconds, inputs: world.host_files().iter().map(input).collect() };
+    Ok(fs::write(folder.join(DESCRIPTION), serde_json::to_vec(&description).map_err(io::Error::from)?)?)
+}
+
+/// Sets the clocks to after the first start, and gives nodes that are commands their data.
+pub(crate) fn restore(folder: &Path, plan: &RunPlan, world: &mut World, run: &Folder) -> io::Result<()> {
+    world.set_start_date(world.start_date() + Duration::from_secs(StartDescription::read(folder)?.seconds));
+    if plan.system.transport() == Transport::Containers {
+        return Ok(());
+    }
+    for node in NodeId::all(plan.system.nodes()) {
+        fs::create_dir_all(run.node(node))?;
+        FileCopier::default().copy_missing(&folder.join(node.index().to_string()), &run.node(node).join("data"))?;
+    }
+    Ok(())
+}
+
+fn failed_start(why: &str) -> RunError {
+    RunError::Unavailable(format!(
+        "the first start cannot be saved: {why}\nto see it, set `virtual.saved_start = false`"
+    ))
+}
+
+fn is_current(folder: &Path) -> bool {
+    let is_unchanged = |(path, saved): (&PathBuf, &InputFile)| InputFile::read(path, saved.was_opened) == *saved;
+    StartDescription::read(folder).is_ok_and(|description| description.inputs.iter().all(is_unchanged))
+}
+
+impl StartDescription {
+    fn read(folder: &Path) -> io::Result<StartDescription> {
+        Ok(serde_json::from_slice(&fs::read(folder.join(DESCRIPTION))?)?)
+    }
+}
+
+impl InputFile {
+    /// If somebody else has changed the file since the run `began`, no version matches.
+    fn after_use(path: &Path, used: HostFileUse, began: &fs::Metadata) -> InputFile {
+        let changed = |file: &fs::Metadata| (file.ctime(), file.ctime_nsec());
+        let is_newer = path.metadata().is_ok_and(|file| file.is_file() && changed(&file) > changed(began));
+        if used == HostFileUse::Content && is_newer {
+            return InputFile { was_opened: true, version: Some(0) };
+        }
+        InputFile::read(path, used != HostFileUse::Status)
+    }
+
+    fn read(path: &Path, was_opened: bool) -> InputFile {
+        let version = path.metadata().ok().map(|file| match file.is_dir() {
+            true if was_opened => Fingerprint::of(&sorted_names(path)),
+            true => 0,
+            false => Fingerprint::of(&(file.len(), file.ino(), file.ctime(), file.ctime_nsec())),
+        });
+        InputFile { was_opened, version }
+    }
+}
