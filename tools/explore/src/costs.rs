@@ -10,9 +10,9 @@ use crate::base_plan::BasePlan;
 use crate::first_run::SavedStartUse;
 use crate::trial::Trial;
 
-/// If a run costs less than this beside its load, more runs are better than longer ones: each has
-/// settings of its own.
-const DEAR_BOOT_SECONDS: f64 = 0.7;
+/// With fewer system calls before the load, more runs are better than longer ones: each has settings
+/// of its own. Unlike seconds, calls are the same on a busy machine.
+const DEAR_BOOT_CALLS: u64 = 3_000;
 /// The load of a run should cost this many times the rest.
 const LOAD_FACTOR: f64 = 5.0;
 const MAX_ROUNDS: u64 = 16;
@@ -41,6 +41,7 @@ pub(crate) struct SearchCosts {
     /// In virtual time.
     load_ms: u64,
     calls: BTreeMap<String, u64>,
+    calls_before_load: u64,
     overlay_error: Option<String>,
 }
 
@@ -56,6 +57,7 @@ impl SearchCosts {
         self.runs += 1;
         self.restored_runs += u64::from(trial.cost.is_restored);
         self.seconds += trial.seconds;
+        self.calls_before_load += trial.cost.calls_before_load;
         self.load_ms += trial.load_ms;
         trial.cost.seconds.iter().for_each(|(part, seconds)| *self.by_part.entry(*part).or_default() += seconds);
         trial.cost.calls.iter().for_each(|(node, calls)| *self.calls.entry(node.clone()).or_default() += calls);
@@ -65,7 +67,8 @@ impl SearchCosts {
     /// How many rounds of faults the next run should have. One is as long as the plan's load.
     pub(crate) fn rounds(&self, plan: &BasePlan, time_left: Duration) -> u64 {
         let fixed = (self.seconds - self.of(CostPart::Preparation) - self.of(CostPart::Load)) / self.runs.max(1) as f64;
-        if !plan.has_steady_load || !self.takes_shortcuts || fixed < DEAR_BOOT_SECONDS {
+        let is_boot_dear = self.calls_before_load >= DEAR_BOOT_CALLS * self.runs.max(1);
+        if !plan.has_steady_load || !self.takes_shortcuts || !is_boot_dear {
             return 1;
         }
         let one_round = self.of(CostPart::Load) * plan.load_ms as f64 / self.load_ms.max(1) as f64;

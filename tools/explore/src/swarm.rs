@@ -69,7 +69,7 @@ impl<'a> Swarm<'a> {
         if rounds > 1 {
             case.set_load_ms(rounds * self.plan.load_ms);
         }
-        case.records_functions = self.plan.kinds.contains(&"hold") && self.rng.chance(0.2);
+        case.records_functions = self.plan.is_traced && self.rng.chance(0.2);
         case.settings.extend(self.settings(case.longest_fault_ms()));
         case.uses_saved_start = !self.plan.varies_first_start() && self.rng.chance(costs.saved_start.share());
         case
