@@ -10,7 +10,7 @@ use crate::base_plan::BasePlan;
 use crate::case::Case;
 use crate::trial::{Outcome, Trial, TrialRunner};
 
-/// Its load, unless the plan has less. The runs with faults show what comes later.
+/// Its load behind an application, unless the plan has less. The runs with faults show what comes later.
 const LOAD_MS: u64 = 3_000;
 /// A quicker first start of commands is not worth saving.
 const MIN_BOOT_SECONDS: f64 = 1.0;
@@ -75,7 +75,9 @@ fn attempts(plan: &BasePlan, seed: u64) -> Vec<Case> {
     case.uses_saved_start = plan.is_traced && plan.has_containers && plan.saved_start_obstacle.is_none();
     cases.push(case.clone());
     case.set_load_ms(LOAD_MS);
-    if case.takes_shortcuts && plan.has_steady_load && plan.load_ms > LOAD_MS && plan.render(&case).is_ok() {
+    // A store's crash points need several moments to aim at, which only the whole load shows.
+    let may_be_short = !plan.applications.is_empty() && case.takes_shortcuts && plan.has_steady_load;
+    if may_be_short && plan.load_ms > LOAD_MS && plan.render(&case).is_ok() {
         cases.push(case);
     }
     cases.dedup();
