@@ -96,22 +96,7 @@ impl BasePlan {
         if !real_time {
             set.push(("testbed".into(), virtual_backend::NAME.into()));
         }
-        // Of the plan's own schedule only the kinds count, so its times need not fit.
-        let scheduled = RefCell::new(Vec::new());
-        let without_schedule = |document: &mut Document| {
-            document.edit_strings(&mut |setting, _, text| {
-                let is_kind = setting.starts_with("faults.random.kinds[")
-                    || (setting.starts_with("faults.at[") && setting.ends_with("].kind"));
-                scheduled.borrow_mut().extend(is_kind.then(|| text.clone()));
-            });
-            REPLACED_SETTINGS.iter().for_each(|path| document.remove(path));
-            Ok(())
-        };
-        let mut plan = REGISTRY.read_plan_with(
-            &PlanSource { set: &set, seed: Some(1), ..source.clone() },
-            &without_schedule,
-            &[],
-        )?;
+        let (mut plan, scheduled) = read_without_schedule(&PlanSource { set: &set, seed: Some(1), ..source.clone() })?;
         let (document, space): (_, SearchSpace) =
             (plan.settings.document(), plan.extensions.take().unwrap_or_default());
         let (root, is_traced) = (document.root(), plan.testbed == virtual_backend::NAME);
@@ -140,7 +125,7 @@ impl BasePlan {
             targets: targets.iter().map(NodeId::to_string).collect(),
             min_gap_ms: space.min_gap.map(millis),
             has_leader: plan.system.info().reports_leader,
-            kinds: failure_model(&plan, &space, &scheduled.borrow(), is_traced),
+            kinds: failure_model(&plan, &space, &scheduled, is_traced),
             actions: plan.system.actions(),
             rate_setting,
             lower_rates,
@@ -288,6 +273,22 @@ impl BasePlan {
         }
         Ok(())
     }
+}
+
+/// The plan, and the kinds of faults in its own schedule. Only those count, so its times need not fit.
+fn read_without_schedule(source: &PlanSource<'_>) -> Result<(RunPlan, Vec<String>), Diagnostics> {
+    let scheduled = RefCell::new(Vec::new());
+    let without_schedule = |document: &mut Document| {
+        document.edit_strings(&mut |setting, _, text| {
+            let is_kind = setting.starts_with("faults.random.kinds[")
+                || (setting.starts_with("faults.at[") && setting.ends_with("].kind"));
+            scheduled.borrow_mut().extend(is_kind.then(|| text.clone()));
+        });
+        REPLACED_SETTINGS.iter().for_each(|path| document.remove(path));
+        Ok(())
+    };
+    let plan = REGISTRY.read_plan_with(source, &without_schedule, &[])?;
+    Ok((plan, scheduled.into_inner()))
 }
 
 /// Variables are texts, also if they look like numbers.
