@@ -53,7 +53,7 @@ impl LocalStages<'_> {
     fn run_stage(&mut self, stage: Stage<'_>) -> Result<StageReport, RunError> {
         let (phase, sender, control) = (stage.phase, self.sender, self.control);
         let on_tick = |tick: &load::Tick| {
-            if phase != Phase::Final {
+            if matches!(phase, Phase::Warmup | Phase::Load) {
                 let _ = sender.send(RunMessage::Tick(Box::new(tick.clone())));
             }
         };

@@ -84,7 +84,7 @@ impl Stages for VirtualStages<'_, '_, '_> {
         let control = Control::new();
         let mut reported = Ok(());
         let on_tick = |tick: &load::Tick| {
-            if phase != Phase::Final && reported.is_ok() {
+            if matches!(phase, Phase::Warmup | Phase::Load) && reported.is_ok() {
                 reported = self.run_state.borrow_mut().journal.tick(tick, None);
             }
             if phase == Phase::Load && reported.is_ok() {

@@ -217,7 +217,7 @@ impl StoredRun {
         let (measured, trust) = (self.measure(), self.trust());
         let steps = self.add_measurements(&mut results, &measured, &trust)?;
         results.checks = checked.iter().map(|checked| model_check(&checked.report, checked.seconds)).collect();
-        let evidence = self.evidence();
+        let mut evidence = self.evidence();
         results.notes.extend(self.review.notes.iter().cloned().chain(evidence.notes));
         (results.tasks, results.tables) = (self.review.tasks.clone(), self.review.tables.clone());
         results.add_client_stats(&self.clients, &measured);
@@ -225,7 +225,8 @@ impl StoredRun {
             results.add_request_times(&self.clients);
         }
         self.add_anomalies(&mut results, check)?;
-        let lost = self.find_lost_writes();
+        let lost_tasks = evidence.findings.extract_if(.., |it| it.kind == FindingKind::LostTasks).next();
+        let lost = LostWrites { lost_tasks, ..self.find_lost_writes() };
         let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), is_valid(&it.report.verdict))).collect();
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
         results.objectives = self.objectives(&steps, &inputs);

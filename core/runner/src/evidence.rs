@@ -6,6 +6,7 @@
 //! - [`recovery`]: the nodes are ready, and each function and scenario works at the end;
 //! - [`final_reads`]: acknowledged writes were looked for, and none stays unreadable;
 //! - [`preload`]: a sample of the preloaded keys is intact;
+//! - [`tasks`]: background tasks were done in time, and not too often;
 //! - [`tested_faults`]: work has met each fault;
 //! - [`replicas`]: the nodes' own copies have converged;
 //! - [`failover`]: another node took over wherever the plan says so;
@@ -36,6 +37,7 @@ mod preload;
 mod recovery;
 mod replicas;
 mod steps;
+mod tasks;
 mod tested_faults;
 mod unreadable_keys;
 
@@ -72,6 +74,7 @@ impl Evidence {
             recovery::check,
             final_reads::check,
             preload::check,
+            tasks::check,
             replicas::check,
             failover::check,
             steps::check,

@@ -38,6 +38,8 @@ pub struct HistoryChecker {
     pub model: Option<String>,
     /// Whether final reads are missing: the plan has none, some failed, or the run was cut short.
     lacks_end: bool,
+    /// Whether the plan has `[tasks]`.
+    has_tasks: bool,
     /// The run folder, which has the bytes of damaged values.
     folder: Option<PathBuf>,
 }
@@ -51,7 +53,7 @@ impl HistoryChecker {
             plan.initial,
             plan.system.driver_properties().is_user_defined,
         );
-        HistoryChecker { lacks_end: !plan.phases.final_reads, ..checker }
+        HistoryChecker { lacks_end: !plan.phases.final_reads, has_tasks: plan.tasks.is_some(), ..checker }
     }
 
     /// The checker for a workload, its objectives and its initial value.
@@ -138,6 +140,10 @@ impl HistoryChecker {
             invoked.and_then(|event| event.extra().get("phase")?.word()) == Some(Phase::Final.name())
         };
         let mut report = self.without_unproven(workload.check(events, &request)?, is_final);
+        if self.has_tasks {
+            // Lost tasks have a finding that counts them, so one counterexample is enough.
+            report.anomalies.dedup_by_key(|anomaly| anomaly.anomaly_type());
+        }
         if let Some(reason) = nothing_removed(events).filter(|_| self.described && report.verdict == Verdict::Invalid) {
             // The client does not read what the system holds.
             return Ok(Report::new(report.model, Verdict::unknown(reason), report.operations));

@@ -64,6 +64,7 @@ mod snapshot_cache;
 pub mod startup;
 mod stop;
 mod tap;
+mod tasks;
 mod test_commands;
 mod test_formats;
 pub mod threads;

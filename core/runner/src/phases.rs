@@ -16,6 +16,7 @@ use crate::final_reads::{FinalReads, RETRY_PAUSE, describe_error};
 use crate::folder::Folder;
 use crate::history_check::HistoryChecker;
 use crate::hook::{HookStage, RunHooks};
+use crate::plan::tasks::TaskSettings;
 use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
 use crate::tap::Tap;
 
@@ -28,6 +29,7 @@ mod replicas;
 mod scenario_probes;
 mod scenario_progress;
 mod setup;
+mod tasks;
 mod trial;
 
 /// How long to wait for outstanding responses when the load phase ends.
@@ -44,6 +46,7 @@ pub struct PhaseRunner<'a> {
     seed: Seed,
     phases: PhaseSettings,
     recovery: RecoverySettings,
+    tasks: Option<TaskSettings>,
     client: load::Settings,
     profile: &'a Profile,
     shape: &'a LoadShape,
@@ -79,6 +82,7 @@ impl<'a> PhaseRunner<'a> {
                 seed: plan.seed,
                 phases: plan.phases,
                 recovery: plan.recovery,
+                tasks: plan.tasks,
                 client: plan.client,
                 profile: &plan.profile,
                 shape: &plan.shape,

@@ -11,6 +11,7 @@ use measure::Objective;
 use sut::{Site, System};
 use workload::{Generator, LoadShape, Profile, Workload};
 
+use self::tasks::TaskSettings;
 use self::test_commands::PlannedTest;
 use crate::extension::{ExtensionSettings, HookInput};
 use crate::folder::Folder;
@@ -19,6 +20,7 @@ use crate::tap::Tap;
 
 mod admin;
 pub(crate) mod recovery;
+pub(crate) mod tasks;
 pub(crate) mod test_commands;
 
 pub use admin::AdminStep;
@@ -88,6 +90,7 @@ pub struct RunPlan {
     pub phases: PhaseSettings,
     /// What the system must do after the faults.
     pub recovery: RecoverySettings,
+    pub(crate) tasks: Option<TaskSettings>,
     /// The settings of the online checker.
     pub check: OnlineCheck,
     pub(crate) oracles: OracleSettings,

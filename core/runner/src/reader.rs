@@ -17,9 +17,10 @@ use workload::{Arrivals, Generator, LoadShape, Profile, RateStep, Shape, Spacing
 use self::reference::{CHECK, PHASES};
 use crate::extension::{AnySettings, Extension, ExtensionInput, ExtensionSettings, TextKind};
 use crate::hook::RunHooks;
+use crate::plan::tasks::TaskSettings;
 use crate::plan::{
-    AdminStep, FaultPolicy, OnlineCheck, OracleSettings, PhaseSettings, RecoverySettings, RunPlan, model,
-    online_checker_for,
+    AdminStep, FaultPolicy, FixtureSettings, OnlineCheck, OracleSettings, PhaseSettings, RecoverySettings, RunPlan,
+    model, online_checker_for,
 };
 use crate::registry::{BackendKind, Registry};
 use crate::secrets::Redact;
@@ -190,6 +191,7 @@ impl Registry {
             document.set("seed", &seed.to_string())?;
         }
         let files = attach(&mut document, source.name)?;
+        TaskSettings::add_defaults(&mut document)?;
         let with_secrets = generated::fill(&mut document, &self.sections_with_secrets());
         let plan = self.read_run_sections(&document, read_extension);
         crate::secrets::register(&mut document);
@@ -256,8 +258,12 @@ impl Registry {
         self.read_run_sections(document, &read_extension)
     }
 
-    /// The order of the reads determines the order of the defaults in the effective plan.
     fn read_run_sections(&self, document: &Document, read_extension: ReadExtension<'_>) -> Option<RunPlan> {
+        self.read_each_section(document, read_extension)?.into_plan(document)
+    }
+
+    /// The order of the reads determines the order of the defaults in the effective plan.
+    fn read_each_section(&self, document: &Document, read_extension: ReadExtension<'_>) -> Option<PlanSections> {
         let root = document.root();
         DEPENDENCIES.iter().for_each(|(section, on)| document.depends(section, on));
         let name = root.or_declared::<String>(&[NAME_FIELD], "name");
@@ -276,56 +282,17 @@ impl Registry {
         let checks = CheckSections::read(&root, system.as_ref(), &load, backend);
         let fault_policy = FaultPolicy::from_plan(&root.section("faults"));
         let extensions = self.read_extensions(&root, system.as_ref(), topology.nodes, backend, read_extension);
-
-        let (mut system, (workload, generator)) = (system?, load.workload.take()?);
-        init_output::read(document, &system);
-        load.fit_system(&root, &mut system, workload, &*generator, backend);
-        check_faults(&root.section("faults"), &system, &schedule.faults);
-        let has_nothing_to_read = load.drop_impossible_final_reads(&root, &system, workload, &*generator);
-        stored_data::read(&root.section("workload"), workload, &mut system, load.phases.final_reads);
-        let check = checks.online.for_workload(&root.section("check"), workload, &checks.objectives);
-        let (client, make_generator) = (load.client?, || Some(read_workload(&root, seed, backend)?.1));
-        Some(RunPlan {
+        Some(PlanSections {
             name,
             seed,
-            testbed: backend.name,
-            virtual_time: backend.virtual_time,
-            has_remote_nodes: backend.is_remote,
-            traces_programs: backend.traces_programs,
-            mechanisms: backend.faults,
-            system,
-            generator: crate::threads::generator(generator, client.threads, make_generator),
-            client,
-            initial: load.initial,
-            workload,
-            profile: load.profile?,
-            has_load: load.is_sent,
-            has_nothing_to_read,
-            folder: None,
-            hooks: RunHooks::default(),
-            start_date: None,
-            shape: load.shape,
-            attached: load.agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
-            agents: load.agents,
-            failovers: schedule.failovers,
-            faults: schedule.faults,
-            fault_policy,
-            explore: extensions.get().cloned().unwrap_or_default(),
-            extensions,
-            oracles: checks.oracles,
-            shows_logs: checks.shows_logs,
-            regions: schedule.regions,
-            admin: schedule.admin,
-            phases: load.phases,
-            recovery: checks.recovery,
-            check,
-            objectives: checks.objectives,
-            effective: String::new(),
-            settings: EffectivePlan::default(),
-            warnings: Vec::new(),
-            strict: false,
-            tap: None,
+            backend,
+            system: system?,
             fixture,
+            load,
+            schedule,
+            checks,
+            fault_policy,
+            extensions,
         })
     }
 
@@ -375,6 +342,80 @@ impl Registry {
             simulates_nodes: backend.simulates_nodes,
         };
         ExtensionSettings(self.all_extensions().map(|it| (it, read(it, &input(it.name)))).collect())
+    }
+}
+
+/// The sections of a plan, each read by itself.
+struct PlanSections {
+    name: String,
+    seed: Seed,
+    backend: &'static BackendKind,
+    system: System,
+    fixture: FixtureSettings,
+    load: LoadSections,
+    schedule: ScheduleSections,
+    checks: CheckSections,
+    fault_policy: FaultPolicy,
+    extensions: ExtensionSettings,
+}
+
+impl PlanSections {
+    /// Checks that the sections fit each other, and joins them.
+    fn into_plan(self, document: &Document) -> Option<RunPlan> {
+        let PlanSections { seed, backend, mut system, mut load, schedule, checks, extensions, .. } = self;
+        let root = document.root();
+        let _names = system.use_node_names();
+        let (workload, generator) = load.workload.take()?;
+        init_output::read(document, &system);
+        load.fit_system(&root, &mut system, workload, &*generator, backend);
+        check_faults(&root.section("faults"), &system, &schedule.faults);
+        let has_nothing_to_read = load.drop_impossible_final_reads(&root, &system, workload, &*generator);
+        stored_data::read(&root.section("workload"), workload, &mut system, load.phases.final_reads);
+        let check = checks.online.for_workload(&root.section("check"), workload, &checks.objectives);
+        let (client, make_generator) = (load.client?, || Some(read_workload(&root, seed, backend)?.1));
+        Some(RunPlan {
+            name: self.name,
+            seed,
+            testbed: backend.name,
+            virtual_time: backend.virtual_time,
+            has_remote_nodes: backend.is_remote,
+            traces_programs: backend.traces_programs,
+            mechanisms: backend.faults,
+            system,
+            generator: crate::threads::generator(generator, client.threads, make_generator),
+            client,
+            initial: load.initial,
+            workload,
+            profile: load.profile?,
+            has_load: load.is_sent,
+            has_nothing_to_read,
+            folder: None,
+            hooks: RunHooks::default(),
+            start_date: None,
+            shape: load.shape,
+            attached: load.agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
+            agents: load.agents,
+            failovers: schedule.failovers,
+            faults: schedule.faults,
+            fault_policy: self.fault_policy,
+            explore: extensions.get().cloned().unwrap_or_default(),
+            extensions,
+            oracles: checks.oracles,
+            shows_logs: checks.shows_logs,
+            regions: schedule.regions,
+            admin: schedule.admin,
+            phases: load.phases,
+            recovery: checks.recovery,
+            tasks: checks.tasks,
+            check,
+            objectives: checks.objectives,
+            effective: String::new(),
+            settings: EffectivePlan::default(),
+            warnings: Vec::new(),
+            strict: false,
+            tap: None,
+            fixture: self.fixture,
+        })
     }
 }
 
@@ -496,9 +537,10 @@ struct ScheduleSections {
     admin: Vec<AdminStep>,
 }
 
-/// `[recovery]`, `[check]` and `[objectives]`.
+/// `[recovery]`, `[tasks]`, `[check]` and `[objectives]`.
 struct CheckSections {
     recovery: RecoverySettings,
+    tasks: Option<TaskSettings>,
     online: OnlineCheck,
     objectives: Vec<Objective>,
     oracles: OracleSettings,
@@ -510,6 +552,7 @@ impl CheckSections {
         let start_timeout = system.map(|system| system.info().start_timeout);
         CheckSections {
             recovery: RecoverySettings::from_plan(root, start_timeout.unwrap_or_default()),
+            tasks: TaskSettings::from_plan(root),
             online: OnlineCheck::from_plan(&root.section("check")),
             objectives: if load.is_sent {
                 objectives(&root.section("objectives"), load.workload.as_ref())

@@ -84,6 +84,8 @@ examples! {
         "right.toml" "store.py" "wrong.toml";
     "store", "a replicated key-value store of 40 lines, right and wrong":
         "log-wrong.toml" "log.py" "log.toml" "right.py" "right.toml" "wrong.py" "wrong.toml";
+    "tasks", "background tasks on Celery and Redis in Compose, and two usual mistakes":
+        "compose.yaml" "make-images.sh" "plan.toml" "web.py" "worker.py";
     "vault", "a service with security findings, and one without":
         "right.toml" "vault.py" "wrong.toml";
 }

@@ -51,7 +51,7 @@ const PLAN_PAGES: &[(&str, &str, &[&str])] = &[
     ("workload", "Workloads and test data", &["workload", "data"]),
     ("load", "Load and objectives", &["load", "phases", "objectives"]),
     ("faults", "Faults and searches", &["faults", "regions", "admin", "explore"]),
-    ("checks", "Checks and reports", &["tests", "check", "recovery", "coverage", "report", "security"]),
+    ("checks", "Checks and reports", &["tests", "check", "recovery", "tasks", "coverage", "report", "security"]),
 ];
 
 /// Every section of a plan.

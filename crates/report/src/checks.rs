@@ -13,6 +13,8 @@ pub const RECOVERY: &str = "works at the end";
 pub const FINAL_READS: &str = "final reads answered";
 /// A sample of `workload.preload` was read back whole.
 pub const PRELOAD: &str = "preload is intact";
+/// Background tasks were done as often and as soon as `[tasks]` demands.
+pub const TASKS: &str = "tasks are done";
 /// The nodes' own copies of the data are the same at the end.
 pub const REPLICAS: &str = "replicas converge";
 /// Another node took over after each fault that has `failover = true`.
@@ -44,7 +46,7 @@ pub const TESTS: &str = "test commands pass";
 pub(crate) fn is_evidence(name: &str) -> bool {
     [FINISHED, RECOVERY, FINAL_READS, REPLICAS, FAILOVER, STEPS, AGENTS, ASSERTIONS, LOG_PATTERNS, DATA, TESTS]
         .contains(&name)
-        || [STREAMS, PAGES, TESTED_FAULTS, PRELOAD].contains(&name)
+        || [STREAMS, PAGES, TESTED_FAULTS, PRELOAD, TASKS].contains(&name)
 }
 
 /// The failed check [`STREAMS`], if a stream was dropped. `setting` is how a user allows that.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 pub use crate::compat::signatures::{group, is_specific, with_kinds};
-use crate::{Finding, FindingCategory, FindingKind, RunResults};
+use crate::{AnomalyType, Finding, FindingCategory, FindingKind, RunResults};
 
 const MAX_CHARACTERS: usize = 240;
 
@@ -50,6 +50,9 @@ impl RunResults {
         }
         if failures.iter().any(|it| it.kind == FindingKind::LostWrites) {
             failures.retain(|it| !it.misses_lost_writes());
+        }
+        if failures.iter().any(|it| it.kind == FindingKind::LostTasks) {
+            failures.retain(|it| !it.misses_lost_writes() && it.kind != FindingKind::Anomaly(AnomalyType::LostElement));
         }
         if failures.is_empty() {
             let reason = self.reasons.first().map_or("failed", String::as_str);

@@ -20,8 +20,8 @@ const TESTBEDS: [&str; 3] = ["loopback", "namespaces", "auto"];
 const FOR_ENDPOINTS: [&str; 7] = ["permitted", "checks", "skip", "accept", "access", "client_certificates", "expired"];
 
 /// The sections that go with `system.endpoints`. The load and its objectives are ignored.
-const SECTIONS_FOR_ENDPOINTS: [&str; 9] =
-    ["system", "client", "workload", "load", "phases", "objectives", "check", "recovery", "security"];
+const SECTIONS_FOR_ENDPOINTS: [&str; 10] =
+    ["system", "client", "workload", "load", "phases", "objectives", "check", "recovery", "tasks", "security"];
 
 const OWN_KEYS_ONLY: &str =
     "on a system that runs already, an audit changes only keys and identities that it has created";

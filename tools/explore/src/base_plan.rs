@@ -152,7 +152,8 @@ impl BasePlan {
         let targets = space.nodes.clone().unwrap_or_else(hit);
         let (rate_setting, lower_rates) = lower_rates(&plan, root.section("load").get("rate"));
         // A run that waits for recovery lasts longer than the first, and its nodes idle meanwhile.
-        let longest_wait = plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT) + Duration::from_secs(20);
+        let task_wait: Duration = root.section("tasks").get("within").unwrap_or_default();
+        let longest_wait = task_wait + plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT) + Duration::from_secs(20);
         let mut base = BasePlan {
             file: source.name.into(),
             text: source.text.into(),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use report::checks::TASKS;
 use report::signature::Signature;
 use report::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults};
 
@@ -38,6 +39,10 @@ pub(crate) fn texts(signatures: &[Signature]) -> BTreeSet<String> {
 
 /// One bug causes many kinds of anomaly, so together they are one symptom.
 fn history_symptom(failures: &[Finding]) -> Option<Signature> {
+    // Lost tasks are a symptom of their own, and also the lost elements of their set.
+    if failures.iter().any(|it| it.kind == FindingKind::LostTasks) {
+        return None;
+    }
     let mut anomalies = failures.iter().filter(|it| matches!(it.kind, FindingKind::Anomaly(_))).peekable();
     let are_own_symptoms =
         anomalies.peek().is_some() && anomalies.all(|it| it.kind.category() != FindingCategory::Data);
@@ -63,7 +68,10 @@ pub(crate) fn evidence(results: &RunResults) -> Vec<String> {
     let is_crash = |finding: &&Finding| finding.kind.category() == FindingCategory::Crash;
     let mut lines = match failures.iter().find(is_crash) {
         Some(crash) => Vec::from_iter(crash_evidence(crash).iter().map(EvidenceLine::to_string)),
-        None => Vec::from_iter(results.reasons.first().cloned()),
+        None => match failures.iter().find(|it| it.check == TASKS) {
+            Some(of_tasks) => Vec::from_iter(of_tasks.evidence.first().map(EvidenceLine::to_string)),
+            None => Vec::from_iter(results.reasons.first().cloned()),
+        },
     };
     let is_error = |line: &&EvidenceLine| {
         line.kind == EvidenceKind::Log && ERROR_WORDS.iter().any(|word| line.text.to_lowercase().contains(word))

@@ -15,11 +15,16 @@ pub(super) struct LostWrites {
     pub register_writes: Vec<LostWrite>,
     /// Descriptions of the first `MAX_EXAMPLES` losses.
     pub examples: Vec<String>,
+    /// The same losses as a finding about background tasks, if the plan has those.
+    pub lost_tasks: Option<Finding>,
 }
 
 impl LostWrites {
     /// `None` if none is known to be lost.
     pub fn finding(&self) -> Option<Finding> {
+        if self.lost_tasks.is_some() {
+            return self.lost_tasks.clone();
+        }
         let count = self.count.filter(|count| *count > 0)?;
         Some(Finding::new(FindingKind::LostWrites).with("count", count).with_evidence(self.examples.clone()))
     }
@@ -33,7 +38,7 @@ impl StoredRun {
         let register_writes = register_writes.unwrap_or_default();
         let described = register_writes.iter().map(|lost| self.describe_lost(lost));
         let examples = described.chain(losses.into_iter().flatten().map(|loss| loss.description));
-        LostWrites { count, examples: examples.take(MAX_EXAMPLES).collect(), register_writes }
+        LostWrites { count, examples: examples.take(MAX_EXAMPLES).collect(), register_writes, lost_tasks: None }
     }
 
     /// The lost writes of registers. `None` if that is unknown, because no final read was answered

@@ -1,6 +1,6 @@
 //! The end of a run, which has the same steps for every workload:
 //!
-//! 1. wait until the nodes are ready, and let the system settle;
+//! 1. watch the deadlines of background tasks, wait until the nodes are ready, and settle;
 //! 2. look for the acknowledged writes, with the workload's final reads and a sample of its preload;
 //! 3. show that each function and each scenario works again, with probes;
 //! 4. compare the replicas.
@@ -38,6 +38,7 @@ impl PhaseRunner<'_> {
         self.has_timed_out = false;
         let mut record = EndRecord::default();
         stages.enter("settle")?;
+        self.watch_task_deadlines(stages)?;
         if faults.is_some() {
             record.unready = self.wait_until_ready(stages)?;
         }
@@ -77,7 +78,7 @@ impl PhaseRunner<'_> {
         }
     }
 
-    fn fault_period(&self) -> Option<FaultPeriod> {
+    pub(super) fn fault_period(&self) -> Option<FaultPeriod> {
         let faults: Vec<FaultRecord> = self.folder.as_ref()?.read_lines("faults.jsonl");
         FaultPeriod::from_faults(&faults)
     }

@@ -3,7 +3,8 @@
 //!
 //! The checkers take the final reads as the last word. So those are first tried outside the history,
 //! until the checkers would miss nothing. Reads that remove what they return cannot be tried: they are
-//! recorded, and repeated while something is missing.
+//! recorded, and repeated while something is missing. The recorded reads of sets are repeated too: an
+//! element that the trial has seen may be absent for a moment, like a job that moves between two lists.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -36,24 +37,36 @@ impl PhaseRunner<'_> {
     /// Sends the final reads, at a time when they show all writes if there is such a time.
     pub(super) fn look_for_writes(&mut self, stages: &mut dyn Stages) -> Result<FinalReadsRecord, RunError> {
         let reads = self.generator.last();
-        if !self.reads_may_lag(&reads) {
+        if !self.reads_may_lag(&reads) || !self.wait_for_late_tasks(stages)? {
             return self.send_final_reads(stages);
         }
         let mut backoff = Backoff::until(self.retry_deadline(stages.now()));
         if reads.iter().any(may_remove) {
-            loop {
-                let record = self.send_final_reads(stages)?;
-                if record.unanswered > 0 || !self.misses_writes(&[])? || !backoff.wait(stages)? {
-                    return Ok(record);
-                }
-            }
+            return self.repeat_final_reads(&mut backoff, stages);
         }
         while let Some(trial) = self.try_final_reads(stages)? {
             if !self.misses_writes(&trial)? || !backoff.wait(stages)? {
                 break;
             }
         }
+        if reads.iter().all(|read| read.object == workload::set::SET.object) {
+            return self.repeat_final_reads(&mut backoff, stages);
+        }
         self.send_final_reads(stages)
+    }
+
+    /// Records rounds of final reads until one misses nothing, or the time is over.
+    fn repeat_final_reads(
+        &mut self,
+        backoff: &mut Backoff,
+        stages: &mut dyn Stages,
+    ) -> Result<FinalReadsRecord, RunError> {
+        loop {
+            let record = self.send_final_reads(stages)?;
+            if record.unanswered > 0 || !self.misses_writes(&[])? || !backoff.wait(stages)? {
+                return Ok(record);
+            }
+        }
     }
 
     pub(super) fn reads_may_lag(&self, reads: &[Invocation]) -> bool {
@@ -121,6 +134,10 @@ pub(super) struct Backoff {
 impl Backoff {
     pub(super) fn until(deadline: Time) -> Backoff {
         Backoff { pause: FIRST_PAUSE, deadline }
+    }
+
+    pub(super) fn extend_to(&mut self, deadline: Time) {
+        self.deadline = deadline;
     }
 
     /// Waits for the next round. Returns false if there is none.

@@ -21,6 +21,7 @@ pub(super) const SECTIONS: &[Section] = &[
     crate::coverage::SECTION,
     PHASES,
     crate::plan::recovery::SECTION,
+    crate::plan::tasks::SECTION,
     Section {
         when: None,
         path: "report",

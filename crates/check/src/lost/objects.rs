@@ -47,8 +47,12 @@ fn lists(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
 
 fn sets(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     let adds = with_function(operations, "add").filter(|add| is_ok(add)).map(|add| (key(add), add.invoke.value()));
-    let reads = with_function(operations, "read").filter(|read| is_final_read(read));
-    Some(missing_elements(adds, reads.map(|read| (key(read), read.value(), read))))
+    let reads = || with_function(operations, "read").filter(|read| is_final_read(read));
+    // A node's final read is repeated while it lacks something, and then the last one counts.
+    let last_invoked = BTreeMap::from_iter(reads().map(|read| ((key(read), node(read)), read.invoked)));
+    let is_last =
+        |read: &&EventPair<'_>| node(read).is_empty() || last_invoked[&(key(read), node(read))] < read.completed;
+    Some(missing_elements(adds, reads().filter(is_last).map(|read| (key(read), read.value(), read))))
 }
 
 /// Elements that were added to a collection and that a final read of it lacks.

@@ -44,6 +44,7 @@ struct RunVerdict {
     exit_code: u8,
     /// The verdict on the recorded operations alone.
     history_verdict: Verdict,
+    has_task_findings: bool,
 }
 
 /// Describes a certificate in the output.
@@ -195,7 +196,15 @@ impl FileVerdict {
         let history_verdict = self.report.verdict.clone();
         let missing = || (verdict != report::Verdict::Valid).then(|| reasons.join("; "));
         let report = self.report.unless_unobserved(missing);
-        let run = RunVerdict { verdict, headline: results.headline(), reasons, exit_code, history_verdict };
+        let has_task_findings = results.findings.iter().any(|finding| finding.check == report::checks::TASKS);
+        let run = RunVerdict {
+            verdict,
+            headline: results.headline(),
+            reasons,
+            exit_code,
+            history_verdict,
+            has_task_findings,
+        };
         FileVerdict { report, run: Some(run), ..self }
     }
 
@@ -211,11 +220,14 @@ impl FileVerdict {
         self.run.as_ref().map_or(&self.report.verdict, |run| &run.history_verdict)
     }
 
-    /// The verdict of the run, if it differs from the history's verdict or is `unknown`.
+    /// The verdict of the run, if it differs from the history's verdict, is `unknown`, or says
+    /// what became of background tasks.
     fn differing_run(&self) -> Option<&RunVerdict> {
-        self.run
-            .as_ref()
-            .filter(|run| run.headline != run.history_verdict.name() || run.verdict == report::Verdict::Unknown)
+        self.run.as_ref().filter(|run| {
+            run.headline != run.history_verdict.name()
+                || run.verdict == report::Verdict::Unknown
+                || run.has_task_findings
+        })
     }
 
     /// Adds a remark on how the file was interpreted.

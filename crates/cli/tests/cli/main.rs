@@ -78,6 +78,7 @@ mod spellings;
 mod stdio;
 mod streams;
 mod suite;
+mod tasks;
 mod test_commands;
 mod trial;
 mod unsupported_faults;

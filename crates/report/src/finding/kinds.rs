@@ -457,6 +457,37 @@ finding_kinds! {
         title: ["preloaded data is lost or damaged in {count} of {keys} keys that were read back"],
         signature: ["preloaded data is lost or damaged"],
     }
+
+    // Background tasks.
+
+    /// The final read does not list background tasks that were accepted.
+    LostTasks = "lost-tasks", Failure {
+        fields: [count],
+        title: ["{count=1} accepted task is lost", "{count} accepted tasks are lost"],
+        signature: ["accepted tasks are lost"],
+    }
+    /// Background tasks were not yet done when `tasks.within` had passed.
+    LateTasks = "late-tasks", Failure {
+        fields: [count],
+        title: ["{count=1} task is late", "{count} tasks are late"],
+        signature: ["tasks are late"],
+    }
+    /// A read lists background tasks more than once, and `tasks.done` is `exactly-once`.
+    RepeatedTasks = "repeated-tasks", Failure {
+        fields: [count],
+        title: ["{count=1} task was done more than once", "{count} tasks were done more than once"],
+        signature: ["tasks are done more than once"],
+    }
+    /// The reads do not show whether background tasks have met their deadlines.
+    TasksUndecided = "tasks-undecided", Undecided {
+        fields: [count],
+        title: [
+            "not known whether {count=1} task was done in time",
+            "not known whether {count} tasks were done in time",
+            "not known whether tasks are done",
+        ],
+        signature: ["not known whether tasks are done"],
+    }
 }
 
 /// The field `anomaly` is present only where it says more than the title of the type.
