@@ -3,7 +3,7 @@
 //! The image is a read-only layer, and so is a saved first start. Where no overlay can be mounted,
 //! the layers are copied.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -29,6 +29,8 @@ pub(super) struct MachineDisk {
     pub files: BTreeMap<PathBuf, InitialFile>,
     /// If set, it replaces those files, except the first root and the generated ones.
     pub saved: Option<SavedDisk>,
+    /// The owners of copied host files. They are read before the world is made, which hides them.
+    host_owners: OnceCell<Vec<(PathBuf, FileOwner)>>,
     overlay: RefCell<Option<Overlay>>,
 }
 
@@ -51,7 +53,13 @@ pub(super) enum InitialFile {
 
 impl MachineDisk {
     pub fn new(data: PathBuf) -> MachineDisk {
-        MachineDisk { data, files: BTreeMap::new(), saved: None, overlay: RefCell::default() }
+        MachineDisk {
+            data,
+            files: BTreeMap::new(),
+            saved: None,
+            host_owners: OnceCell::new(),
+            overlay: RefCell::default(),
+        }
     }
 
     pub fn generated(&self) -> PathBuf {
@@ -79,7 +87,18 @@ impl MachineDisk {
                 }
             }
         }
+        self.host_owners.get_or_init(|| self.read_host_owners());
         Ok(())
+    }
+
+    fn read_host_owners(&self) -> Vec<(PathBuf, FileOwner)> {
+        let mut owners = Vec::new();
+        for (path, file) in &self.files {
+            if let InitialFile::Host(from) = file {
+                host_paths::add_owners(from, path, &mut owners);
+            }
+        }
+        owners
     }
 
     /// Adds the layers, and gives the folder to the tracer. Returns why they were copied, if they were.
@@ -153,14 +172,13 @@ impl MachineDisk {
         if let Some(saved) = &self.saved {
             return saved.owners.iter().map(|(path, owner)| (self.data.join(path), *owner)).collect();
         }
-        let mut all = Vec::new();
+        let mut all = self.host_owners.get().cloned().unwrap_or_default();
         for (path, file) in &self.files {
             match file {
                 InitialFile::Image { owners, .. } => {
                     all.extend(owners.iter().map(|(below, owner)| (path.join(below), *owner)))
                 }
-                InitialFile::Host(from) => host_paths::add_owners(from, path, &mut all),
-                InitialFile::Folder => {}
+                InitialFile::Host(_) | InitialFile::Folder => {}
                 InitialFile::Text { owner, .. } => all.push((path.clone(), *owner)),
             }
         }

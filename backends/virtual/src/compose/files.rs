@@ -14,6 +14,7 @@ use sut::RunError;
 use tracer::ContainerMount;
 
 use super::disk::{GENERATED, InitialFile, MachineDisk, ROOT};
+use super::host_paths::needs_copy_for_owners;
 use super::service::ServiceSpec;
 use super::{items, scalar, texts};
 
@@ -48,6 +49,7 @@ pub(super) fn assign(
         let declared = Vec::from_iter(declared.map(|entry| entry.target));
         let inherited = inherited_mounts(project, &service.name, &volumes);
         service.container.mounts.extend(inherited.into_iter().filter(|mount| !declared.contains(&mount.target)));
+        placement.keep_owners(service);
     }
     Ok(placement.machines)
 }
@@ -169,6 +171,17 @@ impl Placement<'_> {
             self.machines[machine].data.join(in_data(&path))
         } else {
             self.add(machine, &in_data(&path), InitialFile::Folder)
+        }
+    }
+
+    /// Replaces the read-only host paths that have files of other users by copies.
+    fn keep_owners(&mut self, service: &mut ServiceSpec) {
+        for (number, mount) in service.container.mounts.iter_mut().enumerate() {
+            let Some(source) = mount.source.as_ref().and_then(|path| path.canonicalize().ok()) else { continue };
+            if mount.is_read_only && needs_copy_for_owners(&source) {
+                let path = Path::new(GENERATED).join(&service.name).join(format!("mount-{number}"));
+                mount.source = Some(self.add(service.machine, &path, InitialFile::Host(source)));
+            }
         }
     }
 

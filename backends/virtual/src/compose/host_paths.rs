@@ -7,9 +7,39 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use base::Fingerprint;
+use rustix::fs::Access;
 use tracer::FileOwner;
 
 use crate::file_copy::{FileCopier, is_folder, sorted_names};
+
+/// A larger read-only mount is not copied for the sake of its owners: each run would pay for it.
+const MAX_COPIED_FILES: usize = 1_000;
+const MAX_COPIED_BYTES: u64 = 64 << 20;
+
+/// Whether a read-only mount is to be copied. Mounted directly, the files of other users would
+/// appear as root's, and ours as of our group.
+pub(super) fn needs_copy_for_owners(source: &Path) -> bool {
+    let mut files = Vec::new();
+    if list_copyable(source, &mut files).is_none() {
+        return false;
+    }
+    let ours = [rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw()];
+    let has_other_owner = files.iter().any(|file| ![ours, [0, 0]].contains(&[file.uid(), file.gid()]));
+    has_other_owner && files.iter().map(fs::Metadata::len).sum::<u64>() <= MAX_COPIED_BYTES
+}
+
+/// `None` if there are too many files, or one of them cannot be copied.
+fn list_copyable(path: &Path, files: &mut Vec<fs::Metadata>) -> Option<()> {
+    let file = path.symlink_metadata().ok()?;
+    let is_readable = (file.is_file() || file.is_dir()) && rustix::fs::access(path, Access::READ_OK).is_ok();
+    if files.len() == MAX_COPIED_FILES || !(is_readable || file.is_symlink()) {
+        return None;
+    }
+    let names = if file.is_dir() { sorted_names(path) } else { Vec::new() };
+    files.push(file);
+    let children = names.iter().map(|name| path.join(name));
+    children.filter(|child| !holds_runs(child)).try_for_each(|child| list_copyable(&child, files))
+}
 
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     copy_with(&mut FileCopier::default(), from, to)

@@ -6,7 +6,7 @@ use crate::bench::{Bench, CommandOutput, read_lines, with_settings};
 use crate::compose::TestImage;
 
 const PROGRAMS: &str =
-    "/bin/sh cat chmod chown cut getent grep id ln ls mkdir redis-server rm setpriv sleep sort stat sync touch";
+    "/bin/sh cat chmod chown chroot cut getent grep id ln ls mkdir redis-server rm setpriv sleep sort stat sync touch";
 
 const DOCKERFILE: &str = r#"
 FROM IMAGE
@@ -31,7 +31,7 @@ services:
     dns: 127.0.0.1
     environment: { FROM_FILE: file }
     extra_hosts: ["listed:192.0.2.1"]
-    volumes: [".:/project", "./notes:/read-only:ro", "./notes:/writable", "data:/volume"]
+    volumes: [".:/project", "./notes:/read-only:ro", "./notes:/writable", "./theirs:/theirs:ro", "data:/volume"]
     tmpfs: ["/scratch:uid=70,mode=0750"]
     secrets: [key]
     networks: [front]
@@ -76,6 +76,7 @@ fn a_service_sees_what_it_sees_under_docker() {
     bench.write("key", "a key\n");
     std::fs::create_dir(bench.path("notes")).expect("a folder");
     bench.write("notes/note", "a note\n");
+    add_probes_of_owners(&bench);
     let logs = || ["probe", "below-init"].map(|name| read(&bench, &format!("runs/latest/nodes/{name}/log"))).concat();
     run(&bench, &[]).expect(0);
     let (in_virtual_time, digest) = (logs(), bench.digest());
@@ -88,6 +89,17 @@ fn a_service_sees_what_it_sees_under_docker() {
     CommandOutput::of(command.env_remove("TMPDIR").output().expect("it runs")).expect(0);
     assert!(in_virtual_time.contains("a child ends with 143"), "{in_virtual_time}");
     assert_eq!(Vec::from_iter(in_virtual_time.lines()), Vec::from_iter(logs().lines()));
+}
+
+fn add_probes_of_owners(bench: &Bench) {
+    bench.write("theirs", "of another user\n");
+    for path in ["notes", "notes/note", "theirs", "key"] {
+        // Without root they stay ours.
+        let _ = std::os::unix::fs::chown(bench.path(path), Some(70), Some(72));
+    }
+    bench.write("calls.c", include_str!("compose_virtual/calls.c"));
+    let compiled = Command::new("cc").arg(bench.path("calls.c")).arg("-o").arg(bench.path("calls")).output();
+    CommandOutput::of(compiled.expect("a C compiler, which Rust needs for linking")).expect(0);
 }
 
 const WRITERS: &str = r#"

@@ -59,6 +59,37 @@ pub(crate) struct ClockPage {
     pub now: i64,
     /// The reads that are left until one makes a system call, at which the thread can be preempted.
     pub reads_left: i64,
+    pub counter: RepeatCounter,
+    /// By the lowest byte of the number of repeats.
+    pub costs: [ReadCost; 256],
+}
+
+const _: () = assert!(size_of::<ClockPage>() as u64 <= PAGE_BYTES);
+
+/// Counts the running thread's repeated reads of the clock, as `time/timed_loops.rs` describes.
+#[derive(Clone, Copy, Default)]
+#[repr(C)]
+pub(crate) struct RepeatCounter {
+    /// The stack pointer plus the clock's id, of the last read and the one before.
+    pub sites: [u64; 2],
+    pub repeats: u64,
+    /// What a repeat adds to that: 1 or 0.
+    pub increment: u64,
+    /// The extra time of reads so far, and its limit.
+    pub spent_ns: i64,
+    pub credit_ns: i64,
+    /// After so many repeats, a read sets `has_stopped` to 1 and makes a system call.
+    pub stop_at: u64,
+    pub has_stopped: u64,
+}
+
+/// The time that a read of the clock takes.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub(crate) struct ReadCost {
+    pub base_ns: u32,
+    /// Added if the thread has the credit for it.
+    pub extra_ns: u32,
 }
 
 /// The page with the skew of a node's clocks:
@@ -77,6 +108,3 @@ pub(crate) struct SkewPage {
 /// Where the code and the [`SkewPage`] are in a program, counted from the [`ClockPage`].
 pub(crate) const CLOCK_CODE_OFFSET: u64 = PAGE_BYTES;
 pub(crate) const SKEW_PAGE_OFFSET: u64 = 2 * PAGE_BYTES;
-
-/// Each read of the clock takes this long, so that a busy wait on it ends.
-const CLOCK_READ_COST_NS: i64 = 50;

@@ -1,19 +1,22 @@
 //! Follows a thread through `exec`, and connects the new program to the virtual clock and the seed.
 
+use std::fs::File;
+use std::io::Read as _;
 use std::mem::offset_of;
 use std::time::Instant;
 
 use object::read::elf::ElfFile64;
 use object::{Endianness, Object, ObjectSymbol};
 
+use super::injection::Injector;
 use super::lifecycle::{MAX_EXIT_WAIT, release_vfork_parent, remove_thread, wake_changed_futexes};
-use crate::arch::{PAGE_BYTES, Processor, Registers, Request, vdso};
+use crate::arch::{PAGE_BYTES, Processor, Registers, vdso};
 use crate::ids::ThreadId;
 use crate::kernel::ptrace::{self, Stop};
-use crate::kernel::{Memory, Plain, signals};
+use crate::kernel::{Memory, Plain};
 use crate::process::{Processes, Thread};
 use crate::scheduler::{Scheduler, Watchdog};
-use crate::time::Clock;
+use crate::time::{Clock, RepeatBudget};
 
 const MAX_VDSO_PAGES: u64 = 4;
 const POINTER_BYTES: u64 = size_of::<usize>() as u64;
@@ -73,9 +76,25 @@ fn wait_with_siblings(processes: &Processes, thread: ThreadId) -> Stop {
     Stop::Exited(None)
 }
 
+/// The budget of a thread that has just executed a program. Go reads the clock on one stack for all
+/// goroutines, so unrelated reads would look like those of a loop.
+pub(crate) fn repeat_budget(thread: &Thread, now: i64) -> RepeatBudget {
+    /// The type and the owner of the ELF note with Go's build id.
+    const GO_NOTE: &[u8] = b"\x04\0\0\0Go\0\0";
+    let mut headers = [0; PAGE_BYTES as usize];
+    let _ = File::open(format!("/proc/{}/exe", thread.tid)).and_then(|mut file| file.read_exact(&mut headers));
+    let is_go = headers.windows(GO_NOTE.len()).any(|bytes| bytes == GO_NOTE);
+    if is_go { RepeatBudget::exempt() } else { RepeatBudget::starting(now) }
+}
+
 /// Redirects a new program's vDSO to the virtual clock, and replaces its `AT_RANDOM` bytes.
 /// `random_bytes` draws so many.
-pub(crate) fn prepare_program(thread: &Thread, watchdog: &Watchdog, mut random_bytes: impl FnMut(u64) -> Vec<u8>) {
+pub(crate) fn prepare_program(
+    thread: &Thread,
+    watchdog: &Watchdog,
+    clock: &Clock,
+    mut random_bytes: impl FnMut(u64) -> Vec<u8>,
+) {
     let Some(registers) = Registers::read(thread.tid) else { return };
     let memory = thread.memory();
     let mut address = auxiliary_vector(memory, registers.frame().stack_pointer);
@@ -83,7 +102,7 @@ pub(crate) fn prepare_program(thread: &Thread, watchdog: &Watchdog, mut random_b
         match key {
             libc::AT_NULL => break,
             libc::AT_RANDOM => _ = memory.write_bytes(value, &random_bytes(16)),
-            libc::AT_SYSINFO_EHDR if !redirect_vdso(thread, watchdog, value) => {
+            libc::AT_SYSINFO_EHDR if !redirect_vdso(thread, watchdog, clock, value) => {
                 log::debug!("{thread}: gets no vDSO, and reads clocks by system calls");
                 let _ = memory.write(address + offset_of!(AuxiliaryEntry, key) as u64, &libc::AT_IGNORE);
             }
@@ -105,15 +124,17 @@ fn auxiliary_vector(memory: Memory, stack: u64) -> u64 {
 }
 
 /// Maps the clock into a program, and patches its vDSO to read that. Returns false on failure.
-fn redirect_vdso(thread: &Thread, watchdog: &Watchdog, start: u64) -> bool {
+fn redirect_vdso(thread: &Thread, watchdog: &Watchdog, clock: &Clock, start: u64) -> bool {
     let functions = vdso_functions(thread.memory(), start);
     let Some(&(_, scratch)) = functions.iter().find(|(name, _)| name == "clock_gettime") else { return false };
-    inject(thread, watchdog, scratch, Processor::AFTER_EXEC);
-    for mmap in Clock::map_requests(thread.node) {
-        let [address, ..] = mmap.args;
-        if inject(thread, watchdog, scratch, mmap) != Some(address as i64) {
-            return false;
-        }
+    let injector = Injector { thread, watchdog, code: scratch };
+    injector.call(Processor::AFTER_EXEC);
+    // An inherited descriptor would be simpler, but programs close and reuse any number.
+    let Some(fd) = injector.pass_descriptor(clock.descriptor()) else { return false };
+    let is_mapped = Clock::map_requests(thread.node, fd).into_iter().all(|mmap| injector.call(mmap).is_some());
+    injector.close(fd);
+    if !is_mapped {
+        return false;
     }
     for (name, address) in &functions {
         ptrace::poke(thread.tid, *address, &vdso::patch(name));
@@ -131,33 +152,4 @@ fn vdso_functions(memory: Memory, start: u64) -> Vec<(String, u64)> {
         Some((name.to_string(), start + symbol.address()))
     });
     functions.collect()
-}
-
-/// Makes a system call in a thread right after `exec`, by overwriting the code at `scratch`.
-fn inject(thread: &Thread, watchdog: &Watchdog, scratch: u64, request: Request) -> Option<i64> {
-    let tid = thread.tid;
-    ptrace::poke(tid, scratch, &vdso::call_and_trap(request.number));
-    let before = Registers::read(tid)?;
-    before.with_request(request).without_call().with_instruction_pointer(scratch).write(tid);
-    let after = run_to_trap(thread, watchdog)?;
-    before.write(tid);
-    Some(after.result())
-}
-
-/// Runs injected code up to its trap. A signal that comes first is sent again afterwards.
-fn run_to_trap(thread: &Thread, watchdog: &Watchdog) -> Option<Registers> {
-    let mut deferred_signals = Vec::new();
-    loop {
-        ptrace::resume(thread.tid, None);
-        match watchdog.wait_for_call(thread.tid, thread.node) {
-            Stop::Signal(libc::SIGTRAP) => break,
-            Stop::Signal(signal) => deferred_signals.push(signal),
-            Stop::Exited(_) => return None,
-            _ => {}
-        }
-    }
-    for signal in deferred_signals {
-        signals::send(thread.process, signal);
-    }
-    Registers::read(thread.tid)
 }

@@ -51,14 +51,16 @@ impl Storage {
 
     /// Records a new file of any type, with its name.
     pub(super) fn file_created(&mut self, caller: Caller, target: &NameTarget, stat: &Stat) {
-        self.create_inode(caller, stat, target.location);
+        let creator = self.creator_in(caller, &target.directory);
+        self.create_inode(creator, stat, target.location);
         self.name_created(caller, target, stat);
     }
 
     /// Records a new file of `O_TMPFILE`.
     pub(super) fn unnamed_file_created(&mut self, caller: Caller, directory: &Stat, stat: &Stat) {
         let location = self.inode(caller, directory).location;
-        self.create_inode(caller, stat, location);
+        let creator = self.creator_in(caller, directory);
+        self.create_inode(creator, stat, location);
     }
 
     /// Records a new name of an existing file.

@@ -12,7 +12,7 @@ use super::model::pages::descriptor_path;
 use super::open_file::file_type;
 use super::{Caller, Storage};
 use crate::data::{ContainerMount, FileOwner};
-use crate::identity::{CAP_CHOWN, CAP_FOWNER, Credentials, UNCHANGED, USER};
+use crate::identity::{CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER, Credentials, UNCHANGED, USER};
 use crate::ids::NodeIndex;
 use crate::time::Clock;
 
@@ -99,10 +99,21 @@ impl Storage {
         Ok(())
     }
 
-    /// Only its owner may change the mode of a file.
-    pub(super) fn may_change_mode(&mut self, credentials: &Credentials, stat: &Stat) -> bool {
+    /// Whether the caller has the rights of a file's owner, such as to change its mode.
+    pub(super) fn acts_as_owner(&mut self, credentials: &Credentials, stat: &Stat) -> bool {
         let [user, _] = self.owner(stat);
         credentials.has(CAP_FOWNER) || is_user(credentials, user)
+    }
+
+    pub(super) fn may_write(&mut self, credentials: &Credentials, stat: &Stat) -> bool {
+        credentials.has(CAP_DAC_OVERRIDE) || self.grants(credentials, stat, libc::W_OK)
+    }
+
+    /// The caller as the owner of a new file in this folder. A set-group-ID folder passes its group on.
+    pub(super) fn creator_in<'a>(&mut self, caller: Caller<'a>, folder: &Stat) -> Caller<'a> {
+        let Some([user, _]) = caller.owner.filter(|_| folder.st_mode & libc::S_ISGID != 0) else { return caller };
+        let [_, group] = self.owner(folder);
+        Caller { owner: Some([user, group]), ..caller }
     }
 
     /// Whether the mode of a file grants these of `R_OK`, `W_OK` and `X_OK`.

@@ -3,7 +3,7 @@
 use rustix::io::Errno;
 
 use crate::arch::nr;
-use crate::identity::{CAP_SETGID, Capabilities, Credentials, IdChange, IdKind, Identities};
+use crate::identity::{CAP_SETGID, CAP_SYS_CHROOT, Capabilities, Credentials, IdChange, IdKind, Identities};
 use crate::ids::OwnTid;
 use crate::kernel::{CapabilityData, CapabilityHeader};
 use crate::process::Processes;
@@ -51,6 +51,12 @@ pub(crate) fn change_credentials(call: &Syscall, identities: &mut Identities) ->
         nr::SYS_prctl => own.prctl(call.args[0] as i32, call.args[1]).map(Outcome::Return),
         other => unreachable!("call {other} has another handler"),
     }
+}
+
+/// Every program of a container really has the capability for it.
+pub(crate) fn chroot(call: &Syscall) -> CallResult {
+    let is_allowed = call.credentials().is_none_or(|own| own.has(CAP_SYS_CHROOT));
+    if is_allowed { Ok(Outcome::Run) } else { Err(Errno::PERM) }
 }
 
 /// Whether a `getsockopt` is one for [`peer_credentials`].

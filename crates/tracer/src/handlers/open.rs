@@ -14,7 +14,8 @@ use rustix::io::Errno;
 
 use crate::arch::nr;
 use crate::data::HOME;
-use crate::kernel::{ThreadPath, is_ready};
+use crate::kernel::paths::{changed_root, read_proc_link};
+use crate::kernel::{OpenHow, ThreadPath, is_ready};
 use crate::scheduler::WakeOn;
 use crate::spawn::host::about;
 use crate::syscall::{CallResult, Syscall, Wait};
@@ -63,7 +64,7 @@ impl OpenCall {
         };
         let path = match given.is_absolute() {
             true => given.clone(),
-            false => std::fs::read_link(&start).unwrap_or_default().join(&given),
+            false => read_proc_link(call.tid, &start).unwrap_or_default().join(&given),
         };
         Some(OpenCall { path, given, start, flags, path_position })
     }
@@ -81,7 +82,7 @@ impl OpenCall {
         if self.is_log(call) {
             return OpenTarget::Log;
         }
-        if self.is_below(&["/proc", "/sys"]) && !self.flags.contains(OFlags::PATH) {
+        if self.is_below(&["/proc", "/sys"]) && !self.flags.contains(OFlags::PATH) && changed_root(call.tid).is_none() {
             return OpenTarget::MachineFile;
         }
         self.blocking_fifo(call).map_or(OpenTarget::Disk, OpenTarget::Fifo)
@@ -123,6 +124,21 @@ impl OpenCall {
 
     fn thread_path(&self, call: &Syscall) -> ThreadPath {
         ThreadPath { tid: call.tid, path: self.path.clone() }
+    }
+}
+
+/// Lets the handlers see an `openat2` as the `openat` that does the same, if there is one.
+pub(crate) fn simplify_openat2(call: &mut Syscall) {
+    let [directory, path, how, size, ..] = call.args;
+    if call.number != nr::SYS_openat2 || size != size_of::<OpenHow>() as u64 {
+        return;
+    }
+    let Ok(OpenHow { flags, mode, resolve: 0 }) = call.memory().read(how) else { return };
+    // `openat` would ignore the bits that `openat2` refuses.
+    let max_mode = if flags as i32 & libc::O_CREAT == 0 { 0 } else { 0o7777 };
+    if i32::try_from(flags).is_ok() && mode <= max_mode {
+        call.number = nr::SYS_openat;
+        call.args = [directory, path, flags, mode, 0, 0];
     }
 }
 

@@ -2,10 +2,13 @@
 
 use std::ops::RangeInclusive;
 
+use rustix::io::Errno;
+
 use crate::arch::nr;
 use crate::control::lifecycle;
 use crate::control::signals::{signal_process, signal_thread};
 use crate::data::Exit;
+use crate::identity::Identities;
 use crate::ids::{OwnTid, Pid};
 use crate::kernel::ptrace::Stop;
 use crate::process::{Processes, Thread};
@@ -41,8 +44,16 @@ impl SignalCall {
 }
 
 /// `kill`, `tgkill` and the other calls that send a signal.
-pub(crate) fn send_signal(call: &mut Syscall, processes: &mut Processes, scheduler: &mut Scheduler) -> CallResult {
+pub(crate) fn send_signal(
+    call: &mut Syscall,
+    processes: &mut Processes,
+    scheduler: &mut Scheduler,
+    identities: &Identities,
+) -> CallResult {
     let SignalCall { target, signal, is_for_thread } = SignalCall::decode(call);
+    if signal != libc::SIGCONT && is_of_other_user(call, target, processes, identities) {
+        return Err(Errno::PERM);
+    }
     if !SIGNALS.contains(&signal) {
         return Ok(Outcome::Run);
     }
@@ -68,6 +79,13 @@ pub(crate) fn send_signal(call: &mut Syscall, processes: &mut Processes, schedul
         }
     }
     Ok(Outcome::Run)
+}
+
+/// Whether the target is one process of a container, which the caller may not signal.
+fn is_of_other_user(call: &Syscall, target: OwnTid, processes: &Processes, identities: &Identities) -> bool {
+    let Some(own) = call.credentials().filter(|_| target >= INIT) else { return false };
+    let Some(thread) = processes.find_own(call.program, target) else { return false };
+    thread.process != call.process && identities.of(thread.id).is_some_and(|other| !own.may_signal(other))
 }
 
 fn send_sigkill(call: &mut Syscall, target: OwnTid, processes: &mut Processes, scheduler: &mut Scheduler) -> Outcome {

@@ -8,9 +8,13 @@ use crate::data::{ContainerUser, FileOwner};
 pub(crate) const CAP_CHOWN: u32 = 0;
 pub(crate) const CAP_DAC_OVERRIDE: u32 = 1;
 pub(crate) const CAP_FOWNER: u32 = 3;
+const CAP_KILL: u32 = 5;
 pub(crate) const CAP_SETGID: u32 = 6;
 const CAP_SETUID: u32 = 7;
 pub(crate) const CAP_NET_BIND_SERVICE: u32 = 10;
+pub(crate) const CAP_SYS_CHROOT: u32 = 18;
+pub(crate) const CAP_MKNOD: u32 = 27;
+pub(crate) const CAP_SETFCAP: u32 = 31;
 const LAST_CAPABILITY: u64 = 40;
 /// The capabilities that Docker gives a container.
 const DEFAULT_CAPABILITIES: u64 = 0xa804_25fb;
@@ -62,11 +66,12 @@ pub(crate) enum IdChange {
 
 impl Credentials {
     pub fn new(ContainerUser { ids: [user, group], groups }: &ContainerUser) -> Credentials {
+        let initial = if *user == ROOT { DEFAULT_CAPABILITIES } else { 0 };
         Credentials {
             user: Ids::all(*user),
             group: Ids::all(*group),
             supplementary_groups: groups.clone(),
-            capabilities: Capabilities::default(),
+            capabilities: Capabilities { effective: initial, permitted: initial, inheritable: 0 },
             bounding: DEFAULT_CAPABILITIES,
             keeps_capabilities: false,
         }
@@ -98,6 +103,12 @@ impl Credentials {
 
     pub fn has(&self, capability: u32) -> bool {
         self.capabilities.effective >> capability & 1 == 1
+    }
+
+    /// See kill(2).
+    pub fn may_signal(&self, target: &Credentials) -> bool {
+        let own = [self.user.real, self.user.effective];
+        self.has(CAP_KILL) || own.contains(&target.user.real) || own.contains(&target.user.saved)
     }
 
     /// The value of a field of `/proc/PID/status`, if it is about credentials.

@@ -10,8 +10,8 @@ mod tests;
 use std::rc::Rc;
 
 pub(crate) use self::credentials::{
-    CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER, CAP_NET_BIND_SERVICE, CAP_SETGID, Capabilities, Credentials, IdChange,
-    IdKind, UNCHANGED,
+    CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER, CAP_MKNOD, CAP_NET_BIND_SERVICE, CAP_SETFCAP, CAP_SETGID, CAP_SYS_CHROOT,
+    Capabilities, Credentials, IdChange, IdKind, UNCHANGED,
 };
 use crate::data::ContainerUser;
 use crate::ids::{PerThread, ThreadId};

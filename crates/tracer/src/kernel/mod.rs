@@ -19,4 +19,4 @@ pub(crate) use descriptors::{
 };
 pub(crate) use memory::Memory;
 pub(crate) use paths::{CWD, Name, ThreadPath};
-pub(crate) use structures::{AioRequest, CapabilityData, CapabilityHeader, IoVec, MessageHeader, Plain};
+pub(crate) use structures::{AioRequest, CapabilityData, CapabilityHeader, IoVec, MessageHeader, OpenHow, Plain};

@@ -14,7 +14,7 @@ use crate::ids::Tid;
 /// The directory descriptor that stands for the working directory.
 pub(crate) const CWD: u64 = libc::AT_FDCWD as u64;
 
-/// An absolute path in the mount namespace of a thread.
+/// An absolute path from the root of a thread.
 #[derive(Clone)]
 pub(crate) struct ThreadPath {
     pub tid: Tid,
@@ -34,7 +34,7 @@ impl ThreadPath {
         let path = PathBuf::from(OsString::from_vec(text));
         let path = match directory as i32 {
             _ if path.is_absolute() => path,
-            libc::AT_FDCWD => std::fs::read_link(format!("/proc/{tid}/cwd")).ok()?.join(path),
+            libc::AT_FDCWD => read_proc_link(tid, format!("/proc/{tid}/cwd"))?.join(path),
             fd if path.as_os_str().is_empty() => format!("/proc/self/fd/{fd}").into(),
             fd => Path::new(&format!("/proc/self/fd/{fd}")).join(path),
         };
@@ -43,7 +43,7 @@ impl ThreadPath {
 
     /// The path by which a descriptor was opened, without symbolic links.
     pub fn of_descriptor(tid: Tid, fd: i64) -> Option<ThreadPath> {
-        Some(ThreadPath { tid, path: std::fs::read_link(format!("/proc/{tid}/fd/{fd}")).ok()? })
+        Some(ThreadPath { tid, path: read_proc_link(tid, format!("/proc/{tid}/fd/{fd}"))? })
     }
 
     /// The path, with a leading `/proc/self/fd/N` replaced by the path of that descriptor.
@@ -67,7 +67,7 @@ impl ThreadPath {
             relative if relative.as_os_str().is_empty() => {
                 rustix::fs::open(link, flags - OFlags::NOFOLLOW, Mode::empty()).ok()
             }
-            relative => ThreadPath { tid, path: std::fs::read_link(link).ok()?.join(relative) }.open_below_root(flags),
+            relative => ThreadPath { tid, path: read_proc_link(tid, link)?.join(relative) }.open_below_root(flags),
         }
     }
 
@@ -100,4 +100,16 @@ impl Name {
     pub fn stat(&self) -> Option<Stat> {
         rustix::fs::statat(&self.directory, &self.name, AtFlags::SYMLINK_NOFOLLOW).ok()
     }
+}
+
+/// Where a link such as `/proc/TID/cwd` leads, from the thread's root.
+pub(crate) fn read_proc_link(tid: Tid, link: impl AsRef<Path>) -> Option<PathBuf> {
+    let path = std::fs::read_link(link).ok()?;
+    let below_root = changed_root(tid).and_then(|root| Some(Path::new("/").join(path.strip_prefix(root).ok()?)));
+    Some(below_root.unwrap_or(path))
+}
+
+/// The folder that `chroot` has made the root of a thread, if any.
+pub(crate) fn changed_root(tid: Tid) -> Option<PathBuf> {
+    std::fs::read_link(format!("/proc/{tid}/root")).ok().filter(|root| root != Path::new("/"))
 }

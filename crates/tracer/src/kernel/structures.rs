@@ -48,7 +48,7 @@ macro_rules! plain {
 plain!(u8, u16, u32, u64, i16, i32, i64);
 plain!(libc::timespec, libc::timeval, libc::itimerspec, libc::itimerval, libc::tms, libc::rusage);
 plain!(libc::pollfd, libc::ucred, libc::Elf64_Ehdr, libc::Elf64_Phdr);
-plain!(IoVec, MessageHeader, CapabilityHeader, CapabilityData, AioRequest);
+plain!(IoVec, MessageHeader, CapabilityHeader, CapabilityData, AioRequest, OpenHow);
 
 // SAFETY: an array has no gaps between its elements.
 unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
@@ -77,6 +77,15 @@ pub(crate) struct MessageHeader {
 }
 
 const _: () = assert!(size_of::<MessageHeader>() == size_of::<libc::msghdr>());
+
+/// `struct open_how`, see openat2(2).
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub(crate) struct OpenHow {
+    pub flags: u64,
+    pub mode: u64,
+    pub resolve: u64,
+}
 
 /// `struct __user_cap_header_struct`, see capget(2).
 #[derive(Clone, Copy)]

@@ -4,7 +4,7 @@ use std::os::fd::OwnedFd;
 
 use super::waits::WakeOn;
 use crate::ids::NodeIndex;
-use crate::time::{Deadline, MILLISECOND, NEVER};
+use crate::time::{Deadline, MILLISECOND, NEVER, RepeatBudget};
 
 /// After this many idle calls in a row a thread is spinning. Each further one preempts it, for
 /// longer each time, because virtual time would otherwise crawl.
@@ -80,6 +80,7 @@ pub(crate) struct Task {
     pub(super) signal: Option<i32>,
     /// The stops that are left of its time slice.
     pub(super) slice: u32,
+    pub repeat_budget: RepeatBudget,
     idle_calls_in_a_row: u32,
     /// These two count since its last call.
     interruptions: u32,
@@ -98,6 +99,7 @@ impl Task {
             is_signalled: false,
             signal: None,
             slice: 0,
+            repeat_budget: RepeatBudget::default(),
             idle_calls_in_a_row: 0,
             interruptions: 0,
             signals: 0,

@@ -11,13 +11,12 @@ use super::c_string;
 use super::host::restore_descriptor_limit;
 use super::mount_calls::MountCall;
 use crate::arch::trap_counter_reads;
-use crate::identity::{CAP_DAC_OVERRIDE, CAP_NET_BIND_SERVICE};
+use crate::identity::{CAP_DAC_OVERRIDE, CAP_NET_BIND_SERVICE, CAP_SYS_CHROOT};
 use crate::kernel::{CapabilityData, CapabilityHeader, PidFd, Plain};
 use crate::setup_error::SetupStep;
-use crate::time::CLOCK_FD;
 
 /// The child's end of the pipe on which it reports a failed step. It closes on `exec`.
-const FAILURE_FD: i32 = CLOCK_FD + 1;
+const FAILURE_FD: i32 = 3;
 /// From here on, descriptors are out of the way of those that are being arranged.
 const FIRST_SPARE_FD: i32 = 300;
 
@@ -34,7 +33,7 @@ const EXIT_NOT_EXECUTABLE: i32 = 126;
 const EXIT_NOT_FOUND: i32 = 127;
 
 /// The real capabilities of a container's programs, which the tracer then restricts.
-const CONTAINER_CAPABILITIES: [u32; 2] = [CAP_DAC_OVERRIDE, CAP_NET_BIND_SERVICE];
+const CONTAINER_CAPABILITIES: [u32; 3] = [CAP_DAC_OVERRIDE, CAP_NET_BIND_SERVICE, CAP_SYS_CHROOT];
 
 pub(crate) struct ChildSetup<'a> {
     /// The paths at which the program is tried.
@@ -55,7 +54,6 @@ pub(crate) struct ChildSetup<'a> {
 /// The descriptors that the child keeps.
 pub(crate) struct ChildFds {
     pub streams: [i32; 3],
-    pub clock: i32,
     pub failure: i32,
 }
 
@@ -215,14 +213,13 @@ impl ChildFds {
     unsafe fn close_all_others(&self) {
         // SAFETY: system calls on numbers.
         unsafe {
-            // Descriptors of ours that are below 3 would be overwritten.
+            // Descriptors of ours that are below 4 would be overwritten.
+            let failure = libc::fcntl(self.failure, libc::F_DUPFD, FIRST_SPARE_FD);
             let streams = self.streams.map(|fd| libc::fcntl(fd, libc::F_DUPFD, FIRST_SPARE_FD));
             for (number, fd) in (0..).zip(streams) {
                 libc::dup2(fd, number);
             }
-            libc::dup2(self.clock, CLOCK_FD);
-            libc::dup3(self.failure, FAILURE_FD, libc::O_CLOEXEC);
-            libc::syscall(libc::SYS_close_range, 3, CLOCK_FD - 1, 0);
+            libc::dup3(failure, FAILURE_FD, libc::O_CLOEXEC);
             libc::syscall(libc::SYS_close_range, FAILURE_FD + 1, u32::MAX, 0);
         }
     }

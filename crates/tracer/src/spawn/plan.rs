@@ -74,9 +74,9 @@ impl<'a> SpawnPlan<'a> {
 
     /// Starts the process in this thread's network namespace and attaches to it. On return it is
     /// stopped before `exec`.
-    pub fn start(&self, streams: &Streams, clock: i32) -> io::Result<Pid> {
+    pub fn start(&self, streams: &Streams) -> io::Result<Pid> {
         let (wait, go) = pipe_with(PipeFlags::CLOEXEC)?;
-        let fds = ChildFds { streams: streams.raw_fds(), clock, failure: self.failure_writer.as_raw_fd() };
+        let fds = ChildFds { streams: streams.raw_fds(), failure: self.failure_writer.as_raw_fd() };
         let namespace = if self.child.joins.is_some() { 0 } else { libc::CLONE_NEWPID };
         // SAFETY: as fork(2). The child makes system calls only, on memory that was prepared before.
         let pid = unsafe { libc::syscall(libc::SYS_clone, namespace | libc::SIGCHLD, 0, 0, 0, 0) } as i32;

@@ -6,18 +6,18 @@
 //! node has its own page for the skew.
 
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use base::Time;
 use fault::MachineRule;
 
 use super::deadline::Deadline;
+use super::timed_loops::read_cost;
 use super::values::{MONOTONIC_START, NEVER, since_start};
-use crate::arch::{CLOCK_CODE_OFFSET, ClockPage, PAGE_BYTES, Request, SKEW_PAGE_OFFSET, SkewPage, nr, vdso};
+use crate::arch::{
+    CLOCK_CODE_OFFSET, ClockPage, PAGE_BYTES, RepeatCounter, Request, SKEW_PAGE_OFFSET, SkewPage, nr, vdso,
+};
 use crate::ids::{NodeIndex, PerNode};
-
-/// The file descriptor at which a new program inherits the shared memory.
-pub(crate) const CLOCK_FD: i32 = 200;
 
 /// The wall-clock time at which every run starts, in Unix nanoseconds: 2030-06-15T15:06:40Z. It is
 /// later than any file on the machine, or build tools would consider every file changed.
@@ -60,6 +60,8 @@ impl Clock {
         assert!(code.len() as u64 <= PAGE_BYTES, "the clock's code fits its page");
         // SAFETY: the page is ours and large enough; no program runs yet.
         unsafe { clock.memory.add(CLOCK_CODE_OFFSET as usize).copy_from_nonoverlapping(code.as_ptr(), code.len()) };
+        // SAFETY: as above.
+        unsafe { (*clock.page()).costs = std::array::from_fn(read_cost) };
         clock.set(MONOTONIC_START);
         for node in clock.rules.nodes() {
             clock.set_skew(node, SkewPage { epoch: WALL_CLOCK_START, ..clock.skew(node) });
@@ -67,16 +69,16 @@ impl Clock {
         Ok(clock)
     }
 
-    /// The descriptor that a new program must find under [`CLOCK_FD`].
-    pub fn descriptor(&self) -> i32 {
-        self.file.as_raw_fd()
+    /// The file that each new program maps.
+    pub fn descriptor(&self) -> BorrowedFd<'_> {
+        self.file.as_fd()
     }
 
-    /// The calls by which a program on a node maps the clock. Each returns its first argument.
-    pub fn map_requests(node: NodeIndex) -> [Request; 2] {
+    /// The calls by which a program on a node maps the clock, which it has open as `fd`.
+    pub fn map_requests(node: NodeIndex, fd: i32) -> [Request; 2] {
         let access = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
         let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
-        let map = |at, length, offset| Request::new(nr::SYS_mmap, [at, length, access, flags, CLOCK_FD as u64, offset]);
+        let map = |at, length, offset| Request::new(nr::SYS_mmap, [at, length, access, flags, fd as u64, offset]);
         [
             map(vdso::CLOCK_ADDRESS, SKEW_PAGE_OFFSET, 0),
             map(vdso::CLOCK_ADDRESS + SKEW_PAGE_OFFSET, PAGE_BYTES, skew_offset(node) as u64),
@@ -114,9 +116,17 @@ impl Clock {
     }
 
     /// Renews the number of reads that the next thread may make without a system call.
-    pub fn allow_reads(&mut self) {
+    pub fn allow_reads(&mut self, counter: RepeatCounter) {
+        // SAFETY: as in `now`.
+        unsafe { (&raw mut (*self.page()).counter).write_volatile(counter) };
         // SAFETY: as in `now`.
         unsafe { (&raw mut (*self.page()).reads_left).write_volatile(MAX_READS_WITHOUT_CALL) }
+    }
+
+    /// The counter of [`Clock::allow_reads`], as the last thread has left it.
+    pub fn repeat_counter(&self) -> RepeatCounter {
+        // SAFETY: as in `now`.
+        unsafe { (&raw const (*self.page()).counter).read_volatile() }
     }
 
     /// Whether the last thread has used up the reads of [`Clock::allow_reads`].

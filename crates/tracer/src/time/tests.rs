@@ -65,3 +65,16 @@ fn simultaneous_timers_of_live_processes_fire_in_the_order_of_their_own_ids() {
     clock.set(MONOTONIC_START + SECOND);
     assert_eq!(fire(&mut timers, &clock), [(third, 1), (first, 1)]);
 }
+
+#[test]
+fn a_thread_that_always_repeats_its_reads_loses_little_time() {
+    let mut budget = RepeatBudget::default();
+    let mut spent = 0;
+    for now in (0..=10_000).map(|step| step * MILLISECOND) {
+        let mut counter = budget.counter(now);
+        counter.spent_ns = counter.credit_ns;
+        spent += counter.spent_ns;
+        assert_eq!(budget.charge(counter, now), None);
+    }
+    assert_eq!(spent, 2 * MILLISECOND, "its first credit, and what it has earned in ten seconds");
+}

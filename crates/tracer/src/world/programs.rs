@@ -179,7 +179,7 @@ impl World {
         let container = sandbox.container.as_ref();
         let plan = SpawnPlan::new(program, sandbox, seccomp_filter(sandbox))?;
         self.network.power_on(node)?;
-        let process = plan.start(streams, self.clock.descriptor())?;
+        let process = plan.start(streams)?;
         let log = rustix::fs::fstat(&streams.log)?;
         self.storage.forget_if_empty(&log);
         let id = self.processes.add_program(node, process, file_id(&log), container.cloned());

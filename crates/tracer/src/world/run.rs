@@ -118,14 +118,20 @@ impl World {
         {
             return self.scheduler.preempt(thread, self.clock.now() + span);
         }
-        self.clock.allow_reads();
+        self.clock.allow_reads(self.scheduler[thread].repeat_budget.counter(self.clock.now()));
         let signal = self.scheduler.resume(thread);
         ptrace::resume(self.processes[thread].tid, signal);
         let stop = self.wait_past_breakpoints(thread);
+        let pause = self.scheduler[thread].repeat_budget.charge(self.clock.repeat_counter(), self.clock.now());
         let has_exited = matches!(stop, Some(Stop::Exited(_)));
         self.inspection.functions.restore(&self.processes[thread], has_exited);
         if let Some(stop) = stop {
             self.handle_stop(thread, stop);
+        }
+        if let Some(pause) = pause
+            && self.scheduler[thread].is_ready()
+        {
+            self.scheduler.preempt(thread, self.clock.now() + pause);
         }
         self.follow_process_events();
     }
@@ -218,6 +224,7 @@ impl World {
 
     fn cloned(&mut self, creator: ThreadId, is_vfork: bool) {
         let child = lifecycle::cloned(&mut self.processes, &mut self.scheduler, creator, is_vfork, self.clock.now());
+        self.scheduler[child].repeat_budget = self.scheduler[creator].repeat_budget.for_child();
         self.identities.inherit(child, creator);
         self.inspection.add_thread(child);
         if self.processes[child].is_main() {
@@ -275,6 +282,8 @@ impl World {
         }
         self.timers.delete_posix_timers(thread.process);
         self.inspection.functions.forget_code(thread.process);
-        exec::prepare_program(thread, &self.watchdog, |length| self.machine.random_bytes(thread.program, length));
+        self.scheduler[thread.id].repeat_budget = exec::repeat_budget(thread, self.clock.now());
+        let random_bytes = |length| self.machine.random_bytes(thread.program, length);
+        exec::prepare_program(thread, &self.watchdog, &self.clock, random_bytes);
     }
 }

@@ -117,7 +117,7 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_exit_group], Always, |w, call| processes::exit_group(call, &mut w.processes, &mut w.scheduler)),
     (&[SYS_wait4, SYS_waitid], Always, |w, call| processes::wait_for_child(call, &w.clock)),
     (&[SYS_kill, SYS_tkill, SYS_tgkill, SYS_rt_sigqueueinfo, SYS_rt_tgsigqueueinfo, SYS_pidfd_send_signal],
-        Always, |w, call| signals::send_signal(call, &mut w.processes, &mut w.scheduler)),
+        Always, |w, call| signals::send_signal(call, &mut w.processes, &mut w.scheduler, &w.identities)),
     (&[SYS_signalfd, SYS_signalfd4], Always, |w, call| signals::signalfd(call, &mut w.processes)),
     (&[SYS_rt_sigsuspend, SYS_rt_sigtimedwait, SYS_pause], Always, |w, call| opaque_call(call, &w.clock)),
     (&[SYS_semop, SYS_semtimedop, SYS_msgrcv, SYS_msgsnd, SYS_mq_timedsend, SYS_mq_timedreceive],
@@ -152,11 +152,12 @@ const CONTAINER_CALLS: &[(&[i64], Condition, Route)] = &[
         Always, |w, call| identities::change_credentials(call, &mut w.identities)),
     (&[SYS_prctl],
         OneOf(0, identities::PRCTL_OPTIONS), |w, call| identities::change_credentials(call, &mut w.identities)),
-    // These only touch their files.
-    (&[SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_removexattr, SYS_lremovexattr, SYS_fremovexattr],
-        Always, |_, _| Ok(Outcome::Run)),
+    (&[SYS_chroot], Always, |_, call| identities::chroot(call)),
+    (&[SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_removexattr, SYS_lremovexattr, SYS_fremovexattr,
+        SYS_setxattrat, SYS_removexattrat],
+        Always, |w, call| disk::change_extended_attribute(call, &mut w.storage)),
     // These only have their permissions checked.
-    (&[SYS_access, SYS_faccessat, SYS_faccessat2], Always, |_, _| Ok(Outcome::Run)),
+    (&[SYS_access, SYS_faccessat, SYS_faccessat2, SYS_chdir], Always, |_, _| Ok(Outcome::Run)),
 ];
 
 /// The routes by system call number.
@@ -225,6 +226,7 @@ impl World {
     }
 
     fn handle(&mut self, call: &mut Syscall) -> CallResult {
+        open::simplify_openat2(call);
         self.inspection.host_files.note_call(call);
         disk::check_permissions(call, &mut self.storage)?;
         if let Some(mut files) = disk::ContainerFiles::from_call(call, &mut self.storage, &self.processes) {

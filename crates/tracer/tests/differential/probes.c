@@ -445,6 +445,40 @@ PROBE(spinning_lets_others_run) {
     SHOW(pthread_join(thread, 0));
   }
 }
+static long nanos(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  return now.tv_sec * 1000 * MS + now.tv_nsec;
+}
+static void spin(long rounds) { for (register long left = rounds; left > 0; left--) __asm__ volatile(""); }
+static int doubling_reaches(long span) {
+  for (long rounds = 16; rounds < 1L << 30; rounds *= 2) {
+    long start = nanos();
+    spin(rounds);
+    if (nanos() - start > span) return 1;
+  }
+  return 0;
+}
+PROBE(loops_double_until_they_take_milliseconds) { SHOW(doubling_reaches(5 * MS)); }
+PROBE(loops_double_until_they_take_a_microsecond) {
+  int reached = 0;
+  for (int round = 0; round < 500; round++) reached += doubling_reaches(1000);
+  SHOW(reached);
+}
+PROBE(loops_extrapolate_their_rounds) {
+  long start = nanos(), rounds = 100, spent;
+  while (rounds < 1L << 26 && (spin(rounds), spent = nanos() - start) < 4000) rounds = rounds * 4000 / (spent + 1);
+  SHOW(rounds < 1L << 26);
+}
+PROBE(all_descriptors_belong_to_the_program) {
+  SHOW(fcntl(200, F_GETFD));
+  int fd = open("file", O_RDWR | O_CREAT, 0600);
+  for (int number = 10; number < 500; number++) dup2(fd, number);
+  SHOW(system("date > /dev/null; wc -c < file"));
+  syscall(SYS_close_range, 3, ~0U, 0);
+  SHOW(system("ls /proc/self/fd"));
+  SHOW(status_of(CHILD(execl("/proc/self/exe", "probes", "loops_double_until_they_take_milliseconds", NULL))));
+}
 
 // Disks
 

@@ -24,6 +24,13 @@ try other touch /owned/new
 try ls /deleted
 try ls /home /usr/local
 
+echo "# owners"
+stat -c '%n %u:%g' /writable /writable/note /read-only/note /theirs /project/compose.yaml
+try other touch /writable/by-other
+try other touch /project/by-other
+chroot --userspec=70:71 / id -u
+/project/calls
+
 echo "# mounts"
 cat /volume/seed /run/secrets/key /read-only/note
 try touch /read-only/new

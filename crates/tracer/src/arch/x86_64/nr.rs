@@ -9,3 +9,5 @@ pub(crate) const SYS_io_pgetevents: i64 = 333;
 pub(crate) const SYS_futex_wake: i64 = 454;
 pub(crate) const SYS_futex_wait: i64 = 455;
 pub(crate) const SYS_futex_requeue: i64 = 456;
+pub(crate) const SYS_setxattrat: i64 = 463;
+pub(crate) const SYS_removexattrat: i64 = 466;

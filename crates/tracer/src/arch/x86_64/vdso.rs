@@ -4,7 +4,7 @@
 use std::mem::offset_of;
 
 use super::{INT3, SYSCALL};
-use crate::arch::{CLOCK_CODE_OFFSET, CLOCK_READ_COST_NS, ClockPage, SKEW_PAGE_OFFSET, SkewPage};
+use crate::arch::{CLOCK_CODE_OFFSET, ClockPage, ReadCost, SKEW_PAGE_OFFSET, SkewPage};
 
 /// The address of the [`ClockPage`] in every program.
 pub(crate) const CLOCK_ADDRESS: u64 = 0x6ff0_0000_0000;
@@ -32,8 +32,37 @@ std::arch::global_asm!(
     "movabs r8, {page}",
     "dec qword ptr [r8 + {reads_left}]",
     "js 6f",
-    "mov rax, [r8 + {now}]",
-    "add rax, {read_cost}",
+    // rcx = the number of repeats
+    "mov eax, edi",
+    "add rax, rsp",
+    "mov rdx, [r8 + {sites}]",
+    "mov rcx, [r8 + {repeats}]",
+    "add rcx, [r8 + {increment}]",
+    "cmp rax, rdx",
+    "je 22f",
+    "cmp rax, [r8 + {sites} + 8]",
+    "je 22f",
+    "xor ecx, ecx",
+    "22:",
+    "mov [r8 + {sites}], rax",
+    "mov [r8 + {sites} + 8], rdx",
+    "mov [r8 + {repeats}], rcx",
+    "cmp rcx, [r8 + {stop_at}]",
+    "setae byte ptr [r8 + {has_stopped}]",
+    "jae 6f",
+    // rax = the cost of this read
+    "movzx ecx, cl",
+    "mov eax, [r8 + {cost_bytes} * rcx + {base_ns}]",
+    "mov ecx, [r8 + {cost_bytes} * rcx + {extra_ns}]",
+    "mov rdx, [r8 + {spent_ns}]",
+    "add rdx, rcx",
+    "cmp rdx, [r8 + {credit_ns}]",
+    "jg 23f",
+    "mov [r8 + {spent_ns}], rdx",
+    "add rax, rcx",
+    "23:",
+    // rax = true time, and then the node's
+    "add rax, [r8 + {now}]",
     "mov [r8 + {now}], rax",
     "lea r9, [r8 + {skew_page}]",
     "mov rcx, [r9 + {drift_ppm}]",
@@ -132,7 +161,16 @@ std::arch::global_asm!(
     page = const CLOCK_ADDRESS,
     now = const offset_of!(ClockPage, now),
     reads_left = const offset_of!(ClockPage, reads_left),
-    read_cost = const CLOCK_READ_COST_NS,
+    sites = const offset_of!(ClockPage, counter.sites),
+    repeats = const offset_of!(ClockPage, counter.repeats),
+    increment = const offset_of!(ClockPage, counter.increment),
+    spent_ns = const offset_of!(ClockPage, counter.spent_ns),
+    credit_ns = const offset_of!(ClockPage, counter.credit_ns),
+    stop_at = const offset_of!(ClockPage, counter.stop_at),
+    has_stopped = const offset_of!(ClockPage, counter.has_stopped),
+    cost_bytes = const size_of::<ReadCost>(),
+    base_ns = const offset_of!(ClockPage, costs) + offset_of!(ReadCost, base_ns),
+    extra_ns = const offset_of!(ClockPage, costs) + offset_of!(ReadCost, extra_ns),
     skew_page = const SKEW_PAGE_OFFSET,
     drift_ppm = const offset_of!(SkewPage, drift_ppm),
     since = const offset_of!(SkewPage, since),

@@ -7,7 +7,7 @@ use rustix::fs::OFlags;
 use crate::arch::nr;
 use crate::disk::Caller;
 use crate::disk::open_file::OpenFile;
-use crate::kernel::{CWD, ThreadPath};
+use crate::kernel::{CWD, OpenHow, ThreadPath};
 use crate::syscall::Syscall;
 use crate::time::Clock;
 
@@ -45,6 +45,17 @@ impl PathArgument {
         PathArgument::at(fd, 0)
     }
 
+    /// The path and the flags of an `openat2`.
+    pub fn from_openat2(call: &Syscall) -> Option<(PathArgument, i32)> {
+        let [directory, mut address, how, ..] = call.args;
+        let how: OpenHow = call.memory().read(how).ok()?;
+        // With this flag an absolute path starts at the descriptor too.
+        while how.resolve & libc::RESOLVE_IN_ROOT != 0 && call.memory().read::<u8>(address) == Ok(b'/') {
+            address += 1;
+        }
+        Some((PathArgument::at(directory, address), how.flags as i32))
+    }
+
     /// The name that a call adds to a directory, other than by opening a file.
     pub fn new_name(call: &Syscall) -> Option<PathArgument> {
         let [first, second, third, fourth, ..] = call.args;
@@ -70,13 +81,14 @@ impl PathArgument {
 
     /// The file whose size, attributes or links a call changes, with the flags for [`open`](Self::open).
     pub fn changed_file(call: &Syscall) -> Option<(PathArgument, i32)> {
-        let [first, second, _, fourth, fifth, _] = call.args;
+        let [first, second, third, fourth, fifth, _] = call.args;
         let at = PathArgument::at(first, second);
         Some(match call.number {
             nr::SYS_truncate | nr::SYS_chmod | nr::SYS_utime | nr::SYS_utimes => (PathArgument::in_cwd(first), 0),
             nr::SYS_setxattr | nr::SYS_removexattr => (PathArgument::in_cwd(first), 0),
             nr::SYS_fchmod | nr::SYS_fsetxattr | nr::SYS_fremovexattr => (PathArgument::descriptor(first), 0),
             nr::SYS_fchmodat | nr::SYS_futimesat => (at, 0),
+            nr::SYS_setxattrat | nr::SYS_removexattrat => (at, third as i32),
             nr::SYS_utimensat | nr::SYS_fchmodat2 => (at, fourth as i32),
             nr::SYS_link | nr::SYS_lsetxattr | nr::SYS_lremovexattr => {
                 (PathArgument::in_cwd(first), libc::AT_SYMLINK_NOFOLLOW)

@@ -23,6 +23,9 @@ pub(crate) fn set_times(call: &mut Syscall, storage: &mut Storage, clock: &Clock
     let [_, second, third, ..] = call.args;
     let is_at = matches!(call.number, nr::SYS_futimesat | nr::SYS_utimensat);
     let times = read_times(call, if is_at { third } else { second });
+    if let Ok(times) = &times {
+        check_may_set_times(call, storage, times)?;
+    }
     let result = call.execute();
     if result == Some(0)
         && let Ok(times) = times
@@ -34,6 +37,19 @@ pub(crate) fn set_times(call: &mut Syscall, storage: &mut Storage, clock: &Clock
         storage.inode(caller, &stat).set_times(accessed, modified, now);
     }
     Ok(result.into())
+}
+
+/// Whoever may write a file may set both its times to now. Other changes are for its owner.
+fn check_may_set_times(call: &Syscall, storage: &mut Storage, times: &[timespec; 2]) -> Result<(), Errno> {
+    let Some(credentials) = call.credentials() else { return Ok(()) };
+    let Some(stat) = changed_file(call) else { return Ok(()) };
+    match times.map(|time| time.tv_nsec) {
+        _ if storage.acts_as_owner(credentials, &stat) => Ok(()),
+        [libc::UTIME_OMIT, libc::UTIME_OMIT] => Ok(()),
+        [libc::UTIME_NOW, libc::UTIME_NOW] if storage.may_write(credentials, &stat) => Ok(()),
+        [libc::UTIME_NOW, libc::UTIME_NOW] => Err(Errno::ACCESS),
+        _ => Err(Errno::PERM),
+    }
 }
 
 /// The times of access and modification, as `utimensat` takes them.
@@ -67,7 +83,7 @@ pub(crate) fn chmod(call: &mut Syscall, storage: &mut Storage, clock: &Clock) ->
     let file = changed_file(call);
     if let Some(stat) = &file
         && let Some(credentials) = call.credentials()
-        && !storage.may_change_mode(credentials, stat)
+        && !storage.acts_as_owner(credentials, stat)
     {
         return Err(Errno::PERM);
     }
@@ -121,7 +137,7 @@ fn change_status(call: &mut Syscall, storage: &mut Storage, clock: &Clock, file:
     Ok(result.into())
 }
 
-fn changed_file(call: &Syscall) -> Option<Stat> {
+pub(super) fn changed_file(call: &Syscall) -> Option<Stat> {
     let (path, flags) = PathArgument::changed_file(call)?;
     rustix::fs::fstat(path.open(call, flags)?).ok()
 }

@@ -6,6 +6,7 @@ mod aio_submit;
 mod arguments;
 mod attributes;
 mod content;
+mod extended_attributes;
 mod initial_files;
 mod listing;
 mod mappings;
@@ -20,6 +21,7 @@ pub(crate) use self::aio::{announce_aio_event, io_cancel, io_destroy, io_geteven
 pub(crate) use self::aio_submit::io_submit;
 pub(crate) use self::attributes::{chmod, chown, set_times};
 pub(crate) use self::content::{fallocate, file_transfer, truncate};
+pub(crate) use self::extended_attributes::change_extended_attribute;
 pub(crate) use self::initial_files::ContainerFiles;
 pub(crate) use self::listing::list_directory;
 pub(crate) use self::mappings::{map_shared, msync, unprotect};

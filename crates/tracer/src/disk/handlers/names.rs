@@ -4,6 +4,7 @@ use super::arguments::PathArgument;
 use crate::arch::nr;
 use crate::disk::names::{NameTarget, PlannedChange, RenameMode};
 use crate::disk::{Caller, DiskEnv, Storage};
+use crate::identity::CAP_MKNOD;
 use crate::syscall::{CallResult, Outcome, Syscall};
 
 /// `mkdir`, `mknod`, `symlink`, `link` and their variants.
@@ -15,6 +16,9 @@ pub(crate) fn create_name(call: &mut Syscall, storage: &mut Storage, env: &mut D
     if matches!(call.number, nr::SYS_mkdir | nr::SYS_mkdirat) {
         storage.check_space(env.caller, &target.directory)?;
     }
+    if creates_device(call) && call.credentials().is_some_and(|own| own.has(CAP_MKNOD)) {
+        call.note_unmodelled("`mknod` for a device, which fails with `EPERM`");
+    }
     let result = call.execute();
     if result == Some(0)
         && let Some(stat) = target.name.stat()
@@ -25,6 +29,15 @@ pub(crate) fn create_name(call: &mut Syscall, storage: &mut Storage, env: &mut D
         }
     }
     Ok(result.into())
+}
+
+fn creates_device(call: &Syscall) -> bool {
+    let mode = match call.number {
+        nr::SYS_mknod => call.args[1],
+        nr::SYS_mknodat => call.args[2],
+        _ => return false,
+    };
+    matches!(mode as u32 & libc::S_IFMT, libc::S_IFCHR | libc::S_IFBLK)
 }
 
 /// `unlink`, `unlinkat` and `rmdir`.

@@ -129,14 +129,13 @@ fn record_new_file(call: &Syscall, storage: &mut Storage, env: &mut DiskEnv, fil
 
 impl OpenArguments {
     fn from_variant(call: &Syscall) -> Option<OpenArguments> {
-        let [first, second, how, ..] = call.args;
+        let [first, ..] = call.args;
         if call.number == nr::SYS_creat {
             let path = PathArgument::in_cwd(first).read(call)?;
             return Some(OpenArguments { path, flags: O_CREAT | O_TRUNC, flags_position: None });
         }
-        let path = PathArgument::at(first, second).read(call)?;
-        let flags: u64 = call.memory().read(how + std::mem::offset_of!(libc::open_how, flags) as u64).ok()?;
-        Some(OpenArguments { path, flags: flags as i32, flags_position: None })
+        let (path, flags) = PathArgument::from_openat2(call)?;
+        Some(OpenArguments { path: path.read(call)?, flags, flags_position: None })
     }
 
     /// Whether it has any of these flags.

@@ -24,6 +24,8 @@ enum PathUse {
     Access(i32),
     /// The same, and creates the file if it is missing.
     OpenOrCreate(i32),
+    /// Makes it the working folder.
+    Enter,
     Create,
     Remove,
     Replace,
@@ -42,6 +44,9 @@ pub(crate) fn check_permissions(call: &Syscall, storage: &mut Storage) -> Result
             log::debug!("{} is denied access to `{}`", call.node, path.path.display());
             return Err(Errno::ACCESS);
         }
+        if matches!(path_use, PathUse::Remove | PathUse::Replace) && is_protected(storage, credentials, &path) {
+            return Err(Errno::PERM);
+        }
     }
     Ok(())
 }
@@ -53,6 +58,10 @@ fn used_paths(call: &Syscall) -> Vec<(PathArgument, PathUse)> {
     match call.number {
         nr::SYS_open => vec![(in_cwd, opening(second as i32))],
         nr::SYS_openat => vec![(at, opening(third as i32))],
+        nr::SYS_openat2 => Vec::from_iter(PathArgument::from_openat2(call).map(|(path, flags)| (path, opening(flags)))),
+        nr::SYS_chdir => vec![(in_cwd, PathUse::Enter)],
+        nr::SYS_execve => vec![(in_cwd, PathUse::Access(X_OK))],
+        nr::SYS_execveat => vec![(at, PathUse::Access(X_OK))],
         nr::SYS_creat => vec![(in_cwd, PathUse::OpenOrCreate(W_OK))],
         nr::SYS_truncate => vec![(in_cwd, PathUse::Access(W_OK))],
         nr::SYS_access => vec![(in_cwd, PathUse::Access(second as i32))],
@@ -84,9 +93,19 @@ fn allows(storage: &mut Storage, credentials: &Credentials, path: &ThreadPath, p
             Some(storage.grants(credentials, &path.stat(OFlags::empty())?, bits))
         }
         PathUse::Access(_) | PathUse::Remove if !exists => None,
+        PathUse::Enter => Some(storage.grants(credentials, &path.stat(OFlags::DIRECTORY)?, X_OK)),
         PathUse::Create if exists => None,
         _ => Some(storage.grants(credentials, &folder, W_OK)),
     }
+}
+
+/// In a sticky folder such as `/tmp`, only the owner of a file or of the folder may remove the file.
+fn is_protected(storage: &mut Storage, credentials: &Credentials, path: &ThreadPath) -> bool {
+    let Some(name) = path.name() else { return false };
+    let Ok(folder) = rustix::fs::fstat(&name.directory) else { return false };
+    folder.st_mode & libc::S_ISVTX != 0
+        && !storage.acts_as_owner(credentials, &folder)
+        && name.stat().is_some_and(|file| !storage.acts_as_owner(credentials, &file))
 }
 
 fn opening(flags: i32) -> PathUse {

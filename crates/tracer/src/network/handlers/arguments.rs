@@ -9,6 +9,7 @@ use libc::socklen_t;
 use rustix::fs::{FileType, OFlags, Stat};
 use rustix::io::Errno;
 
+use crate::kernel::paths::read_proc_link;
 use crate::kernel::{Memory, ThreadPath, file_id};
 use crate::network::Network;
 use crate::network::address::RawAddress;
@@ -39,7 +40,7 @@ pub(crate) fn read_address(memory: Memory, at: u64, length: socklen_t) -> RawAdd
 /// The file of the Unix socket that the thread finds at an address.
 pub(crate) fn unix_socket_file(call: &Syscall, address: &RawAddress) -> Option<Stat> {
     let path = OsStr::from_bytes(address.path()?);
-    let directory = std::fs::read_link(format!("/proc/{}/cwd", call.tid)).ok()?;
+    let directory = read_proc_link(call.tid, format!("/proc/{}/cwd", call.tid))?;
     let path = ThreadPath { tid: call.tid, path: directory.join(path) };
     let stat = rustix::fs::fstat(path.open_below_root(OFlags::PATH | OFlags::CLOEXEC)?).ok()?;
     FileType::from_raw_mode(stat.st_mode).is_socket().then_some(stat)
