@@ -454,12 +454,9 @@ impl HealthChecks for ComposeNodes<'_> {
             log::debug!("the containers of {node} are not healthy");
             return Err(NotReady::new(reason, None));
         }
-        match self.site.layout.address(node, CLIENT_PORT) {
-            Some(proxy) if proxy.ip().is_loopback() && !self.system.probes.has_ready() => {
-                crate::launcher::stays_connected(proxy)
-            }
-            _ => Ok(()),
-        }
+        let endpoint = self.site.layout.address(node, CLIENT_PORT).filter(|_| !self.system.probes.has_ready());
+        let probed = endpoint.into_iter().chain(self.site.layout.address(node, ComposeSystem::READY_PORT));
+        probed.filter(|address| address.ip().is_loopback()).try_for_each(crate::launcher::stays_connected)
     }
 }
 

@@ -19,7 +19,7 @@ use compose_system::{ComposeProject, ComposeService, ComposeSystem};
 use images::{Image, ImageCache};
 use runner::{Event, Journal, RunPlan, SdkMount};
 use serde_json::Value;
-use sut::{CLIENT_PORT, Layout, NodeAddress, RunError};
+use sut::{Layout, NodeAddress, RunError};
 use tracer::{ContainerMount, World};
 
 use self::disk::{InitialFile, MachineDisk};
@@ -239,10 +239,7 @@ fn machines(system: &ComposeSystem, project: &ComposeProject) -> Vec<String> {
 
 fn layout(system: &ComposeSystem) -> Layout {
     let address = |node: NodeId| {
-        let mut ports = system.ports.clone();
-        ports.extend(
-            system.selection.endpoints.get(node.index()).map(|endpoint| (CLIENT_PORT.to_string(), endpoint.port)),
-        );
+        let ports = system.ports_of(node);
         NodeAddress { node, ip: (*tracer::address(node.index(), 0).ip()).into(), ports }
     };
     Layout::new(NodeId::all(system.selection.nodes.len()).map(address).collect())

@@ -34,8 +34,9 @@ pub fn missing_scripts(draft: &str, plan: &Path) -> Vec<(PathBuf, &'static str)>
     scripts.filter(|(path, _)| !path.exists()).collect()
 }
 
-/// Prints what the draft could not know.
+/// Prints what the draft took each service for, and what it could not know.
 pub fn print_todos(draft: &str, file: &str) {
+    compose_system::drafted_roles(draft).for_each(|line| println!("{line}"));
     for (number, line) in (1..).zip(draft.lines()) {
         line.strip_prefix("# TODO: ").iter().for_each(|todo| println!("{file}:{number}: {todo}"));
     }

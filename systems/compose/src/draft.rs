@@ -1,18 +1,37 @@
 //! Drafts a plan for a Compose file: `assize new system NAME --from compose.yaml`.
+//!
+//! - `facts`: what the files say about a service, from its `command`, `dockerfile`, `ports`,
+//!   `references` to others, and the table of `images`.
+//! - `role`: what the service is for.
+//! - `shape`: whether the project is a cluster, or an application with a `front_door`.
+//! - `nodes`: the settings that follow.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use plan::toml_text::{list, string};
 
+use self::nodes::DraftedNodes;
+pub use self::nodes::drafted_roles;
+use self::role::Role;
 use self::shape::Shape;
-use crate::isolation::violations;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
 use crate::selection::ServiceEndpoint;
 use crate::source::ComposeSource;
 
+mod command;
+mod dockerfile;
+mod facts;
+mod front_door;
+mod images;
+mod nodes;
+mod ports;
+mod references;
+mod role;
 mod shape;
+#[cfg(test)]
+mod tests;
+mod words;
 
 const HEAD: &str = "# Drafted from a Compose file. Check the lines with `TODO`, then try it with `assize try`.\n";
 const APPLICATION: &str = include_str!("../templates/application.toml");
@@ -45,42 +64,16 @@ pub fn draft_from_config(config: &str) -> Result<String, String> {
     Ok(draft("plan", project, Path::new("/")))
 }
 
-pub(crate) fn draft(name: &str, mut project: ComposeProject, folder: &Path) -> String {
+pub(crate) fn draft(name: &str, project: ComposeProject, folder: &Path) -> String {
     let files: Vec<String> =
         project.source.files.iter().map(|file| relative(file, folder).display().to_string()).collect();
     let file = if let [file] = &files[..] { string(file) } else { list(&files) };
-    let head = format!("{HEAD}name = {}\n\n[system]\nkind = \"compose\"\nfile = {file}\n", string(name));
-    let skip = skip_refused(&mut project);
-    let shape = Shape::of(&project);
-    let client = client(&project, &shape);
+    let nodes = DraftedNodes::new(&project);
+    let roles = nodes.roles();
+    let head = format!("{HEAD}name = {}\n\n{roles}\n[system]\nkind = \"compose\"\nfile = {file}\n", string(name));
+    let client = client(&project, &nodes.shape);
     let has_leader = client.lines().any(|line| line.starts_with("leader"));
-    [head, skip, services(&project, &shape), client, load_and_faults(&project, &shape, has_leader)].concat()
-}
-
-/// The settings `services`, `endpoints`, `jobs` and `keep_restart_policy`.
-fn services(project: &ComposeProject, shape: &Shape) -> String {
-    let is_node = |name: &String| shape.services.contains(name) || shape.endpoints.iter().any(|it| it.service == *name);
-    let is_undisturbed = |name: &&String| !is_node(&project.network_owner(name).into()) && !shape.jobs.contains(name);
-    let undisturbed = Vec::from_iter(project.services.keys().filter(is_undisturbed).cloned());
-    let mut lines = vec!["# The nodes, which faults hit.".to_string()];
-    if !undisturbed.is_empty() {
-        lines.push(format!("# These run undisturbed: {}.", undisturbed.join(", ").replace(char::is_control, " ")));
-    }
-    lines.push(format!("services = {}", list(&shape.services)));
-    lines.push("# Where clients connect, as \"service:port\" with the port inside the container.".into());
-    if shape.lacks_port || shape.endpoints.is_empty() {
-        lines.push("# TODO: the Compose file names no port for clients; write the right one into `endpoints`.".into());
-    }
-    lines.push(format!("endpoints = {}", list(&Vec::from_iter(shape.endpoints.iter().map(ToString::to_string)))));
-    if !shape.jobs.is_empty() {
-        lines.push("# These run once, and must succeed before the load begins.".into());
-        lines.push(format!("jobs = {}", list(&shape.jobs)));
-    }
-    let has_policy = project.services.iter().any(|(name, it)| is_node(name) && it.restart_policy().is_some());
-    if shape.is_application && has_policy {
-        lines.push("# A node that exits is started again, as in production.\nkeep_restart_policy = true".into());
-    }
-    lines.join("\n") + "\n"
+    [head, nodes.settings(), client, load_and_faults(&nodes, has_leader)].concat()
 }
 
 /// The probes, `[client]`, `[workload]` and `[objectives]`.
@@ -131,16 +124,17 @@ fn healthcheck_path<'a>(project: &'a ComposeProject, endpoint: &ServiceEndpoint)
 }
 
 /// A cluster is killed, paused and partitioned. Each dependency of an application is killed, and the
-/// first with a volume also gets slow and loses its connections.
-fn load_and_faults(project: &ComposeProject, shape: &Shape, has_leader: bool) -> String {
+/// first also gets slow and loses its connections.
+fn load_and_faults(nodes: &DraftedNodes<'_>, has_leader: bool) -> String {
+    let shape = &nodes.shape;
     let fault = |kind: &str, target: &str| format!("kind = \"{kind}\"\ntarget = {}\n", string(target));
     let mut faults = Vec::new();
     if shape.is_application {
-        faults.extend(shape.services.iter().take(MAX_BROKEN_DEPENDENCIES).map(|service| fault("kill", service)));
-        let has_volume = |name: &&String| project.services.get(*name).is_some_and(|it| it.spec["volumes"].is_array());
-        let first = shape.services.iter().find(has_volume).unwrap_or(&shape.services[0]);
-        let port = shape::port_of(project, first).map(|port| format!("port = {port}\n"));
-        let link = port.or(shape.endpoints.first().map(|it| format!("from = {}\n", string(&it.service))));
+        faults.extend(killed_dependencies(nodes).iter().map(|service| fault("kill", service)));
+        let first = &shape.services[0];
+        let port = nodes.find(first).and_then(|it| it.facts.port).map(|port| format!("port = {}\n", port.number));
+        let caller = shape.endpoints.iter().find(|endpoint| endpoint.service != *first);
+        let link = port.or(caller.map(|it| format!("from = {}\n", string(&it.service))));
         // Without a real workload, the link may have no traffic.
         faults.extend(link.map(|link| fault("delay", first) + &link + "delay = \"300ms\"\noptional = true\n"));
         faults.push(fault("reset", first) + "optional = true\n");
@@ -157,25 +151,14 @@ fn load_and_faults(project: &ComposeProject, shape: &Shape, has_leader: bool) ->
     load + &String::from_iter(faults.into_iter().enumerate().map(entry))
 }
 
-/// Removes the services that a run would refuse, and returns the setting `skip`. If that would
-/// leave none, the run explains what to change.
-fn skip_refused(project: &mut ComposeProject) -> String {
-    let all_violations =
-        project.services.values().map(|service| (service.written_as.clone(), violations(project, service)));
-    let refused: BTreeMap<_, _> = all_violations.filter(|(_, reasons)| !reasons.is_empty()).collect();
-    let explain = |(name, reasons): (&String, &Vec<String>)| {
-        format!("# `{name}` {}.", reasons.join(", and ")).replace(char::is_control, " ") + "\n"
-    };
-    let comments: String = refused.iter().map(explain).collect();
-    if refused.is_empty() {
-        return comments;
-    }
-    if project.services.values().all(|service| refused.contains_key(&service.written_as)) {
-        return comments
-            + "# A run refuses that, because it touches only what it creates. Change it in a second `file`.\n";
-    }
-    project.services.retain(|_, service| !refused.contains_key(&service.written_as));
-    format!("{comments}skip = {}\n", list(&Vec::from_iter(refused.into_keys())))
+/// The first dependencies, and a worker even if many stores come before it.
+fn killed_dependencies<'a>(nodes: &'a DraftedNodes<'_>) -> Vec<&'a String> {
+    let services = &nodes.shape.services;
+    let is_worker = |name: &&String| nodes.find(name).is_some_and(|it| it.role_behind(&nodes.all) == Role::Worker);
+    let mut killed = Vec::from_iter(services.iter().take(MAX_BROKEN_DEPENDENCIES));
+    let worker = services.iter().find(is_worker).filter(|worker| !killed.contains(worker));
+    killed.extend(worker);
+    killed
 }
 
 /// The path of a file from a folder, unless they have only the root in common.

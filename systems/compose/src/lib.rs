@@ -9,7 +9,7 @@
 //! - `isolation`: the settings that reach beyond a project, and are refused.
 //! - [`ServiceSelection`]: which services are nodes, and where clients connect.
 //! - [`ComposeSystem`]: the deployment that a plan describes.
-//! - [`draft_plan`]: a first plan for a file, by the table in `images`.
+//! - [`draft_plan`]: a first plan for a file, by what each service is taken for.
 
 #![forbid(unsafe_code)]
 
@@ -17,7 +17,6 @@ use sut::{SystemKind, Transport};
 
 mod copies;
 mod draft;
-mod images;
 mod isolation;
 mod program;
 mod project;
@@ -30,7 +29,7 @@ mod system;
 mod yaml;
 
 pub use copies::{paths_to_copy, resolve_path};
-pub use draft::{draft_from_config, draft_plan};
+pub use draft::{draft_from_config, draft_plan, drafted_roles};
 pub use isolation::bound_folder;
 pub use program::ComposeProgram;
 pub use project::ComposeProject;

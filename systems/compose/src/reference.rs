@@ -70,6 +70,12 @@ pub(crate) const COMPOSE: Section = Section {
             "as for `command`, sent to each endpoint; the healthcheck of every node must pass too",
         ),
         field(
+            "ready_ports",
+            "list of `\"service:port\"`",
+            "none",
+            "a node in this list is ready only when that port of its container is open; for nodes without a healthcheck",
+        ),
+        field(
             "leader",
             "text or table",
             "none",

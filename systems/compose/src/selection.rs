@@ -1,6 +1,7 @@
 //! Decides which services are nodes, which of them clients talk to, and which run only once. The
 //! plan can say it; the defaults come from the Compose file.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use plan::Table;
@@ -47,19 +48,12 @@ impl ServiceSelection {
     /// Reads `services`, `endpoints` and `jobs`, and writes the result into the effective plan.
     /// That is how a stored plan is read without its project.
     pub(crate) fn from_plan(system: &Table<'_>, project: Option<&ComposeProject>) -> Option<ServiceSelection> {
-        let expand = |key: &str, name: &str| project.map_or(vec![name.to_string()], |it| lookup(system, key, it, name));
         let list = |key: &str| {
             let names: Vec<String> = system.get(key)?;
-            Some(names.iter().flat_map(|name| expand(key, name)).collect::<Vec<_>>())
+            Some(names.iter().flat_map(|name| lookup(system, key, project, name)).collect::<Vec<_>>())
         };
         let (jobs, services) = (list("jobs"), list("services"));
-        let endpoints = system.get::<Vec<String>>("endpoints").map(|written| {
-            let parsed = written.iter().filter_map(|text| parse_endpoint(system, text));
-            let replicas = |(name, port)| {
-                expand("endpoints", name).into_iter().map(move |service| ServiceEndpoint { service, port })
-            };
-            parsed.flat_map(replicas).collect::<Vec<_>>()
-        });
+        let endpoints = read_ports(system, "endpoints", project);
         let selection = ServiceSelection::with_defaults(project, services, endpoints, jobs);
         let endpoints = selection.endpoints.iter().map(ToString::to_string).collect();
         let services = selection.nodes.iter().filter(|node| !selection.spared.contains(node)).cloned().collect();
@@ -70,7 +64,7 @@ impl ServiceSelection {
         selection.check(system, project).then_some(selection)
     }
 
-    pub(crate) fn with_defaults(
+    fn with_defaults(
         project: Option<&ComposeProject>,
         services: Option<Vec<String>>,
         endpoints: Option<Vec<ServiceEndpoint>>,
@@ -142,7 +136,29 @@ impl ServiceSelection {
     }
 }
 
-fn lookup(system: &Table<'_>, key: &str, project: &ComposeProject, name: &str) -> Vec<String> {
+/// Reads a list of `"service:port"`, with one entry for each replica.
+fn read_ports(system: &Table<'_>, key: &str, project: Option<&ComposeProject>) -> Option<Vec<ServiceEndpoint>> {
+    let written: Vec<String> = system.get(key)?;
+    let mut ports = Vec::new();
+    for (name, port) in written.iter().filter_map(|text| parse_endpoint(system, key, text)) {
+        ports.extend(lookup(system, key, project, name).into_iter().map(|service| ServiceEndpoint { service, port }));
+    }
+    Some(ports)
+}
+
+/// Reads `ready_ports`. An entry of a service that is no node has no effect.
+pub(crate) fn read_ready_ports(system: &Table<'_>, project: Option<&ComposeProject>) -> BTreeMap<String, u16> {
+    let mut ports = BTreeMap::new();
+    for ServiceEndpoint { service, port } in read_ports(system, "ready_ports", project).unwrap_or_default() {
+        if ports.insert(service.clone(), port).is_some() {
+            system.error("ready_ports", format!("`{service}` has two ports"), "name the one that it opens last");
+        }
+    }
+    ports
+}
+
+fn lookup(system: &Table<'_>, key: &str, project: Option<&ComposeProject>, name: &str) -> Vec<String> {
+    let Some(project) = project else { return vec![name.to_string()] };
     let matching = project.named(name);
     if matching.is_empty() {
         let names: Vec<&str> = project.services.keys().map(String::as_str).collect();
@@ -154,18 +170,18 @@ fn lookup(system: &Table<'_>, key: &str, project: &ComposeProject, name: &str) -
     matching
 }
 
-fn parse_endpoint<'t>(system: &Table<'_>, text: &'t str) -> Option<(&'t str, u16)> {
+fn parse_endpoint<'t>(system: &Table<'_>, key: &str, text: &'t str) -> Option<(&'t str, u16)> {
     let parsed = text.split_once(':').and_then(|(name, port)| Some((name, port.parse().ok().filter(|it| *it > 0)?)));
     if parsed.is_none() {
         let help = "write a service and the port inside its container: `\"db:5432\"`";
-        system.error("endpoints", format!("`{text}` is not an endpoint"), help);
+        system.error(key, format!("`{text}` is not an endpoint"), help);
     }
     parsed
 }
 
 /// Whether a service runs once: another service waits for its completion, or it is named like a job
 /// and has no ports, healthcheck or restart policy that suggests a server.
-fn is_job(project: &ComposeProject, name: &str) -> bool {
+pub(crate) fn is_job(project: &ComposeProject, name: &str) -> bool {
     let mut conditions = project.services.values().map(|other| &other.spec["depends_on"][name]["condition"]);
     let service = &project.services[name];
     let restarts = matches!(service.spec["restart"].as_str(), Some("always" | "unless-stopped"));
@@ -176,7 +192,7 @@ fn is_job(project: &ComposeProject, name: &str) -> bool {
 
 /// The largest group of services with one image, each at the first port that it lists. Of equal
 /// groups, a known product wins, and then one that publishes a port.
-fn default_endpoints(project: &ComposeProject, services: &[String]) -> Vec<ServiceEndpoint> {
+pub(crate) fn default_endpoints(project: &ComposeProject, services: &[String]) -> Vec<ServiceEndpoint> {
     let port = |name: &String| project.services[name].ports().first().copied();
     let with_port: Vec<(&String, u16)> = services.iter().filter_map(|name| Some((name, port(name)?))).collect();
     let group = |&(first, port): &(&String, u16)| {

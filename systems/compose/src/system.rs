@@ -3,21 +3,26 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base::NodeId;
 use command_system::NodeProbes;
 use plan::{Document, Table};
 use sut::{
     Administration, CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle,
-    MissingDependency, NodeCall, NodeSpec, NodeTemplates, PortSpec, ProbeError, ReadinessProbe, Servers, Site, System,
+    MissingDependency, NodeCall, NodeSpec, NodeTemplates, PortSpec, Probe, ProbeError, ReadinessProbe, Servers, Site,
+    System,
 };
 
 use crate::isolation::violations;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
 use crate::reference::COMPOSE;
-use crate::selection::ServiceSelection;
+use crate::selection::{ServiceSelection, read_ready_ports};
 use crate::source::ComposeSource;
+
+/// A container that is still starting may not answer at all.
+const READY_PORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A Compose project, and what the plan says about it.
 #[non_exhaustive]
@@ -36,6 +41,7 @@ pub struct ComposeSystem {
     pub image_archives: Vec<String>,
     /// The plan's `ready` and `leader`.
     pub probes: NodeProbes,
+    ready_ports: BTreeMap<String, u16>,
     info: DeploymentInfo,
     init: Option<String>,
     after_start: Option<String>,
@@ -96,6 +102,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     let keeps_restart_policy = system.get_or_declared(COMPOSE.fields, "keep_restart_policy");
     let after_start = system.unexpanded().get("after_start");
     let image_archives = system.get("images").unwrap_or_default();
+    let ready_ports = read_ready_ports(system, project.as_ref());
     let selection = selection?;
     let is_spared = |node: &NodeId| selection.spared.contains(&selection.nodes[node.index()]);
     info.spared_nodes = NodeId::all(selection.nodes.len()).filter(is_spared).collect();
@@ -109,6 +116,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         keeps_restart_policy,
         image_archives,
         probes,
+        ready_ports,
         info,
         init,
         after_start,
@@ -141,9 +149,22 @@ fn attached_project(system: &Table<'_>) -> Result<Option<ComposeProject>, ()> {
 }
 
 impl ComposeSystem {
+    /// The name in a layout of the port that `ready_ports` gives a node.
+    pub const READY_PORT: &str = "ready_ports";
+
     /// The Compose system behind a deployment, if it is one.
     pub fn from_deployment(deployment: &dyn Deployment) -> Option<&ComposeSystem> {
         deployment.containers()?.downcast_ref()
+    }
+
+    /// The ports of a node's container that clients and probes use, by name.
+    pub fn ports_of(&self, node: NodeId) -> BTreeMap<String, u16> {
+        let endpoint = self.selection.endpoints.get(node.index());
+        let ready = self.selection.nodes.get(node.index()).and_then(|service| self.ready_ports.get(service));
+        let mut ports = self.ports.clone();
+        ports.extend(endpoint.map(|endpoint| (CLIENT_PORT.to_string(), endpoint.port)));
+        ports.extend(ready.map(|port| (Self::READY_PORT.to_string(), *port)));
+        ports
     }
 
     /// A command for a node. The backend names each container with the site's prefix.
@@ -193,13 +214,18 @@ impl Deployment for ComposeSystem {
 
     fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
         let fill = |command: &str| self.fill(command, node, site);
+        let address = site.layout.address(node, Self::READY_PORT);
+        let open_port = address.map(|address| ReadinessProbe::Request(Probe::open_port(address, READY_PORT_TIMEOUT)));
         if !self.serves_clients(node) && !self.selection.endpoints.is_empty() {
-            return None;
+            return open_port;
         }
-        self.probes.readiness(&Servers::new(self, site), node, &fill)
+        match (open_port, self.probes.readiness(&Servers::new(self, site), node, &fill)) {
+            (Some(open_port), Some(ready)) => Some(ReadinessProbe::All(vec![open_port, ready])),
+            (open_port, ready) => open_port.or(ready),
+        }
     }
 
-    /// A node without an endpoint has no probe. The backend looks at its healthcheck.
+    /// A node without an endpoint may have no probe. The backend looks at its healthcheck.
     fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), ProbeError> {
         self.readiness_probe(node, site).map_or(Ok(()), |probe| probe.run_within(self.info.start_timeout))
     }

@@ -2,12 +2,17 @@
 
 use std::cmp::Reverse;
 
-use crate::images::{Image, Purpose};
+use super::facts::ServiceFacts;
+use super::front_door;
+use super::images::{Image, Purpose};
+use super::role::{ADMIN_NAMES, API_NAMES, Role, WEB_NAMES};
 use crate::project::ComposeProject;
-use crate::selection::{ServiceEndpoint, ServiceSelection};
+use crate::selection::{ServiceEndpoint, default_endpoints};
 
 /// A guess at the port of an application that lists none.
 const USUAL_WEB_PORT: u16 = 8080;
+/// Beside so many members of one product, an unknown image is more likely a tool for it.
+const CLUSTER_SIZE: usize = 3;
 
 /// What a draft loads, and what it breaks.
 #[derive(Default)]
@@ -15,132 +20,151 @@ pub(super) struct Shape {
     pub endpoints: Vec<ServiceEndpoint>,
     /// The nodes that faults hit, the most important first.
     pub services: Vec<String>,
-    pub jobs: Vec<String>,
     /// The product at the endpoints, if it is known.
     pub product: Option<&'static Image>,
-    /// Whether the endpoints are in front of `services`.
+    /// Whether the endpoints are the front door of an application.
     pub is_application: bool,
     /// Whether the endpoints' port is a guess.
     pub lacks_port: bool,
 }
 
-struct Candidate<'a> {
-    name: &'a String,
-    image: Option<&'static Image>,
-    /// The one for clients.
-    port: Option<u16>,
-    is_published: bool,
-    is_built: bool,
+/// A service and what it is taken for.
+pub(super) struct Candidate<'a> {
+    pub facts: ServiceFacts<'a>,
+    pub role: Role,
 }
 
-impl Candidate<'_> {
-    fn is_store(&self) -> bool {
-        self.image.is_some_and(Image::is_store)
+impl<'a> Candidate<'a> {
+    /// Stores come first, and databases first among them.
+    pub fn collect(project: &'a ComposeProject) -> Vec<Candidate<'a>> {
+        let facts = ServiceFacts::collect(project);
+        let roles = Vec::from_iter(facts.iter().map(|it| Role::from_facts(it, &facts)));
+        let mut all = Vec::from_iter(facts.into_iter().zip(roles).map(|(facts, role)| Candidate { facts, role }));
+        all.sort_by_key(|it| (it.role, it.facts.purpose()));
+        all
     }
 
-    fn is_proxy(&self) -> bool {
-        self.image.is_some_and(|image| image.purpose == Purpose::Proxy)
+    /// Its role, given that it is not the front door.
+    pub fn role_behind(&self, all: &[Candidate<'_>]) -> Role {
+        let facts = &self.facts;
+        let is_used = || all.iter().any(|other| other.role.is_node() && other.facts.uses(facts));
+        let has_proxy = || all.iter().any(|other| other.role == Role::Proxy);
+        match self.role {
+            Role::Server if is_used() => Role::Server,
+            Role::Server if facts.words.last_in(ADMIN_NAMES) || facts.image().last_in(ADMIN_NAMES) => Role::Tool,
+            Role::Server if facts.certain_port().is_none() && facts.product.is_none() && !has_proxy() => Role::Worker,
+            // The load does not pass it.
+            Role::Proxy if !is_used() => Role::Tool,
+            role => role,
+        }
     }
 }
 
 impl Shape {
-    pub fn of(project: &ComposeProject) -> Shape {
-        let ServiceSelection { nodes, jobs, endpoints, .. } =
-            ServiceSelection::with_defaults(Some(project), None, None, None);
-        let mut all = Vec::from_iter(nodes.iter().map(|name| candidate(project, name)));
-        if all.iter().any(|it| it.image.is_none_or(|image| image.purpose != Purpose::Tool)) {
-            all.retain(|it| it.image.is_none_or(|image| image.purpose != Purpose::Tool));
-        }
-        all.sort_by_key(|it| (it.image.map_or(Purpose::Proxy, |image| image.purpose), it.name));
-        let (stores, others): (Vec<_>, Vec<_>) = all.iter().partition(|it| it.is_store());
-        let like = |one: &Candidate<'_>| {
-            let is_like = |other: &&Candidate<'_>| match one.image {
-                Some(image) => other.image == Some(image),
-                None => other.image.is_none() && project.have_same_image(one.name, other.name),
-            };
-            Vec::from_iter(all.iter().filter(is_like))
-        };
-        let rank =
-            |it: &&&Candidate<'_>| (it.image.map(|it| it.purpose == Purpose::Coordination), Reverse(like(it).len()));
-        let cluster = stores.iter().min_by_key(rank).map(|it| like(it)).unwrap_or_default();
-        // Beside three members of one product, an unknown image is more likely a tool for it.
-        let is_program = |it: &&Candidate<'_>| it.image.is_none() && (it.is_built || cluster.len() < 3);
-        let programs = Vec::from_iter(others.iter().copied().filter(is_program));
-        let has_proxy = others.iter().any(|it| it.is_proxy() && it.is_published);
-        let is_web_tier = has_proxy && programs.iter().any(|it| it.is_built);
-        let shape = match programs.iter().any(|it| it.port.is_some() || it.is_built || has_proxy) {
-            false if !cluster.is_empty() => Shape::cluster(&cluster, &stores),
-            _ if !is_web_tier && is_unknown_cluster(project, &endpoints, &programs) => {
-                let members = programs.iter().filter(|it| project.have_same_image(it.name, &endpoints[0].service));
-                let mut services = Vec::from_iter(members.chain(&stores).map(|it| it.name.clone()));
-                services.sort_by_key(|name| nodes.iter().position(|node| node == name));
-                Shape { endpoints, services, ..Shape::default() }
+    pub fn of(project: &ComposeProject, all: &[Candidate<'_>]) -> Shape {
+        let cluster = Shape::known_cluster(all).or_else(|| Shape::unknown_cluster(project, all));
+        cluster.or_else(|| Shape::application(project, all)).unwrap_or_default()
+    }
+
+    pub fn is_endpoint(&self, name: &str) -> bool {
+        self.endpoints.iter().any(|endpoint| endpoint.service == name)
+    }
+
+    pub fn is_node(&self, name: &str) -> bool {
+        self.is_endpoint(name) || self.services.iter().any(|service| service == name)
+    }
+
+    /// The largest group of one product, unless the project has an application.
+    fn known_cluster(all: &[Candidate<'_>]) -> Option<Shape> {
+        let stores = known_stores(all);
+        let size = |product: &Image| stores.iter().filter(|it| it.facts.product == Some(product)).count();
+        let products = stores.iter().filter_map(|it| it.facts.product);
+        let product = products.min_by_key(|it| (!it.holds_data(), Reverse(size(it))))?;
+        let (members, mut others): (Vec<_>, Vec<_>) =
+            stores.iter().copied().partition(|it| it.facts.product == Some(product));
+        let is_cluster = members.len() >= CLUSTER_SIZE && !others.iter().any(|it| holds_data(it));
+        let is_program = |it: &Candidate<'_>| {
+            let facts = &it.facts;
+            let is_own = facts.is_built() || facts.words.all_in(API_NAMES) || facts.words.all_in(WEB_NAMES);
+            let uses_database =
+                stores.iter().any(|to| to.facts.purpose() == Some(Purpose::Database) && facts.uses(&to.facts));
+            match it.role {
+                Role::Server if facts.product.is_some() => uses_database && !is_cluster,
+                Role::Server => is_own || !is_cluster,
+                Role::Worker | Role::FrontEnd => facts.is_published() && !is_cluster,
+                Role::Proxy => facts.is_published() && members.len() == 1,
+                _ => false,
             }
-            _ => Shape::application(project, &others, &stores),
         };
-        Shape { jobs, ..shape }
+        // Clients connect to the members, past a pool.
+        others.retain(|it| it.facts.purpose() != Some(Purpose::Pool));
+        let services = [names(&members), names(&others)].concat();
+        let shape = Shape { endpoints: endpoints(&members), services, product: Some(product), ..Shape::default() };
+        (!all.iter().any(is_program)).then_some(shape)
     }
 
-    fn cluster(members: &[&Candidate<'_>], stores: &[&Candidate<'_>]) -> Shape {
-        let others = stores.iter().filter(|it| it.image != members[0].image);
-        let services = members.iter().chain(others).map(|it| it.name.clone()).collect();
-        Shape { endpoints: endpoints(members), services, product: members[0].image, ..Shape::default() }
+    /// Several like services of one unknown image, which keep their data themselves.
+    fn unknown_cluster(project: &ComposeProject, all: &[Candidate<'_>]) -> Option<Shape> {
+        let programs = Vec::from_iter(all.iter().filter(|it| it.role.is_node() && it.facts.product.is_none()));
+        let endpoints = default_endpoints(project, &names(&programs));
+        let serving = Vec::from_iter(all.iter().filter(|it| endpoints.iter().any(|at| at.service == it.facts.name)));
+        let first = &serving.first()?.facts;
+        let (members, others): (Vec<_>, Vec<_>) =
+            programs.iter().copied().partition(|it| project.have_same_image(it.facts.name, first.name));
+        let are_alike = serving.iter().all(|it| {
+            let has_same_port = it.facts.certain_port() == first.certain_port();
+            it.facts.words == first.words || it.facts.command.words == first.command.words || has_same_port
+        });
+        let are_replicas = members.iter().all(|it| it.facts.service.written_as == first.service.written_as);
+        let is_web_tier = first.is_built() && all.iter().any(|it| it.role == Role::Proxy && it.facts.is_published());
+        let has_user = others.iter().any(|it| it.facts.is_built() && it.facts.is_published() && it.facts.uses(first));
+        let stores = known_stores(all);
+        let is_application = is_web_tier || has_user || stores.iter().any(|it| holds_data(it));
+        let is_cluster = endpoints.len() > 1 && are_alike && !are_replicas && !is_application;
+        let mut services = [names(&members), names(&stores)].concat();
+        services.sort_by_key(|name| endpoints.iter().all(|endpoint| endpoint.service != *name));
+        is_cluster.then(|| Shape { endpoints, services, ..Shape::default() })
     }
 
-    /// Clients enter at a proxy with a published port, or else at the program that no other depends on.
-    fn application(project: &ComposeProject, fronts: &[&Candidate<'_>], stores: &[&Candidate<'_>]) -> Shape {
-        let written = |it: &Candidate<'_>| &project.services[it.name].written_as;
-        let is_needed = |it: &Candidate<'_>| {
-            fronts.iter().any(|other| project.services[other.name].spec["depends_on"].get(it.name).is_some())
+    fn application(project: &ComposeProject, all: &[Candidate<'_>]) -> Option<Shape> {
+        let door = front_door::choose(project, all)?;
+        let is_instance = |it: &&Candidate<'_>| {
+            let is_alike = it.role == door.role && it.facts.words == door.facts.words;
+            is_alike && project.have_same_image(it.facts.name, door.facts.name)
         };
-        let rank = |it: &&&Candidate<'_>| {
-            (!(it.is_published && it.is_proxy()), it.port.is_none(), !it.is_published, is_needed(it), !it.is_built)
-        };
-        let Some(entry) = fronts.iter().min_by_key(rank) else { return Shape::default() };
-        let (entries, behind): (Vec<_>, Vec<_>) = fronts.iter().copied().partition(|it| written(it) == written(entry));
-        let dependencies = Vec::from_iter(stores.iter().chain(&behind).map(|it| it.name.clone()));
-        let is_application = !dependencies.is_empty();
-        let services = if is_application { dependencies } else { entries.iter().map(|it| it.name.clone()).collect() };
-        let (endpoints, lacks_port) = (endpoints(&entries), entry.port.is_none());
-        Shape { endpoints, services, is_application, lacks_port, ..Shape::default() }
+        let (doors, mut behind): (Vec<_>, Vec<_>) = all.iter().partition(is_instance);
+        behind.retain(|it| it.role_behind(all).is_node());
+        behind.sort_by_cached_key(|it| {
+            let is_used = all.iter().any(|user| user.role == Role::Server && user.facts.uses(&it.facts));
+            let is_scheduler = it.facts.words.any_in("*beat *scheduler cron");
+            (it.role_behind(all), !is_used, it.facts.purpose(), !door.facts.uses(&it.facts), is_scheduler)
+        });
+        Some(Shape {
+            endpoints: endpoints(&doors),
+            services: names(if behind.is_empty() { &doors } else { &behind }),
+            product: None,
+            is_application: !behind.is_empty() || (doors.len() == 1 && door.role != Role::Store),
+            lacks_port: door.facts.port.is_none(),
+        })
     }
 }
 
-fn candidate<'a>(project: &ComposeProject, name: &'a String) -> Candidate<'a> {
-    let service = &project.services[name];
-    let (image, listed) = (Image::of(service), service.ports());
-    let usual = image.map(|image| image.port).filter(|port| *port > 0);
-    // A store that lists other ports may only publish its admin page, unless its command names them.
-    let settings = format!("{} {}", service.spec["command"], service.spec["environment"]);
-    let is_moved = |port: &u16| !image.is_some_and(Image::is_store) || settings.contains(&port.to_string());
-    let port = usual.filter(|port| listed.contains(port)).or(listed.first().copied().filter(is_moved)).or(usual);
-    Candidate {
-        name,
-        image,
-        port,
-        is_published: service.spec["ports"].is_array(),
-        is_built: service.spec["build"].is_object(),
-    }
+fn known_stores<'c, 'a>(all: &'c [Candidate<'a>]) -> Vec<&'c Candidate<'a>> {
+    all.iter().filter(|it| it.role == Role::Store && it.facts.product.is_some()).collect()
 }
 
-/// Whether the default endpoints are several services of one unknown image, and not just replicas.
-fn is_unknown_cluster(project: &ComposeProject, endpoints: &[ServiceEndpoint], programs: &[&Candidate<'_>]) -> bool {
-    let is_program = |endpoint: &ServiceEndpoint| programs.iter().any(|it| *it.name == endpoint.service);
-    let written = |endpoint: &ServiceEndpoint| project.services[&endpoint.service].written_as.clone();
-    let are_replicas = endpoints.iter().all(|endpoint| written(endpoint) == written(&endpoints[0]));
-    let has_more_of_its_image = || {
-        programs.iter().filter(|it| project.have_same_image(it.name, &endpoints[0].service)).count() > endpoints.len()
-    };
-    endpoints.len() > 1 && endpoints.iter().all(is_program) && (!are_replicas || has_more_of_its_image())
+fn holds_data(store: &Candidate<'_>) -> bool {
+    store.facts.product.is_some_and(Image::holds_data)
+}
+
+fn names(services: &[&Candidate<'_>]) -> Vec<String> {
+    services.iter().map(|it| it.facts.name.to_string()).collect()
 }
 
 fn endpoints(members: &[&Candidate<'_>]) -> Vec<ServiceEndpoint> {
-    let endpoint =
-        |it: &&Candidate<'_>| ServiceEndpoint { service: it.name.clone(), port: it.port.unwrap_or(USUAL_WEB_PORT) };
+    let endpoint = |it: &&Candidate<'_>| ServiceEndpoint {
+        service: it.facts.name.into(),
+        port: it.facts.port.map_or(USUAL_WEB_PORT, |port| port.number),
+    };
     members.iter().map(endpoint).collect()
-}
-
-/// The port on which a dependency is used, if it is known.
-pub(super) fn port_of(project: &ComposeProject, name: &String) -> Option<u16> {
-    candidate(project, name).port
 }
