@@ -68,6 +68,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("script", simulator::SCRIPT),
     ("compose", tools::COMPOSE),
     ("plan-import", tools::PLAN_IMPORT),
+    ("openapi", tools::OPENAPI),
     ("suite", tools::SUITE),
     ("argument", tools::ARGUMENT),
     ("log-text", tools::LOG_TEXT),

@@ -6,14 +6,18 @@ use crate::input::{Target, files, scratch_file, texts, with_text};
 #[path = "../../tools/suite/src/condition.rs"]
 mod condition;
 #[allow(dead_code)]
-#[path = "../../crates/cli/src/over.rs"]
-mod over;
-#[allow(dead_code)]
 #[path = "../../core/runner/src/test_formats/junit.rs"]
 mod junit;
 #[allow(dead_code)]
+#[path = "../../crates/cli/src/over.rs"]
+mod over;
+#[allow(dead_code)]
 #[path = "../../core/runner/src/test_formats/summary.rs"]
 mod summary;
+
+/// An OpenAPI or Swagger file, from which a workload is drafted.
+pub const OPENAPI: Target =
+    (|bytes| with_text(bytes, |text| openapi::draft_workload(text, None)), || files("tools/openapi/testdata", ".yaml"));
 
 /// The output of `docker compose config`, from which a plan is drafted.
 pub const COMPOSE: Target = (

@@ -174,7 +174,13 @@ fn elements(history: &Objects, read: usize) -> &[i64] {
 fn final_read(part: KeyHistory<'_>) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
     let Some((last, _)) = part.succeeded(ObjectAction::Read).max_by_key(|(_, call)| call.completed) else {
-        findings.undecided(format!("the set was never read, {}", part.name()));
+        // One of several sets needs no read if all that it got are additions without an acknowledgement.
+        let mut calls = part.indices.iter().map(|&i| &history.calls[i as usize]);
+        let is_unused =
+            history.labels.has_keys() && calls.all(|call| call.action == ObjectAction::Add && !call.is_ok());
+        if !is_unused {
+            findings.undecided(format!("the set was never read, {}", part.name()));
+        }
         return findings;
     };
     let seen: BTreeSet<i64> = elements(history, last).iter().copied().collect();

@@ -593,6 +593,7 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
     let mut needs = WorkloadNeeds::new(workload.object, &invoked, false);
     needs.workload = workload.name;
     needs.attached = matches!(system.info().launch, sut::Launch::Attached(_));
+    needs.by_element = workload.name == workload::set::SET.name && section.get::<bool>("by_element") == Some(true);
     needs.accounts = workload.accounts(generator);
     if let Some(driver) = system.driver.for_workload(&root.section("client"), &needs) {
         system.driver = driver;

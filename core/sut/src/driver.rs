@@ -249,12 +249,14 @@ pub struct WorkloadNeeds<'a> {
     pub accounts: usize,
     /// Whether the system runs already, and so may hold other people's data.
     pub attached: bool,
+    /// Whether each element of a set is read by itself.
+    pub by_element: bool,
 }
 
 impl<'a> WorkloadNeeds<'a> {
     /// The needs of one workload.
     pub fn new(object: &'a str, functions: &'a [Function], one_key: bool) -> Self {
-        WorkloadNeeds { object, functions, one_key, workload: "", accounts: 0, attached: false }
+        WorkloadNeeds { object, functions, one_key, workload: "", accounts: 0, attached: false, by_element: false }
     }
 }
 

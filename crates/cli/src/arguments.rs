@@ -201,6 +201,8 @@ pub enum Command {
         /// Copy a built-in product, like `zookeeper`, into the folder NAME; or draft a plan for a Compose file
         #[arg(long, value_name = "SOURCE")]
         from: Option<String>,
+        #[command(flatten)]
+        api: crate::new_openapi::OpenApiOptions,
     },
     /// Print completions for a shell
     #[command(after_help = help::COMPLETIONS)]

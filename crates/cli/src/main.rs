@@ -47,6 +47,7 @@ mod maelstrom;
 mod memory;
 mod new;
 mod new_compose;
+mod new_openapi;
 mod node;
 mod options;
 mod output;
@@ -129,7 +130,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
         Some(Command::Export { history, format }) => export::command(&history, format),
         Some(Command::Clean { keep, images, runs }) => clean::command(keep, images, &runs),
         Some(Command::List { category, json }) => Ok(list::command(category, json)),
-        Some(Command::New { template, name, from }) => new::command(template, &name, from.as_deref()),
+        Some(Command::New { template, name, from, api }) => new::command(template, &name, from.as_deref(), &api),
         Some(Command::Completions { shell }) => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut arguments::parser_for_completions(), "assize", &mut script);

@@ -9,6 +9,7 @@ use registry::products::{MAIN_PLAN, PRODUCTS, Product};
 use runner::folder::shell_word;
 
 use crate::exit::{CliError, CliResult, Exit, unwritable, usage};
+use crate::new_openapi::{OpenApiOptions, with_workload};
 use crate::schema::SchemaKind;
 
 /// The templates of `new`.
@@ -29,7 +30,7 @@ pub enum PlanTemplate {
 }
 
 /// Writes `NAME.toml`, or the folder `NAME`, unless that exists.
-pub fn command(template: PlanTemplate, name: &str, from: Option<&str>) -> CliResult {
+pub fn command(template: PlanTemplate, name: &str, from: Option<&str>, api: &OpenApiOptions) -> CliResult {
     let (schema, text) = match template {
         PlanTemplate::Plan => (SchemaKind::Plan, include_str!("../templates/plan.toml")),
         PlanTemplate::System => (SchemaKind::Plan, include_str!("../templates/system.toml")),
@@ -42,16 +43,10 @@ pub fn command(template: PlanTemplate, name: &str, from: Option<&str>) -> CliRes
     let stem = name.trim_end_matches('/').trim_end_matches(".toml");
     let short = stem.rsplit('/').next().unwrap_or(stem);
     if let Some(source) = from.filter(|source| crate::new_compose::is_compose_file(source)) {
-        let file = format!("{stem}.toml");
-        let draft = crate::new_compose::draft(source, short, Path::new(&file))?;
-        schema.create(Path::new(&file), &draft)?;
-        for (script, text) in crate::new_compose::missing_scripts(&draft, Path::new(&file)) {
-            create(&script, text)?;
-            println!("wrote {}", script.display());
-        }
-        crate::new_compose::print_todos(&draft, &file);
-        println!("wrote {file}; edit it, then: assize try {}", shell_word(&file));
-        return Ok(Exit::Success);
+        return write_draft(source, api, short, &format!("{stem}.toml"));
+    }
+    if api.openapi.is_some() {
+        return Err(usage("`--openapi` needs a Compose file: write `--from compose.yaml`"));
     }
     if let Some(source) = from {
         return copy_product(Product::find(source).ok_or_else(|| unknown_product(source))?, stem, short);
@@ -64,6 +59,24 @@ pub fn command(template: PlanTemplate, name: &str, from: Option<&str>) -> CliRes
         }
         SchemaKind::Suite => println!("wrote {file}; edit it, then: assize suite {}", shell_word(&file)),
     }
+    Ok(Exit::Success)
+}
+
+/// Drafts a plan for the Compose file `source`.
+fn write_draft(source: &str, api: &OpenApiOptions, name: &str, file: &str) -> CliResult {
+    let workload = api.draft_workload()?;
+    let mut draft = crate::new_compose::draft(source, name, Path::new(file))?;
+    if let Some(workload) = &workload {
+        draft = with_workload(&draft, workload);
+        workload.notes.iter().for_each(|note| println!("{note}"));
+    }
+    SchemaKind::Plan.create(Path::new(file), &draft)?;
+    for (script, text) in crate::new_compose::missing_scripts(&draft, Path::new(file)) {
+        create(&script, text)?;
+        println!("wrote {}", script.display());
+    }
+    crate::new_compose::print_todos(&draft, file);
+    println!("wrote {file}; edit it, then: assize try {}", shell_word(file));
     Ok(Exit::Success)
 }
 

@@ -62,7 +62,7 @@ fn show_event(event: &Event) {
 /// `servers` has the names of the nodes, and after them those of further hosts.
 fn show_exchange(exchange: &Exchange, servers: &[String]) {
     show_notes(&exchange.notes_before);
-    let (request, value) = (exchange.invocation.request, exchange.invocation.value());
+    let (request, value) = (exchange.invocation.request, exchange.invocation.value().recorded().clone());
     let title = match &exchange.step {
         Some(step) => format!("step `{step}`"),
         None if value.is_nil() => format!("{} key {}", request.function, request.key),

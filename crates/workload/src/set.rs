@@ -5,9 +5,13 @@
 //! every set, on every node.
 
 use history::{Datum, Function, Invocation};
+use plan::reference::field;
 
+use self::by_element::ElementGenerator;
 use crate::choice::{Choice, keys_field, value};
 use crate::{Generator, Workload};
+
+mod by_element;
 
 /// The registry's entry.
 pub static SET: Workload = Workload {
@@ -16,8 +20,19 @@ pub static SET: Workload = Workload {
     about: "elements are added to sets, which are read as a whole now and then; every element is added once",
     reveals: "acknowledged elements that vanish, elements that nobody added",
     functions: &[Function::Add, Function::Read],
-    options: &[keys_field("10", "How many sets there are.")],
+    options: &[
+        keys_field("10", "How many sets there are."),
+        field(
+            "by_element",
+            "`true` or `false`",
+            "false",
+            "Whether each element is [read by itself](../guides/openapi.md#how-it-checks), for example by its id. Half of the operations are then reads.",
+        ),
+    ],
     build: |section, seed| {
+        if section.get::<bool>("by_element") == Some(true) {
+            return Some(Box::new(ElementGenerator::from_plan(section, seed)?));
+        }
         let choice = Choice::from_plan(section, seed, [("add", 0.95), ("read", 0.05)], SET.options)?;
         Some(Box::new(SetGenerator { choice, model: Some("linearizable") }))
     },

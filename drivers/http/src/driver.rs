@@ -71,7 +71,8 @@ impl Driver for HttpDriver {
             let help = "add `[client]` with `kind = \"http\"` and templates for `get` and `put`";
             return client.error("kind", "your own system needs a client", help);
         }
-        self.templates.check(client, needs.object, needs.functions, needs.one_key);
+        self.templates.check(client, needs.object, needs.functions, needs.one_key || needs.by_element);
+        self.templates.check_elements(client, needs.by_element);
     }
 
     fn uses_tls(&self) -> bool {

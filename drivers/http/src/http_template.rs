@@ -22,8 +22,10 @@
 //!
 //! - [`RequestTemplate`]: the template of one function.
 //! - `versions`: compare-and-set by a version or an ETag.
+//! - `elements`: reads the elements of a set one by one.
 //! - `examples`: an example template for each function.
 
+mod elements;
 mod examples;
 mod request;
 mod versions;
@@ -43,6 +45,7 @@ use crate::protocols::{Protocol, ProtocolSettings, grpc_status_name};
 use crate::steps::{is_step, redirect};
 use crate::template::OperationField;
 
+use elements::{ElementHeaders, ElementSettings};
 pub(crate) use examples::examples;
 #[doc(hidden)]
 pub use proto::values::history_value;
@@ -60,6 +63,7 @@ pub struct Templates {
     /// Takes the place of `put` for a write of nil.
     delete: Option<RequestTemplate>,
     versions: Option<VersionSettings>,
+    elements: Option<ElementSettings>,
 }
 
 impl Templates {
@@ -78,7 +82,7 @@ impl Templates {
         let versions =
             VersionSettings::from_plan(client, calls.get(&Function::Cas), calls.contains_key(&Function::Read));
         let delete = client.table(DELETE).and_then(|table| RequestTemplate::from_plan(&table));
-        Templates { calls, delete, versions }
+        Templates { calls, delete, versions, elements: ElementSettings::from_plan(client) }
     }
 
     /// The section of a function. Those of registers have two names.
@@ -195,6 +199,7 @@ pub struct TemplateExchange {
     /// The version in the headers of the last response.
     version: Option<String>,
     cas: VersionedCas,
+    element_headers: ElementHeaders,
     /// Whether the last request deletes a register.
     is_deleting: bool,
     padding: Padding,
@@ -224,6 +229,7 @@ impl TemplateExchange {
             location,
             version,
             cas,
+            element_headers: ElementHeaders::default(),
             is_deleting: false,
             padding: Padding::default(),
         }
@@ -280,19 +286,16 @@ impl TemplateExchange {
 
     /// The result of an operation on an object that is not a register.
     fn answer_of_object(&self, call: &RequestTemplate, invocation: &Invocation, response: &Response) -> Answer {
-        let extracted = match call.classify(invocation.request.function, response) {
-            ResponseClass::Ok if values::has_value(invocation.request.function) => call.find(response),
-            ResponseClass::Ok | ResponseClass::Missing => Ok(Datum::Nil),
+        let result = match call.classify(invocation.request.function, response) {
+            ResponseClass::Ok => self.result_in(call, invocation, response),
+            ResponseClass::Missing => self.history_form(call, invocation, &Datum::Nil),
             ResponseClass::Fail(error) => return Completion::fail(error).into(),
             ResponseClass::Unknown(error) => {
                 let body = not_ok(call, invocation.request.function.name(), response);
                 return Answer { completion: fail_or_info(&invocation.request, error), body: Datum::from(&*body) };
             }
         };
-        let parts = self.parts(invocation);
-        // A request that names one log gets the records of one log.
-        let one_log = call.names(OperationField::Key) || call.names(OperationField::Offset);
-        match extracted.and_then(|extracted| values::answer(&parts, one_log, &extracted)) {
+        match result {
             Ok(value) => Answer::ok(value),
             Err(_) if padding::is_binary(&response.body) => {
                 let name = invocation.request.function.name();
@@ -304,13 +307,32 @@ impl TemplateExchange {
             }
             Err(reason) => {
                 let name = invocation.request.function.name();
-                let body = format!("`client.{name}`: {reason}{}", call.hint(response));
+                let hint = if self.templates.elements.is_some() { "" } else { call.hint(response) };
+                let body = format!("`client.{name}`: {reason}{hint}");
                 Answer {
                     completion: fail_or_info(&invocation.request, ErrorKind::Malformed),
                     body: Datum::from(&*body),
                 }
             }
         }
+    }
+
+    /// The result in a successful response.
+    fn result_in(&self, call: &RequestTemplate, invocation: &Invocation, response: &Response) -> Result<Datum, String> {
+        match (&self.templates.elements, invocation.request.function) {
+            (Some(elements), Function::Add) => elements.added(invocation, &self.element_headers, response),
+            (Some(elements), _) => elements.found(call, &self.parts(invocation), &self.element_headers, response),
+            (None, function) if values::has_value(function) => {
+                self.history_form(call, invocation, &call.find(response)?)
+            }
+            (None, _) => self.history_form(call, invocation, &Datum::Nil),
+        }
+    }
+
+    fn history_form(&self, call: &RequestTemplate, invocation: &Invocation, found: &Datum) -> Result<Datum, String> {
+        // A request that names one log gets the records of one log.
+        let one_log = call.names(OperationField::Key) || call.names(OperationField::Offset);
+        values::answer(&self.parts(invocation), one_log, found)
     }
 
     /// Explains an unexpected result of a register operation, if the error kind alone is too vague.
@@ -408,6 +430,9 @@ impl Exchange for TemplateExchange {
     fn heed(&mut self, _invocation: &Invocation, answer: &[u8]) {
         self.location = redirect::location(answer);
         self.version = self.templates.versions.as_ref().and_then(|settings| settings.in_head(answer));
+        if let Some(elements) = &self.templates.elements {
+            self.element_headers = elements.read_headers(answer);
+        }
     }
 
     /// Followers often send clients to the leader. `301` and `302` may turn a `POST` into a `GET`,

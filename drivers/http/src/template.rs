@@ -3,7 +3,7 @@
 
 use std::fmt::{self, Write as _};
 
-use history::Datum;
+use history::{Datum, Function};
 use plan::Table;
 use plan::escape::{BodyFormat, Escape};
 use plan::template::{self, DoubledBraces, Placeholder, Template};
@@ -44,15 +44,27 @@ pub(crate) enum OperationField {
     To,
     /// The amount of a transfer.
     Amount,
+    /// The argument in the form of a UUID.
+    ValueUuid,
+    /// The id that the server gave to the element that is read.
+    AddedId,
 }
 
 impl OperationField {
     /// Its value in an operation; nil if the operation has no such field.
     fn value_in(self, operation: &OperationFields<'_>) -> Datum {
         let of_body = |name| operation.invocation.body.get(name).cloned().unwrap_or_default();
+        let reads_set = operation.invocation.request.function == Function::Read && operation.invocation.object == "set";
         match self {
             OperationField::Key => operation.key().into(),
+            // With `by_element`, the key of a set is its element.
+            OperationField::Value if reads_set => operation.key().into(),
             OperationField::Value => operation.value(),
+            OperationField::ValueUuid => {
+                let number = OperationField::Value.value_in(operation).integer().unwrap_or_default();
+                Datum::from(&*format!("a5512e00-0000-4000-8000-{number:012}"))
+            }
+            OperationField::AddedId => of_body("id"),
             OperationField::Expected => operation.expected(),
             OperationField::Process if operation.invocation.object == "lock" => operation.value(),
             OperationField::Process => operation.process.into(),
@@ -72,7 +84,7 @@ impl fmt::Display for OperationField {
     }
 }
 
-const PLACEHOLDERS: [(&str, OperationField); 10] = [
+const PLACEHOLDERS: [(&str, OperationField); 12] = [
     ("{key}", OperationField::Key),
     ("{value}", OperationField::Value),
     ("{expected}", OperationField::Expected),
@@ -83,6 +95,8 @@ const PLACEHOLDERS: [(&str, OperationField); 10] = [
     ("{from}", OperationField::From),
     ("{to}", OperationField::To),
     ("{amount}", OperationField::Amount),
+    ("{value.uuid}", OperationField::ValueUuid),
+    ("{add.id}", OperationField::AddedId),
 ];
 
 /// The template of a body, and whether it is JSON.

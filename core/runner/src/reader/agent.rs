@@ -84,6 +84,13 @@ pub(super) fn read(root: &Table<'_>, backend: &BackendKind, client: Option<&load
         let message = format!("agents send load by the wall clock, and testbed `{}` has its own time", backend.name);
         load.error("agents", message, "take them out with `--set 'load.agents=[]'`, or choose another testbed");
     }
+    if root.section("client").table("add").is_some_and(|add| add.keys().contains(&"id")) {
+        load.error(
+            "agents",
+            "agents do not report the ids of `client.add.id`",
+            "take them out with `--set 'load.agents=[]'`",
+        );
+    }
     let threads = settings.agents.len() * client?.threads;
     let closed_loop = load.keys().contains(&"processes").then(|| load.get::<usize>("processes")).flatten();
     let (processes, setting) = closed_loop.map_or((client?.processes, "client"), |processes| (processes, "load"));

@@ -50,6 +50,7 @@ mod native_drivers;
 mod network;
 mod nothing_dropped;
 mod online;
+mod openapi;
 mod own_systems;
 mod plans;
 mod positive_evidence;

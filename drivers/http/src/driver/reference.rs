@@ -127,6 +127,8 @@ const TEMPLATE_ABOUT: &str = "The request template of `get`; every other functio
     | placeholder | |\n| --- | --- |\n\
     | `{key}` | which register, set, counter, queue, lock or log, with a prefix that is the run's own |\n\
     | `{value}` | what is written, added, enqueued or sent. Of a transaction, a transfer, a poll or a commit, all of it as JSON: `[[\"append\",\"r1-7\",12],[\"r\",\"r1-9\",null]]` |\n\
+    | `{value.uuid}` | a numeric value in the form of a UUID |\n\
+    | `{add.id}` | in `read` with `workload.by_element`, the id that the server gave to the element |\n\
     | `{expected}` | what a compare-and-set wants to find; if that is nothing, it is empty, or `null` outside quotes |\n\
     | `{version}` | in `cas`, the version of the expected value: see `client.version` |\n\
     | `{from}`, `{to}`, `{amount}` | of a transfer. Accounts are numbered from 0, and the system has them from the start |\n\
@@ -207,6 +209,13 @@ const TEMPLATE: &[Field] = &[
     field("classify", "list of tables", "none", "rules that decide the outcome by the body: see below"),
     field("missing", "list of numbers", "none", "statuses that say that there is nothing: no such key, an empty queue"),
     field("json", "text", "the body is the value", "JSON pointer to the value in the answer: `/value`"),
+    field("id", "text", "none", "of `add`: where its answer has `{add.id}`, as a JSON pointer or `header Location`"),
+    field(
+        "expect",
+        "text",
+        "none",
+        "of `read` with `workload.by_element`: the element is there if the answer has this value, at or below `json`",
+    ),
     field(
         "items",
         "list of texts",

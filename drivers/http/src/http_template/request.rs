@@ -167,6 +167,7 @@ impl RequestTemplate {
         let is_needed = |field| match field {
             // All logs may be polled at once.
             OperationField::Key => !one_key && !matches!(function, Function::Poll | Function::Commit),
+            OperationField::Value if self.names(OperationField::ValueUuid) => false,
             OperationField::Value => self.body.unknown_placeholder().is_none(),
             OperationField::Expected if self.names(OperationField::Version) => false,
             // `{value}` contains these fields, except in a compare-and-set.
@@ -257,7 +258,7 @@ impl RequestTemplate {
 
 /// The value at a JSON pointer (RFC 6901). `null`, `{}` and `[]` on the way mean that there is no
 /// value; `None` if the pointer does not fit.
-fn at(document: &Datum, pointer: &str) -> Option<Datum> {
+pub(super) fn at(document: &Datum, pointer: &str) -> Option<Datum> {
     let mut current = document;
     for token in pointer.split('/').skip(1) {
         current = match current {

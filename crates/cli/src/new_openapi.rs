@@ -1,0 +1,59 @@
+//! `assize new system NAME --from compose.yaml --openapi FILE`: puts a checked workload into the draft.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use openapi::WorkloadDraft;
+
+use crate::exit::{CliResult, Exit, usage};
+
+/// The sections of a draft that the workload replaces.
+const REPLACED_SECTIONS: [&str; 3] = ["client", "workload", "objectives"];
+
+/// The options of `new` that describe an API.
+#[derive(Args, Debug)]
+pub struct OpenApiOptions {
+    /// With a Compose file: draft requests that find lost writes, from this OpenAPI 3 or Swagger 2 file
+    #[arg(long, value_name = "FILE", requires = "from")]
+    pub openapi: Option<PathBuf>,
+    /// The path in that file that creates the resource, like `/orders`; by default the simplest
+    #[arg(long, value_name = "PATH", requires = "openapi")]
+    resource: Option<String>,
+}
+
+impl OpenApiOptions {
+    /// `None` without `--openapi`.
+    pub fn draft_workload(&self) -> CliResult<Option<WorkloadDraft>> {
+        let Some(file) = &self.openapi else { return Ok(None) };
+        if file.starts_with("http:") || file.starts_with("https:") {
+            return Err(usage("`--openapi` takes a file; save it first, for example with `curl -o openapi.json`"));
+        }
+        let name = file.display();
+        let bytes =
+            std::fs::read(file).map_err(|error| Exit::NoInput.error(format!("`{name}` cannot be read: {error}")))?;
+        let text = base::text::decode(bytes).map_err(|error| error.to_string());
+        let workload = text.and_then(|text| openapi::draft_workload(&text, self.resource.as_deref()));
+        workload.map(Some).map_err(|reason| Exit::BadData.error(format!("`{name}` gives no workload: {reason}")))
+    }
+}
+
+/// Replaces the client and the workload of a draft. A comment goes with the line below it.
+pub fn with_workload(draft: &str, workload: &WorkloadDraft) -> String {
+    let mut replacement = Some(format!("{}\n", workload.sections));
+    let mut plan = String::new();
+    let mut pending = String::new();
+    let mut is_replaced = false;
+    for line in draft.split_inclusive('\n') {
+        pending.push_str(line);
+        if line.starts_with('#') {
+            continue;
+        }
+        if line.starts_with('[') {
+            let section = line.trim_start_matches('[').split(['.', ']']).next().unwrap_or_default();
+            is_replaced = REPLACED_SECTIONS.contains(&section);
+        }
+        let lines = std::mem::take(&mut pending);
+        plan.extend(if is_replaced { replacement.take() } else { Some(lines) });
+    }
+    plan + &pending
+}

@@ -1,0 +1,29 @@
+//! Runs the workloads that are drafted from an OpenAPI file against a server for that file.
+
+use crate::bench::Bench;
+
+const LIBRARY: &str = include_str!("../../../../tools/openapi/testdata/library.yaml");
+const HEAD: &str = r#"
+seed = 1
+testbed = "virtual"
+load.rate = "20/s"
+phases = { warmup = "0s", load = "2s" }
+system = { kind = "command", nodes = 1, start = "/usr/bin/python3 library.py {ip} {port} BUG" }
+"#;
+
+#[test]
+fn only_a_resource_that_is_gone_is_a_lost_write() {
+    testkit::require!(&["/usr/bin/python3"]);
+    let bench = Bench::new();
+    bench.write("library.py", include_str!("openapi/library.py"));
+    let run = |resource: &str, bug: &str| {
+        let workload = ::openapi::draft_workload(LIBRARY, Some(resource)).expect("a draft");
+        bench.write("plan.toml", &(HEAD.replace("BUG", bug) + &workload.sections));
+        bench.assize(&["run", "plan.toml"])
+    };
+    for resource in ["/books", "/gifts", "/orders"] {
+        run(resource, "none").expect(0);
+        run(resource, "reuses-id").expect(1).says(&["missing from the final read"]);
+    }
+    run("/gifts", "pages").expect(2).says(&["the list has further pages"]);
+}

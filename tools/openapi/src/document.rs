@@ -1,0 +1,77 @@
+//! An OpenAPI file as a tree. Only references within the file are followed.
+
+use std::cell::Cell;
+
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+
+/// Limits the visits of nodes, which references can multiply. It allows a few seconds of work.
+const MAX_STEPS: usize = 2_000_000;
+/// A longer chain of references is taken for a cycle.
+const MAX_REFERENCE_CHAIN: usize = 16;
+
+pub(crate) struct ApiDocument {
+    pub root: Value,
+    steps: Cell<usize>,
+    /// Whether a reference to another file or to a URL was needed.
+    pub met_external_reference: Cell<bool>,
+}
+
+impl ApiDocument {
+    pub fn parse(text: &str) -> Result<ApiDocument, String> {
+        let root: Value = match serde_json::from_str(text) {
+            Ok(root) => root,
+            Err(error) if text.trim_start().starts_with('{') => {
+                crate::yaml::parse(text).map_err(|_| error.to_string())?
+            }
+            Err(_) => crate::yaml::parse(text)?,
+        };
+        let has_version = |key: &str, major: char| plain_text(&root[key]).starts_with(major);
+        if !has_version("openapi", '3') && !has_version("swagger", '2') {
+            return Err("it has neither `openapi: 3.x` nor `swagger: 2.0`".into());
+        }
+        Ok(ApiDocument { root, steps: Cell::new(0), met_external_reference: Cell::new(false) })
+    }
+
+    /// What the `$ref` of a node points to.
+    pub fn target(&self, node: &Value) -> Option<&Value> {
+        let Some(pointer) = node["$ref"].as_str()?.strip_prefix('#') else {
+            self.met_external_reference.set(true);
+            return None;
+        };
+        self.root.pointer(&percent_decode_str(pointer).decode_utf8_lossy())
+    }
+
+    /// The end of a chain of references. It still has a `$ref` if that cannot be followed.
+    pub fn resolve<'d>(&'d self, node: &'d Value) -> &'d Value {
+        self.spend(1);
+        let chain = std::iter::successors(Some(node), |node| self.target(node));
+        chain.take(MAX_REFERENCE_CHAIN).last().unwrap_or(node)
+    }
+
+    pub fn spend(&self, steps: usize) {
+        self.steps.set(self.steps.get().saturating_add(steps));
+    }
+
+    pub fn is_exhausted(&self) -> bool {
+        self.steps.get() > MAX_STEPS
+    }
+}
+
+pub(crate) fn items(node: &Value) -> &[Value] {
+    node.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(crate) fn fields(node: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    node.as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value))
+}
+
+/// The string, or else an empty one.
+pub(crate) fn text(node: &Value) -> &str {
+    node.as_str().unwrap_or_default()
+}
+
+/// A string without its quotes, and any other value as JSON.
+pub(crate) fn plain_text(node: &Value) -> String {
+    node.as_str().map_or_else(|| node.to_string(), String::from)
+}

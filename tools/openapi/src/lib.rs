@@ -1,0 +1,30 @@
+//! Drafts a checked workload from an OpenAPI 3 or Swagger 2 file. Pure: it opens no file and no URL.
+//!
+//! - `document`, `yaml`: the file as a tree, and its references.
+//! - `operation`, `schema`: views of that tree that hide the differences between the versions.
+//! - `resource`: pairs a request that creates with one that reads, and chooses the best pair.
+//! - `lookup`: how to find a created resource again, by its id or in a list.
+//! - `request`, `sample`, `scalar`, `login`: request templates, with values that fit the schemas.
+//! - `sections`: the text for the plan.
+//!
+//! The tree is not validated. Real files often break the specification in places that a draft never reads.
+
+#![forbid(unsafe_code)]
+
+mod document;
+mod login;
+mod lookup;
+mod names;
+mod operation;
+mod request;
+mod resource;
+mod sample;
+mod scalar;
+mod schema;
+mod sections;
+mod yaml;
+
+pub use sections::{WorkloadDraft, draft_workload};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,147 @@
+//! Makes up strings and numbers that fit a schema.
+
+use regex_lite::{Regex, RegexBuilder};
+use serde_json::Value;
+
+use crate::document::text;
+use crate::names::has_word;
+use crate::schema::Schema;
+
+pub(crate) const VALUE: &str = "{value}";
+pub(crate) const UUID: &str = "{value.uuid}";
+/// A template must fit with the shortest and the longest value of a run.
+const EXTREME_VALUES: [&str; 2] = ["1", "9999999"];
+const MAX_TEXT_BYTES: usize = 1024;
+const MAX_REGEX_BYTES: usize = 1 << 18;
+const STEPS_PER_REGEX: usize = 200;
+
+/// A template for a string that differs in each request, because the field may have to be unique.
+pub(crate) fn unique_text(name: &str, schema: &Schema<'_>) -> Option<String> {
+    let format = format_of(name, schema);
+    let templates: &[&str] = match format {
+        "uuid" | "uuid4" | "guid" => return Some(UUID.into()),
+        "email" => &["assize{value}@example.com"],
+        // The server may fetch a URL, so it must lead nowhere.
+        "uri" | "url" => &["http://assize.invalid/{value}"],
+        "hostname" => &["assize{value}.invalid"],
+        "password" => &["Pass-w0rd-{value}"],
+        "binary" => &[],
+        _ if formatted_text(format).is_some() => &[],
+        _ => &["assize{value}", "a{value}", "A{value}", "1{value}"],
+    };
+    let rules = TextRules::from_schema(schema)?;
+    let padded = |template: &&str| {
+        let shortest = template.replace(VALUE, "1").len();
+        template.replace(VALUE, &("0".repeat(rules.min_length.saturating_sub(shortest)) + VALUE))
+    };
+    templates.iter().map(padded).find(|it| EXTREME_VALUES.iter().all(|value| rules.allow(&it.replace(VALUE, value))))
+}
+
+/// A value that is the same in each request. `None` if none is known to fit.
+pub(crate) fn constant(name: &str, schema: &Schema<'_>) -> Option<Value> {
+    example(schema).or_else(|| match schema.kind() {
+        "boolean" => Some(false.into()),
+        "integer" | "number" => Some(number(schema)),
+        "string" | "" => constant_text(name, schema).map(Value::from),
+        _ => None,
+    })
+}
+
+/// The value of `const`, or one of `enum`.
+pub(crate) fn choice(schema: &Schema<'_>) -> Option<Value> {
+    let first =
+        [schema.get("const"), &schema.get("enum")[0], &schema.get("enum")[1]].into_iter().find(|it| is_small(it))?;
+    Some(if is_small(schema.get("default")) { schema.get("default") } else { first }.clone())
+}
+
+/// Whether every value of a run is a valid number for the schema.
+pub(crate) fn takes_any_number(schema: &Schema<'_>) -> bool {
+    let (low, high) = bounds(schema);
+    matches!(schema.kind(), "integer" | "number") && low <= 1.0 && high >= 1e7 && schema.get("multipleOf").is_null()
+}
+
+pub(crate) fn example(schema: &Schema<'_>) -> Option<Value> {
+    let examples = [schema.get("example"), &schema.get("examples")[0], schema.get("default")];
+    let has_type = |value: &Value| value.is_string() == (schema.kind() == "string");
+    let is_url = |value: &Value| text(value).contains("://");
+    examples.into_iter().find(|value| is_small(value) && has_type(value) && !is_url(value)).cloned()
+}
+
+/// The declared format, or the one that the name suggests.
+pub(crate) fn format_of<'d>(name: &str, schema: &Schema<'d>) -> &'d str {
+    let by_name = || ["password", "email", "url", "uri", "uuid", "date"].into_iter().find(|it| has_word(name, &[it]));
+    schema.get("format").as_str().or_else(by_name).unwrap_or_default()
+}
+
+fn is_small(value: &Value) -> bool {
+    value.is_number() || value.is_boolean() || value.as_str().is_some_and(|text| text.len() <= MAX_TEXT_BYTES)
+}
+
+fn constant_text(name: &str, schema: &Schema<'_>) -> Option<String> {
+    let format = format_of(name, schema);
+    let rules = TextRules::from_schema(schema).filter(|_| format != "binary")?;
+    let repeated = ["a", "A", "1"].map(|letter| letter.repeat(rules.min_length.max(1)));
+    formatted_text(format).map(String::from).into_iter().chain(repeated).find(|text| rules.allow(text))
+}
+
+fn formatted_text(format: &str) -> Option<&'static str> {
+    Some(match format {
+        "date" => "2020-01-01",
+        "date-time" => "2020-01-01T00:00:00Z",
+        "time" => "12:00:00Z",
+        "duration" => "PT1H",
+        "ipv4" => "192.0.2.1",
+        "ipv6" => "2001:db8::1",
+        "byte" => "YQ==",
+        "decimal" | "int32" | "int64" | "uint64" => "1",
+        _ => return None,
+    })
+}
+
+/// The valid number that is closest to 1.
+fn number(schema: &Schema<'_>) -> Value {
+    let (low, high) = bounds(schema);
+    let step = schema.get("multipleOf").as_f64().filter(|step| *step > 0.0).unwrap_or(1.0);
+    let multiple = (low.max(1.0) / step).ceil().min((high / step).floor()) * step;
+    let number = if multiple < low { low.midpoint(high) } else { multiple };
+    if number.fract() == 0.0 { (number as i64).into() } else { number.into() }
+}
+
+/// The inclusive range. An exclusive bound is a flag up to OpenAPI 3.0, and a number since 3.1.
+fn bounds(schema: &Schema<'_>) -> (f64, f64) {
+    const MARGIN: f64 = 1.0 / 1024.0;
+    let bound = |inclusive: &str, exclusive: &str, margin: f64| match schema.get(exclusive) {
+        Value::Number(bound) => Some(bound.as_f64()? + margin),
+        Value::Bool(true) => Some(schema.get(inclusive).as_f64()? + margin),
+        _ => schema.get(inclusive).as_f64(),
+    };
+    let low = bound("minimum", "exclusiveMinimum", MARGIN).unwrap_or(f64::MIN);
+    let high = bound("maximum", "exclusiveMaximum", -MARGIN).unwrap_or(f64::MAX);
+    (low, high)
+}
+
+struct TextRules {
+    min_length: usize,
+    max_length: usize,
+    pattern: Option<Regex>,
+}
+
+impl TextRules {
+    /// `None` if the text would be too long, or the pattern is not understood.
+    fn from_schema(schema: &Schema<'_>) -> Option<TextRules> {
+        let length = |keyword: &str| schema.get(keyword).as_u64().map(|length| length as usize);
+        let compile = |pattern: &str| {
+            schema.document.spend(STEPS_PER_REGEX);
+            RegexBuilder::new(pattern).size_limit(MAX_REGEX_BYTES).build()
+        };
+        let pattern = schema.get("pattern").as_str().map(compile).transpose().ok()?;
+        let min_length = length("minLength").unwrap_or(0);
+        let max_length = length("maxLength").unwrap_or(usize::MAX);
+        (min_length <= MAX_TEXT_BYTES).then_some(TextRules { min_length, max_length, pattern })
+    }
+
+    fn allow(&self, text: &str) -> bool {
+        (self.min_length..=self.max_length).contains(&text.len())
+            && self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(text))
+    }
+}
