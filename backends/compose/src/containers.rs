@@ -76,7 +76,7 @@ impl<'a> ComposeNodes<'a> {
         crate::exec::mount_sdk_folders(&mut isolated, plan, folder)?;
         let tag = guard.tag();
         let (layout, published) = crate::addresses::layout(system, project, &networks, &tag)?;
-        let compose_file = crate::rewrite::compose_file(&isolated, &prefix, &networks, &published);
+        let compose_file = crate::rewrite::compose_file(system, &isolated, &prefix, &networks, &published);
         let mut notes = vec![format!("the Compose project is `{}`", tools.docker.name())];
         notes.extend(copied.iter().map(|path| format!("`{}` is mounted as a copy, with its files", short_path(path))));
         if !networks.is_reachable {
@@ -89,6 +89,7 @@ impl<'a> ComposeNodes<'a> {
         let resets_on_heal = |it: &Injection| it.link_faults(services.len()).messages.reset_on_heal;
         let needs_helper = plan.faults.iter().any(|it| it.spec().flows().is_some() || resets_on_heal(it));
         let gateways = networks.gateways.iter().map(|address| IpAddr::V4(*address)).collect();
+        notes.extend(crate::rewrite::external_notes(project));
         notes.extend(crate::restarts::note(system, project));
         let nodes = ComposeNodes {
             system,

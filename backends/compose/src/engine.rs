@@ -27,6 +27,8 @@ pub(crate) struct ContainerState {
     out_of_memory: bool,
     /// Why it is not healthy, if it has a healthcheck.
     unhealthy: Option<String>,
+    /// Its healthcheck, which includes that of its image.
+    pub healthcheck: Value,
     pub addresses: Vec<IpAddr>,
     pub stop_signal: String,
 }
@@ -53,6 +55,7 @@ impl ContainerState {
             finished: state["FinishedAt"].as_str().and_then(parse_time),
             out_of_memory: state["OOMKilled"] == true,
             unhealthy: unhealthy.map(|reason| reason.trim_end_matches([':', ' ']).to_string()),
+            healthcheck: container["Config"]["Healthcheck"].clone(),
             addresses: addresses.filter_map(|address| address.as_str()?.parse().ok()).collect(),
             stop_signal: container["Config"]["StopSignal"].as_str().unwrap_or("SIGTERM").to_string(),
         }

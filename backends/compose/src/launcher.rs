@@ -10,6 +10,7 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
+use compose_system::ImageHealthchecks;
 use local_backend::{LocalNodes as _, not_ready};
 use runner::Stop;
 use runner::logs::log_ending;
@@ -28,6 +29,7 @@ pub(crate) struct ComposeLauncher<'a> {
     /// When the first container appeared. Pulling and building come earlier, and have no timeout.
     began: Option<Instant>,
     up: Option<Child>,
+    healthchecks: ImageHealthchecks,
 }
 
 type States = BTreeMap<String, ContainerState>;
@@ -54,6 +56,7 @@ impl NodeLauncher for ComposeLauncher<'_> {
             self.sleep(POLL_INTERVAL)?;
             let states = self.inspect();
             self.began = self.began.or_else(|| (!states.is_empty()).then(Instant::now));
+            self.healthchecks.extend(states.iter().map(|(name, state)| (name.clone(), state.healthcheck.clone())));
             if let Some(error) = self.failure(&states) {
                 return Err(error);
             }
@@ -62,13 +65,17 @@ impl NodeLauncher for ComposeLauncher<'_> {
             match (compose_exit, running_job) {
                 (Some(status), _) if !status.success() => return Err(self.stalled(&states, "failed")),
                 (Some(_), None) => return Ok(()),
-                _ if self.now() < deadline => {}
+                _ if self.now() < deadline + self.extra_start_time() => {}
                 (Some(_), Some(job)) => {
                     return Err(self.error(job, "is a job, and did not end within `system.start_limit`"));
                 }
                 (None, _) => return Err(self.stalled(&states, "did not end within `system.start_limit`")),
             }
         }
+    }
+
+    fn extra_start_time(&self) -> Duration {
+        self.nodes.system.extra_start_time(&self.healthchecks)
     }
 
     fn probe(&mut self, node: NodeId, custom_probe: Option<ReadinessProbe>) -> Result<Result<(), NotReady>, RunError> {
@@ -90,7 +97,7 @@ impl NodeLauncher for ComposeLauncher<'_> {
 
 impl<'a> ComposeLauncher<'a> {
     pub fn new(nodes: &'a ComposeNodes<'a>, stop: &'a Stop) -> ComposeLauncher<'a> {
-        ComposeLauncher { nodes, stop, began: None, up: None }
+        ComposeLauncher { nodes, stop, began: None, up: None, healthchecks: ImageHealthchecks::new() }
     }
 
     fn spawn_up(&mut self) -> std::io::Result<()> {
@@ -119,6 +126,7 @@ impl<'a> ComposeLauncher<'a> {
             let hint = match (state.exit_code, selection.nodes.contains(service)) {
                 (0, true) => " (if it is meant to, move it from `system.services` to `system.jobs`)",
                 (0, false) => return None,
+                (_, false) if self.nodes.project.is_optional(service) => return None,
                 (_, false) if !selection.jobs.contains(service) => " (`system.skip` can leave it out)",
                 _ => "",
             };

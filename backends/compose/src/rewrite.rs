@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use compose_system::{ComposeProject, ComposeService};
+use compose_system::{ComposeProject, ComposeService, ComposeSystem};
 use serde_json::{Map, Value, json};
 
 use crate::networks::ProjectNetworks;
@@ -18,6 +18,7 @@ const DROPPED: [&str; 5] = ["ports", "labels", "label_file", "develop", "env_fil
 /// The file as JSON, which is YAML too. It has the values of secrets, so it is never stored.
 /// `prefix` goes before every name.
 pub(crate) fn compose_file(
+    system: &ComposeSystem,
     project: &ComposeProject,
     prefix: &str,
     networks: &ProjectNetworks,
@@ -29,7 +30,10 @@ pub(crate) fn compose_file(
         remove(&mut spec, &DROPPED);
         spec["container_name"] = format!("{prefix}{name}").into();
         spec["logging"] = json!({ "driver": "json-file" });
-        restart_on_failure(&mut spec, service);
+        spec["restart"] = first_restart_policy(system, name, service).into();
+        if let Some(deploy) = spec.get_mut("deploy") {
+            remove(deploy, &["restart_policy", "labels"]);
+        }
         // Image names are stricter than service names.
         rename_built_image(&mut spec, project, &format!("{prefix}image{index}"));
         for (network, address) in networks.addresses.get(name).into_iter().flatten() {
@@ -47,21 +51,28 @@ pub(crate) fn compose_file(
     for kind in ["volumes", "secrets", "configs"] {
         for (name, definition) in project.resources(kind) {
             file[kind][name] = definition.clone();
-            // Compose then names it after the project.
-            remove(&mut file[kind][name], &["name", "labels"]);
+            // Compose then creates it, and names it after the project.
+            remove(&mut file[kind][name], &["name", "labels", "external"]);
         }
     }
     escape_dollars(&mut file);
     file.to_string()
 }
 
+/// Notes on the `external` networks and volumes, which a run never touches.
+pub(crate) fn external_notes(project: &ComposeProject) -> Vec<String> {
+    let all = project.resources("networks").chain(project.resources("volumes"));
+    let external = all.filter(|(_, it)| !matches!(it["external"], Value::Null | Value::Bool(false)));
+    external.map(|(name, _)| format!("`{name}` is `external`; the run has a new, empty one in its place")).collect()
+}
+
 /// Many services rely on their restart policy to wait for others. `on-failure` allows that, and
 /// restarts nothing after a reboot. Nodes get their final policy once they are ready.
-fn restart_on_failure(spec: &mut Value, service: &ComposeService) {
-    let on_failure = |policy: String| if policy.starts_with("on-failure") { policy } else { "on-failure".into() };
-    spec["restart"] = service.restart_policy().map_or("no".into(), on_failure).into();
-    if let Some(deploy) = spec.get_mut("deploy") {
-        remove(deploy, &["restart_policy", "labels"]);
+fn first_restart_policy(system: &ComposeSystem, name: &str, service: &ComposeService) -> String {
+    match service.restart_policy() {
+        Some(policy) if policy.starts_with("on-failure") || system.restarts_after_success(name) => policy,
+        Some(_) => "on-failure".into(),
+        None => "no".into(),
     }
 }
 

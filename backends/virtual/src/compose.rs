@@ -2,7 +2,7 @@
 //!
 //! - `limits`: the settings that cannot be modelled.
 //! - `engine`: finds, builds and pulls the images.
-//! - `service`: what a service's image and settings say about its program.
+//! - `service`: what a service's image and settings say about its program and its `privileges`.
 //! - `files`: the roots, volumes and other mounts, in the folders of the machines.
 //! - `disk`: fills those folders, from an `overlay` of the image and a `saved_disk`, and from `host_paths`.
 //! - `supervisor`: starts, health checks and restarts, on the virtual clock.
@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash as _, Hasher as _};
 use std::path::Path;
+use std::time::Duration;
 
 use base::{Fingerprint, NodeId};
 use compose_system::{ComposeProject, ComposeService, ComposeSystem};
@@ -34,6 +35,7 @@ mod files;
 mod host_paths;
 mod limits;
 mod overlay;
+mod privileges;
 mod saved_disk;
 mod service;
 mod supervisor;
@@ -49,6 +51,8 @@ pub(crate) struct VirtualProject {
     peers: Vec<BTreeMap<String, Vec<usize>>>,
     nodes: usize,
     keeps_restart_policy: bool,
+    /// For the healthchecks of the images.
+    pub extra_start_time: Duration,
     /// Whether its disks are those of a saved start, in which its jobs have run.
     is_restored: bool,
 }
@@ -99,6 +103,10 @@ impl ProjectImages {
         }))
     }
 
+    fn healthchecks(&self) -> compose_system::ImageHealthchecks {
+        self.images.iter().map(|(name, image)| (name.clone(), image.config["config"]["Healthcheck"].clone())).collect()
+    }
+
     /// The services in the order of their machines, and the disks of those, below `nodes`.
     fn place_services(&self, plan: &RunPlan, nodes: &Path) -> Result<(Vec<ServiceSpec>, Vec<MachineDisk>), RunError> {
         let (system, project) = compose_of(plan)?;
@@ -108,6 +116,7 @@ impl ProjectImages {
             let spec = ServiceSpec::new(name, project, image, machine_of(name, &machines, project), nodes);
             let mut spec = spec.map_err(|why| RunError::Unavailable(format!("the service `{name}` {why}")))?;
             spec.is_job = system.selection.jobs.contains(name);
+            spec.restarts_after_success = system.restarts_after_success(name);
             services.push(spec);
         }
         services.sort_by_key(|service| service.machine);
@@ -154,6 +163,7 @@ impl VirtualProject {
             disks,
             nodes: system.selection.nodes.len(),
             keeps_restart_policy: system.keeps_restart_policy,
+            extra_start_time: system.extra_start_time(&images.healthchecks()),
             is_restored: saved_start.is_some(),
         };
         project.disks.iter().try_for_each(MachineDisk::create_files)?;

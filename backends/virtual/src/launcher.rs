@@ -27,7 +27,7 @@ impl NodeLauncher for VirtualRun<'_, '_> {
 
     fn start(&mut self, nodes: &[NodeId], deadline: Time) -> Result<(), RunError> {
         if self.nodes.supervisor.is_some() {
-            return self.start_services(deadline);
+            return self.start_services(deadline + self.extra_start_time());
         }
         nodes.iter().try_for_each(|node| self.nodes.start(*node))?;
         while let Some(&node) = nodes.iter().find(|node| self.nodes.is_in_setup(**node)) {
@@ -41,6 +41,10 @@ impl NodeLauncher for VirtualRun<'_, '_> {
             self.sleep(POLL_INTERVAL)?;
         }
         Ok(())
+    }
+
+    fn extra_start_time(&self) -> Duration {
+        self.nodes.shared.borrow().project.as_ref().map_or(Duration::ZERO, |project| project.extra_start_time)
     }
 
     fn probe(&mut self, node: NodeId, custom_probe: Option<ReadinessProbe>) -> Result<Result<(), NotReady>, RunError> {

@@ -37,6 +37,11 @@ pub trait NodeLauncher {
     /// If a setup fails or is not done at `deadline`, or a program cannot be started.
     fn start(&mut self, nodes: &[NodeId], deadline: Time) -> Result<(), RunError>;
 
+    /// What to add to the system's start timeout, for waits that the plan could not know.
+    fn extra_start_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Sends a node's readiness probe once, or else `other` from the clients' network.
     ///
     /// # Errors
@@ -106,6 +111,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
         startup.deadline = startup.launcher.now() + info.start_timeout;
         group.iter().for_each(|node| log::debug!("starting {node}"));
         startup.launcher.start(group, startup.deadline)?;
+        startup.deadline += startup.launcher.extra_start_time();
         if info.starts_sequentially {
             startup.run_after_start(system, site, if has_early_hooks { group } else { &[] })?;
             startup.wait_ready(group[0])?;

@@ -32,6 +32,7 @@ fn pages() -> Vec<(String, String)> {
         ("plans.md", plans()),
         ("suite-file.md", suite_file()),
         ("faults.md", fault::page()),
+        ("compose-attributes.md", compose_attributes()),
         ("findings.md", findings()),
         ("exit-codes.md", exit::page()),
         ("command-line.md", help()),
@@ -89,6 +90,11 @@ fn plans() -> String {
 fn findings() -> String {
     let introduction = include_str!("../templates/findings.md");
     format!("# Findings\n\n{GENERATED}\n\n{introduction}\n{}", report::FindingKind::reference_table())
+}
+
+fn compose_attributes() -> String {
+    let introduction = include_str!("../templates/compose-attributes.md");
+    format!("# Compose attributes\n\n{GENERATED}\n\n{introduction}{}", compose_system::attribute_reference())
 }
 
 fn suite_file() -> String {

@@ -51,6 +51,30 @@ pub struct Container {
     pub stop_signal: i32,
     /// The user of its program, and of those that join it.
     pub user: ContainerUser,
+    /// The limits that differ from the defaults, each with the number of its resource.
+    pub limits: Vec<(usize, ResourceLimit)>,
+    /// Whether the standard streams of its program are a terminal.
+    pub has_terminal: bool,
+    /// Whether the standard input of its program stays open, also without a terminal.
+    pub has_open_input: bool,
+}
+
+/// A limit of setrlimit(2). `u64::MAX` means unlimited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+#[repr(C)]
+pub struct ResourceLimit {
+    /// The limit that applies.
+    pub soft: u64,
+    /// How far a program may raise it.
+    pub hard: u64,
+}
+
+impl ResourceLimit {
+    /// A limit with these fields.
+    pub const fn new(soft: u64, hard: u64) -> ResourceLimit {
+        ResourceLimit { soft, hard }
+    }
 }
 
 /// What programs see of a file on a node's disk, where that differs from the real file.
@@ -111,6 +135,10 @@ pub struct ContainerUser {
     pub ids: FileOwner,
     /// The supplementary groups.
     pub groups: Vec<u32>,
+    /// The capabilities that are taken from Docker's default set, with a bit for each.
+    pub dropped_capabilities: u64,
+    /// Those that are then added.
+    pub added_capabilities: u64,
 }
 
 /// An event that the caller of the tracer must handle.

@@ -84,7 +84,7 @@ pub use data::{
     Breakpoint, BusyThread, Checkpoint, ConnectionId, Container, ContainerMount, ContainerUser, Crash, DiskModel,
     Event, EventObserver, Exit, FileOwner, FileState, FirstCall, HOME, HoldStats, HostFileUse, LinkStats, LogLine,
     MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport, PowerCutStats,
-    Program, ProgramId, TracerStats, address, name,
+    Program, ProgramId, ResourceLimit, TracerStats, address, name,
 };
 pub use probe::try_world;
 pub use uninterrupted::uninterrupted;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use crate::attributes::outside_attributes;
 use crate::project::ComposeProject;
 use crate::service::{ComposeService, SHARED_NAMESPACES, items, texts};
 
@@ -46,15 +47,11 @@ fn settings(spec: &Value) -> Vec<String> {
             Some(mode) => reasons.push(format!("joins a namespace outside the project (`{key}: {mode}`)")),
         }
     }
-    let hooks = items(&spec["post_start"]).iter().chain(items(&spec["pre_stop"]));
+    let hooks = ["pre_start", "post_start", "pre_stop"].into_iter().flat_map(|key| items(&spec[key]));
     if hooks.chain([spec]).any(|settings| settings["privileged"] == true) {
         reasons.push("is `privileged`".into());
     }
-    let is_set =
-        |key: &&str| !matches!(&spec[*key], Value::Null | Value::Bool(false)) && spec[*key] != Value::Array(vec![]);
-    let foreign =
-        ["devices", "device_cgroup_rules", "external_links", "use_api_socket", "provider", "models", "volume_driver"];
-    reasons.extend(foreign.into_iter().filter(is_set).map(|key| format!("uses `{key}`")));
+    reasons.extend(outside_attributes(spec).filter(|key| key != "privileged").map(|key| format!("uses `{key}`")));
     let capabilities = texts(&spec["cap_add"]).map(|name| name.to_uppercase().replace("CAP_", ""));
     let capabilities = capabilities.filter(|name| HOST_CAPABILITIES.contains(&name.as_str()));
     reasons.extend(capabilities.map(|name| format!("can change the host (`cap_add: {name}`)")));
@@ -81,7 +78,8 @@ fn host_path(path: &Path, writable: bool) -> Option<String> {
 }
 
 fn resource(kind: &str, name: &str, definition: &Value) -> Option<String> {
-    if !matches!(definition["external"], Value::Null | Value::Bool(false)) {
+    // A run makes its own networks and volumes, also in place of external ones.
+    if matches!(kind, "secret" | "config") && !matches!(definition["external"], Value::Null | Value::Bool(false)) {
         return Some(format!("uses the `external` {kind} `{name}`"));
     }
     if let Some(driver) = definition["driver"].as_str().filter(|it| !["local", "bridge", "overlay"].contains(it)) {

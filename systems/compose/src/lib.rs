@@ -6,6 +6,8 @@
 //!
 //! - [`ComposeSource`]: the files, which Compose itself reads.
 //! - [`ComposeProject`]: their services and resources.
+//! - [`ServiceDependency`], [`Healthcheck`]: what a service waits for.
+//! - `attributes`: the table of what virtual time models, ignores and refuses.
 //! - `isolation`: the settings that reach beyond a project, and are refused.
 //! - [`ServiceSelection`]: which services are nodes, and where clients connect.
 //! - [`ComposeSystem`]: the deployment that a plan describes.
@@ -15,8 +17,11 @@
 
 use sut::{SystemKind, Transport};
 
+mod attributes;
 mod copies;
+mod dependencies;
 mod draft;
+mod healthcheck;
 mod isolation;
 mod program;
 mod project;
@@ -28,8 +33,11 @@ mod source;
 mod system;
 mod yaml;
 
+pub use attributes::{UnmodelledAttributes, attribute_reference};
 pub use copies::{paths_to_copy, resolve_path};
+pub use dependencies::{ServiceDependency, StartCondition};
 pub use draft::{draft_from_config, draft_plan, drafted_roles};
+pub use healthcheck::{Healthcheck, ImageHealthchecks};
 pub use isolation::bound_folder;
 pub use program::ComposeProgram;
 pub use project::ComposeProject;

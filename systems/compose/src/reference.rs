@@ -61,7 +61,7 @@ pub(crate) const COMPOSE: Section = Section {
             "keep_restart_policy",
             "`true` or `false`",
             "`false`",
-            "whether the engine restarts nodes that exit, as their `restart` says; otherwise an exit fails the run",
+            "whether services that exit are [restarted](../guides/compose.md#restart-policies) as their `restart` says; otherwise the exit of a node fails the run",
         ),
         field(
             "ready",
@@ -91,8 +91,12 @@ pub(crate) const COMPOSE: Section = Section {
             "none",
             "as for `command`, with `{container}`, for the nodes that `leader` goes to",
         ),
-        // A healthcheck first runs after its `interval`, which is 30 s by default.
-        field("start_limit", "duration", "`\"90s\"`", "how long the start may take after images are pulled and built"),
+        field(
+            "start_limit",
+            "duration",
+            "90 s more than the healthchecks and their retries can take",
+            "how long the start may take after images are pulled and built",
+        ),
         // TCP backs off during a partition, and a restarted container first runs its entrypoint.
         field("settle", "duration", "`\"4s\"`", "how long it may need after a heal until every node serves"),
     ],

@@ -49,12 +49,14 @@ impl ComposeService {
         let policy = &self.spec["deploy"]["restart_policy"];
         let deployed =
             policy.is_object().then(|| match (policy["condition"].as_str(), policy["max_attempts"].as_u64()) {
-                (Some("none"), _) => "no".to_string(),
+                (Some("none" | "no"), _) => "no".to_string(),
                 (Some("on-failure"), Some(attempts)) => format!("on-failure:{attempts}"),
                 (Some("on-failure"), None) => "on-failure".to_string(),
                 _ => "always".to_string(),
             });
-        deployed.or(self.spec["restart"].as_str().map(String::from)).filter(|policy| policy != "no")
+        deployed
+            .or(self.spec["restart"].as_str().map(String::from))
+            .filter(|policy| !policy.is_empty() && policy != "no")
     }
 
     /// The service whose network namespace it joins.
@@ -102,6 +104,11 @@ impl ComposeService {
 /// The items of a list that may be absent.
 pub(crate) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The text of a string, a number or a flag.
+pub(crate) fn scalar(value: &Value) -> Option<String> {
+    value.as_str().map(String::from).or_else(|| (value.is_number() || value.is_boolean()).then(|| value.to_string()))
 }
 
 /// The texts of a list that may be absent.

@@ -14,6 +14,7 @@ use sut::{
     System,
 };
 
+use crate::healthcheck::{ImageHealthchecks, longest_wait};
 use crate::isolation::violations;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
@@ -23,6 +24,8 @@ use crate::source::ComposeSource;
 
 /// A container that is still starting may not answer at all.
 const READY_PORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a start may take by default, beside the waits for healthchecks.
+const BASE_START_LIMIT: Duration = Duration::from_secs(90);
 
 /// A Compose project, and what the plan says about it.
 #[non_exhaustive]
@@ -35,7 +38,7 @@ pub struct ComposeSystem {
     pub ports: BTreeMap<String, u16>,
     /// Whether clients use published ports even if they can reach the containers directly.
     pub publish: bool,
-    /// Whether the nodes keep their restart policies once they are ready.
+    /// Whether restart policies apply as they are written, also once the nodes are ready.
     pub keeps_restart_policy: bool,
     /// The archives in which virtual time looks for images before it asks the engine.
     pub image_archives: Vec<String>,
@@ -96,8 +99,8 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     let launch = Launch::Processes { ports: names.into_iter().map(PortSpec::client).collect(), relayed: false };
     let mut info = DeploymentInfo::new("compose", 0, launch);
     info.reports_leader = probes.has_leader();
-    (info.start_timeout, info.settle) =
-        (system.or_declared(COMPOSE.fields, "start_limit"), system.or_declared(COMPOSE.fields, "settle"));
+    info.start_timeout = system.or("start_limit", default_start_limit(project.as_ref(), &ImageHealthchecks::new()));
+    info.settle = system.or_declared(COMPOSE.fields, "settle");
     let (publish, init) = (system.or_declared::<bool>(COMPOSE.fields, "publish"), system.unexpanded().get("init"));
     let keeps_restart_policy = system.get_or_declared(COMPOSE.fields, "keep_restart_policy");
     let after_start = system.unexpanded().get("after_start");
@@ -122,6 +125,10 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         after_start,
     };
     Some(System::new(Arc::new(system), driver?))
+}
+
+fn default_start_limit(project: Option<&ComposeProject>, of_images: &ImageHealthchecks) -> Duration {
+    BASE_START_LIMIT + project.map_or(Duration::ZERO, |project| longest_wait(project, of_images))
 }
 
 /// The project, if one is attached. Reports why it cannot be read or run.
@@ -165,6 +172,23 @@ impl ComposeSystem {
         ports.extend(endpoint.map(|endpoint| (CLIENT_PORT.to_string(), endpoint.port)));
         ports.extend(ready.map(|port| (Self::READY_PORT.to_string(), *port)));
         ports
+    }
+
+    /// What the healthchecks of the images add to `start_limit`, unless the plan has changed that.
+    pub fn extra_start_time(&self, of_images: &ImageHealthchecks) -> Duration {
+        let project = self.project.as_ref();
+        if self.info.start_timeout != default_start_limit(project, &ImageHealthchecks::new()) {
+            return Duration::ZERO;
+        }
+        default_start_limit(project, of_images).saturating_sub(self.info.start_timeout)
+    }
+
+    /// Whether a service is started again after it has exited with 0. A job never is.
+    pub fn restarts_after_success(&self, service: &str) -> bool {
+        let Some(project) = self.project.as_ref().filter(|_| self.keeps_restart_policy) else { return false };
+        let is_job = self.selection.jobs.iter().any(|job| job == service) || project.is_awaited_to_end(service);
+        let policy = project.services.get(service).and_then(|service| service.restart_policy());
+        !is_job && policy.is_some_and(|policy| !policy.starts_with("on-failure"))
     }
 
     /// A command for a node. The backend names each container with the site's prefix.

@@ -7,7 +7,7 @@ use expect_test::{Expect, expect};
 use crate::project::ComposeProject;
 use crate::source::ComposeSource;
 
-fn project(config: &str) -> ComposeProject {
+pub(crate) fn project(config: &str) -> ComposeProject {
     let source = ComposeSource { files: vec!["/srv/shop/compose.yaml".into()], ..ComposeSource::default() };
     ComposeProject::from_config(source, &crate::yaml::parse(config).unwrap()).unwrap()
 }
@@ -81,7 +81,7 @@ secrets: {key: {external: true}}
         # `a` shares a namespace with the host (`network_mode: host`), and shares a namespace with the host (`pid: host`), and joins a namespace outside the project (`ipc: container:other`).
         # `b` is `privileged`, and uses `devices`, and can change the host (`cap_add: SYS_TIME`).
         # `c` mounts `/nowhere/docker.sock`, a socket or device of the host, and mounts `/`, which holds sockets or devices of the host, and mounts `/sys/fs`, a part of the host's kernel.
-        # `d` mounts volumes from outside the project (`volumes_from: container:other`), and uses the network `lan`, whose driver `macvlan` leads outside the project, and uses the `external` network `proxy`, and uses the `external` volume `old`, and uses the volume `share`, which mounts a device or a network share, and uses the `external` secret `key`.
+        # `d` mounts volumes from outside the project (`volumes_from: container:other`), and uses the network `lan`, whose driver `macvlan` leads outside the project, and uses the volume `share`, which mounts a device or a network share, and uses the `external` secret `key`.
         skip = ["a", "b", "c", "d"]
         services = ["ok"]
         endpoints = ["ok:1"]

@@ -150,7 +150,9 @@ impl Placement<'_> {
                     .filter(|part| *part != ".." && *part != "/")
                     .fold(source, |path, part| path.join(part))
             };
-            mounts.push(ContainerMount::new(source.map(below), entry.target, entry.is_read_only));
+            let mut mount = ContainerMount::new(source.map(below), entry.target, entry.is_read_only);
+            mount.mode = entry.tmpfs_mode;
+            mounts.push(mount);
         }
         Ok(mounts)
     }
@@ -231,10 +233,7 @@ impl Placement<'_> {
         let text = text.ok_or_else(|| {
             RunError::Unavailable(format!("`{name}` of `{kind}` has no file, content or variable that is set"))
         })?;
-        let mode = entry["mode"]
-            .as_u64()
-            .map(|mode| mode as u32)
-            .or_else(|| u32::from_str_radix(entry["mode"].as_str()?, 8).ok());
+        let mode = file_mode(&entry["mode"]);
         let owner = ["uid", "gid"].map(|key| scalar(&entry[key]).and_then(|id| id.parse().ok()).unwrap_or(0));
         let path = Path::new(GENERATED).join(service).join(format!("{kind}-{}", name.replace('/', "-")));
         Ok(ContainerMount::new(
@@ -243,6 +242,11 @@ impl Placement<'_> {
             true,
         ))
     }
+}
+
+/// A number, or octal digits.
+fn file_mode(mode: &Value) -> Option<u32> {
+    mode.as_u64().map(|mode| mode as u32).or_else(|| u32::from_str_radix(mode.as_str()?, 8).ok())
 }
 
 /// What an image has at the target of a volume.
@@ -262,6 +266,7 @@ struct VolumeEntry {
     subpath: PathBuf,
     is_read_only: bool,
     is_tmpfs: bool,
+    tmpfs_mode: Option<u32>,
     copies_image: bool,
 }
 
@@ -283,6 +288,7 @@ impl VolumeEntry {
             subpath: text(&entry["volume"]["subpath"]).into(),
             is_read_only: has("ro") || entry["read_only"] == true,
             is_tmpfs: entry["type"] == "tmpfs",
+            tmpfs_mode: file_mode(&entry["tmpfs"]["mode"]),
             copies_image: !has("nocopy") && entry["volume"]["nocopy"] != true,
         }
     }

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
-use compose_system::ComposeProject;
+use compose_system::{ComposeProject, Healthcheck, ServiceDependency};
 use images::{Image, resolve_in_root};
 use serde_json::Value;
 use tracer::{Container, ContainerUser, Program};
 
-use super::{hostname, items, scalar, texts};
+use super::{hostname, items, privileges, scalar, texts};
 
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// In the order of their numbers.
@@ -23,19 +22,12 @@ pub(super) struct ServiceSpec {
     pub container: Container,
     pub program: Program,
     pub healthcheck: Option<Healthcheck>,
-    /// The services that it waits for, each with its `condition`.
-    pub dependencies: Vec<(String, String)>,
+    pub dependencies: Vec<ServiceDependency>,
     pub restart_policy: Option<String>,
+    pub restarts_after_success: bool,
     pub is_job: bool,
-}
-
-pub(super) struct Healthcheck {
-    pub words: Vec<String>,
-    pub interval: Duration,
-    pub timeout: Duration,
-    pub start_period: Duration,
-    pub start_interval: Duration,
-    pub retries: u64,
+    /// Whether the project starts even if it fails.
+    pub is_optional: bool,
 }
 
 impl ServiceSpec {
@@ -59,8 +51,13 @@ impl ServiceSpec {
         (container.user, container.hostname) = (user, hostname(owner, &project.services[owner]));
         (container.has_init, container.is_read_only) = (spec["init"] == true, spec["read_only"] == true);
         container.stop_signal = signal_number(&setting("stop_signal", "StopSignal").unwrap_or("TERM".into()))?;
+        container.has_terminal = spec["tty"] == true;
+        container.has_open_input = spec["stdin_open"] == true;
+        container.limits = privileges::resource_limits(spec)?;
+        privileges::set_capabilities(&mut container.user, spec)?;
         let defaults = [("PATH", DEFAULT_PATH.into()), ("HOSTNAME", container.hostname.clone()), ("HOME", home)];
         let mut env = BTreeMap::from(defaults.map(|(name, value)| (name.to_string(), value)));
+        env.extend(container.has_terminal.then(|| ("TERM".to_string(), "xterm".to_string())));
         let listed = texts(&config["Env"]).chain(texts(&spec["environment"])).filter_map(|line| line.split_once('='));
         env.extend(listed.map(|(name, value)| (name.into(), value.into())));
         env.extend(
@@ -81,17 +78,17 @@ impl ServiceSpec {
             log: nodes.join(name).join("log"),
         };
         let healthcheck = Healthcheck::new(&spec["healthcheck"], &config["Healthcheck"])?;
-        let (dependencies, restart_policy) =
-            (dependencies(spec, owner).filter(|(other, _)| other != name).collect(), service.restart_policy());
         Ok(ServiceSpec {
             name: name.into(),
             machine,
             container,
             program,
             healthcheck,
-            dependencies,
-            restart_policy,
+            dependencies: project.dependencies(name),
+            restart_policy: service.restart_policy(),
+            restarts_after_success: false,
             is_job: false,
+            is_optional: project.is_optional(name),
         })
     }
 
@@ -113,17 +110,6 @@ fn command(spec: &Value, config: &Value) -> Result<Vec<String>, String> {
         own => own,
     };
     Ok(words(entrypoint)?.into_iter().filter(|word| !word.is_empty()).chain(words(command)?).collect())
-}
-
-fn dependencies<'a>(spec: &'a Value, network_owner: &'a str) -> impl Iterator<Item = (String, String)> {
-    let declared = spec["depends_on"].as_object().into_iter().flatten();
-    let declared = declared.map(|(name, how)| (name.as_str(), how["condition"].as_str().unwrap_or_default()));
-    let implied = texts(&spec["depends_on"])
-        .chain(texts(&spec["links"]))
-        .chain(texts(&spec["volumes_from"]))
-        .chain([network_owner]);
-    let implied = implied.map(|name| (name.split(':').next().unwrap_or(name), ""));
-    declared.chain(implied).map(|(name, condition)| (name.into(), condition.into()))
 }
 
 /// The ids of `USER[:GROUP]` and the home folder, by the image's `/etc/passwd` and `/etc/group`.
@@ -162,37 +148,4 @@ fn signal_number(text: &str) -> Result<i32, String> {
     let real_time = name.strip_prefix("RTMIN").map(|offset| FIRST_REAL_TIME + offset.parse().unwrap_or(0));
     let named = (1..).zip(SIGNALS.split(' ')).find(|(_, other)| *other == name).map(|(number, _)| number);
     named.or(real_time).or(name.parse().ok()).ok_or(format!("has the unknown stop signal `{text}`"))
-}
-
-impl Healthcheck {
-    /// Each setting of the service replaces that of the image.
-    fn new(own: &Value, of_image: &Value) -> Result<Option<Healthcheck>, String> {
-        let test = if own["test"].is_null() { &of_image["Test"] } else { &own["test"] };
-        let in_shell = |line: String| vec!["/bin/sh".into(), "-c".into(), line];
-        let words = match (test.as_str(), &Vec::from_iter(items(test).iter().filter_map(scalar))[..]) {
-            _ if own["disable"] == true => return Ok(None),
-            (Some(line), _) => in_shell(line.into()),
-            (_, [form, line @ ..]) if form == "CMD-SHELL" => in_shell(line.join(" ")),
-            (_, [form, words @ ..]) if form == "CMD" && !words.is_empty() => words.into(),
-            _ => return Ok(None),
-        };
-        let span = |key: &str, key_of_image: &str, default_seconds| {
-            let parse = |text: &str| text.parse::<jiff::SignedDuration>().map(|it| it.unsigned_abs());
-            let own = own[key]
-                .as_str()
-                .map(parse)
-                .transpose()
-                .map_err(|_| format!("has a `healthcheck.{key}` that is no duration"))?;
-            let span = own.or(of_image[key_of_image].as_u64().map(Duration::from_nanos)).filter(|span| !span.is_zero());
-            Ok::<_, String>(span.unwrap_or(Duration::from_secs(default_seconds)))
-        };
-        Ok(Some(Healthcheck {
-            words,
-            interval: span("interval", "Interval", 30)?,
-            timeout: span("timeout", "Timeout", 30)?,
-            start_period: span("start_period", "StartPeriod", 0)?,
-            start_interval: span("start_interval", "StartInterval", 5)?,
-            retries: own["retries"].as_u64().or(of_image["Retries"].as_u64()).filter(|it| *it > 0).unwrap_or(3),
-        }))
-    }
 }

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
+use compose_system::{Healthcheck, StartCondition};
 use runner::folder::log_tail;
 use runner::logs::log_ending;
 use runner::{HostCommand, OutputLine};
@@ -14,7 +15,7 @@ use sut::RunError;
 use tracer::{Exit, ProgramId, World};
 
 use super::VirtualProject;
-use super::service::{Healthcheck, ServiceSpec};
+use super::service::ServiceSpec;
 use crate::cluster::describe_exit;
 
 /// Docker doubles the delay of restarts, unless the container ran for [`STABLE_AFTER`].
@@ -39,7 +40,7 @@ struct ServiceState {
     phase: Phase,
     started: Time,
     delay: Duration,
-    /// The restarts by its policy: all, and those after it was ready.
+    /// The restarts by its policy: those since it was last started by hand, and all after it was ready.
     restarts: u64,
     late_restarts: u64,
     health: HealthState,
@@ -81,26 +82,34 @@ impl Supervisor {
     /// Does what is due. `is_held`: a fault has stopped or paused this machine.
     pub fn poll(&mut self, world: &mut World, is_held: &dyn Fn(usize) -> bool) -> Result<(), RunError> {
         let (project, now) = (Rc::clone(&self.project), world.now());
-        for (index, service) in project.services.iter().enumerate().filter(|(_, it)| !is_held(it.machine)) {
-            match self.states[index].phase {
-                Phase::Waiting if self.awaited_by(service, world).is_none() => self.start_service(index, world)?,
-                Phase::Restarting(at) if now >= at => self.start_service(index, world)?,
-                Phase::Started(program) => match (world.exit(program), &service.healthcheck) {
-                    (Some(exit), _) => self.apply_policy(index, exit, now),
-                    (None, Some(check)) => self.check_health(index, check, program, world),
-                    (None, None) => {}
-                },
+        let free = Vec::from_iter(project.services.iter().enumerate().filter(|(_, it)| !is_held(it.machine)));
+        // First, so that nobody takes a dependency that will be restarted for one that has ended.
+        for &(index, _) in &free {
+            if let Some(exit) = self.program(index).and_then(|program| world.exit(program)) {
+                self.apply_policy(index, exit, now);
+            }
+        }
+        for (index, service) in free {
+            match (self.states[index].phase, &service.healthcheck) {
+                (Phase::Waiting, _) if self.awaited_by(service, world).is_none() => self.start_service(index, world)?,
+                (Phase::Restarting(at), _) if now >= at => self.start_service(index, world)?,
+                (Phase::Started(program), Some(check)) if world.exit(program).is_none() => {
+                    self.check_health(index, check, program, world);
+                }
                 _ => {}
             }
         }
         Ok(())
     }
 
-    /// Starts the services of a node again.
+    /// Starts the services of a node again. As after `docker start`, their policies count from 0.
     pub fn restart(&mut self, node: NodeId, world: &mut World) -> Result<(), RunError> {
-        Vec::from_iter(self.services_of(node).map(|(index, _)| index))
-            .into_iter()
-            .try_for_each(|index| self.start_service(index, world))
+        for index in Vec::from_iter(self.services_of(node).map(|(index, _)| index)) {
+            self.states[index].restarts = 0;
+            self.states[index].delay = Duration::ZERO;
+            self.start_service(index, world)?;
+        }
+        Ok(())
     }
 
     /// Gives a node that is not running its first files again.
@@ -117,7 +126,7 @@ impl Supervisor {
         let services = self.project.services.iter().enumerate();
         let started = services.filter_map(|(index, service)| Some((service, self.program(index)?)));
         let running = Vec::from_iter(started.filter(|(_, program)| world.exit(*program).is_none()));
-        let needed = Vec::from_iter(running.iter().flat_map(|(it, _)| &it.dependencies).map(|(name, _)| name));
+        let needed = Vec::from_iter(running.iter().flat_map(|(it, _)| &it.dependencies).map(|it| &it.service));
         running.iter().filter(|(service, _)| !needed.contains(&&service.name)).map(|(_, program)| *program).collect()
     }
 
@@ -143,7 +152,7 @@ impl Supervisor {
 
     /// Why a node is not ready by its healthchecks, if it is not.
     pub fn why_not_ready(&self, node: NodeId, world: &World) -> Option<String> {
-        self.services_of(node).find_map(|(index, _)| self.unmet(index, "service_healthy", world))
+        self.services_of(node).find_map(|(index, _)| self.unmet(index, StartCondition::Healthy, world))
     }
 
     /// Whether all services have started and all jobs have succeeded.
@@ -168,6 +177,7 @@ impl Supervisor {
                         "ended with exit code 0 (if it is meant to, move it from `system.services` to `system.jobs`)",
                     );
                 }
+                Some(_) if service.is_optional && !is_node => {}
                 Some(Exit::Code(127)) => {
                     return error(
                         index,
@@ -221,6 +231,10 @@ impl Supervisor {
             (Some(exit), _) if exit != Exit::Code(0) && service.machine >= self.project.nodes => {
                 Some(format!("the service `{}` ended with {}", service.name, describe_exit(exit)))
             }
+            (Some(_), Some(policy)) if self.has_lost_policy(service, policy) => Some(format!(
+                "`{}` has ended with exit code 0; `system.keep_restart_policy = true` would restart it",
+                service.name
+            )),
             (_, Some(policy)) if service.machine < self.project.nodes => {
                 Some(match self.project.keeps_restart_policy {
                     true => format!(
@@ -236,6 +250,12 @@ impl Supervisor {
             _ => None,
         };
         self.project.services.iter().enumerate().filter_map(note).collect()
+    }
+
+    /// Whether it is a service beside the nodes whose `always` has become `on-failure`.
+    fn has_lost_policy(&self, service: &ServiceSpec, policy: &str) -> bool {
+        let is_beside_nodes = service.machine >= self.project.nodes && !service.is_job;
+        is_beside_nodes && !self.project.keeps_restart_policy && !policy.starts_with("on-failure")
     }
 
     fn services_of(&self, node: NodeId) -> impl Iterator<Item = (usize, &ServiceSpec)> {
@@ -256,27 +276,37 @@ impl Supervisor {
 
     /// A dependency that is not met, and why. One that has started is preferred, as the cause.
     fn awaited_by(&self, service: &ServiceSpec, world: &World) -> Option<(usize, String)> {
-        let unmet = service.dependencies.iter().filter_map(|(name, condition)| {
-            let index = self.find(name)?;
-            Some((index, self.unmet(index, condition, world)?))
+        let unmet = service.dependencies.iter().filter_map(|dependency| {
+            let index = self.find(&dependency.service)?;
+            if !dependency.is_required && self.has_failed(index, dependency.condition, world) {
+                return None;
+            }
+            Some((index, self.unmet(index, dependency.condition, world)?))
         });
         unmet.min_by_key(|(index, _)| self.states[*index].phase == Phase::Waiting)
     }
 
-    fn unmet(&self, index: usize, condition: &str, world: &World) -> Option<String> {
+    /// Whether Compose would stop waiting for a service that has not met this condition.
+    fn has_failed(&self, index: usize, condition: StartCondition, world: &World) -> bool {
+        let state = &self.states[index];
+        let has_ended = self.program(index).is_some_and(|program| world.exit(program).is_some());
+        // The engine marks a container as unhealthy when it exits.
+        let was_unhealthy = state.health.is_healthy == Some(false) || state.restarts > 0;
+        has_ended || (condition == StartCondition::Healthy && was_unhealthy)
+    }
+
+    fn unmet(&self, index: usize, condition: StartCondition, world: &World) -> Option<String> {
         let (state, has_check) = (&self.states[index], self.project.services[index].healthcheck.is_some());
         match (state.phase, condition) {
             (Phase::Done, _) => None,
             (Phase::Waiting, _) => Some("it waits for its dependencies".into()),
-            (Phase::Restarting(_), "service_healthy" | "service_completed_successfully") => {
+            (Phase::Restarting(_), StartCondition::Healthy | StartCondition::Completed) => {
                 Some("it keeps ending".into())
             }
-            (Phase::Started(program), "service_completed_successfully")
-                if world.exit(program) != Some(Exit::Code(0)) =>
-            {
+            (Phase::Started(program), StartCondition::Completed) if world.exit(program) != Some(Exit::Code(0)) => {
                 Some("it has not ended".into())
             }
-            (_, "service_healthy") if has_check && state.health.is_healthy != Some(true) => {
+            (_, StartCondition::Healthy) if has_check && state.health.is_healthy != Some(true) => {
                 Some(match &*state.health.last_failure {
                     "" => "its healthcheck has not run yet".into(),
                     failure => format!("its healthcheck ends with {failure}"),
@@ -307,7 +337,7 @@ impl Supervisor {
         };
         let limit =
             policy.split_once(':').and_then(|(_, count)| count.parse().ok()).filter(|it| *it > 0).unwrap_or(u64::MAX);
-        if state.restarts < limit && (exit != Exit::Code(0) || (is_final && !policy.starts_with("on-failure"))) {
+        if state.restarts < limit && (exit != Exit::Code(0) || service.restarts_after_success) {
             state.delay = if now.since(state.started) >= STABLE_AFTER {
                 FIRST_DELAY
             } else {

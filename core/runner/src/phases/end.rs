@@ -85,7 +85,7 @@ impl PhaseRunner<'_> {
 
     fn wait_until_ready(&mut self, stages: &mut dyn Stages) -> Result<Vec<UnreadyNode>, RunError> {
         // A healthcheck with a long interval delays a restart as much as it did the first start.
-        let restart_time = (2 * self.start_time).min(self.system.info().start_timeout);
+        let restart_time = self.start_time + self.start_time.min(self.system.info().start_timeout);
         let deadline = stages.now() + self.recovery.timeout.max(restart_time);
         let unready = readiness::wait(self.system.nodes(), self.recovery.every_node, deadline, stages)?;
         self.has_timed_out = !unready.is_empty();

@@ -5,8 +5,8 @@ use std::process::Command;
 use crate::bench::{Bench, CommandOutput, read_lines, with_settings};
 use crate::compose::TestImage;
 
-const PROGRAMS: &str =
-    "/bin/sh cat chmod chown chroot cut getent grep id ln ls mkdir redis-server rm setpriv sleep sort stat sync touch";
+const PROGRAMS: &str = "/bin/sh cat chmod chown chroot cut getent grep id ln ls mkdir redis-server rm setpriv sleep sort stat \
+    sync touch paste seq timeout tty";
 
 const DOCKERFILE: &str = r#"
 FROM IMAGE
@@ -100,6 +100,62 @@ fn add_probes_of_owners(bench: &Bench) {
     bench.write("calls.c", include_str!("compose_virtual/calls.c"));
     let compiled = Command::new("cc").arg(bench.path("calls.c")).arg("-o").arg(bench.path("calls")).output();
     CommandOutput::of(compiled.expect("a C compiler, which Rust needs for linking")).expect(0);
+}
+
+const IDLE_PEER: &str = "endpoints = ['peer:6379']\nservices = ['peer']\n[tests.idle]\ncommand = 'true'\n";
+
+/// What these services print, which must be the same in virtual time and under Docker.
+fn logs_on_both_testbeds(bench: &Bench, services: &[&str]) -> String {
+    let logs = |testbed: &str| {
+        bench.assize(&with_settings(&["run", "plan.toml"], &[testbed])).expect(0);
+        let all = services.iter().map(|name| read(bench, &format!("runs/latest/nodes/{name}/log")));
+        // A terminal ends its lines with CRLF.
+        all.collect::<String>().replace('\r', "")
+    };
+    let in_virtual_time = logs("testbed=virtual");
+    assert_eq!(in_virtual_time, logs("testbed=compose"));
+    in_virtual_time
+}
+
+#[test]
+fn limits_terminals_and_restarts_are_those_of_docker() {
+    let jobs = ["limited", "open-input", "terminal", "retried", "after-batches"];
+    let plan = format!("jobs = {jobs:?}\nkeep_restart_policy = true\n{IDLE_PEER}");
+    let file = include_str!("compose_virtual/attributes.yaml");
+    let Some((bench, _image)) = project("limits_terminals", file, &plan) else { return };
+    let logs = logs_on_both_testbeds(&bench, &jobs);
+    for expected in ["Too many open files", "reading ends with 124\n/dev/pts/0\n", "20000\n3\na job runs once\n"] {
+        assert!(logs.contains(expected), "{expected}");
+    }
+}
+
+const OPTIONAL: &str = r#"
+services:
+  peer:
+    image: IMAGE
+    command: redis-server
+    depends_on:
+      unhealthy: { condition: service_healthy, required: false }
+      failing: { condition: service_completed_successfully, required: false }
+  unhealthy: { image: IMAGE, command: sleep 600, healthcheck: { test: exit 1, interval: 100ms } }
+  failing: { image: IMAGE, command: /bin/sh -c 'echo start; exit 3', restart: "on-failure:2" }
+"#;
+
+#[test]
+fn optional_dependencies_may_fail_as_under_docker() {
+    let Some((bench, _image)) = project("optional_dependencies", OPTIONAL, IDLE_PEER) else { return };
+    let mut compose = compose_system::ComposeProgram::find().expect("Compose").command();
+    if !compose.args(["version", "--short"]).output().expect("it runs").stdout.starts_with(b"1.") {
+        return assert_eq!(logs_on_both_testbeds(&bench, &["failing"]), "start\n".repeat(3));
+    }
+    // Compose 1 does not know `required`. Virtual time only needs a program that prints the file.
+    bench.write("docker-compose", "#!/bin/sh\ncat compose.yaml\n");
+    let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+    std::fs::set_permissions(bench.path("docker-compose"), executable).expect("our file");
+    let path = format!("{}:{}", bench.path("").display(), std::env::var("PATH").expect("a PATH"));
+    let mut command = bench.command(&["run", "plan.toml", "--set", "testbed=virtual"]);
+    CommandOutput::of(command.env("PATH", path).output().expect("it runs")).expect(0);
+    assert_eq!(read(&bench, "runs/latest/nodes/failing/log"), "start\n".repeat(3));
 }
 
 const WRITERS: &str = r#"

@@ -7,10 +7,12 @@
 pub(crate) mod clocks;
 pub(crate) mod futex;
 pub(crate) mod identities;
+pub(crate) mod limits;
 pub(crate) mod machine;
 pub(crate) mod open;
 pub(crate) mod poll;
 pub(crate) mod processes;
 pub(crate) mod signals;
 pub(crate) mod sockets;
+pub(crate) mod terminal;
 pub(crate) mod timers;

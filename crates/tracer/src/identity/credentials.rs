@@ -65,14 +65,16 @@ pub(crate) enum IdChange {
 }
 
 impl Credentials {
-    pub fn new(ContainerUser { ids: [user, group], groups }: &ContainerUser) -> Credentials {
-        let initial = if *user == ROOT { DEFAULT_CAPABILITIES } else { 0 };
+    pub fn new(settings: &ContainerUser) -> Credentials {
+        let ContainerUser { ids: [user, group], groups, dropped_capabilities, added_capabilities } = settings;
+        let bounding = (DEFAULT_CAPABILITIES & !dropped_capabilities) | added_capabilities;
+        let initial = if *user == ROOT { bounding } else { 0 };
         Credentials {
             user: Ids::all(*user),
             group: Ids::all(*group),
             supplementary_groups: groups.clone(),
             capabilities: Capabilities { effective: initial, permitted: initial, inheritable: 0 },
-            bounding: DEFAULT_CAPABILITIES,
+            bounding,
             keeps_capabilities: false,
         }
     }

@@ -64,6 +64,7 @@ impl<'a> ProcessFolder<'a> {
             "mountinfo" => renumber_mounts(&self.stable_mounts(name)?),
             "io" => "rchar wchar syscr syscw read_bytes write_bytes cancelled_write_bytes ".replace(' ', ": 0\n"),
             "status" => replace_fields(&self.real(name)?, ":\t", |field| self.status_field(field)),
+            "limits" => self.view.processes.process(self.owner.process)?.limits?.proc_file(),
             "stat" => self.stat()?,
             _ => return None,
         })

@@ -1,5 +1,6 @@
 //! The record of a program that was started.
 
+use super::console::ContainerConsole;
 use crate::data::{Container, Exit, ProgramId};
 use crate::ids::{NodeIndex, Pid};
 use crate::kernel::FileId;
@@ -15,6 +16,7 @@ pub(crate) struct StartedProgram {
     pub namespace: ProgramId,
     pub container: Option<Container>,
     pub log: FileId,
+    pub console: Option<ContainerConsole>,
     /// Whether it has been executed. Until then it is a copy of the tracer that sets up namespaces.
     pub has_begun: bool,
     pub exit: Option<Exit>,

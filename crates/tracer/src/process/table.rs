@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
+use super::console::ContainerConsole;
+use super::limits::ResourceLimits;
 use super::program::StartedProgram;
 use super::thread::{Life, Process, SHELLS, Thread};
 use crate::arch::Registers;
@@ -174,6 +176,7 @@ impl Processes {
             namespace: id,
             container,
             log,
+            console: None,
             has_begun: false,
             exit: None,
         });
@@ -237,9 +240,29 @@ impl Processes {
         // It still has the executable of its parent.
         let executable = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
         let is_worker = self.program(program).has_begun && !SHELLS.iter().any(|shell| executable.ends_with(shell));
-        let process =
-            Process { own_pid, parent, is_worker, started, has_signalfd, may_have_signal: false, exited_cpu_ns: 0 };
+        let limits = match parent {
+            Some(parent) => self.processes[&parent].limits,
+            None => self.program(program).container.as_ref().map(|it| ResourceLimits::with_defaults(&it.limits)),
+        };
+        let process = Process {
+            own_pid,
+            parent,
+            is_worker,
+            limits,
+            started,
+            has_signalfd,
+            may_have_signal: false,
+            exited_cpu_ns: 0,
+        };
         self.processes.insert(pid, process);
+    }
+
+    pub fn limits_mut(&mut self, process: Pid) -> Option<&mut ResourceLimits> {
+        self.process_mut(process).limits.as_mut()
+    }
+
+    pub fn set_console(&mut self, program: ProgramId, console: Option<ContainerConsole>) {
+        self.program_mut(program).console = console;
     }
 
     pub fn set_vfork_parent(&mut self, child: ThreadId, parent: ThreadId) {

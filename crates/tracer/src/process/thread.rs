@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use super::limits::ResourceLimits;
 use crate::arch::{Registers, Request};
 use crate::data::ProgramId;
 use crate::ids::{NodeIndex, OwnTid, Pid, ThreadId, Tid};
@@ -90,6 +91,8 @@ pub(crate) struct Process {
     pub parent: Option<Pid>,
     /// Its parent is a program, and no shell. A shell's child is usually the server itself.
     pub is_worker: bool,
+    /// Set in a container.
+    pub limits: Option<ResourceLimits>,
     /// The true time at which it was forked.
     pub started: i64,
     /// It has created or inherited a signalfd.

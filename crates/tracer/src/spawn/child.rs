@@ -10,9 +10,11 @@ use libc::sock_filter;
 use super::c_string;
 use super::host::restore_descriptor_limit;
 use super::mount_calls::MountCall;
+use super::terminal;
 use crate::arch::trap_counter_reads;
 use crate::identity::{CAP_DAC_OVERRIDE, CAP_NET_BIND_SERVICE, CAP_SYS_CHROOT};
 use crate::kernel::{CapabilityData, CapabilityHeader, PidFd, Plain};
+use crate::process::ResourceLimits;
 use crate::setup_error::SetupStep;
 
 /// The child's end of the pipe on which it reports a failed step. It closes on `exec`.
@@ -26,6 +28,7 @@ const STEP_UNSHARE: i32 = -1;
 const STEP_CHDIR: i32 = -2;
 const STEP_SECCOMP: i32 = -3;
 const STEP_FORK: i32 = -4;
+const STEP_TERMINAL: i32 = -5;
 
 /// The exit codes of `env` and of `docker run`.
 const EXIT_SETUP_FAILED: i32 = 125;
@@ -49,6 +52,8 @@ pub(crate) struct ChildSetup<'a> {
     /// The process whose namespaces it joins.
     pub joins: Option<&'a PidFd>,
     pub is_in_container: bool,
+    pub limits: Option<ResourceLimits>,
+    pub has_terminal: bool,
 }
 
 /// The descriptors that the child keeps.
@@ -111,6 +116,7 @@ impl ChildSetup<'_> {
             STEP_CHDIR => SetupStep::Folder(text(&self.dir)),
             STEP_SECCOMP => SetupStep::Filter,
             STEP_FORK => SetupStep::Process,
+            STEP_TERMINAL => SetupStep::Mount("/dev/pts".into()),
             mount => SetupStep::Mount(text(&self.mounts.get(mount as usize)?.path)),
         };
         Some(step.refused(io::Error::from_raw_os_error(failure.errno)))
@@ -130,13 +136,22 @@ impl ChildSetup<'_> {
 
     fn set_up(&self) -> Result<(), ChildFailure> {
         self.fill_namespaces()?;
+        if self.has_terminal {
+            terminal::open().map_err(terminal_failure)?;
+        }
         reset_process();
+        if let Some(limits) = &self.limits {
+            limits.enforce(None);
+        }
         if self.is_in_container {
             keep_container_capabilities();
         }
         self.install_filter()?;
         if self.last_pid.is_some() || self.joins.is_some() {
             self.fork_program()?;
+        }
+        if self.has_terminal {
+            terminal::take_control().map_err(terminal_failure)?;
         }
         Ok(())
     }
@@ -258,6 +273,10 @@ fn keep_container_capabilities() {
 
 fn check(step: i32, succeeded: bool) -> Result<(), ChildFailure> {
     if succeeded { Ok(()) } else { Err(ChildFailure { step, errno: errno() }) }
+}
+
+fn terminal_failure(error: rustix::io::Errno) -> ChildFailure {
+    ChildFailure { step: STEP_TERMINAL, errno: error.raw_os_error() }
 }
 
 fn errno() -> i32 {

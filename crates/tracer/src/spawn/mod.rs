@@ -3,7 +3,7 @@
 //!
 //! - [`host`]: what the tracer's own process needs first.
 //! - [`Sandbox`]: what a program sees, by [`mounts`] or in a [`container`].
-//! - [`SpawnPlan`]: forks and attaches. [`child`] and [`mount_calls`] run before `exec`.
+//! - [`SpawnPlan`]: forks and attaches. [`child`], [`mount_calls`] and [`terminal`] run before `exec`.
 //! - [`filter`]: which calls stop the program.
 
 mod child;
@@ -14,6 +14,7 @@ mod mount_calls;
 mod mounts;
 mod plan;
 mod sandbox;
+mod terminal;
 
 use std::ffi::{CString, OsStr};
 use std::io;

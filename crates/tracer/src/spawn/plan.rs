@@ -8,15 +8,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use libc::sock_filter;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use rustix::pipe::{PipeFlags, pipe_with};
 
 use super::c_string;
 use super::child::{ChildFailure, ChildFds, ChildSetup, StringArray};
 use super::mount_calls::MountCall;
 use super::sandbox::Sandbox;
-use crate::data::Program;
+use crate::data::{Container, Program};
 use crate::ids::Pid;
 use crate::kernel::{Memory, PidFd, Plain, ptrace, signals};
+use crate::process::{ContainerConsole, ResourceLimits};
 use crate::setup_error::SetupStep;
 
 /// The standard input, output and error of a new program.
@@ -36,6 +38,20 @@ impl Streams {
     /// Input and output go through a socket, and errors to a log.
     pub fn piped(socket: OwnedFd, log: &Path) -> io::Result<Streams> {
         Ok(Streams { input: socket, is_piped: true, log: open_log(log)? })
+    }
+
+    /// Also returns the tracer's end, if the input stays open.
+    pub fn for_container(container: &Container, log: &Path) -> io::Result<(Streams, Option<ContainerConsole>)> {
+        let logged = Streams::logged(log)?;
+        let (input, ours) = if container.has_terminal {
+            socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?
+        } else if container.has_open_input {
+            pipe_with(PipeFlags::CLOEXEC)?
+        } else {
+            return Ok((logged, None));
+        };
+        let terminal_log = container.has_terminal.then(|| open_log(log).map(File::from)).transpose()?;
+        Ok((Streams { input, ..logged }, Some(ContainerConsole { _input: ours, terminal_log })))
     }
 
     fn raw_fds(&self) -> [i32; 3] {
@@ -67,6 +83,8 @@ impl<'a> SpawnPlan<'a> {
             last_pid: sandbox.pid.map(|pid| (pid - 1).to_string()),
             joins: sandbox.joins.as_ref(),
             is_in_container: sandbox.container.is_some(),
+            limits: sandbox.container.as_ref().map(|it| ResourceLimits::with_defaults(&it.limits)),
+            has_terminal: sandbox.joins.is_none() && sandbox.container.as_ref().is_some_and(|it| it.has_terminal),
         };
         let (failure_reader, failure_writer) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
         Ok(SpawnPlan { child, failure_reader, failure_writer })

@@ -57,7 +57,9 @@ impl World {
     pub fn start_container(&mut self, node: usize, container: &Container, program: &Program) -> io::Result<ProgramId> {
         let node = NodeIndex(node);
         let sandbox = Sandbox::for_container(&self.options.folder, container, program)?;
-        let id = self.spawn(node, program, &sandbox, &Streams::logged(&program.log)?)?;
+        let (streams, console) = Streams::for_container(container, &program.log)?;
+        let id = self.spawn(node, program, &sandbox, &streams)?;
+        self.processes.set_console(id, console);
         for mount in tmpfs_mounts(container) {
             if let Some(root) = self.open_in(id, &mount.target) {
                 self.storage.adopt_tmpfs(node, &root, &mount, &self.clock)?;

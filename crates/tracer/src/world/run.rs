@@ -266,7 +266,10 @@ impl World {
                     self.inspection.functions.forget_code(process);
                 }
                 ProcessEvent::ProgramExited(program) => self.events.push_back(Event::Ended(program)),
-                ProcessEvent::ProgramReaped(program) => self.timers.forget_program(program),
+                ProcessEvent::ProgramReaped(program) => {
+                    self.timers.forget_program(program);
+                    self.processes.set_console(program, None);
+                }
                 ProcessEvent::DescriptorsLost(node) => {
                     self.inspection.unmodelled.note(node, "threads that outlive the main thread, which need Linux 6.9");
                 }

@@ -12,7 +12,9 @@ use super::World;
 use crate::arch::nr::*;
 use crate::disk::{Caller, handlers as disk};
 use crate::handlers::open::{self, OpenCall, OpenTarget};
-use crate::handlers::{clocks, futex, identities, machine, poll, processes, signals, sockets, timers};
+use crate::handlers::{
+    clocks, futex, identities, limits, machine, poll, processes, signals, sockets, terminal, timers,
+};
 use crate::ids::ThreadId;
 use crate::machine::ProcessView;
 use crate::network::handlers as network;
@@ -53,7 +55,7 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_setsockopt], Always, |w, call| w.network_call(call, network::setsockopt)),
     (&[SYS_getsockopt], Always, World::route_getsockopt),
     (&[SYS_ioctl], OneOf(1, &[TIOCOUTQ as i32]), |w, call| network::send_queue(call, &w.network)),
-    (&[SYS_splice, SYS_sendfile], Always, World::splice),
+    (&[SYS_splice, SYS_sendfile], Always, World::route_splice),
 
     // Files
     (&[SYS_open, SYS_openat], Always, World::route_open),
@@ -152,6 +154,8 @@ const CONTAINER_CALLS: &[(&[i64], Condition, Route)] = &[
         Always, |w, call| identities::change_credentials(call, &mut w.identities)),
     (&[SYS_prctl],
         OneOf(0, identities::PRCTL_OPTIONS), |w, call| identities::change_credentials(call, &mut w.identities)),
+    (&[SYS_getrlimit, SYS_setrlimit, SYS_prlimit64], Always, |w, call| limits::prlimit(call, &mut w.processes)),
+    (&[SYS_mlock, SYS_mlock2, SYS_mlockall], Always, |w, call| limits::lock_memory(call, &w.processes)),
     (&[SYS_chroot], Always, |_, call| identities::chroot(call)),
     (&[SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_removexattr, SYS_lremovexattr, SYS_fremovexattr,
         SYS_setxattrat, SYS_removexattrat],
@@ -292,6 +296,12 @@ impl World {
 /// The calls whose handler depends on their arguments.
 impl World {
     fn route_transfer(&mut self, call: &mut Syscall, writes: bool) -> CallResult {
+        if [SYS_write, SYS_writev].contains(&call.number)
+            && let Some(log) = terminal::log_behind(call, call.args[0], &self.processes)
+        {
+            self.inspection.record_output(call);
+            return terminal::write(call, log);
+        }
         let Some(transfer) = Transfer::decode(call, writes)? else { return Ok(Outcome::Run) };
         match FileType::from_raw_mode(transfer.stat.st_mode) {
             FileType::RegularFile if call.is_log(&transfer.stat) => {
@@ -311,6 +321,11 @@ impl World {
             FileType::Socket => self.socket_transfer(call, transfer),
             _ => stream_transfer(call, &self.clock, transfer),
         }
+    }
+
+    fn route_splice(&mut self, call: &mut Syscall) -> CallResult {
+        // As for a log. Programs then fall back on `write`.
+        if terminal::is_copy_target(call, &self.processes) { Err(Errno::INVAL) } else { self.splice(call) }
     }
 
     fn route_connect(&mut self, call: &mut Syscall) -> CallResult {
