@@ -19,7 +19,10 @@ fn archive(input: &[u8]) {
         let (mut tar, mut header) = (Builder::new(Vec::new()), Header::new_gnu());
         header.set_size(input.len() as u64);
         tar.append_data(&mut header, name, input).unwrap();
-        drop(ImageArchive::open(&scratch_file("made.tar", &tar.into_inner().unwrap())));
+        if let Ok(archive) = ImageArchive::open(&scratch_file("made.tar", &tar.into_inner().unwrap())) {
+            archive.best_match("a:1@sha256:0");
+            archive.best_match(&String::from_utf8_lossy(input));
+        }
     }
 }
 

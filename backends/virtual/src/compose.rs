@@ -5,6 +5,7 @@
 //! - `service`: what a service's image and settings say about its program and its `privileges`.
 //! - `files`: the roots, volumes and other mounts, in the folders of the machines.
 //! - `disk`: fills those folders, from an `overlay` of the image and a `saved_disk`, and from `host_paths`.
+//! - `source_files`: makes the mounted files look the same in every checkout.
 //! - `supervisor`: starts, health checks and restarts, on the virtual clock.
 //!
 //! Each network namespace of the project is a *machine*: a node of the tracer. The plan's nodes come
@@ -13,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash as _, Hasher as _};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use base::{Fingerprint, NodeId};
 use compose_system::{ComposeProject, ComposeService, ComposeSystem};
@@ -27,7 +28,9 @@ use self::disk::{InitialFile, MachineDisk};
 pub use self::engine::clean_images;
 use self::saved_disk::SavedDisk;
 use self::service::ServiceSpec;
+use self::source_files::SourceFiles;
 pub(crate) use self::supervisor::Supervisor;
+use crate::versions::{self, RunVersions};
 
 mod disk;
 mod engine;
@@ -38,6 +41,7 @@ mod overlay;
 mod privileges;
 mod saved_disk;
 mod service;
+mod source_files;
 mod supervisor;
 
 /// A project whose files are in the run folder.
@@ -76,6 +80,10 @@ impl ProjectImages {
         let cache = ImageCache::open()?;
         let images = engine::load_images(project, &system.image_archives, &cache, emit)?;
         Ok(Some(ProjectImages { images, _cache: cache }))
+    }
+
+    pub fn versions(&self) -> RunVersions {
+        self.images.iter().map(|(service, image)| (versions::image_of(service), image.digest.clone())).collect()
     }
 
     /// A hash of what the services start with: images, settings, secrets and mounted files.
@@ -131,13 +139,13 @@ impl VirtualProject {
     pub fn prepare(
         plan: &RunPlan,
         images: &ProjectImages,
+        date: Option<SystemTime>,
         guard: &testbed::Guard,
         journal: &mut Journal<'_>,
     ) -> Result<VirtualProject, RunError> {
         let (system, project) = compose_of(plan)?;
         limits::check(project, plan)?.into_iter().try_for_each(|note| journal.note(note))?;
-        journal
-            .set_versions(images.images.iter().map(|(name, image)| (format!("image of {name}"), image.digest.clone())));
+        journal.set_versions(images.versions());
         let machines = machines(system, project);
         let nodes = journal.folder().path().canonicalize()?.join("nodes");
         let (mut services, mut disks) = images.place_services(plan, &nodes)?;
@@ -151,6 +159,7 @@ impl VirtualProject {
         }
         let saved_start = plan.system.fixture.restore.as_ref();
         for (index, disk) in disks.iter_mut().enumerate() {
+            disk.sources = SourceFiles::find(project, services.iter().filter(|it| it.machine == index), disk, date);
             guard.tag().add_temporary(&disk.generated())?;
             disk.saved = saved_start.map(|folder| SavedDisk::open(&folder.join(index.to_string()))).transpose()?;
         }
@@ -172,6 +181,7 @@ impl VirtualProject {
 
     /// Tells a new world of the files and the peers. Returns why the images were copied, if they were.
     pub fn enter(&self, world: &mut World) -> std::io::Result<Option<std::io::Error>> {
+        world.isolate_from_caller();
         let mut refusal = None;
         for (machine, (disk, peers)) in self.disks.iter().zip(&self.peers).enumerate() {
             refusal = disk.attach(machine, world)?.or(refusal);

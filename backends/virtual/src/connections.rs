@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use base::Time;
+use base::{Fingerprint, Time};
 use load::{Readiness, TlsCodec};
 use tracer::{ConnectionId, Event};
 
@@ -60,6 +60,8 @@ pub(crate) struct SharedState {
     /// Present if the system is a Compose project.
     pub(crate) project: Option<Rc<VirtualProject>>,
     pub(crate) stopwatch: Stopwatch,
+    /// The hash of all bytes that the load's clients have read.
+    pub(crate) received: Fingerprint,
 }
 
 impl SharedState {
@@ -79,6 +81,7 @@ impl SharedState {
             fork: None,
             project: None,
             stopwatch: Stopwatch::default(),
+            received: Fingerprint::new(),
         }
     }
 

@@ -7,6 +7,9 @@ use tracer::Nondeterminism;
 use crate::checkpoints::Checkpoints;
 use crate::host::ProgramHost;
 
+const RDRAND_NOTE: &str = "this processor cannot hide `rdrand` (no `cpuid_fault` in `/proc/cpuinfo`): a program that \
+                           uses it gets true randomness, and then the seed does not repeat the run";
+
 /// Describes the first source of nondeterminism in the run, if there was one.
 pub(crate) fn describe(world: &ProgramHost, nodes: usize) -> Option<String> {
     let (at, node, nondeterminism) = world.world()?.nondeterminism()?;
@@ -22,6 +25,9 @@ pub(crate) fn record(world: &ProgramHost, nodes: usize, journal: &mut Journal<'_
     journal.metrics.may_differ = describe(world, nodes);
     if let Some(why) = journal.metrics.may_differ.clone() {
         journal.note(format!("the same seed may give another run: {why}"))?;
+    }
+    if world.world().is_some_and(tracer::World::shows_hardware_randomness) {
+        journal.note(RDRAND_NOTE.into())?;
     }
     let unmodelled = world.world().map(tracer::World::unmodelled).unwrap_or_default();
     for users in unmodelled.chunk_by(|a, b| a.0 == b.0) {

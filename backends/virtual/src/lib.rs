@@ -35,6 +35,7 @@ use self::host::ProgramHost;
 use self::stages::VirtualStages;
 use self::stdio::StdioLinks;
 use self::transport::{Dialer, LoadTransport, MakeProgram};
+use self::versions::RunVersions;
 
 pub mod activity;
 pub mod checkpoints;
@@ -63,6 +64,7 @@ mod stages;
 mod stdio;
 mod tls;
 mod transport;
+pub mod versions;
 
 /// The name of this testbed.
 pub const NAME: &str = "virtual";
@@ -169,6 +171,12 @@ const SECTION: Section = Section {
              events; `assize replay --cause` sets it",
         ),
         field("fork_seed", "whole number", "none", "see `fork_at`"),
+        field(
+            "found_with",
+            "a table of texts",
+            "none",
+            "the release of assize and the digests of the images with which a saved failure was found; a run notes those that differ",
+        ),
     ],
 };
 
@@ -229,6 +237,7 @@ struct VirtualSettings {
     records_functions: bool,
     uses_saved_start: bool,
     takes_shortcuts: bool,
+    found_with: RunVersions,
     prepared: RefCell<PreparedRun>,
 }
 
@@ -256,6 +265,7 @@ impl VirtualSettings {
             records_functions: table.get_or_declared(SECTION.fields, "functions"),
             uses_saved_start: table.get("saved_start").unwrap_or(false),
             takes_shortcuts: table.get("shortcuts").unwrap_or(false),
+            found_with: table.get("found_with").unwrap_or_default(),
             prepared: RefCell::default(),
         }
     }
@@ -348,8 +358,12 @@ fn run(
         images = ProjectImages::load(plan, &mut |event| drop(journal.emit(event.clone())))?.map(Rc::new);
     }
     stopwatch.charge(CostPart::Preparation);
-    let project =
-        images.as_ref().map(|it| VirtualProject::prepare(plan, it, &guard, journal).map(Rc::new)).transpose()?;
+    let image_versions = images.as_deref().map(ProjectImages::versions).unwrap_or_default();
+    versions::notes(&settings.found_with, image_versions).into_iter().try_for_each(|note| journal.note(note))?;
+    let project = images
+        .as_ref()
+        .map(|it| VirtualProject::prepare(plan, it, settings.date, &guard, journal).map(Rc::new))
+        .transpose()?;
     let _names = project.as_ref().map(|project| base::NodeNames::set(&project.machines));
     let mut world = match wall_clock {
         true => ProgramHost::wall_clock(plan.system.nodes(), guard.tag()),
@@ -448,7 +462,7 @@ fn write_records(shared: &mut SharedState, plan: &RunPlan, folder: &runner::Fold
         shared.stopwatch.cost.calls = (0..=world.client_node()).map(calls).collect();
         folder.write_json(RunCost::FILE, &shared.stopwatch.cost)?;
     }
-    digest::write(folder)
+    digest::write(plan, shared.received, folder)
 }
 
 /// The ports of the nodes, or which part of the plan this backend cannot run.

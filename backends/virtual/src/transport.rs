@@ -3,6 +3,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::hash::Hasher as _;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -87,7 +88,11 @@ impl Transport for LoadTransport<'_, '_, '_> {
     }
 
     fn receive(&mut self, end: &Connection, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        end.receive(buffer)
+        let length = end.receive(buffer)?;
+        if let Some(length) = length {
+            self.dialer.shared.borrow_mut().received.write(&buffer[..length]);
+        }
+        Ok(length)
     }
 
     fn wait(&mut self, wait: Duration, ready: &mut Vec<Readiness>) -> io::Result<()> {

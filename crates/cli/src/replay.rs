@@ -88,6 +88,7 @@ pub fn command(options: &ReplayOptions) -> CliResult {
             exit_of(code)
         }
     };
+    crate::run::note_other_versions(&original, &replay);
     if !difference.same {
         println!("the replay is not the same as the run; {difference}");
         return Ok(Exit::Unknown);

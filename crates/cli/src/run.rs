@@ -77,12 +77,21 @@ pub fn run_text(plan: &str, name: &str, text: &str, options: &RunOptions) -> Cli
         let hosts = plan::FromValue::literal(&options.hosts);
         set.extend([("testbed".into(), ssh_backend::BACKEND.name.into()), ("ssh.hosts".into(), hosts)]);
     }
-    let series = Series { plan, name, text, set: &set, options, stop: &stop_on_signals()? };
+    // The link `latest` is about to move.
+    let stored_run = Path::new(plan).canonicalize().ok().and_then(|file| Folder::open(file.parent()?).ok());
+    let series = Series { plan, name, text, stored_run, set: &set, options, stop: &stop_on_signals()? };
     Ok(if options.times.is_some() || options.until_invalid {
         series.run_many()
     } else {
         series.run_once(options.seed, true)
     })
+}
+
+/// Says which images, programs or release of a run are not those of an earlier run.
+pub fn note_other_versions(earlier: &Folder, run: &Folder) {
+    for difference in virtual_backend::versions::differences(earlier, run) {
+        eprintln!("note: {difference}");
+    }
 }
 
 /// Runs of one plan.
@@ -91,6 +100,8 @@ struct Series<'a> {
     plan: &'a str,
     name: &'a str,
     text: &'a str,
+    /// The run in whose folder the plan is.
+    stored_run: Option<Folder>,
     set: &'a [Setting],
     options: &'a RunOptions,
     stop: &'a Stop,
@@ -111,6 +122,7 @@ impl Series<'_> {
         match outcome {
             Ok(results) => {
                 self.summarize(&results, full_summary);
+                self.compare_with_stored_run(&results);
                 self.prune(|_| false);
                 if self.stop.is_set() { Exit::Interrupted } else { exit_of(results.exit_code) }
             }
@@ -123,6 +135,16 @@ impl Series<'_> {
                 }
                 failed(&error)
             }
+        }
+    }
+
+    /// The plan may be that of a run folder, whose run it is meant to repeat.
+    fn compare_with_stored_run(&self, results: &report::RunResults) {
+        if let Some(stored) = &self.stored_run
+            && results.testbed == virtual_backend::NAME
+            && let Ok(run) = Folder::open(Path::new(&results.folder))
+        {
+            note_other_versions(stored, &run);
         }
     }
 

@@ -1,16 +1,19 @@
-//! Reads the images in the output of `docker save` or in an OCI layout: a folder, or a tar file that
-//! may be compressed.
+//! Reads the images in the output of `docker save`, in an OCI layout, or in Podman's `docker-dir`:
+//! a folder, or a tar file that may be compressed.
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use ring::digest::{Context, SHA256};
 use serde_json::Value;
 
+use crate::compression::{decompress, is_compressed};
 use crate::layers::{MAX_BYTES, UnpackedFiles, resolve_in_root};
-use crate::{digest_text, invalid};
+use crate::reference::{ImageMatch, ImageReference};
+use crate::{digest_text, invalid, sha256};
 
 const MAX_JSON_BYTES: u64 = 8 << 20;
 const MAX_FILES: usize = 100_000;
@@ -22,11 +25,17 @@ pub struct ImageArchive {
     /// Of a tar file, the offset and the length of each entry in its uncompressed bytes.
     entries: Option<BTreeMap<PathBuf, (u64, u64)>>,
     pub(crate) images: Vec<ArchivedImage>,
+    /// Those of an `index.json` beside a `manifest.json`. Only pinned names need them.
+    indexed_images: OnceLock<Vec<ArchivedImage>>,
+    /// Whether its manifests were written anew, and so have other digests than in the registry.
+    has_new_manifests: bool,
 }
 
 /// The names of an image, and the paths of its parts in the archive.
 pub(crate) struct ArchivedImage {
-    pub names: Vec<String>,
+    names: Vec<String>,
+    /// Those of its manifest, and of the indexes above that.
+    digests: Vec<String>,
     pub config: String,
     layers: Vec<String>,
 }
@@ -38,38 +47,62 @@ impl ImageArchive {
     /// If it is neither kind of archive.
     pub fn open(path: &Path) -> io::Result<ImageArchive> {
         let entries = if path.is_dir() { None } else { Some(index_tar(path)?) };
-        let mut archive = ImageArchive { path: path.into(), entries, images: Vec::new() };
+        let mut archive = ImageArchive {
+            path: path.into(),
+            entries,
+            images: Vec::new(),
+            indexed_images: OnceLock::new(),
+            has_new_manifests: false,
+        };
         archive.images = match archive.json("manifest.json") {
-            Ok(manifest) => items(&manifest).iter().map(from_docker_manifest).collect(),
-            Err(_) => {
-                let index = archive
-                    .json("index.json")
-                    .map_err(|_| invalid("it is no output of `docker save`, and no OCI layout"))?;
-                items(&index["manifests"]).iter().filter_map(|it| archive.read_oci_manifest(it)).collect()
+            Ok(Value::Array(images)) => {
+                // Docker's classic store writes this key, and its containerd store does not.
+                archive.has_new_manifests = images.iter().any(|image| image["LayerSources"].is_object());
+                images.iter().map(from_docker_manifest).collect()
             }
+            Ok(manifest) => vec![from_folder_manifest(&manifest, sha256(&archive.bytes("manifest.json")?))],
+            Err(_) => archive.read_index().ok_or(invalid("it is no output of `docker save`, and no OCI layout"))?,
         };
         Ok(archive)
     }
 
-    /// The image of this name. An OCI layout may have only its tag.
-    pub(crate) fn find(&self, name: &str) -> Option<&ArchivedImage> {
-        let wanted = full_name(name);
-        let is_tag = |other: &str| {
-            self.images.len() == 1 && wanted.ends_with(&format!(":{other}")) && self.is_named_after(&wanted)
-        };
-        self.images.iter().find(|image| image.names.iter().any(|other| full_name(other) == wanted || is_tag(other)))
+    /// How well it serves a name, if it has such an image.
+    pub fn best_match(&self, name: &str) -> Option<ImageMatch> {
+        self.find(name).map(|(quality, _)| quality)
     }
 
-    /// Whether the file is named like the repository of an image: `redis.tar` for `redis:7`.
-    fn is_named_after(&self, image: &str) -> bool {
-        let repository = image.rsplit('/').next().and_then(|it| it.split(':').next());
-        self.path.file_name().and_then(|name| name.to_str()?.split('.').next()) == repository
+    pub(crate) fn find(&self, name: &str) -> Option<(ImageMatch, &ArchivedImage)> {
+        let wanted = ImageReference::parse(name);
+        let Some(digest) = wanted.digest else { return self.find_by_name(wanted) };
+        let indexed = self.indexed_images.get_or_init(|| self.read_index().unwrap_or_default());
+        let all = || self.images.iter().chain(indexed);
+        if let Some(image) = all().find(|image| image.has_digest(digest)) {
+            return Some((ImageMatch::Exact, image));
+        }
+        let keeps_digests = !self.has_new_manifests && all().any(|image| !image.digests.is_empty());
+        if keeps_digests {
+            return None;
+        }
+        self.find_by_name(wanted).map(|(_, image)| (ImageMatch::WithoutDigest, image))
+    }
+
+    fn find_by_name(&self, wanted: ImageReference<'_>) -> Option<(ImageMatch, &ArchivedImage)> {
+        let file_name = self.path.file_name().and_then(|name| name.to_str()?.split('.').next());
+        let match_image = |image: &ArchivedImage| {
+            let by_name = image.names.iter().filter_map(|name| wanted.match_name(ImageReference::parse(name))).min();
+            // An OCI layout may have only the tag.
+            let has_tag = image.names.iter().any(|name| name == wanted.tag);
+            let is_unnamed = image.names.is_empty() && self.images.len() == 1;
+            let fits_file_name = (has_tag || is_unnamed) && file_name == Some(wanted.short_name());
+            by_name.or(fits_file_name.then_some(ImageMatch::FileName))
+        };
+        self.images.iter().filter_map(|image| Some((match_image(image)?, image))).min_by_key(|(quality, _)| *quality)
     }
 
     /// The digest of an image's configuration, which has those of its layers, and the configuration.
     pub(crate) fn config(&self, image: &ArchivedImage) -> io::Result<(String, Value)> {
         let bytes = self.bytes(&image.config)?;
-        Ok((digest_text(ring::digest::digest(&SHA256, &bytes)), serde_json::from_slice(&bytes)?))
+        Ok((sha256(&bytes), serde_json::from_slice(&bytes)?))
     }
 
     /// Applies the layers of an image, each of which must have the digest that `config` names.
@@ -89,20 +122,27 @@ impl ImageArchive {
         Ok(())
     }
 
+    fn read_index(&self) -> Option<Vec<ArchivedImage>> {
+        let index = self.json("index.json").ok()?;
+        let descriptors = items(&index["manifests"]).iter().filter(|it| is_for_this_machine(it));
+        Some(descriptors.filter_map(|it| self.read_oci_manifest(it)).collect())
+    }
+
     /// Follows nested indexes to the manifest for this machine.
     fn read_oci_manifest(&self, descriptor: &Value) -> Option<ArchivedImage> {
-        let blob = |descriptor: &Value| {
-            format!("blobs/{}", descriptor["digest"].as_str().unwrap_or_default().replace(':', "/"))
+        let blob = |descriptor: &Value| format!("blobs/{}", digest_of(descriptor).replace(':', "/"));
+        let read = |descriptor: &Value| Some((digest_of(descriptor).to_string(), self.json(&blob(descriptor)).ok()?));
+        let nested = |(_, index): &(String, Value)| {
+            items(&index["manifests"]).iter().filter(|it| is_for_this_machine(it)).find_map(read)
         };
+        let chain = Vec::from_iter(std::iter::successors(read(descriptor), nested).take(MAX_NESTED_INDEXES));
+        let (_, manifest) = chain.last()?;
         let keys = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
-        let names = keys.iter().filter_map(|key| descriptor["annotations"][key].as_str().map(String::from)).collect();
-        let is_ours = |it: &&Value| it["platform"].is_null() || it["platform"]["architecture"] == "amd64";
-        let first = Some(descriptor).filter(is_ours).and_then(|it| self.json(&blob(it)).ok());
-        let nested = |index: &Value| self.json(&blob(items(&index["manifests"]).iter().find(is_ours)?)).ok();
-        let manifest = std::iter::successors(first, nested).take(MAX_NESTED_INDEXES).last()?;
+        let name = keys.iter().find_map(|key| descriptor["annotations"][key].as_str());
         Some(ArchivedImage {
-            names,
-            config: blob(&manifest["config"]),
+            names: Vec::from_iter(name.map(String::from)),
+            digests: chain.iter().map(|(digest, _)| digest.clone()).collect(),
+            config: blob(manifest.get("config")?),
             layers: items(&manifest["layers"]).iter().map(blob).collect(),
         })
     }
@@ -113,7 +153,13 @@ impl ImageArchive {
 
     fn bytes(&self, name: &str) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.read(name)?.take(MAX_JSON_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+        self.read(name)?.take(MAX_JSON_BYTES).read_to_end(&mut bytes)?;
+        match name.strip_prefix("blobs/sha256/") {
+            Some(digest) if !sha256(&bytes).ends_with(digest) => {
+                Err(invalid(format!("`{name}` does not have its digest")))
+            }
+            _ => Ok(bytes),
+        }
     }
 
     fn read(&self, name: &str) -> io::Result<Box<dyn Read>> {
@@ -131,23 +177,46 @@ impl ImageArchive {
     }
 }
 
+impl ArchivedImage {
+    /// Podman may write a manifest anew, and then keeps the original digest in the name.
+    fn has_digest(&self, digest: &str) -> bool {
+        let in_names = self.names.iter().filter_map(|name| ImageReference::parse(name).digest);
+        self.digests.iter().map(String::as_str).chain(in_names).any(|own| own == digest)
+    }
+}
+
 fn from_docker_manifest(image: &Value) -> ArchivedImage {
     let texts = |list: &Value| items(list).iter().filter_map(|text| text.as_str().map(String::from)).collect();
     ArchivedImage {
         names: texts(&image["RepoTags"]),
+        digests: Vec::new(),
         config: image["Config"].as_str().unwrap_or_default().into(),
         layers: texts(&image["Layers"]),
     }
 }
 
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
+/// In a `docker-dir` the image has no name, and each blob is named by the digits of its digest.
+fn from_folder_manifest(manifest: &Value, digest: String) -> ArchivedImage {
+    let blob = |descriptor: &Value| digest_of(descriptor).trim_start_matches("sha256:").to_string();
+    ArchivedImage {
+        names: Vec::new(),
+        digests: vec![digest],
+        config: blob(&manifest["config"]),
+        layers: items(&manifest["layers"]).iter().map(blob).collect(),
+    }
 }
 
-/// A name with its tag, and without the default registry.
-fn full_name(name: &str) -> String {
-    let name = name.strip_prefix("docker.io/").unwrap_or(name).trim_start_matches("library/");
-    if name.rsplit('/').next().is_some_and(|last| last.contains(':')) { name.into() } else { format!("{name}:latest") }
+fn digest_of(descriptor: &Value) -> &str {
+    descriptor["digest"].as_str().unwrap_or_default()
+}
+
+fn is_for_this_machine(descriptor: &Value) -> bool {
+    let platform = &descriptor["platform"];
+    platform.is_null() || (platform["architecture"] == "amd64" && platform["os"] != "windows")
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
 }
 
 fn normalize(path: &Path) -> PathBuf {
@@ -181,24 +250,6 @@ fn index_entries(entries: tar::Entries<'_, impl Read>) -> io::Result<BTreeMap<Pa
     }
     let linked = Vec::from_iter(links.into_iter().filter_map(|(target, link)| Some((link, *index.get(&target)?))));
     Ok(index.into_iter().chain(linked).collect())
-}
-
-const GZIP: &[u8] = &[0x1f, 0x8b];
-const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
-
-fn is_compressed(path: &Path) -> io::Result<bool> {
-    BufReader::new(File::open(path)?).fill_buf().map(|start| start.starts_with(GZIP) || start.starts_with(ZSTD))
-}
-
-fn decompress(bytes: impl Read + 'static) -> io::Result<Box<dyn Read>> {
-    let mut bytes = BufReader::with_capacity(1 << 16, bytes);
-    Ok(match bytes.fill_buf()? {
-        start if start.starts_with(GZIP) => Box::new(flate2::bufread::MultiGzDecoder::new(bytes)),
-        start if start.starts_with(ZSTD) => {
-            Box::new(ruzstd::decoding::StreamingDecoder::new(bytes).map_err(|error| invalid(error.to_string()))?)
-        }
-        _ => Box::new(bytes),
-    })
 }
 
 struct Hashing<R>(R, Context);

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::archive::{ArchivedImage, ImageArchive};
-use crate::invalid;
 use crate::layers::UnpackedFiles;
+use crate::{invalid, sha256};
 
 const DESCRIPTION: &str = "image.json";
 
@@ -73,7 +73,7 @@ impl ImageCache {
         name: &str,
         on_unpack: &mut dyn FnMut(),
     ) -> io::Result<Option<Image>> {
-        let Some(image) = archive.find(name) else { return Ok(None) };
+        let Some((_, image)) = archive.find(name) else { return Ok(None) };
         let (digest, _) = archive.config(image)?;
         let unpack = |folder: &Path| {
             on_unpack();
@@ -95,6 +95,26 @@ impl ImageCache {
         })
     }
 
+    /// As [`load_saved`](Self::load_saved), for any text that identifies an image. The image is cached
+    /// by the digest of its configuration, like that of an archive, and so only once for all its keys.
+    ///
+    /// # Errors
+    /// As [`load_saved`](Self::load_saved).
+    pub fn load_by_key(&self, key: &str, save: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Image> {
+        let alias = self.path_of(&sha256(key.as_bytes())).with_extension("key");
+        let lock = File::options().create(true).append(true).open(&alias)?;
+        lock.lock()?;
+        if let Ok(image) = read_image(&self.path_of(&fs::read_to_string(&alias)?)) {
+            return Ok(image);
+        }
+        let file = alias.with_extension("tar");
+        let image = save(&file).and_then(|()| self.load_first(&ImageArchive::open(&file)?));
+        let _ = fs::remove_file(file);
+        let image = image?;
+        fs::write(alias, &image.digest)?;
+        Ok(image)
+    }
+
     /// Removes all images, and returns their number.
     ///
     /// # Errors
@@ -111,8 +131,14 @@ impl ImageCache {
         Ok(count)
     }
 
+    fn load_first(&self, archive: &ImageArchive) -> io::Result<Image> {
+        let image = archive.images.first().ok_or(invalid("the engine has saved no image"))?;
+        let (digest, _) = archive.config(image)?;
+        self.load(&digest, |folder| unpack_into(folder, &digest, archive, image))
+    }
+
     fn load(&self, digest: &str, unpack: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Image> {
-        let folder = self.folder.join(digest.replace(|c: char| !c.is_ascii_alphanumeric(), "-"));
+        let folder = self.path_of(digest);
         let lock = File::create(folder.with_extension("lock"))?;
         lock.lock()?;
         if !folder.join(DESCRIPTION).exists() {
@@ -121,9 +147,17 @@ impl ImageCache {
             crate::create_folders(&folder.join("root"))?;
             unpack(&folder).inspect_err(|_| drop(fs::remove_dir_all(&folder)))?;
         }
-        let image: Image = serde_json::from_slice(&fs::read(folder.join(DESCRIPTION))?)?;
-        Ok(Image { root: folder.join("root"), ..image })
+        read_image(&folder)
     }
+
+    fn path_of(&self, digest: &str) -> PathBuf {
+        self.folder.join(digest.replace(|c: char| !c.is_ascii_alphanumeric(), "-"))
+    }
+}
+
+fn read_image(folder: &Path) -> io::Result<Image> {
+    let image: Image = serde_json::from_slice(&fs::read(folder.join(DESCRIPTION))?)?;
+    Ok(Image { root: folder.join("root"), ..image })
 }
 
 fn unpack_into(folder: &Path, digest: &str, archive: &ImageArchive, image: &ArchivedImage) -> io::Result<()> {

@@ -1,18 +1,23 @@
 //! Container images as folders, for runs without an engine.
 //!
 //! - [`ImageCache`]: unpacks each image once, and keeps it by its digest.
-//! - [`ImageArchive`]: the output of `docker save`, or an OCI layout.
+//! - [`ImageArchive`]: what Docker, Podman or Buildah has saved. `reference` compares names.
 //! - `layers`: applies a layer, which is not trusted. [`resolve_in_root`] keeps paths inside.
 
 #![forbid(unsafe_code)]
 
 mod archive;
 mod cache;
+mod compression;
 mod layers;
+mod reference;
+#[cfg(test)]
+mod tests;
 
 pub use archive::ImageArchive;
 pub use cache::{Image, ImageCache};
 pub use layers::{UnpackedFiles, resolve_in_root};
+pub use reference::ImageMatch;
 
 /// Creates a folder and its missing parents with the mode that containers expect, whatever the umask.
 ///
@@ -26,6 +31,10 @@ pub fn create_folders(path: &std::path::Path) -> std::io::Result<()> {
 
 fn invalid(text: impl Into<String>) -> std::io::Error {
     std::io::Error::new(std::io::ErrorKind::InvalidData, text.into())
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    digest_text(ring::digest::digest(&ring::digest::SHA256, bytes))
 }
 
 fn digest_text(digest: ring::digest::Digest) -> String {

@@ -45,6 +45,9 @@ impl World {
 
 methods! {
     start_as_children(&mut Self);
+    isolate_from_caller(&mut Self);
+    pin_host_file(&mut Self, &std::path::Path, u64, std::time::SystemTime);
+    shows_hardware_randomness(&Self) -> bool;
     set_start_date(&mut Self, std::time::SystemTime);
     install_files(&mut Self, usize, &[(std::path::PathBuf, crate::FileOwner)]);
     install_layers(&mut Self, usize, &std::path::Path, &[std::path::PathBuf], &[(std::path::PathBuf, crate::FileOwner)]) -> io::Result<()>;

@@ -10,6 +10,7 @@ use plan::{Diagnostics, Document, EffectivePlan, FromValue, Rate, Size};
 use run::{PlanSource, REGISTRY, RunError, RunPlan};
 use virtual_backend::events::Occurrence;
 use virtual_backend::saved_start::DESTRUCTIVE_FAULTS;
+use virtual_backend::versions::{self, RunVersions};
 use workload::Profile;
 
 use crate::case::{Case, DrawnFault};
@@ -28,8 +29,8 @@ pub(crate) const EXCLUSIVE_FAULTS: [&str; 4] = ["full-disk", "failing-disk", "ro
 /// Speed is not what is tested, so the other objectives are dropped.
 const SAFETY_OBJECTIVES: [&str; 3] = ["model", "other_models", "lost_writes"];
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 6] =
-    ["faults.at", "faults.random", "faults.only", "faults.seed", "phases.until", "check.stop"];
+const REPLACED_SETTINGS: [&str; 7] =
+    ["faults.at", "faults.random", "faults.only", "faults.seed", "phases.until", "check.stop", versions::SETTING];
 /// A lower rate still has this many operations a second, and in a run.
 const MIN_RATE: f64 = 10.0;
 const MIN_OPERATIONS: f64 = 150.0;
@@ -224,7 +225,7 @@ impl BasePlan {
 
     /// The plan of a case as a regression test. It has no defaults and no paths of this machine, and
     /// it cannot pass without the faults that had an effect.
-    pub(crate) fn render_for_saving(&self, case: &Case) -> Result<String, Diagnostics> {
+    pub(crate) fn render_for_saving(&self, case: &Case, found_with: &RunVersions) -> Result<String, Diagnostics> {
         let mut case = Case { records_functions: false, ..case.clone() };
         for idle in case.faults.iter_mut().filter(|fault| fault.began_ms.is_none()) {
             idle.options.insert("optional".into(), "true".into());
@@ -239,6 +240,9 @@ impl BasePlan {
         REGISTRY.make_paths_relative(&mut document, &self.file);
         document.remove("faults.optional");
         document.set("faults.required", "true")?;
+        if self.is_traced && !found_with.is_empty() {
+            document.set(versions::SETTING, &found_with.literal())?;
+        }
         Ok(document.effective())
     }
 

@@ -67,7 +67,7 @@ pub(crate) fn save_all(
         let group = groups.remove(0);
         let others = Vec::from_iter(groups.extract_if(.., |other| has_same_cause(&group, other)));
         let mut failure = Failure::from_groups(runner.plan, &group, &others);
-        let file = save_plan(runner.plan, &failure, &group.smallest.case, folder)?;
+        let file = save_plan(runner.plan, &failure, &group.smallest, folder)?;
         let report = file.with_extension("md");
         failure.plan = short_path(&file);
         failure.report = short_path(&report);
@@ -90,12 +90,13 @@ fn has_same_cause(group: &FailureGroup, other: &FailureGroup) -> bool {
         && other.smallest.has_faults_like(&group.smallest)
 }
 
-fn save_plan(plan: &BasePlan, failure: &Failure, case: &Case, folder: &Path) -> Result<PathBuf, RunError> {
+fn save_plan(plan: &BasePlan, failure: &Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
+    let case = &trial.case;
     let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
     let title = format!("Found by `assize explore`: {}", failure.symptom);
     let header: String = [title].iter().chain(&failure.cause()).map(comment).collect();
     let max_calls = if failure.kind == FindingKind::Livelock { case.max_calls } else { None };
-    let text = header + &plan.render_for_saving(&Case { max_calls, ..case.clone() })?;
+    let text = header + &plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?;
     let is_free = |file: &PathBuf| fs::read(file).map_or(true, |saved| saved == text.as_bytes());
     let file = (1..).map(|number| folder.join(format!("{number}.toml"))).find(is_free).expect("numbers do not end");
     fs::create_dir_all(folder)?;

@@ -18,6 +18,7 @@ use testbed::child::StopReason;
 use virtual_backend::activity::{Activity, ReachedFunctions};
 use virtual_backend::cost::{CostPart, RunCost};
 use virtual_backend::events::{self, CrashPoint};
+use virtual_backend::versions::{self, RunVersions};
 
 use crate::base_plan::BasePlan;
 use crate::case::{Case, DrawnFault, Failpoint, LOAD};
@@ -83,6 +84,9 @@ pub(crate) struct Trial {
     /// Its failures, without their evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Finding>,
+    /// If it has failed, the release of assize and the images.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: RunVersions,
     /// Where its time went.
     #[serde(default)]
     pub cost: RunCost,
@@ -306,6 +310,7 @@ impl TrialRunner<'_> {
             dropped_size: None,
             signatures: Vec::new(),
             findings: Vec::new(),
+            versions: RunVersions::new(),
             cost: RunCost::default(),
             load_ms: 0,
             operations: 0,
@@ -411,6 +416,7 @@ fn read_run(trial: &mut Trial, folder: &Folder) {
         trial.evidence = symptoms::evidence(&results);
         trial.signatures = symptoms::signatures(&results);
         trial.findings = symptoms::failures(&results);
+        trial.versions = versions::to_save(folder);
         trial.findings.iter_mut().for_each(|finding| finding.evidence.clear());
     }
     trial.outcome = match results.exit_code {

@@ -16,6 +16,7 @@ use tracer::{FileOwner, World};
 use super::host_paths;
 use super::overlay::{Overlay, WORK_FOLDER};
 use super::saved_disk::SavedDisk;
+use super::source_files::SourceFiles;
 use crate::file_copy::{FileCopier, is_folder, sorted_names};
 
 /// The folder of `/etc/hosts`, secrets and the like. It is removed after the run.
@@ -31,6 +32,7 @@ pub(super) struct MachineDisk {
     pub saved: Option<SavedDisk>,
     /// The owners of copied host files. They are read before the world is made, which hides them.
     host_owners: OnceCell<Vec<(PathBuf, FileOwner)>>,
+    pub sources: SourceFiles,
     overlay: RefCell<Option<Overlay>>,
 }
 
@@ -58,6 +60,7 @@ impl MachineDisk {
             files: BTreeMap::new(),
             saved: None,
             host_owners: OnceCell::new(),
+            sources: SourceFiles::default(),
             overlay: RefCell::default(),
         }
     }
@@ -88,7 +91,7 @@ impl MachineDisk {
             }
         }
         self.host_owners.get_or_init(|| self.read_host_owners());
-        Ok(())
+        self.sources.set_times_of_copies()
     }
 
     fn read_host_owners(&self) -> Vec<(PathBuf, FileOwner)> {
@@ -120,6 +123,7 @@ impl MachineDisk {
             removed.map_err(|error| at(&path, error))?;
         }
         world.install_layers(machine, &self.data, &layers, &self.owners())?;
+        self.sources.pin_originals(world);
         Ok(refusal)
     }
 

@@ -7,14 +7,17 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use compose_system::ComposeProject;
-use images::{Image, ImageArchive, ImageCache};
+use images::{Image, ImageArchive, ImageCache, ImageMatch};
 use runner::Event;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sut::RunError;
 use testbed::command_output;
 
 /// A build must not move the user's tags. The engine keeps these, so that the next run gets the same image.
 const BUILT_PREFIX: &str = "assize-built-";
+/// Compose labels an image with its project, whose name must therefore not depend on the caller.
+const BUILD_PROJECT: &str = "assize-built";
 
 /// The image of each service, by its name.
 pub(super) fn load_images(
@@ -56,29 +59,54 @@ fn load(
     cache: &ImageCache,
     announce: &mut dyn FnMut(&str),
 ) -> io::Result<Image> {
-    for (archive, name) in archives.iter().zip(name.iter().cycle()) {
-        if let Some(image) = cache.load_from_archive(archive, name, &mut || announce("unpacking"))? {
-            return Ok(image);
+    if let Some(name) = name
+        && let Some((quality, archive)) = best_archive(archives, name)
+        && let Some(image) = cache.load_from_archive(archive, name, &mut || announce("unpacking"))?
+    {
+        if quality == ImageMatch::WithoutDigest {
+            announce("the archive keeps no digests, so only the name and tag have chosen");
         }
+        return Ok(image);
     }
     if sut::find_program("docker").is_none() {
         return Err(io::Error::other("no archive of `system.images` has it, and `docker` is not installed"));
     }
     let question = ("image", name, build.map(Value::to_string));
-    let id = sut::memo::try_remember(question, || image_id(project, name, build, announce))?;
-    cache.load_saved(id.trim(), |file| {
+    let image = sut::memo::try_remember(question, || find_in_engine(project, name, build, announce))?;
+    cache.load_by_key(&image.content, |file| {
         announce("unpacking");
-        docker(&["save", "--output", &file.to_string_lossy(), id.trim()]).map(drop)
+        docker(&["save", "--output", &file.to_string_lossy(), &image.id]).map(drop)
     })
 }
 
-/// The engine's id of an image, which it builds or pulls if necessary.
-fn image_id(
+fn best_archive<'a>(archives: &'a [ImageArchive], name: &str) -> Option<(ImageMatch, &'a ImageArchive)> {
+    let matches = archives.iter().filter_map(|archive| Some((archive.best_match(name)?, archive)));
+    matches.min_by_key(|(quality, _)| *quality)
+}
+
+#[derive(Serialize, Deserialize)]
+struct EngineImage {
+    /// On the containerd store it covers the attestation too, which is new after each build.
+    id: String,
+    /// Its layers and configuration, which change only with the image.
+    content: String,
+}
+
+impl EngineImage {
+    fn inspect(name: &str) -> io::Result<EngineImage> {
+        let [image]: [Value; 1] = serde_json::from_str(&docker(&["image", "inspect", "--", name])?)?;
+        let content = ["RootFS", "Config", "Architecture", "Created"].map(|key| image[key].to_string()).join(",");
+        Ok(EngineImage { id: image["Id"].as_str().unwrap_or_default().into(), content })
+    }
+}
+
+/// The engine builds or pulls the image if necessary.
+fn find_in_engine(
     project: &ComposeProject,
     name: Option<&str>,
     build: Option<&Value>,
     announce: &mut dyn FnMut(&str),
-) -> io::Result<String> {
+) -> io::Result<EngineImage> {
     let name = match build {
         Some(build) => {
             announce("building");
@@ -86,7 +114,7 @@ fn image_id(
         }
         None => name.unwrap_or_default().to_string(),
     };
-    let inspect = || docker(&["image", "inspect", "--format={{.Id}}", "--", &name]);
+    let inspect = || EngineImage::inspect(&name);
     inspect().or_else(|_| {
         announce("pulling");
         docker(&["pull", "--quiet", "--", &name]).and_then(|_| inspect())
@@ -107,7 +135,12 @@ fn build_image(project: &ComposeProject, build: &Value) -> io::Result<String> {
     let lock = std::fs::File::open(source.folder())?;
     lock.lock()?;
     let mut command = source.program.command();
-    command.args(["--project-name", &name, "--file", "-", "--project-directory"]).arg(source.folder()).arg("build");
+    // Otherwise each build would leave one more image on the containerd store.
+    command.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
+    command
+        .args(["--project-name", BUILD_PROJECT, "--file", "-", "--project-directory"])
+        .arg(source.folder())
+        .arg("build");
     let mut child =
         command.envs(&source.env).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     // If Compose stops reading, its output says why.

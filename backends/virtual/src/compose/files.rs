@@ -26,7 +26,13 @@ pub(super) fn assign(
     folders: &[PathBuf],
 ) -> Result<Vec<MachineDisk>, RunError> {
     let machines = folders.iter().map(|data| MachineDisk::new(data.clone())).collect();
-    let mut placement = Placement { project, copied: paths_to_copy(project), shared: BTreeMap::new(), machines };
+    let mut placement = Placement {
+        project,
+        copied: paths_to_copy(project),
+        copy_names: BTreeMap::new(),
+        shared: BTreeMap::new(),
+        machines,
+    };
     let mut volumes = BTreeMap::new();
     for service in services.iter_mut() {
         let (image, spec) = (&images[&service.name], &project.services[&service.name].spec);
@@ -87,6 +93,8 @@ struct Placement<'a> {
     project: &'a ComposeProject,
     /// The outermost host paths that are copied.
     copied: Vec<PathBuf>,
+    /// The path of each copy in a data folder. Crash points name it, so it has no part of the host path.
+    copy_names: BTreeMap<PathBuf, PathBuf>,
     /// The machine of each volume and copy, by its path in the data folder.
     shared: BTreeMap<PathBuf, usize>,
     machines: Vec<MachineDisk>,
@@ -130,7 +138,7 @@ impl Placement<'_> {
             let definition = &self.project.resources["volumes"][&entry.source];
             let source =
                 match bound_folder(definition).or(entry.source.starts_with('/').then(|| Path::new(&entry.source))) {
-                    Some(path) => Some(self.host_path(service.machine, path)),
+                    Some(path) => Some(self.host_path(service.machine, path, &entry.target)),
                     None if entry.is_tmpfs || definition["driver_opts"]["type"] == "tmpfs" => None,
                     None => {
                         let name = if entry.source.is_empty() {
@@ -158,10 +166,12 @@ impl Placement<'_> {
     }
 
     /// The path itself if nobody writes to it, or else its copy.
-    fn host_path(&mut self, machine: usize, path: &Path) -> PathBuf {
+    fn host_path(&mut self, machine: usize, path: &Path, target: &Path) -> PathBuf {
         let path = resolve_path(path);
         let Some(root) = self.copied.iter().find(|root| path.starts_with(root)).cloned() else { return path };
-        let in_data = |path: &Path| Path::new("mounts").join(path.strip_prefix("/").unwrap_or(path));
+        let name = format!("mounts/{}-{}", self.copy_names.len() + 1, target.file_name().unwrap_or_default().display());
+        let copy = self.copy_names.entry(root.clone()).or_insert(name.into()).clone();
+        let in_data = |path: &Path| PathBuf::from_iter(copy.iter().chain(path.strip_prefix(&root).unwrap_or(path)));
         self.add_shared(
             machine,
             in_data(&root),

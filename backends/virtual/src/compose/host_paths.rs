@@ -60,7 +60,7 @@ fn copy_with(copier: &mut FileCopier, from: &Path, to: &Path) -> io::Result<()> 
 }
 
 /// Whether it is the folder of a run or of runs, or assize's cache.
-fn holds_runs(path: &Path) -> bool {
+pub(super) fn holds_runs(path: &Path) -> bool {
     if !is_folder(path) {
         return path.ends_with("latest") && leads_to_run(path);
     }

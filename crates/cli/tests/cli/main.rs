@@ -51,6 +51,7 @@ mod network;
 mod nothing_dropped;
 mod online;
 mod openapi;
+mod other_callers;
 mod own_systems;
 mod plans;
 mod positive_evidence;

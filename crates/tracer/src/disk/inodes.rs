@@ -25,6 +25,8 @@ const BLOCK_BYTES: u64 = 512;
 
 /// Virtual inode numbers begin above the real ones.
 const FIRST_NUMBER: u64 = 1 << 40;
+/// Those of pinned files lie between this and its double, where a `double` still holds them exactly.
+const FIRST_PINNED_NUMBER: u64 = 1 << 52;
 const DAY: i64 = 86_400 * SECOND;
 
 /// Which node a file belongs to, and whether its changes are tracked.
@@ -174,6 +176,12 @@ impl Storage {
         }
     }
 
+    /// See [`World::pin_host_file`](crate::World::pin_host_file).
+    pub fn pin_host_file(&mut self, stat: &Stat, key: u64, time: i128) {
+        let number = InodeNumber(FIRST_PINNED_NUMBER + key % FIRST_PINNED_NUMBER);
+        self.inodes.entry(file_id(stat)).or_insert(Inode::new(number, time));
+    }
+
     fn next_inode(&mut self, caller: Caller) -> Inode {
         Inode::new(self.next_number(), caller.file_time())
     }
@@ -242,6 +250,10 @@ impl Storage {
         stat.st_nlink = self.link_count(real) as _;
         if caller.owner.is_some() {
             [stat.st_uid, stat.st_gid] = self.owner(real);
+        }
+        // The real mode of a container's log follows our umask. Under Docker it is a private pipe.
+        if caller.owner.is_some() && matches!(inode.location, Location::Scratch(_)) {
+            stat.st_mode &= !(libc::S_IRWXG | libc::S_IRWXO);
         }
         // An overlay does not count the subdirectories of a directory in a layer.
         if inode.origin != Origin::Run && file_type(real).is_dir() {

@@ -7,13 +7,14 @@ use std::path::PathBuf;
 use rustix::fs::{Mode, Stat};
 use rustix::io::Errno;
 
-use super::inodes::{Location, real_modification_time};
+use super::inodes::{Inode, Location, Origin, real_modification_time};
 use super::model::pages::descriptor_path;
 use super::open_file::file_type;
 use super::{Caller, Storage};
 use crate::data::{ContainerMount, FileOwner};
 use crate::identity::{CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER, Credentials, UNCHANGED, USER};
 use crate::ids::NodeIndex;
+use crate::kernel::file_id;
 use crate::time::Clock;
 
 pub(crate) const ROOT: FileOwner = [0, 0];
@@ -67,7 +68,12 @@ impl Storage {
 
     /// Whether it is a regular file that the run has not written.
     pub(super) fn is_of_image(&self, stat: &Stat) -> bool {
-        file_type(stat).is_file() && real_modification_time(stat) < self.started.into()
+        let modified = real_modification_time(stat);
+        // An initial file may be dated after the real start, but before the virtual one.
+        let has_initial_time =
+            |inode: &Inode| inode.origin != Origin::Run && inode.modified == modified && modified <= inode.created;
+        let is_old = modified < self.started.into() || self.inodes.get(&file_id(stat)).is_some_and(has_initial_time);
+        file_type(stat).is_file() && is_old
     }
 
     /// The owner that a container sees. Our own files outside it show our real ids, as in a bind mount.

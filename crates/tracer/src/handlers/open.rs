@@ -165,7 +165,10 @@ pub(crate) fn open_generated(
     };
     let errno = |error: io::Error| Errno::from_io_error(&error).unwrap_or(Errno::IO);
     // No link that a program has put there is followed.
-    File::create_new(&real).and_then(|mut file| file.write_all(text.as_bytes())).map_err(errno)?;
+    let mut file = File::create_new(&real).map_err(errno)?;
+    file.write_all(text.as_bytes()).map_err(errno)?;
+    // Our umask must not show.
+    rustix::fs::fchmod(&file, Mode::from_raw_mode(0o644))?;
     adopt(&real);
     let result = call.execute_with_path(open.path_position, &seen_as);
     std::fs::remove_file(real).map_err(errno)?;

@@ -2,6 +2,7 @@
 
 use std::os::fd::OwnedFd;
 
+use super::lookups::FreeLookups;
 use super::waits::WakeOn;
 use crate::ids::NodeIndex;
 use crate::time::{Deadline, MILLISECOND, NEVER, RepeatBudget};
@@ -64,6 +65,7 @@ pub(crate) enum CallProgress {
 
 /// Only the scheduler changes a task's state, because its queues depend on that.
 pub(crate) struct Task {
+    pub free_lookups: FreeLookups,
     pub(super) node: NodeIndex,
     pub(super) state: ThreadState,
     /// The true time at which the state ends by itself.
@@ -90,6 +92,7 @@ pub(crate) struct Task {
 impl Task {
     pub(super) fn new(node: NodeIndex) -> Task {
         Task {
+            free_lookups: FreeLookups::default(),
             node,
             state: ThreadState::Ready,
             due: NEVER,

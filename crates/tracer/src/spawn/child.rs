@@ -244,17 +244,27 @@ impl ChildFds {
 fn reset_process() {
     // SAFETY: system calls on numbers, and on a set that lives on.
     unsafe {
-        // The program must not inherit the tracer's signal mask or its ignored `SIGPIPE`.
+        // The program must not inherit the tracer's signal mask.
         let mut none: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());
-        libc::signal(libc::SIGPIPE, libc::SIG_DFL);
         // `kill 0` must reach neither assize nor other nodes.
         libc::setsid();
         libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
     }
     restore_descriptor_limit();
     trap_counter_reads();
+    reset_signal_actions();
+}
+
+/// An ignored signal stays so across `exec`: our `SIGPIPE`, or the `SIGHUP` of a caller under `nohup`.
+fn reset_signal_actions() {
+    // The kernel's `struct sigaction`. The C library would refuse the signals that it uses itself.
+    let default_action = [0u64; 4];
+    for signal in 1..=u64::BITS {
+        // SAFETY: the kernel only reads the action, which lives on.
+        unsafe { libc::syscall(libc::SYS_rt_sigaction, signal, default_action.as_ptr(), 0usize, size_of::<u64>()) };
+    }
 }
 
 /// Ambient capabilities survive `exec`.

@@ -13,6 +13,7 @@ use crate::data::{Container, ContainerMount};
 /// As under `docker-init`, which itself has started a few threads.
 pub(crate) const PID_BELOW_INIT: u32 = 7;
 const DEVICES: [&str; 6] = ["/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero"];
+const PROCESSORS: &str = "/sys/devices/system/cpu";
 const LINKS: [(&str, &str); 6] = [
     ("/dev/fd", "/proc/self/fd"),
     ("/dev/stdin", "/proc/self/fd/0"),
@@ -28,8 +29,16 @@ pub(crate) fn tmpfs_mounts(container: &Container) -> impl Iterator<Item = Contai
     standard_tmpfs_mounts().into_iter().chain(own)
 }
 
-fn standard_tmpfs_mounts() -> [ContainerMount; 2] {
-    ["/dev", "/dev/shm"].map(|path| ContainerMount::new(None, path, false))
+fn standard_tmpfs_mounts() -> Vec<ContainerMount> {
+    let processors = Path::new(PROCESSORS).is_dir().then_some(PROCESSORS);
+    ["/dev", "/dev/shm"].into_iter().chain(processors).map(|path| ContainerMount::new(None, path, false)).collect()
+}
+
+/// Some runtimes count the folders of the processors. The tracer supplies the text of the lists.
+fn one_processor() -> Vec<Mount> {
+    let folder = Path::new(PROCESSORS);
+    let lists = ["online", "possible", "present"].map(|name| Mount::File(folder.join(name)));
+    lists.into_iter().chain([Mount::Folder(folder.join("cpu0"))]).collect()
 }
 
 /// These paths are resolved on this machine, where a link of a container could lead anywhere.
@@ -60,6 +69,7 @@ pub(super) fn mounts(container: &Container, working_folder: &Path) -> Vec<Mount>
         steps.extend(attach(mount, slot));
     }
     steps.extend([Mount::Folder("/dev/pts".into()), Mount::Terminals]);
+    steps.extend(one_processor());
     steps.extend(LINKS.map(|(link, target)| Mount::Link(target.into(), link.into())));
     steps.extend(create_folders(working_folder));
     if container.is_read_only {

@@ -18,7 +18,7 @@ use super::sandbox::Sandbox;
 use crate::data::{Container, Program};
 use crate::ids::Pid;
 use crate::kernel::{Memory, PidFd, Plain, ptrace, signals};
-use crate::process::{ContainerConsole, ResourceLimits};
+use crate::process::ContainerConsole;
 use crate::setup_error::SetupStep;
 
 /// The standard input, output and error of a new program.
@@ -83,7 +83,7 @@ impl<'a> SpawnPlan<'a> {
             last_pid: sandbox.pid.map(|pid| (pid - 1).to_string()),
             joins: sandbox.joins.as_ref(),
             is_in_container: sandbox.container.is_some(),
-            limits: sandbox.container.as_ref().map(|it| ResourceLimits::with_defaults(&it.limits)),
+            limits: sandbox.limits(),
             has_terminal: sandbox.joins.is_none() && sandbox.container.as_ref().is_some_and(|it| it.has_terminal),
         };
         let (failure_reader, failure_writer) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;

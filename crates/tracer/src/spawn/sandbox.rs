@@ -9,6 +9,7 @@ use super::container::{self, PID_BELOW_INIT};
 use super::mounts::{Mount, mounts};
 use crate::data::{Container, HOME, Program};
 use crate::kernel::PidFd;
+use crate::process::ResourceLimits;
 
 pub(crate) type Environment = BTreeMap<OsString, OsString>;
 
@@ -30,6 +31,7 @@ pub(crate) struct Sandbox {
     pub(super) pid: Option<u32>,
     /// The process whose namespaces it joins, instead of getting its own.
     pub(super) joins: Option<PidFd>,
+    is_isolated: bool,
 }
 
 impl Sandbox {
@@ -44,6 +46,20 @@ impl Sandbox {
     /// Gives the program a process id that differs from those of the programs before it.
     pub fn with_distinct_pid(self, programs_before: usize) -> Sandbox {
         Sandbox { pid: Some(FIRST_PID + programs_before as u32 * PID_STEP % PID_RANGE), ..self }
+    }
+
+    /// Gives the program the time zone and the soft limits of a container, instead of ours.
+    pub fn isolated(mut self) -> Sandbox {
+        self.environment.insert("TZ".into(), "UTC".into());
+        Sandbox { is_isolated: true, ..self }
+    }
+
+    /// `None` if the program inherits ours.
+    pub(super) fn limits(&self) -> Option<ResourceLimits> {
+        match &self.container {
+            Some(container) => Some(ResourceLimits::with_defaults(&container.limits)),
+            None => self.is_isolated.then(|| ResourceLimits::with_defaults(&[])),
+        }
     }
 
     pub fn for_container(run_folder: &Path, container: &Container, program: &Program) -> io::Result<Sandbox> {

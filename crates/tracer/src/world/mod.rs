@@ -2,10 +2,11 @@
 //!
 //! - [`run`]: the loop that runs threads and advances time.
 //! - [`syscalls`]: the table of intercepted calls, and their dispatch.
-//! - [`programs`], [`io`], [`inspection`]: the other public methods.
+//! - [`programs`], [`io`], [`inspection`], [`isolation`]: the other public methods.
 
 mod inspection;
 mod io;
+mod isolation;
 mod programs;
 mod run;
 mod syscalls;
@@ -44,6 +45,8 @@ pub struct World {
     events: VecDeque<Event>,
     /// Our environment, if programs start as [children](World::start_as_children).
     inherited: Option<Environment>,
+    /// See [`World::isolate_from_caller`].
+    is_isolated: bool,
 
     clock: Clock,
     timers: Timers,
@@ -84,6 +87,7 @@ impl World {
             rng: options.seed.derive("world").rng(),
             events: VecDeque::new(),
             inherited: None,
+            is_isolated: false,
             clock: Clock::new(with_clients)?,
             timers: Timers::default(),
             processes: Processes::new(with_clients),

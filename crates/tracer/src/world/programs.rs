@@ -165,6 +165,7 @@ impl World {
         let programs_before = self.processes.programs().len();
         let sandbox = match &self.inherited {
             Some(inherited) => Sandbox::on_host(folder, host, program, inherited)?.with_distinct_pid(programs_before),
+            None if self.is_isolated => Sandbox::on_host(folder, host, program, &Environment::new())?.isolated(),
             None => Sandbox::on_host(folder, host, program, &Environment::new())?,
         };
         self.spawn(node, program, &sandbox, streams)

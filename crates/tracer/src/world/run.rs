@@ -204,7 +204,10 @@ impl World {
         self.scheduler[thread].enter_call();
         self.inspection.stats.calls += 1;
         let is_restart = self.scheduler[thread].has_pending_call();
-        if !is_restart {
+        if self.is_isolated && self.identities.of(thread).is_none() {
+            self.scheduler[thread].free_lookups.note_call(registers.request().number);
+        }
+        if !is_restart && !self.scheduler[thread].free_lookups.covers_call() {
             self.inspection.checkpoints.note(node, registers.request().number as u64, self.clock.now());
             self.charge_call(thread);
             if self.processes.is_under_test(&self.processes[thread])

@@ -284,7 +284,7 @@ impl World {
         }
         self.scheduler.count_call(thread, progress, self.clock.now());
         let task = &mut self.scheduler[thread];
-        if !is_emulated {
+        if !is_emulated || task.free_lookups.covers_call() {
             return task.is_ready();
         }
         // Others may run between an emulated call and the code after it.

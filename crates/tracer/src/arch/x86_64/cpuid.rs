@@ -39,6 +39,11 @@ impl Cpuid {
         self.is_unsupported = unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, u64::from(!forbid)) } != 0;
     }
 
+    /// Known after the first attempt to forbid `cpuid`.
+    pub fn shows_rdrand(&self) -> bool {
+        self.is_unsupported && is_x86_feature_detected!("rdrand")
+    }
+
     pub fn result(&mut self, leaf: u32, subleaf: u32) -> CpuidResult {
         if let Some(result) = self.results.get(&(leaf, subleaf)) {
             return *result;

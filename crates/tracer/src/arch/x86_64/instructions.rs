@@ -37,6 +37,10 @@ impl Processor {
         self.cpuid.forbid_here(false);
     }
 
+    pub fn shows_hardware_randomness(&self) -> bool {
+        self.cpuid.shows_rdrand()
+    }
+
     /// Emulates the instruction at which a thread has faulted; `None` if the fault is its own.
     /// `counter` is the reading of the processor's clock.
     pub fn emulate(&mut self, tid: Tid, counter: u64) -> Option<EmulatedInstruction> {

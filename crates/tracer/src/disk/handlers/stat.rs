@@ -73,6 +73,7 @@ pub(crate) fn statx(call: &mut Syscall, storage: &mut Storage, clock: &Clock) ->
         statx.stx_dev_major = libc::major(stat.st_dev);
         statx.stx_dev_minor = libc::minor(stat.st_dev);
         statx.stx_ino = stat.st_ino;
+        statx.stx_mode = stat.st_mode as u16;
         statx.stx_nlink = stat.st_nlink as _;
         statx.stx_uid = stat.st_uid;
         statx.stx_gid = stat.st_gid;

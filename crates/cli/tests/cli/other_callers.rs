@@ -1,0 +1,68 @@
+//! Tests that a seed of a Compose project repeats for another caller, and what its digest covers.
+
+use std::process::Command;
+
+use crate::bench::{Bench, CommandOutput};
+use crate::compose::TestImage;
+
+const SERVICES: &str = "services: { store: { image: IMAGE, command: redis-server, \
+    volumes: ['./files:/read-only:ro', './copied:/writable'] } }";
+
+const PLAN: &str = r#"
+seed = 1
+testbed = "virtual"
+phases = { load = "100ms", settle = "100ms" }
+system = { kind = "compose", file = "compose.yaml", endpoints = ["store:6379"] }
+
+[tests.outside]
+when = "after"
+command = "pwd; env date; date +%N; ulimit -s"
+
+[tests.inside]
+when = "after"
+service = "store"
+command = """
+echo >/writable/new; cat /read-only/word; stat -c '%i %y' /read-only/* /writable/*
+umask; ulimit -s; grep SigIgn /proc/self/status; echo cores: $(ls /sys/devices/system/cpu | grep -c ^cpu)"""
+"#;
+
+const OTHER_CALLER: &str = "umask 077; ulimit -Ss 4096; trap '' HUP QUIT; \
+    export PATH=/no/such:/no/other:$PATH TZ=Asia/Tokyo LC_ALL=C;";
+
+/// Writes the project into a folder, and runs it there after the shell commands `setup`.
+fn run_checkout(bench: &Bench, image: &TestImage, folder: &str, word: &str, setup: &str) -> CommandOutput {
+    for mounted in ["files", "copied"] {
+        std::fs::create_dir_all(bench.path(folder).join(mounted)).expect("a folder");
+        bench.write(&format!("{folder}/{mounted}/word"), word);
+    }
+    bench.write(&format!("{folder}/compose.yaml"), &SERVICES.replace("IMAGE", image.name()));
+    bench.write(&format!("{folder}/plan.toml"), PLAN);
+    let assize = bench.command(&["run", "plan.toml", "--runs"]);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("{setup} exec \"$@\""), "sh"]).current_dir(bench.path(folder));
+    shell.arg(assize.get_program()).args(assize.get_args()).arg(bench.path("runs"));
+    shell.envs(assize.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    CommandOutput::of(shell.output().expect("it runs")).expect(0)
+}
+
+#[test]
+fn a_digest_depends_on_texts_and_not_on_the_caller() {
+    let programs = ["/bin/sh", "cat", "grep", "ls", "redis-server", "stat"];
+    let Some(image) = TestImage::with("a_digest_depends", &programs) else { return };
+    let bench = Bench::new();
+    let read = |name: &str| std::fs::read_to_string(bench.path("runs/latest").join(name)).expect(name);
+    let observe = || ["tests/inside.log", "trail", "digest"].map(read);
+    run_checkout(&bench, &image, "shop", "oak\n", "");
+    let first = observe();
+    assert!(first[0].contains("cores: 1"), "{}", first[0]);
+
+    run_checkout(&bench, &image, "my work/deep/copy", "oak\n", OTHER_CALLER);
+    assert_eq!(observe(), first);
+
+    let found_with = r#"echo '[virtual.found_with]
+        assize = "0.0.1"
+        "image of store" = "sha256:0"' >>plan.toml;"#;
+    run_checkout(&bench, &image, "shop", "elm\n", found_with)
+        .says(&["the release of assize differs", "the image of `store` differs"]);
+    assert_ne!(read("digest"), first[2]);
+}
