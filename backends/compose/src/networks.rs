@@ -1,11 +1,11 @@
 //! Creates the networks of a project, and gives each service a fixed address in them. Docker would
 //! otherwise hand the address of a killed container to the next one that starts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use compose_system::ComposeProject;
+use compose_system::{AddressPool, ComposeProject};
 use serde_json::Value;
 use sut::RunError;
 use testbed::DockerProject;
@@ -26,34 +26,19 @@ impl ProjectNetworks {
     pub fn create(docker: &DockerProject, project: &ComposeProject) -> Result<ProjectNetworks, RunError> {
         let mut networks = ProjectNetworks { is_reachable: true, ..ProjectNetworks::default() };
         for (name, definition) in project.resources("networks") {
+            let invalid = |why: String| RunError::Unavailable(format!("the network `{name}` {why}"));
+            let configured = AddressPool::from_definition(definition).map_err(invalid)?;
             let created = create_network(docker, name, definition).map_err(|error| creation_error(name, &error))?;
             let bridge = format!("/sys/class/net/br-{:.12}", created["Id"].as_str().unwrap_or_default());
             networks.is_reachable &= Path::new(&bridge).exists();
-            networks.assign_addresses(project, name, &created["IPAM"]["Config"])?;
+            let pool =
+                configured.or_else(|| chosen_pool(&created)).ok_or_else(|| invalid("has no IPv4 subnet".into()))?;
+            networks.gateways.push(pool.gateway);
+            for (service, address) in pool.assign(project, name).map_err(invalid)? {
+                networks.addresses.entry(service).or_default().insert(name.clone(), address);
+            }
         }
         Ok(networks)
-    }
-
-    fn assign_addresses(&mut self, project: &ComposeProject, network: &str, pools: &Value) -> Result<(), RunError> {
-        let members = project.services.iter().filter(|(_, service)| service.networks().contains(&network));
-        let members: Vec<_> = members
-            .map(|(name, service)| (name, parse_ipv4(&service.spec["networks"][network]["ipv4_address"])))
-            .collect();
-        let pools = || pools.as_array().into_iter().flatten();
-        let first_host = |pool: &Value| Some(host_addresses(pool["Subnet"].as_str()?)?.next()?.to_bits() - 1);
-        let gateways = pools().filter_map(|pool| parse_ipv4(&pool["Gateway"]).or(first_host(pool).map(Ipv4Addr::from)));
-        self.gateways.extend(gateways.clone());
-        let taken: BTreeSet<Ipv4Addr> =
-            members.iter().filter_map(|(_, configured_ip)| *configured_ip).chain(gateways).collect();
-        let hosts = pools().filter_map(|pool| host_addresses(pool["IPRange"].as_str().or(pool["Subnet"].as_str())?));
-        let mut free = hosts.flatten().filter(|address| !taken.contains(address));
-        for (service, configured_ip) in members {
-            let exhausted =
-                || RunError::Unavailable(format!("the network `{network}` has no IPv4 address for `{service}`"));
-            let address = configured_ip.or_else(|| free.next()).ok_or_else(exhausted)?;
-            self.addresses.entry(service.clone()).or_default().insert(network.to_string(), address);
-        }
-        Ok(())
     }
 }
 
@@ -65,7 +50,7 @@ fn create_network(docker: &DockerProject, name: &str, definition: &Value) -> Res
         docker.run(command.into_iter().chain(configured_options.iter().cloned()).chain(subnet))?;
         Ok(serde_json::from_str::<Value>(&docker.run(["network", "inspect", &name])?).unwrap_or_default()[0].take())
     };
-    if configured_options.iter().any(|option| option.strip_prefix("--subnet=").and_then(host_addresses).is_some()) {
+    if matches!(AddressPool::from_definition(definition), Ok(Some(_))) {
         return create(None);
     }
     // Docker accepts fixed addresses only with an explicit `--subnet`. So let it choose a subnet,
@@ -73,9 +58,7 @@ fn create_network(docker: &DockerProject, name: &str, definition: &Value) -> Res
     let attempt = || {
         let trial_network = create(None)?;
         docker.run(["network", "rm", &name])?;
-        let mut subnets =
-            trial_network["IPAM"]["Config"].as_array().into_iter().flatten().filter_map(|it| it["Subnet"].as_str());
-        create(subnets.find(|subnet| host_addresses(subnet).is_some()).map(|subnet| format!("--subnet={subnet}")))
+        create(chosen_pool(&trial_network).map(|pool| format!("--subnet={}", pool.subnet)))
     };
     attempt().or_else(|_: testbed::Error| attempt())
 }
@@ -92,16 +75,10 @@ fn network_options(definition: &Value) -> Vec<String> {
     flags.chain(pools.flatten()).collect()
 }
 
-/// The addresses of an IPv4 subnet that containers can use. The first host is the gateway.
-fn host_addresses(subnet: &str) -> Option<impl Iterator<Item = Ipv4Addr> + use<>> {
-    let (address, length) = subnet.split_once('/')?;
-    let host_bits = u32::MAX.checked_shr(length.parse().ok()?)?;
-    let first = address.parse::<Ipv4Addr>().ok()?.to_bits() & !host_bits;
-    Some((first.checked_add(2)?..first | host_bits).map(Ipv4Addr::from_bits))
-}
-
-fn parse_ipv4(address: &Value) -> Option<Ipv4Addr> {
-    address.as_str()?.parse().ok()
+/// The IPv4 subnet that Docker has chosen for a network.
+fn chosen_pool(inspected: &Value) -> Option<AddressPool> {
+    let mut pools = inspected["IPAM"]["Config"].as_array()?.iter();
+    pools.find_map(|pool| pool["Subnet"].as_str()?.parse().ok()).map(AddressPool::from_subnet)
 }
 
 fn creation_error(name: &str, error: &testbed::Error) -> RunError {

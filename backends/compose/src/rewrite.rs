@@ -1,7 +1,7 @@
 //! Writes the Compose file that a run starts: the user's project, with every name and address
 //! replaced by one of the run's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use compose_system::{ComposeProject, ComposeService, ComposeSystem};
 use serde_json::{Map, Value, json};
@@ -37,7 +37,8 @@ pub(crate) fn compose_file(
         // Image names are stricter than service names.
         rename_built_image(&mut spec, project, &format!("{prefix}image{index}"));
         for (network, address) in networks.addresses.get(name).into_iter().flatten() {
-            attach(&mut spec["networks"][network], service, &address.to_string());
+            spec["networks"][network]["ipv4_address"] = address.to_string().into();
+            spec["networks"][network]["aliases"] = aliases(project, name, network).into_iter().collect();
         }
         if let Some(ports) = published.get(name) {
             spec["ports"] = ports.iter().map(|(outside, inside)| format!("127.0.0.1:{outside}:{inside}")).collect();
@@ -89,16 +90,11 @@ fn rename_built_image(spec: &mut Value, project: &ComposeProject, image: &str) {
     }
 }
 
-/// Sets the container's fixed address, and keeps its DNS aliases.
-fn attach(attachment: &mut Value, service: &ComposeService, address: &str) {
-    attachment["ipv4_address"] = address.into();
-    let mut aliases = attachment["aliases"].as_array().cloned().unwrap_or_default();
-    for alias in service.aliases.iter().chain([&service.written_as]).map(|alias| json!(alias)) {
-        if !aliases.contains(&alias) {
-            aliases.push(alias);
-        }
-    }
-    attachment["aliases"] = aliases.into();
+/// A run renames containers and networks. These aliases keep their usual names, and `NAME.NETWORK`.
+fn aliases(project: &ComposeProject, service: &str, network: &str) -> BTreeSet<String> {
+    let suffix = project.network_name(network);
+    let names = project.names_in_network(service, network).into_iter();
+    names.flat_map(|name| [name.to_string(), format!("{name}.{suffix}")]).collect()
 }
 
 fn remove(settings: &mut Value, keys: &[&str]) {

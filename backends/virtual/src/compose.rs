@@ -3,6 +3,7 @@
 //! - `limits`: the settings that cannot be modelled.
 //! - `engine`: finds, builds and pulls the images.
 //! - `service`: what a service's image and settings say about its program and its `privileges`.
+//! - `networks`: the addresses and names of the machines, which `name_files` writes into `/etc`.
 //! - `files`: the roots, volumes and other mounts, in the folders of the machines.
 //! - `disk`: fills those folders, from an `overlay` of the image and a `saved_disk`, and from `host_paths`.
 //! - `source_files`: makes the mounted files look the same in every checkout.
@@ -26,6 +27,7 @@ use tracer::{ContainerMount, World};
 
 use self::disk::{InitialFile, MachineDisk};
 pub use self::engine::clean_images;
+use self::networks::VirtualNetworks;
 use self::saved_disk::SavedDisk;
 use self::service::ServiceSpec;
 use self::source_files::SourceFiles;
@@ -37,6 +39,8 @@ mod engine;
 mod files;
 mod host_paths;
 mod limits;
+mod name_files;
+mod networks;
 mod overlay;
 mod privileges;
 mod saved_disk;
@@ -52,7 +56,7 @@ pub(crate) struct VirtualProject {
     services: Vec<ServiceSpec>,
     /// By machine.
     disks: Vec<MachineDisk>,
-    peers: Vec<BTreeMap<String, Vec<usize>>>,
+    networks: VirtualNetworks,
     nodes: usize,
     keeps_restart_policy: bool,
     /// For the healthchecks of the images.
@@ -100,7 +104,7 @@ impl ProjectImages {
             match file {
                 InitialFile::Host(path) => mounted.push(path),
                 InitialFile::Text { text, .. } => text.hash(&mut fingerprint),
-                InitialFile::Image { .. } | InitialFile::Folder => {}
+                InitialFile::Image { .. } | InitialFile::Folder | InitialFile::OwnedFolder { .. } => {}
             }
         }
         Ok(sut::memo::remember(("mounted files", fingerprint.finish()), || {
@@ -129,7 +133,8 @@ impl ProjectImages {
         }
         services.sort_by_key(|service| service.machine);
         let folders = Vec::from_iter(machines.iter().map(|machine| nodes.join(machine).join("data")));
-        let disks = files::assign(project, &self.images, &mut services, &folders)?;
+        let networks = VirtualNetworks::new(project, &machines)?;
+        let disks = files::assign(project, &networks, &self.images, &mut services, &folders)?;
         Ok((services, disks))
     }
 }
@@ -163,11 +168,11 @@ impl VirtualProject {
             guard.tag().add_temporary(&disk.generated())?;
             disk.saved = saved_start.map(|folder| SavedDisk::open(&folder.join(index.to_string()))).transpose()?;
         }
-        let find_machine = |service: &str| machine_of(service, &machines, project);
+        let networks = VirtualNetworks::new(project, &machines)?;
         let project = VirtualProject {
-            peers: machines.iter().map(|it| peers(project.network_owner(it), project, &find_machine)).collect(),
             machines,
-            layout: layout(system),
+            layout: layout(system, &networks),
+            networks,
             services,
             disks,
             nodes: system.selection.nodes.len(),
@@ -179,14 +184,17 @@ impl VirtualProject {
         Ok(project)
     }
 
-    /// Tells a new world of the files and the peers. Returns why the images were copied, if they were.
+    /// Tells a new world of the files and the networks. Returns why the images were copied, if they were.
     pub fn enter(&self, world: &mut World) -> std::io::Result<Option<std::io::Error>> {
         world.isolate_from_caller();
         let mut refusal = None;
-        for (machine, (disk, peers)) in self.disks.iter().zip(&self.peers).enumerate() {
+        for (machine, disk) in self.disks.iter().enumerate() {
             refusal = disk.attach(machine, world)?.or(refusal);
-            world.set_peers(machine, peers.clone())?;
+            for service in self.services.iter().filter(|service| mounts_from(service, disk)) {
+                world.share_files(machine, service.machine);
+            }
         }
+        self.networks.install(world)?;
         Ok(refusal)
     }
 
@@ -238,6 +246,11 @@ fn note_shared_mounts(
     Ok(())
 }
 
+fn mounts_from(service: &ServiceSpec, disk: &MachineDisk) -> bool {
+    let mut sources = service.container.mounts.iter().filter_map(|mount| mount.source.as_ref());
+    sources.any(|source| source.starts_with(&disk.data))
+}
+
 fn machine_of(service: &str, machines: &[String], project: &ComposeProject) -> usize {
     machines.iter().position(|machine| project.network_owner(machine) == project.network_owner(service)).unwrap_or(0)
 }
@@ -257,36 +270,21 @@ fn machines(system: &ComposeSystem, project: &ComposeProject) -> Vec<String> {
     nodes.iter().chain(project.services.keys().filter(is_further)).cloned().collect()
 }
 
-fn layout(system: &ComposeSystem) -> Layout {
+fn layout(system: &ComposeSystem, networks: &VirtualNetworks) -> Layout {
     let address = |node: NodeId| {
         let ports = system.ports_of(node);
-        NodeAddress { node, ip: (*tracer::address(node.index(), 0).ip()).into(), ports }
+        NodeAddress { node, ip: networks.address(node.index()).into(), ports }
     };
     Layout::new(NodeId::all(system.selection.nodes.len()).map(address).collect())
 }
 
-/// The names by which a service finds those that share a network with it, each with its machines.
-fn peers(own: &str, project: &ComposeProject, machine_of: &dyn Fn(&str) -> usize) -> BTreeMap<String, Vec<usize>> {
-    let (mut peers, own) = (BTreeMap::<String, Vec<usize>>::new(), &project.services[own]);
-    for (name, service) in &project.services {
-        let linked = texts(&own.spec["links"]).filter_map(|link| link.split_once(':')).filter(|(to, _)| to == name);
-        let linked = Vec::from_iter(linked.map(|(_, alias)| alias));
-        for network in service.networks().into_iter().filter(|network| own.networks().contains(network)) {
-            let hostname = hostname(name, service);
-            let usual = [name, &service.written_as, &hostname].into_iter().chain(&service.aliases).map(String::as_str);
-            for alias in usual.chain(texts(&service.spec["networks"][network]["aliases"])).chain(linked.iter().copied())
-            {
-                let machines = peers.entry(alias.to_lowercase()).or_default();
-                machines.extend(Some(machine_of(name)).filter(|machine| !machines.contains(machine)));
-            }
-        }
-    }
-    peers
+fn hostname(name: &str, service: &ComposeService) -> String {
+    service.spec["hostname"].as_str().map_or_else(|| container_id(name), String::from)
 }
 
-/// By default twelve hexadecimal digits, like the id of a container.
-fn hostname(name: &str, service: &ComposeService) -> String {
-    service.spec["hostname"].as_str().map_or_else(|| format!("{:012x}", Fingerprint::of(&name) >> 16), String::from)
+/// Twelve hexadecimal digits, like the short id of a container.
+fn container_id(service: &str) -> String {
+    format!("{:012x}", Fingerprint::of(&service) >> 16)
 }
 
 fn items(list: &Value) -> &[Value] {

@@ -449,7 +449,7 @@ pub fn name(node: usize, nodes: usize) -> String {
     if node == nodes { "clients".into() } else { base::NodeId(node as u16).to_string() }
 }
 
-/// The address of a node.
+/// The address of a node, unless it was given [others](crate::World::set_networks).
 pub fn address(node: usize, port: u16) -> SocketAddrV4 {
     SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, node as u8 + 1), port)
 }

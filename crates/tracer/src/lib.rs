@@ -5,6 +5,7 @@
 //! - [`World::start`], [`World::kill`], [`World::pause`], [`World::set_link`],
 //!   [`World::set_machine`]: control programs and inject faults.
 //! - [`World::start_container`], [`World::exec_in`]: programs with their own root, users and peers.
+//! - [`World::set_networks`]: the addresses, routes and names of a node.
 //! - [`World::power_off`]: kills a node's programs and discards unsynced writes, by a [`DiskModel`].
 //! - [`World::fail_disk`]: makes reads, writes and syncs of files fail.
 //! - [`World::damage_file`]: flips a bit in a file, or truncates it.
@@ -53,6 +54,7 @@ mod identity;
 mod ids;
 #[cfg(can_trace)]
 mod inspect;
+mod interfaces;
 #[cfg(can_trace)]
 mod kernel;
 #[cfg(can_trace)]
@@ -86,6 +88,7 @@ pub use data::{
     MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport, PowerCutStats,
     Program, ProgramId, ResourceLimit, TracerStats, address, name,
 };
+pub use interfaces::{NetworkInterface, NodeNetworks};
 pub use probe::try_world;
 pub use uninterrupted::uninterrupted;
 #[cfg(not(can_trace))]

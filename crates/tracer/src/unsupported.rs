@@ -55,6 +55,8 @@ methods! {
     record_host_files(&mut Self);
     host_files(&Self) -> &std::collections::BTreeMap<std::path::PathBuf, crate::HostFileUse>;
     limit_polling(&mut Self, ProgramId);
+    set_networks(&mut Self, usize, crate::NodeNetworks) -> io::Result<()>;
+    share_files(&mut Self, usize, usize);
     set_peers(&mut Self, usize, std::collections::BTreeMap<String, Vec<usize>>) -> io::Result<()>;
     start_container(&mut Self, usize, &crate::Container, &Program) -> io::Result<ProgramId>;
     exec_in(&mut Self, ProgramId, &Program) -> io::Result<ProgramId>;

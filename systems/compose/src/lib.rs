@@ -6,6 +6,7 @@
 //!
 //! - [`ComposeSource`]: the files, which Compose itself reads.
 //! - [`ComposeProject`]: their services and resources.
+//! - [`AddressPool`]: the addresses of the services in a network.
 //! - [`ServiceDependency`], [`Healthcheck`]: what a service waits for.
 //! - `attributes`: the table of what virtual time models, ignores and refuses.
 //! - `isolation`: the settings that reach beyond a project, and are refused.
@@ -23,6 +24,7 @@ mod dependencies;
 mod draft;
 mod healthcheck;
 mod isolation;
+mod networks;
 mod program;
 mod project;
 mod reference;
@@ -39,6 +41,7 @@ pub use dependencies::{ServiceDependency, StartCondition};
 pub use draft::{draft_from_config, draft_plan, drafted_roles};
 pub use healthcheck::{Healthcheck, ImageHealthchecks};
 pub use isolation::bound_folder;
+pub use networks::AddressPool;
 pub use program::ComposeProgram;
 pub use project::ComposeProject;
 pub use selection::{ServiceEndpoint, ServiceSelection};

@@ -37,6 +37,7 @@ impl ComposeProject {
             config["name"].is_string() || items(&spec["profiles"]).is_empty() || texts(&spec["profiles"]).any(is_chosen)
         };
         let folder = source.folder().file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+        let folder = folder.replace(|it: char| !it.is_ascii_alphanumeric() && !"-_".contains(it), "");
         let project = config["name"].as_str().unwrap_or(&folder);
         let mut services = BTreeMap::new();
         for (name, spec) in declared.iter().filter(|(name, spec)| is_active(spec) && !source.skip.contains(name)) {
@@ -50,7 +51,8 @@ impl ComposeProject {
         if services.is_empty() {
             return Err("it has no service to start".into());
         }
-        let resources = used_resources(config, &services);
+        let mut resources = used_resources(config, &services);
+        crate::networks::name_networks(&mut resources, project);
         let mut project = ComposeProject { source, services, resources, warnings: Vec::new() };
         let unresolved = project.clone();
         project.services.values_mut().for_each(|service| unresolved.resolve_references(&mut service.spec));

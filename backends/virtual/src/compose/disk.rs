@@ -46,6 +46,10 @@ pub(super) enum InitialFile {
     /// A copy of a path of this machine.
     Host(PathBuf),
     Folder,
+    OwnedFolder {
+        mode: u32,
+        owner: FileOwner,
+    },
     Text {
         text: String,
         mode: u32,
@@ -83,6 +87,10 @@ impl MachineDisk {
                 InitialFile::Image { from, .. } => FileCopier::default().copy_missing(from, path)?,
                 InitialFile::Host(from) => host_paths::copy(from, path)?,
                 InitialFile::Folder => create_folders(path)?,
+                InitialFile::OwnedFolder { mode, .. } => {
+                    create_folders(path)?;
+                    fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o700))?;
+                }
                 InitialFile::Text { text, mode, .. } => {
                     fs::write(path, text)?;
                     fs::File::open(path)?.set_modified(std::time::UNIX_EPOCH)?;
@@ -183,7 +191,9 @@ impl MachineDisk {
                     all.extend(owners.iter().map(|(below, owner)| (path.join(below), *owner)))
                 }
                 InitialFile::Host(_) | InitialFile::Folder => {}
-                InitialFile::Text { owner, .. } => all.push((path.clone(), *owner)),
+                InitialFile::Text { owner, .. } | InitialFile::OwnedFolder { owner, .. } => {
+                    all.push((path.clone(), *owner))
+                }
             }
         }
         all

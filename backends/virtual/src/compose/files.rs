@@ -15,12 +15,14 @@ use tracer::ContainerMount;
 
 use super::disk::{GENERATED, InitialFile, MachineDisk, ROOT};
 use super::host_paths::needs_copy_for_owners;
+use super::networks::VirtualNetworks;
 use super::service::ServiceSpec;
-use super::{items, scalar, texts};
+use super::{items, name_files, scalar, texts};
 
 /// Sets the root and the mounts of each service. `folders` are the data folders of the machines.
 pub(super) fn assign(
     project: &ComposeProject,
+    networks: &VirtualNetworks,
     images: &BTreeMap<String, Image>,
     services: &mut [ServiceSpec],
     folders: &[PathBuf],
@@ -42,7 +44,7 @@ pub(super) fn assign(
         service.container.root = placement.add(service.machine, Path::new(&root), copy);
         let mounts = placement.volumes(service, image)?;
         volumes.insert(service.name.clone(), mounts.clone());
-        service.container.mounts.extend(placement.host_files(service).into_iter().chain(mounts));
+        service.container.mounts.extend(placement.host_files(service, networks).into_iter().chain(mounts));
         service.container.mounts.extend(texts(&spec["tmpfs"]).map(tmpfs));
         for (kind, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
             for entry in items(&spec[kind]) {
@@ -89,6 +91,17 @@ fn tmpfs(entry: &str) -> ContainerMount {
     mount
 }
 
+fn is_tmpfs_volume(definition: &Value) -> bool {
+    definition["driver_opts"]["type"] == "tmpfs"
+}
+
+/// A container's tmpfs is private, so a folder stands in for one that services share.
+fn tmpfs_root(definition: &Value) -> InitialFile {
+    let options = definition["driver_opts"]["o"].as_str().unwrap_or_default();
+    let ContainerMount { mode, owner, .. } = tmpfs(&format!("/:{options}"));
+    InitialFile::OwnedFolder { mode: mode.unwrap_or(0o1777), owner }
+}
+
 struct Placement<'a> {
     project: &'a ComposeProject,
     /// The outermost host paths that are copied.
@@ -122,6 +135,12 @@ impl Placement<'_> {
         self.add(machine, &path, file)
     }
 
+    /// Whether several services mount a volume.
+    fn is_shared(&self, volume: &str) -> bool {
+        let mounts_it = |volumes: &Value| items(volumes).iter().any(|entry| VolumeEntry::new(entry).source == volume);
+        self.project.services.values().filter(|service| mounts_it(&service.spec["volumes"])).count() > 1
+    }
+
     /// The mounts of the image's `VOLUME`s and the service's `volumes`.
     fn volumes(&mut self, service: &ServiceSpec, image: &Image) -> io::Result<Vec<ContainerMount>> {
         let declared =
@@ -139,7 +158,7 @@ impl Placement<'_> {
             let source =
                 match bound_folder(definition).or(entry.source.starts_with('/').then(|| Path::new(&entry.source))) {
                     Some(path) => Some(self.host_path(service.machine, path, &entry.target)),
-                    None if entry.is_tmpfs || definition["driver_opts"]["type"] == "tmpfs" => None,
+                    None if entry.is_tmpfs || (is_tmpfs_volume(definition) && !self.is_shared(&entry.source)) => None,
                     None => {
                         let name = if entry.source.is_empty() {
                             format!("{}-{number}", service.name)
@@ -148,6 +167,10 @@ impl Placement<'_> {
                         };
                         let content =
                             if entry.copies_image { image_folder(image, &entry.target)? } else { InitialFile::Folder };
+                        let content = match content {
+                            InitialFile::Folder if is_tmpfs_volume(definition) => tmpfs_root(definition),
+                            content => content,
+                        };
                         Some(self.add_shared(service.machine, Path::new("volumes").join(name), content))
                     }
                 };
@@ -198,23 +221,11 @@ impl Placement<'_> {
     }
 
     /// The three files that Docker writes for each container.
-    fn host_files(&mut self, service: &ServiceSpec) -> Vec<ContainerMount> {
+    fn host_files(&mut self, service: &ServiceSpec, networks: &VirtualNetworks) -> Vec<ContainerMount> {
         let (spec, hostname) =
             (&self.project.services[self.project.network_owner(&service.name)].spec, &service.container.hostname);
-        let listed = texts(&spec["extra_hosts"]).filter_map(|host| host.split_once(['=', ':']));
-        let mapped = spec["extra_hosts"]
-            .as_object()
-            .into_iter()
-            .flatten()
-            .flat_map(|(name, ips)| texts(ips).map(move |ip| (&**name, ip)));
-        let extra: String = listed.chain(mapped).map(|(name, ip)| format!("{ip}\t{name}\n")).collect();
-        let ip = *tracer::address(service.machine, 0).ip();
-        let hosts =
-            format!("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n{extra}{ip}\t{hostname}\n");
-        let search: String = texts(&spec["dns_search"]).map(|domain| format!(" {domain}")).collect();
-        let search = if search.is_empty() { search } else { format!("search{search}\n") };
-        let options: String = texts(&spec["dns_opt"]).map(|option| format!(" {option}")).collect();
-        let resolver = format!("nameserver 127.0.0.11\n{search}options ndots:0{options}\n");
+        let hosts = name_files::hosts(spec, hostname, &networks.machines[service.machine]);
+        let resolver = name_files::resolv_conf(spec);
         let mount = |(name, text): (&str, String)| {
             let path = Path::new(GENERATED).join(&service.name).join(name);
             let source = self.add(service.machine, &path, InitialFile::Text { text, mode: 0o644, owner: [0, 0] });

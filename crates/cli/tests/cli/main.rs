@@ -20,6 +20,7 @@ mod command_faults;
 mod commands;
 mod compare;
 mod compose;
+mod compose_network;
 mod compose_virtual;
 mod endings;
 mod exhaustive;

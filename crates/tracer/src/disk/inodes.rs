@@ -199,9 +199,10 @@ impl Storage {
     }
 
     /// Records the owner of a socket that a container has just bound.
-    pub fn adopt_socket(&mut self, caller: Caller, stat: &Stat) {
+    pub fn adopt_socket(&mut self, caller: Caller, stat: &Stat, folder: &Stat) {
         if caller.owner.is_some() {
-            self.create_inode(caller, stat, Location::Elsewhere);
+            let creator = self.creator_in(caller, folder);
+            self.create_inode(creator, stat, Location::Elsewhere);
         }
     }
 

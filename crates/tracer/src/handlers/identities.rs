@@ -4,8 +4,8 @@ use rustix::io::Errno;
 
 use crate::arch::nr;
 use crate::identity::{CAP_SETGID, CAP_SYS_CHROOT, Capabilities, Credentials, IdChange, IdKind, Identities};
-use crate::ids::OwnTid;
-use crate::kernel::{CapabilityData, CapabilityHeader};
+use crate::ids::Tid;
+use crate::kernel::{CapabilityData, CapabilityHeader, Plain, get_socket_option};
 use crate::process::Processes;
 use crate::syscall::{CallResult, Outcome, Syscall};
 
@@ -67,17 +67,24 @@ pub(crate) fn wants_peer_credentials(call: &Syscall) -> bool {
 
 /// `getsockopt` with `SO_PEERCRED`, by which servers authenticate local clients.
 pub(crate) fn peer_credentials(call: &mut Syscall, identities: &Identities, processes: &Processes) -> CallResult {
-    let [_, _, _, output, ..] = call.args;
+    let [fd, _, _, output, ..] = call.args;
     let result = call.execute();
     if result == Some(0)
         && let Ok(libc::ucred { pid, .. }) = call.memory().read(output)
-        && let Some(peer) = processes.find_own(call.program, OwnTid(pid))
+        && let Some(peer) = peer_process(call, fd as i32).and_then(|peer| processes.find(peer))
         && let Some(credentials) = identities.of(peer.id)
     {
         let [uid, gid] = credentials.owner();
         call.memory().write(output, &libc::ucred { pid, uid, gid })?;
     }
     Ok(result.into())
+}
+
+/// The tracer also sees a peer in another container, for which the caller gets the id 0.
+fn peer_process(call: &Syscall, fd: i32) -> Option<Tid> {
+    let mut peer = libc::ucred::zeroed();
+    get_socket_option(&call.copy_fd(fd)?, libc::SOL_SOCKET, libc::SO_PEERCRED, peer.as_bytes_mut()).ok()?;
+    Some(Tid(peer.pid))
 }
 
 fn write_ids(call: &Syscall, own: &Credentials, kind: IdKind) -> CallResult {

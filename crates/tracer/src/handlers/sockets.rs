@@ -18,7 +18,7 @@ const WRITING_METHODS: [&[u8]; 4] = [b"POST ", b"PUT ", b"PATCH ", b"DELETE "];
 /// The bind of a Unix socket creates a file.
 pub(crate) fn bind(call: &mut Syscall, network: &mut Network, storage: &mut Storage, clock: &Clock) -> CallResult {
     let caller = Caller::from_call(call, clock);
-    network::handlers::bind(call, network, clock.now(), |file| storage.adopt_socket(caller, file))
+    network::handlers::bind(call, network, clock.now(), |file, folder| storage.adopt_socket(caller, file, folder))
 }
 
 /// `sendfile` and `splice`. The network handles those that write to a TCP connection.

@@ -66,7 +66,7 @@ impl Machine {
             "sys/kernel/random/entropy_avail" => "256\n".into(),
             "diskstats" => String::new(),
             file if COUNTERS.split(' ').any(|counters| Path::new(file).ends_with(counters)) => {
-                let below_self = file.rsplit_once("net/").map(|(_, name)| format!("/proc/net/{name}"));
+                let below_self = file.rsplit_once("net/").map(|(_, name)| format!("/proc/{}/net/{name}", call.tid));
                 zero_numbers(&std::fs::read_to_string(below_self.as_deref().unwrap_or(path)).ok()?)
             }
             _ => return None,

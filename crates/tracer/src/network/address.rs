@@ -1,11 +1,10 @@
-//! Socket addresses: those of the nodes, and their form in the kernel's interface.
+//! Socket addresses in the form of the kernel's interface.
 
 use std::mem::offset_of;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use libc::{sa_family_t, sockaddr_in, sockaddr_in6, sockaddr_un};
 
-use crate::ids::NodeIndex;
 use crate::kernel::Plain;
 
 // SAFETY: integers without padding.
@@ -69,20 +68,6 @@ impl RawAddress {
         let padded = self.0.get(offset_of!(sockaddr_un, sun_path)..)?;
         padded.split(|byte| *byte == 0).next().filter(|path| !path.is_empty())
     }
-}
-
-pub(crate) fn node_address(node: NodeIndex, port: u16) -> SocketAddrV4 {
-    crate::data::address(usize::from(node), port)
-}
-
-pub(crate) fn node_ip(node: NodeIndex) -> Ipv4Addr {
-    *node_address(node, 0).ip()
-}
-
-/// The node that would have an address of the cluster's subnet. It may not exist.
-pub(crate) fn node_at(address: SocketAddrV4) -> NodeIndex {
-    let [.., host] = address.ip().octets();
-    NodeIndex(usize::from(host.wrapping_sub(1)))
 }
 
 /// The address that a connection to `0.0.0.0` or `::` reaches.

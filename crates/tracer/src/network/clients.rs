@@ -9,7 +9,6 @@ use std::os::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags, SendFlags};
 
-use super::address::node_address;
 use super::endpoints::{Addresses, Ending, EndpointId, Owner};
 use super::poller::Watched;
 use super::real_socket::unread_bytes;
@@ -53,9 +52,7 @@ impl Network {
     /// Opens a client connection to a node. An [`Event`] reports the result.
     pub fn connect_client(&mut self, env: &mut NetworkEnv, remote: SocketAddrV4) -> ConnectionId {
         let id = self.clients.next_id();
-        let channel = if self.node_with(remote).is_some() {
-            let port = self.hosts[self.client_node].next_port();
-            let addresses = Addresses { local: node_address(self.client_node, port), remote };
+        let channel = if let Some(addresses) = self.client_addresses(remote) {
             Channel::Tcp(self.open_connection(env, addresses, TcpOptions::default(), Owner::Client(id)))
         } else {
             env.events.push_back(Event::Refused(id));
@@ -63,6 +60,15 @@ impl Network {
         };
         self.clients.add(id, channel);
         id
+    }
+
+    /// Takes a port of the clients' node, which reaches every node and itself.
+    fn client_addresses(&mut self, remote: SocketAddrV4) -> Option<Addresses> {
+        let local_node = self.client_node;
+        let remote_node = self.topology.node_with(*remote.ip())?;
+        let source = self.topology.interface_towards(local_node, *remote.ip())?.address.addr();
+        let local = SocketAddrV4::new(source, self.hosts[local_node].next_port());
+        Some(Addresses { local, remote, local_node, remote_node })
     }
 
     /// Makes a client connection of the socket whose peer is a program's standard input and output.

@@ -10,8 +10,7 @@ use log::debug;
 use rustix::io::Errno;
 use rustix::net;
 
-use super::address::node_address;
-use super::endpoints::{Addresses, Endpoint, EndpointId, Owner, Proxy};
+use super::endpoints::{Endpoint, EndpointId, Owner, Proxy};
 use super::host::Unaccepted;
 use super::listeners::Backlog;
 use super::namespace::Target;
@@ -34,17 +33,18 @@ impl Network {
         now: i64,
     ) -> Result<(), Errno> {
         let ip = address.ip().to_canonical();
-        let local = node_address(node, address.port());
-        if !ip.is_unspecified() && ip != *local.ip() {
+        if ip.is_loopback() || !self.is_local(node, ip) {
             return Ok(());
         }
         let reuses = reuses_address(file);
         let conflicts = |reusable: bool| !(reusable && reuses);
-        let in_time_wait = self.hosts[node].time_wait(local.port(), now).is_some_and(|wait| conflicts(wait.reusable));
+        let in_time_wait = self.hosts[node].time_wait(address.port(), now).is_some_and(|wait| conflicts(wait.reusable));
         let has_orphan = self.endpoints.iter().any(|(id, endpoint)| {
             id.is_passive()
                 && endpoint.tcp.is_orphaned()
-                && endpoint.addresses.local == local
+                && endpoint.node == node
+                && endpoint.addresses.local.port() == address.port()
+                && (ip.is_unspecified() || ip == *endpoint.addresses.local.ip())
                 && conflicts(endpoint.tcp.options.reuses_address)
         });
         if in_time_wait || has_orphan {
@@ -96,13 +96,16 @@ impl Network {
         set_writable(file, true);
         let remote = match self.route(node, to, env.unmodelled) {
             Route::Kernel => return self.connect_loopback(env, node, socket, file, to),
-            Route::Nowhere(_) => return Err(Errno::HOSTUNREACH),
-            Route::Node(_) if local.ip().is_loopback() => return Err(Errno::INVAL),
-            Route::Node(remote) => remote,
+            Route::Gateway(_) => return Err(Errno::NETUNREACH),
+            Route::Subnet(remote) => remote,
         };
+        let addresses = self.addresses_to_peer(node, local, remote).ok_or(Errno::HOSTUNREACH)?;
+        if local.ip().is_loopback() {
+            return Err(Errno::INVAL);
+        }
+        self.hosts[node].namespace.connect_from(*addresses.local.ip())?;
         let result = connect_now(file, Target::BlackHole.ipv4());
         if result == Err(Errno::INPROGRESS) {
-            let addresses = Addresses { local: node_address(node, local.port()), remote };
             let id = self.open_connection(env, addresses, self.sockets.options(socket), Owner::Program(socket));
             self.sockets.begin_connection(socket, Role::Remote(id), Some(remote));
         }
@@ -127,6 +130,7 @@ impl Network {
             Owner::Client(client) => env.events.push_back(Event::Up(client)),
             Owner::Program(socket) => {
                 let file = self.sockets.find_connecting(socket, env.processes).ok_or(Errno::CONNRESET)?;
+                self.hosts[node].namespace.connect_from(*addresses.local.ip())?;
                 redirect(&file, Target::Acceptor.ipv4());
                 let proxy = self.hosts[node].namespace.accept_proxy()?;
                 self.attach_proxy(env, id, proxy)?;

@@ -10,7 +10,6 @@ use log::{debug, trace};
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags, SendFlags, sockopt};
 
-use super::address::node_at;
 use super::link::{Departure, PacketPath, Transit};
 use super::listeners::Backlog;
 use super::real_socket::unread_bytes;
@@ -58,22 +57,24 @@ pub(crate) struct Endpoint {
     timer: i64,
 }
 
-/// The addresses of a connection, as one end sees them.
+/// The addresses of a connection or a datagram, as one end sees them.
 #[derive(Clone, Copy)]
 pub(crate) struct Addresses {
     pub local: SocketAddrV4,
     pub remote: SocketAddrV4,
+    pub local_node: NodeIndex,
+    pub remote_node: NodeIndex,
 }
 
 impl Addresses {
     /// The path of the packets that this end sends.
     pub fn path(self) -> PacketPath {
         let ports = [self.local.port(), self.remote.port()];
-        PacketPath { from: node_at(self.local), to: node_at(self.remote), ports: Some(ports) }
+        PacketPath { from: self.local_node, to: self.remote_node, ports: Some(ports) }
     }
 
-    fn reversed(self) -> Addresses {
-        Addresses { local: self.remote, remote: self.local }
+    pub fn reversed(self) -> Addresses {
+        Addresses { local: self.remote, remote: self.local, local_node: self.remote_node, remote_node: self.local_node }
     }
 }
 
@@ -135,9 +136,9 @@ impl Network {
 
     fn add_endpoint(&mut self, id: EndpointId, addresses: Addresses, tcp: Tcp, owner: Owner) {
         assert_eq!(id.is_passive(), tcp.state() == TcpState::SynReceived);
-        let node = node_at(addresses.local);
+        let node = addresses.local_node;
         if id.is_passive() {
-            self.used_links.insert((node_at(addresses.remote), node));
+            self.used_links.insert((addresses.remote_node, node));
         }
         let endpoint =
             Endpoint { node, addresses, tcp, owner, proxy: None, shut_down: false, last_arrival: 0, timer: NEVER };
@@ -217,7 +218,8 @@ impl Network {
 
     pub(super) fn packet_arrived(&mut self, env: &mut NetworkEnv, packet: Packet) {
         let Packet { transit, receiver: id, addresses, .. } = packet;
-        if self.links.drops_segment(transit.path, env.rng) || !self.hosts[transit.path.to].powered {
+        if self.links.drops_segment(transit.path, env.rng) || !self.receives_at(transit.path.to, *addresses.local.ip())
+        {
             return;
         }
         if !matches!(packet.segment.kind, SegmentKind::Ack | SegmentKind::Probe) {
@@ -364,7 +366,7 @@ impl Network {
             return self.flush(env, id);
         }
         if endpoint.tcp.state() == TcpState::Established && !endpoint.tcp.is_orphaned() {
-            self.links.count_reset(endpoint.node, node_at(endpoint.addresses.remote));
+            self.links.count_reset(endpoint.node, endpoint.addresses.remote_node);
         }
         self.remove_endpoint(env, id, Ending::TimedOut);
     }

@@ -3,7 +3,6 @@
 use fault::{Flow, FlowEffect, LinkRule};
 use log::debug;
 
-use super::address::node_at;
 use super::endpoints::{Ending, Endpoint, EndpointId};
 use super::tcp::TcpState;
 use super::{Network, NetworkEnv};
@@ -21,7 +20,7 @@ impl Network {
     /// Resets every connection between two nodes, at both ends at once.
     pub fn break_connections(&mut self, env: &mut NetworkEnv, a: NodeIndex, b: NodeIndex) {
         let broken = self.select_endpoints(|endpoint| {
-            let nodes = [endpoint.node, node_at(endpoint.addresses.remote)];
+            let nodes = [endpoint.node, endpoint.addresses.remote_node];
             let is_between = nodes == [a, b] || nodes == [b, a];
             is_between && endpoint.tcp.state() != TcpState::SynSent
         });
@@ -50,9 +49,13 @@ impl Network {
     /// until it starts a program. Time must not pass between killing its programs and this.
     pub fn power_off(&mut self, node: NodeIndex) {
         debug!("{node} loses power and forgets its connections");
+        self.forget_connections(node);
+        self.hosts[node].power_off();
+    }
+
+    pub(super) fn forget_connections(&mut self, node: NodeIndex) {
         self.endpoints.retain(|_, endpoint| endpoint.node != node);
         self.sockets.forget_node(node);
-        self.hosts[node].power_off();
     }
 
     fn select_endpoints(&self, matches: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {

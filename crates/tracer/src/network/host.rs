@@ -9,14 +9,13 @@ use std::os::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net;
 
-use super::address::node_ip;
 use super::dns::NameServer;
 use super::endpoints::EndpointId;
 use super::listeners::Listeners;
 use super::namespace::Namespace;
 use super::real_socket::{for_socket, local_address};
 use super::sockets::SocketId;
-use crate::ids::NodeIndex;
+use crate::interfaces::NetworkInterface;
 use crate::time::SECOND;
 
 const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
@@ -48,9 +47,9 @@ pub(crate) struct TimeWait {
 
 impl Host {
     /// Creates the node's namespace, and moves this thread into it.
-    pub fn new(node: NodeIndex) -> io::Result<Host> {
+    pub fn new(interfaces: &[NetworkInterface]) -> io::Result<Host> {
         Ok(Host {
-            namespace: Namespace::new(node_ip(node))?,
+            namespace: Namespace::new(interfaces)?,
             name_server: None,
             powered: true,
             listeners: Listeners::default(),
@@ -65,11 +64,6 @@ impl Host {
         self.listeners = Listeners::default();
         self.unaccepted.clear();
         self.time_wait.clear();
-    }
-
-    /// A host with a name server reaches only the nodes that have a name there.
-    pub fn has_peer(&self, node: NodeIndex) -> bool {
-        self.name_server.as_ref().is_none_or(|server| server.knows(node))
     }
 
     /// A program is sending a datagram, which may be for the name server.

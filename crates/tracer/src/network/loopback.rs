@@ -7,7 +7,6 @@ use std::os::fd::OwnedFd;
 use log::debug;
 use rustix::io::Errno;
 
-use super::address::node_ip;
 use super::host::Unaccepted;
 use super::listeners::Backlog;
 use super::namespace::Target;
@@ -57,7 +56,7 @@ impl Network {
         to: SocketAddr,
     ) -> Result<(), Errno> {
         debug!("{node} connects to {to} through the kernel");
-        let is_local = to.ip().is_loopback() || to.ip().is_unspecified() || to.ip() == node_ip(node);
+        let is_local = self.is_local(node, to.ip());
         let backlog = if is_local { self.choose_listener(env, node, to) } else { Backlog::Closed };
         let target = if backlog == Backlog::Full { Target::BlackHole.in_family_of(to) } else { to };
         let result = connect_now(file, target);

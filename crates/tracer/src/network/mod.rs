@@ -7,6 +7,7 @@
 //!
 //! [`handlers`] decode the system calls, and ask the [`Network`]. That consists of:
 //! - [`tcp`], [`link`]: the pure models.
+//! - [`topology`], [`names`], [`dns_message`]: the addresses of the nodes, and their lookup. Pure too.
 //! - [`sockets`]: what the tracer knows about the programs' sockets.
 //! - [`host`], [`listeners`], [`dns`]: the ports and the name server of each node.
 //! - [`clients`]: assize's own connections, which have buffers instead of sockets.
@@ -25,6 +26,7 @@ mod address;
 mod clients;
 mod connect;
 mod dns;
+mod dns_message;
 mod endpoints;
 mod faults;
 pub(crate) mod handlers;
@@ -32,6 +34,7 @@ mod host;
 mod link;
 mod listeners;
 mod loopback;
+mod names;
 mod namespace;
 mod netlink;
 mod poller;
@@ -40,10 +43,12 @@ mod routes;
 mod sockets;
 mod stream;
 mod tcp;
+mod topology;
 mod udp;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
+use std::net::Ipv4Addr;
 
 use base::Rng;
 
@@ -54,10 +59,12 @@ use self::host::Host;
 use self::link::Links;
 use self::poller::{Poller, Watched};
 use self::sockets::{SocketId, Sockets};
+use self::topology::{Peers, Topology};
 use self::udp::Datagram;
 use crate::data::{Event, Options};
 use crate::ids::{NodeIndex, PerNode};
 use crate::inspect::{Checkpoints, Unmodelled};
+use crate::interfaces::NodeNetworks;
 use crate::kernel::FileId;
 use crate::process::Processes;
 use crate::scheduler::Activity;
@@ -65,6 +72,7 @@ use crate::time::{Clock, DueQueue};
 
 /// The sockets, connections and links of all nodes.
 pub(crate) struct Network {
+    topology: Topology,
     hosts: PerNode<Host>,
     client_node: NodeIndex,
     links: Links,
@@ -109,8 +117,11 @@ impl Network {
     pub fn new(options: &Options) -> io::Result<Network> {
         let host_count = options.nodes + 1;
         let (min_latency, max_latency) = options.latency;
+        let topology = Topology::new(host_count);
+        let hosts = topology.nodes.iter().map(|node| Host::new(&node.interfaces)).collect::<io::Result<_>>()?;
         Ok(Network {
-            hosts: (0..host_count).map(NodeIndex).map(Host::new).collect::<io::Result<_>>()?,
+            topology,
+            hosts,
             client_node: NodeIndex(options.nodes),
             links: Links::new(host_count, min_latency..=max_latency),
             events: DueQueue::default(),
@@ -134,17 +145,40 @@ impl Network {
     }
 
     /// Gives a node a name server with these names. It reaches only their nodes, and the clients.
-    pub fn set_peers(&mut self, node: NodeIndex, names: BTreeMap<String, Vec<NodeIndex>>) -> io::Result<()> {
+    pub fn set_peers(&mut self, node: NodeIndex, peers: Peers) -> io::Result<()> {
         self.hosts[node].namespace.enter()?;
-        self.hosts[node].name_server = Some(NameServer::bind(node, names)?);
+        self.hosts[node].name_server = Some(NameServer::bind()?);
+        self.topology.peers.insert(node, peers);
         Ok(())
+    }
+
+    /// Gives a node a new namespace with these addresses, as Docker does when a container starts.
+    pub fn set_networks(&mut self, node: NodeIndex, networks: NodeNetworks) -> io::Result<()> {
+        let mut host = Host::new(&networks.interfaces)?;
+        if node != self.client_node && !networks.interfaces.is_empty() {
+            host.name_server = Some(NameServer::bind()?);
+        }
+        self.forget_connections(node);
+        self.hosts[node] = host;
+        self.topology.nodes[node] = networks;
+        self.topology.peers.remove(&node);
+        Ok(())
+    }
+
+    pub fn first_address(&self, node: NodeIndex) -> Option<Ipv4Addr> {
+        self.topology.first_address(node)
+    }
+
+    /// Whether a packet for an address of a node still arrives.
+    fn receives_at(&self, node: NodeIndex, ip: Ipv4Addr) -> bool {
+        self.hosts[node].powered && self.topology.has_address(node, ip)
     }
 
     /// Notices what programs have closed, delivers what is due, and returns the time of the next
     /// event. Idle connections cost nothing here.
     pub fn advance(&mut self, env: &mut NetworkEnv) -> i64 {
-        for server in self.hosts.iter_mut().filter_map(|host| host.name_server.as_mut()) {
-            server.answer_queries(env.processes, env.activity);
+        for node in self.hosts.nodes() {
+            self.answer_queries(env, node);
         }
         let activity = env.activity.total();
         if self.polled != activity {

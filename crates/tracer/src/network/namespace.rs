@@ -12,6 +12,7 @@ use rustix::net::{self, AddressFamily, SendFlags, SocketFlags, SocketType, ippro
 
 use super::netlink::{Device, Netlink};
 use super::real_socket::set_writable;
+use crate::interfaces::NetworkInterface;
 use crate::setup_error::SetupStep;
 
 /// Sysctls that keep the kernel's timers and autotuning from affecting a run.
@@ -72,7 +73,9 @@ impl Target {
 
 pub(crate) struct Namespace {
     file: OwnedFd,
-    address: Ipv4Addr,
+    netlink: Netlink,
+    /// The source address of new connections to a [`Target`].
+    source: Ipv4Addr,
     acceptor: OwnedFd,
     raw: OwnedFd,
     /// An unbound UDP socket.
@@ -82,7 +85,7 @@ pub(crate) struct Namespace {
 
 impl Namespace {
     /// Creates a namespace, and moves this thread into it.
-    pub fn new(address: Ipv4Addr) -> io::Result<Namespace> {
+    pub fn new(interfaces: &[NetworkInterface]) -> io::Result<Namespace> {
         // SAFETY: takes a number; this thread has no sockets that it would lose.
         if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 {
             return Err(SetupStep::Network.refused(io::Error::last_os_error()));
@@ -91,12 +94,16 @@ impl Namespace {
             // A kernel may lack some, such as those of IPv6.
             let _ = std::fs::write(format!("/proc/sys/net/{name}"), value);
         }
-        configure(address)?;
+        let netlink = Netlink::open()?;
+        configure(&netlink, interfaces)?;
+        let source = interfaces.first().map_or(Ipv4Addr::LOCALHOST, |first| first.address.addr());
+        netlink.add_local_route(&RESERVED.octets(), RESERVED_PREFIX, &source.octets())?;
         let mut black_holes = vec![black_hole(Target::BlackHole.ipv4())?];
         black_holes.extend(black_hole(Target::BlackHole.ipv6()).ok());
         Ok(Namespace {
             file: std::fs::File::open("/proc/thread-self/ns/net")?.into(),
-            address,
+            netlink,
+            source,
             acceptor: listener(Target::Acceptor.ipv4(), 8)?,
             raw: net::socket_with(AddressFamily::INET, SocketType::RAW, FLAGS, Some(ipproto::RAW))?,
             port_probe: None,
@@ -107,6 +114,16 @@ impl Namespace {
     /// The sockets and processes that this thread creates from now on are in this namespace.
     pub fn enter(&self) -> Result<(), Errno> {
         rustix::thread::move_into_link_name_space(self.file.as_fd(), Some(rustix::thread::LinkNameSpaceType::Network))
+    }
+
+    /// Chooses which of the node's addresses a socket gets when it is connected to a [`Target`].
+    pub fn connect_from(&mut self, source: Ipv4Addr) -> Result<(), Errno> {
+        if self.source != source {
+            let replaced = self.netlink.add_local_route(&RESERVED.octets(), RESERVED_PREFIX, &source.octets());
+            replaced.map_err(|_| Errno::ADDRNOTAVAIL)?;
+            self.source = source;
+        }
+        Ok(())
     }
 
     /// The proxy of the socket that was just connected to [`Target::Acceptor`].
@@ -127,14 +144,14 @@ impl Namespace {
     }
 
     /// Delivers an IP packet as if it had come from the network.
-    pub fn inject(&self, packet: &[u8]) {
-        let _ = net::sendto(&self.raw, packet, SendFlags::empty(), &SocketAddrV4::new(self.address, 0));
+    pub fn inject(&self, packet: &[u8], destination: Ipv4Addr) {
+        let _ = net::sendto(&self.raw, packet, SendFlags::empty(), &SocketAddrV4::new(destination, 0));
     }
 
     /// Whether a program has bound a UDP port, tested by trying to bind it.
-    pub fn has_udp_port(&mut self, port: u16) -> bool {
+    pub fn has_udp_socket(&mut self, address: SocketAddrV4) -> bool {
         let Some(probe) = self.port_probe.take().or_else(|| self.udp_socket().ok()) else { return false };
-        let is_taken = net::bind(&probe, &SocketAddrV4::new(self.address, port)).is_err();
+        let is_taken = net::bind(&probe, &address).is_err();
         if is_taken {
             self.port_probe = Some(probe);
         }
@@ -173,18 +190,24 @@ fn black_hole(address: SocketAddr) -> Result<[OwnedFd; 2], Errno> {
     Ok([listener, filler])
 }
 
-/// Sets up the devices, the node's address and the local routes.
-fn configure(address: Ipv4Addr) -> io::Result<()> {
-    let netlink = Netlink::open()?;
-    netlink.bring_up(Device::Loopback)?;
-    // Without the `veth` driver, the address goes on the loopback device.
-    let device = netlink.add_ethernet(address).unwrap_or(Device::Loopback);
-    netlink.add_address(device, address)?;
+/// Sets up the devices, the node's addresses and the routes.
+fn configure(netlink: &Netlink, interfaces: &[NetworkInterface]) -> io::Result<()> {
+    netlink.bring_up(Device::LOOPBACK)?;
+    let mut has_default_route = false;
+    for (number, interface) in interfaces.iter().enumerate() {
+        // Without the `veth` driver, the address goes on the loopback device.
+        let device = netlink.add_ethernet(number, interface).unwrap_or(Device::LOOPBACK);
+        let address = interface.address.addr().octets();
+        netlink.add_address(device, interface.address)?;
+        netlink.add_local_route(&address, 32, &address)?;
+        if !has_default_route && let Some(gateway) = interface.gateway {
+            netlink.add_default_route(device, gateway)?;
+            has_default_route = true;
+        }
+    }
     let localhost = Ipv4Addr::LOCALHOST.octets();
     netlink.add_local_route(&[127, 0, 0, 0], 8, &localhost)?;
     netlink.add_local_route(&localhost, 32, &localhost)?;
-    netlink.add_local_route(&address.octets(), 32, &address.octets())?;
-    netlink.add_local_route(&RESERVED.octets(), RESERVED_PREFIX, &address.octets())?;
     // The kernel's own route to `::1` cannot be replaced. This fails if it has no IPv6.
     let localhost = Ipv6Addr::LOCALHOST.octets();
     if netlink.remove_local_route(&localhost, 128).is_ok() {

@@ -4,9 +4,11 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 
+use ipnet::Ipv4Net;
 use libc::{ifaddrmsg, ifinfomsg, nlattr, nlmsgerr, nlmsghdr};
 use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
 
+use crate::interfaces::NetworkInterface;
 use crate::kernel::Plain;
 
 const CREATE: i32 = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
@@ -18,12 +20,13 @@ const LOCALLY_ADMINISTERED: u8 = 2;
 pub(crate) struct Netlink(OwnedFd);
 
 /// A network device, by its index.
-#[derive(Clone, Copy)]
-pub(crate) enum Device {
-    Loopback = 1,
-    Ethernet = 100,
-    /// The other end of the `veth` pair.
-    EthernetPeer = 101,
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Device(u32);
+
+impl Device {
+    pub const LOOPBACK: Device = Device(1);
+    /// Above those that kernel modules add to every namespace.
+    const FIRST_ETHERNET: u32 = 100;
 }
 
 /// `struct rtmsg`.
@@ -71,26 +74,47 @@ impl Netlink {
         self.request(libc::RTM_NEWLINK, 0, link_header(device, libc::IFF_UP).as_bytes())
     }
 
-    /// Adds `eth0`, for programs that look for a device that is no loopback. It carries nothing.
-    pub fn add_ethernet(&self, address: Ipv4Addr) -> io::Result<Device> {
-        let peer = attribute(VETH_INFO_PEER, &new_device(Device::EthernetPeer, b"peer0\0", address));
+    /// Adds a `veth` pair, for programs that look for a device that is no loopback. It carries nothing.
+    pub fn add_ethernet(&self, number: usize, interface: &NetworkInterface) -> io::Result<Device> {
+        let device = Device(Device::FIRST_ETHERNET + 2 * number as u32);
+        let peer = Device(device.0 + 1);
+        let ip = interface.address.addr();
         let mut kind = attribute(libc::IFLA_INFO_KIND, b"veth");
-        kind.extend(attribute(libc::IFLA_INFO_DATA, &peer));
-        let mut body = new_device(Device::Ethernet, b"eth0\0", address);
+        let peer_body = new_device(peer, &format!("peer{number}"), default_mac_address(peer, ip));
+        kind.extend(attribute(libc::IFLA_INFO_DATA, &attribute(VETH_INFO_PEER, &peer_body)));
+        let mac_address = interface.mac_address.unwrap_or(default_mac_address(device, ip));
+        let mut body = new_device(device, &interface.device, mac_address);
         body.extend(attribute(libc::IFLA_LINKINFO, &kind));
         self.request(libc::RTM_NEWLINK, libc::NLM_F_CREATE, &body)?;
-        self.bring_up(Device::EthernetPeer)?;
-        self.bring_up(Device::Ethernet)?;
-        Ok(Device::Ethernet)
+        self.bring_up(peer)?;
+        self.bring_up(device)?;
+        Ok(device)
     }
 
-    pub fn add_address(&self, device: Device, address: Ipv4Addr) -> io::Result<()> {
+    pub fn add_default_route(&self, device: Device, gateway: Ipv4Addr) -> io::Result<()> {
+        let header = RouteHeader {
+            family: libc::AF_INET as u8,
+            table: libc::RT_TABLE_MAIN,
+            protocol: libc::RTPROT_BOOT,
+            scope: libc::RT_SCOPE_UNIVERSE,
+            kind: libc::RTN_UNICAST,
+            ..RouteHeader::zeroed()
+        };
+        let mut body = header.as_bytes().to_vec();
+        body.extend(attribute(libc::RTA_OIF, device.0.as_bytes()));
+        if device != Device::LOOPBACK {
+            body.extend(attribute(libc::RTA_GATEWAY, &gateway.octets()));
+        }
+        self.request(libc::RTM_NEWROUTE, CREATE, &body)
+    }
+
+    pub fn add_address(&self, device: Device, address: Ipv4Net) -> io::Result<()> {
         let mut header = ifaddrmsg::zeroed();
         header.ifa_family = libc::AF_INET as u8;
-        header.ifa_prefixlen = 24;
+        header.ifa_prefixlen = address.prefix_len();
         header.ifa_scope = libc::RT_SCOPE_UNIVERSE;
-        header.ifa_index = device as u32;
-        let body = [header.as_bytes(), &attribute(libc::IFA_LOCAL, &address.octets())].concat();
+        header.ifa_index = device.0;
+        let body = [header.as_bytes(), &attribute(libc::IFA_LOCAL, &address.addr().octets())].concat();
         self.request(libc::RTM_NEWADDR, CREATE, &body)
     }
 
@@ -126,18 +150,22 @@ impl Netlink {
 /// A header that sets flags of a device.
 fn link_header(device: Device, flags: i32) -> ifinfomsg {
     let mut header = ifinfomsg::zeroed();
-    header.ifi_index = device as i32;
+    header.ifi_index = device.0 as i32;
     header.ifi_flags = flags as u32;
     header.ifi_change = flags as u32;
     header
 }
 
-/// Describes a device. The kernel would draw its hardware address at random.
-fn new_device(device: Device, name: &[u8], address: Ipv4Addr) -> Vec<u8> {
-    let hardware = [&[LOCALLY_ADMINISTERED, device as u8], &address.octets()[..]].concat();
+/// The kernel would draw one at random.
+fn default_mac_address(device: Device, ip: Ipv4Addr) -> [u8; 6] {
+    let [a, b, c, d] = ip.octets();
+    [LOCALLY_ADMINISTERED, device.0 as u8, a, b, c, d]
+}
+
+fn new_device(device: Device, name: &str, mac_address: [u8; 6]) -> Vec<u8> {
     let mut body = link_header(device, libc::IFF_NOARP).as_bytes().to_vec();
-    body.extend(attribute(libc::IFLA_IFNAME, name));
-    body.extend(attribute(libc::IFLA_ADDRESS, &hardware));
+    body.extend(attribute(libc::IFLA_IFNAME, format!("{name}\0").as_bytes()));
+    body.extend(attribute(libc::IFLA_ADDRESS, &mac_address));
     body
 }
 
@@ -154,7 +182,7 @@ fn local_route(destination: &[u8], prefix: u8) -> Vec<u8> {
     };
     let mut body = header.as_bytes().to_vec();
     body.extend(attribute(libc::RTA_DST, destination));
-    body.extend(attribute(libc::RTA_OIF, (Device::Loopback as u32).as_bytes()));
+    body.extend(attribute(libc::RTA_OIF, Device::LOOPBACK.0.as_bytes()));
     body
 }
 

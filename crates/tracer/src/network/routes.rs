@@ -1,27 +1,25 @@
 //! Decides which destinations a node can reach, and who carries its packets there.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 
 use rustix::io::Errno;
 
 use super::Network;
-use super::address::{node_at, node_ip};
+use super::endpoints::Addresses;
 use crate::ids::NodeIndex;
 use crate::inspect::Unmodelled;
 use crate::kernel::FileId;
 
 pub(crate) const MULTICAST: &str = "multicast or broadcast, which reaches no other node";
 
-const SUBNET: [u8; 3] = [10, 0, 0];
-const BROADCAST: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::BROADCAST), IpAddr::V4(Ipv4Addr::new(10, 0, 0, 255))];
-
 /// How a destination address is routed from a node.
 pub(crate) enum Route {
-    /// To the node itself, or out of the cluster. The kernel handles both.
+    /// To the node itself, or without a route. The kernel handles both.
     Kernel,
-    Node(SocketAddrV4),
-    /// To an address of the cluster's subnet that no peer has.
-    Nowhere(SocketAddrV4),
+    /// To another address in one of the node's subnets, which a peer may have.
+    Subnet(SocketAddrV4),
+    /// By the default route, which leads nowhere.
+    Gateway(SocketAddrV4),
 }
 
 impl Route {
@@ -29,7 +27,7 @@ impl Route {
     pub fn remote(self) -> Option<SocketAddrV4> {
         match self {
             Route::Kernel => None,
-            Route::Node(to) | Route::Nowhere(to) => Some(to),
+            Route::Subnet(to) | Route::Gateway(to) => Some(to),
         }
     }
 }
@@ -37,28 +35,52 @@ impl Route {
 impl Network {
     /// Routes a destination, and reports kinds of destination that are not modelled.
     pub(super) fn route(&self, from: NodeIndex, destination: SocketAddr, unmodelled: &mut Unmodelled) -> Route {
-        let ip = destination.ip();
-        if ip.is_multicast() || BROADCAST.contains(&ip) {
+        if self.is_local(from, destination.ip()) {
+            return Route::Kernel;
+        }
+        if destination.ip().is_multicast() {
+            unmodelled.note(from, MULTICAST);
+            return Route::Kernel;
+        }
+        let SocketAddr::V4(to) = destination else {
+            unmodelled.note(from, "an IPv6 address other than `::1`, which is unreachable");
+            return Route::Kernel;
+        };
+        let interface = self.topology.interface_towards(from, *to.ip());
+        if to.ip().is_broadcast() || interface.is_some_and(|own| own.address.broadcast() == *to.ip()) {
             unmodelled.note(from, MULTICAST);
         }
-        match destination {
-            SocketAddr::V4(to) if to.ip().octets().starts_with(&SUBNET) => match self.node_with(to) {
-                Some(node) if node == from => Route::Kernel,
-                Some(node) if node == self.client_node || self.hosts[from].has_peer(node) => Route::Node(to),
-                _ => Route::Nowhere(to),
-            },
-            SocketAddr::V6(_) if !ip.is_loopback() && !ip.is_unspecified() && !ip.is_multicast() => {
-                unmodelled.note(from, "an IPv6 address other than `::1`, which is unreachable");
-                Route::Kernel
-            }
-            _ => Route::Kernel,
+        match interface {
+            Some(_) => Route::Subnet(to),
+            None if self.topology.has_default_route(from) => Route::Gateway(to),
+            None => Route::Kernel,
         }
     }
 
-    /// The node that has an address.
-    pub(super) fn node_with(&self, address: SocketAddrV4) -> Option<NodeIndex> {
-        let node = node_at(address);
-        (node <= self.client_node && node_ip(node) == *address.ip()).then_some(node)
+    /// Whether an address leads to the node itself.
+    pub(super) fn is_local(&self, node: NodeIndex, ip: IpAddr) -> bool {
+        let is_own = matches!(ip, IpAddr::V4(ip) if self.topology.has_address(node, ip));
+        is_own || ip.is_loopback() || ip.is_unspecified()
+    }
+
+    /// The addresses of the packets from a socket that is bound to `local`. `None` unless `remote`
+    /// is another node in one of the sender's networks.
+    pub(super) fn addresses_to_peer(
+        &self,
+        node: NodeIndex,
+        local: SocketAddr,
+        remote: SocketAddrV4,
+    ) -> Option<Addresses> {
+        let interface = self.topology.interface_towards(node, *remote.ip())?;
+        let peer = self.topology.node_with(*remote.ip()).filter(|peer| *peer != node)?;
+        if peer != self.client_node && !self.topology.has_peer(node, peer) {
+            return None;
+        }
+        let source = match local.ip() {
+            IpAddr::V4(bound) if self.topology.has_address(node, bound) => bound,
+            _ => interface.address.addr(),
+        };
+        Some(Addresses { local: SocketAddrV4::new(source, local.port()), remote, local_node: node, remote_node: peer })
     }
 
     /// Records the file of a Unix socket that a node has bound. Abstract sockets belong to a network

@@ -8,7 +8,7 @@ use log::{debug, trace};
 use rustix::io::Errno;
 use rustix::net;
 
-use super::address::node_ip;
+use super::endpoints::Addresses;
 use super::link::{PacketPath, Transit};
 use super::real_socket::{for_socket, is_udp};
 use super::sockets::{Holder, Role, SocketId};
@@ -26,6 +26,8 @@ const ICMP_PORT_UNREACH: u8 = 3;
 /// An IP packet with UDP or ICMP, on its way.
 pub(crate) struct Datagram {
     transit: Transit,
+    /// As the sender sees them.
+    addresses: Addresses,
     packet: Vec<u8>,
 }
 
@@ -112,55 +114,47 @@ impl Network {
         }
     }
 
-    /// Sends a datagram from a port of a node. It vanishes if no node has the destination.
-    pub(super) fn send_udp(
-        &mut self,
-        env: &mut NetworkEnv,
-        from: NodeIndex,
-        port: u16,
-        destination: SocketAddrV4,
-        payload: &[u8],
-    ) {
+    pub(super) fn send_udp(&mut self, env: &mut NetworkEnv, addresses: Addresses, payload: &[u8]) {
         assert!(payload.len() <= MAX_PAYLOAD_BYTES);
-        trace!("{from} sends a datagram of {} bytes to {destination}", payload.len());
-        let Some(to) = self.node_with(destination) else { return };
-        env.checkpoints.note_bytes(from, payload);
-        let ports = [port, destination.port()];
+        trace!("{} sends a datagram of {} bytes to {}", addresses.local_node, payload.len(), addresses.remote);
+        env.checkpoints.note_bytes(addresses.local_node, payload);
+        let ports = [addresses.local.port(), addresses.remote.port()];
         let length = (size_of::<UdpHeader>() + payload.len()) as u16;
         let header = UdpHeader { ports: ports.map(u16::to_be), length: length.to_be(), checksum: 0 };
         let body = [header.as_bytes(), payload].concat();
-        self.send_ip(env, PacketPath { from, to, ports: Some(ports) }, &body);
+        self.send_ip(env, addresses.path(), addresses, &body);
     }
 
-    fn send_ip(&mut self, env: &mut NetworkEnv, path: PacketPath, body: &[u8]) {
-        let packet = ip_packet(path, body);
+    fn send_ip(&mut self, env: &mut NetworkEnv, path: PacketPath, addresses: Addresses, body: &[u8]) {
+        let packet = ip_packet(path, addresses, body);
         let Some(transit) = self.links.send_datagram(path, packet.len(), env.clock.now(), env.rng) else { return };
         for packet in std::iter::repeat_n(packet, transit.copies) {
-            self.events.push(transit.arrival, NetworkEvent::Datagram(Datagram { transit, packet }));
+            self.events.push(transit.arrival, NetworkEvent::Datagram(Datagram { transit, addresses, packet }));
         }
     }
 
-    pub(super) fn datagram_arrived(&mut self, env: &mut NetworkEnv, Datagram { transit, packet }: Datagram) {
+    pub(super) fn datagram_arrived(&mut self, env: &mut NetworkEnv, Datagram { transit, addresses, packet }: Datagram) {
         let PacketPath { from, to, ports } = transit.path;
-        if self.links.drops_datagram(transit.path, env.rng) || !self.hosts[to].powered {
+        if self.links.drops_datagram(transit.path, env.rng) || !self.receives_at(to, *addresses.remote.ip()) {
             return;
         }
         self.links.count_arrival(transit);
         let namespace = &mut self.hosts[to].namespace;
-        if let Some([_, port]) = ports
-            && !namespace.has_udp_port(port)
-        {
-            debug!("{to} has no UDP port {port} for a datagram from {from}");
+        if ports.is_some() && !namespace.has_udp_socket(addresses.remote) {
+            debug!("{to} has no UDP port {} for a datagram from {from}", addresses.remote.port());
             let back = PacketPath { from: to, to: from, ports: None };
-            return self.send_ip(env, back, port_unreachable(&packet).as_bytes());
+            return self.send_ip(env, back, addresses.reversed(), port_unreachable(&packet).as_bytes());
         }
-        namespace.inject(&packet);
+        namespace.inject(&packet, *addresses.remote.ip());
+        if let Some(server) = &mut self.hosts[to].name_server {
+            server.relay_responses();
+        }
         self.delivered_bytes += (packet.len() - HEADER_BYTES) as u64;
         env.activity.note(to);
     }
 }
 
-fn ip_packet(path: PacketPath, body: &[u8]) -> Vec<u8> {
+fn ip_packet(path: PacketPath, addresses: Addresses, body: &[u8]) -> Vec<u8> {
     let protocol = if path.ports.is_some() { libc::IPPROTO_UDP } else { libc::IPPROTO_ICMP };
     let length = (size_of::<IpHeader>() + body.len()) as u16;
     let header = IpHeader {
@@ -168,8 +162,8 @@ fn ip_packet(path: PacketPath, body: &[u8]) -> Vec<u8> {
         total_length: length.to_be(),
         time_to_live: 64,
         protocol: protocol as u8,
-        source: node_ip(path.from).octets(),
-        destination: node_ip(path.to).octets(),
+        source: addresses.local.ip().octets(),
+        destination: addresses.remote.ip().octets(),
         ..IpHeader::zeroed()
     };
     [header.as_bytes(), body].concat()

@@ -35,22 +35,37 @@ pub(crate) struct FutexWait {
 
 /// Counts the events on each node after which a blocked call may be able to proceed. The
 /// descriptors of a node without activity are not polled.
-pub(crate) struct Activity(PerNode<u64>);
+pub(crate) struct Activity {
+    counts: PerNode<u64>,
+    /// The node under which each node's events are counted. Nodes that share files have the same.
+    groups: PerNode<NodeIndex>,
+}
 
 impl Activity {
     pub fn new(nodes: usize) -> Activity {
-        Activity(PerNode::from_fn(nodes, |_| 0))
+        Activity { counts: PerNode::from_fn(nodes, |_| 0), groups: PerNode::from_fn(nodes, |node| node) }
+    }
+
+    /// From now on, an event on either node counts for both.
+    pub fn join(&mut self, a: NodeIndex, b: NodeIndex) {
+        let kept = self.groups[a];
+        let merged = self.groups[b];
+        // No count may return to a value that a waiter has seen.
+        self.counts[kept] = self.of(a).max(self.of(b)) + 1;
+        for group in self.groups.iter_mut().filter(|group| **group == merged) {
+            *group = kept;
+        }
     }
 
     pub fn note(&mut self, node: NodeIndex) {
-        self.0[node] += 1;
+        self.counts[self.groups[node]] += 1;
     }
 
     pub fn total(&self) -> u64 {
-        self.0.iter().sum()
+        self.counts.iter().sum()
     }
 
     pub(super) fn of(&self, node: NodeIndex) -> u64 {
-        self.0[node]
+        self.counts[self.groups[node]]
     }
 }

@@ -1,6 +1,7 @@
 //! Prepares the tracer's own process, and the files that all programs share.
 
 use std::io;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -74,12 +75,18 @@ pub(crate) fn about(run_folder: &Path) -> PathBuf {
     run_folder.join("nodes").join("about")
 }
 
+/// Writes the `/etc/hosts` of the programs outside containers.
+pub(crate) fn write_hosts(run_folder: &Path, nodes: usize, ip: impl Fn(usize) -> Option<Ipv4Addr>) -> io::Result<()> {
+    let hosts: String = (0..=nodes).filter_map(|node| Some(format!("{} {}\n", ip(node)?, name(node, nodes)))).collect();
+    let text = format!("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n{hosts}");
+    std::fs::write(about(run_folder).join("hosts"), text)
+}
+
 /// Writes the files that describe users and hosts to the programs.
 pub(crate) fn describe_machine(run_folder: &Path, nodes: usize) -> io::Result<()> {
     let folder = about(run_folder);
     std::fs::create_dir_all(&folder)?;
-    let hosts: String = (0..=nodes).map(|node| format!("{} {}\n", address(node, 0).ip(), name(node, nodes))).collect();
-    std::fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n{hosts}"))?;
+    write_hosts(run_folder, nodes, |node| Some(*address(node, 0).ip()))?;
     let users = format!("root:x:0:0:root:/root:/bin/sh\nassize:x:{USER}:{USER}:assize:/tmp:/bin/sh\n");
     std::fs::write(folder.join("passwd"), users)?;
     std::fs::write(folder.join("group"), format!("root:x:0:\nassize:x:{USER}:\n"))

@@ -15,7 +15,9 @@ use crate::disk::handlers::announce_aio_event;
 use crate::disk::{Caller, DiskEnv, Storage};
 use crate::ids::NodeIndex;
 use crate::inspect::Observer;
+use crate::interfaces::NodeNetworks;
 use crate::network::{Network, NetworkEnv};
+use crate::spawn::host::write_hosts;
 use crate::syscall::{CallResult, Outcome, Syscall, Transfer};
 
 // These are macros because a method would borrow the whole world.
@@ -82,6 +84,22 @@ impl World {
     pub fn set_peers(&mut self, node: usize, names: BTreeMap<String, Vec<usize>>) -> io::Result<()> {
         let names = names.into_iter().map(|(name, nodes)| (name, nodes.into_iter().map(NodeIndex).collect()));
         self.network.set_peers(NodeIndex(node), names.collect())
+    }
+
+    /// Replaces the addresses of a node on which no program runs. It then reaches the nodes in its
+    /// subnets, and has a name server for them. The clients' node needs an address in each subnet.
+    ///
+    /// # Errors
+    /// If the kernel refuses an address or a route.
+    pub fn set_networks(&mut self, node: usize, networks: NodeNetworks) -> io::Result<()> {
+        self.network.set_networks(NodeIndex(node), networks)?;
+        write_hosts(&self.options.folder, self.options.nodes, |node| self.network.first_address(NodeIndex(node)))
+    }
+
+    /// Declares that the containers of two nodes mount the same files. They can then wake each other
+    /// through Unix sockets, named pipes and file locks.
+    pub fn share_files(&mut self, a: usize, b: usize) {
+        self.scheduler.activity.join(NodeIndex(a), NodeIndex(b));
     }
 
     /// Replaces the rule of a link.

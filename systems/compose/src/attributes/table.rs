@@ -55,10 +55,12 @@ pub(super) const SERVICES: &[AttributeRow] = &[
     row(Modelled, "hostname domainname container_name links extra_hosts networks.*.aliases dns_opt dns_search",
         "the name server and the files in `/etc` have them"),
     row(Modelled, "dns", "only a name server inside the project can answer"),
+    row(Modelled, "network_mode",
+        "`none` and `service:` as under Docker; `bridge` is the network `default`, and `host` is refused"),
     row(Modelled,
-        "network_mode mac_address networks.*.ipv4_address networks.*.mac_address networks.*.interface_name \
+        "mac_address networks.*.ipv4_address networks.*.mac_address networks.*.interface_name \
          networks.*.priority networks.*.gw_priority",
-        "an interface for each network, and a default route"),
+        "an interface for each network, and a default route unless all are `internal`"),
     row(Modelled, "ports expose", "clients connect to the port inside the container, and nothing is published"),
     row(Modelled, "pid=private ipc=private ipc=shareable uts=private runtime=runc", "every service has that"),
 
@@ -120,7 +122,7 @@ pub(super) const NETWORKS: &[AttributeRow] = &[
 #[rustfmt::skip]
 pub(super) const VOLUMES: &[AttributeRow] = &[
     row(Modelled, "name driver=local", "a new volume, with the files that the image has at its target"),
-    row(Modelled, "driver_opts", "a `tmpfs`, or a copy of the folder that it binds"),
+    row(Modelled, "driver_opts", "a `tmpfs`, which is on a disk if services share it, or a copy of the folder that it binds"),
     row(Invisible, "labels", "only the engine and other tools read them"),
     row(Ignored, "external", "the run has a new, empty volume in its place"),
     row(Outside, "driver", "use `local`"),

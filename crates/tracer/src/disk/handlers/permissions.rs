@@ -66,6 +66,8 @@ fn used_paths(call: &Syscall) -> Vec<(PathArgument, PathUse)> {
         nr::SYS_truncate => vec![(in_cwd, PathUse::Access(W_OK))],
         nr::SYS_access => vec![(in_cwd, PathUse::Access(second as i32))],
         nr::SYS_faccessat | nr::SYS_faccessat2 => vec![(at, PathUse::Access(third as i32))],
+        nr::SYS_bind => Vec::from_iter(socket_path(call).map(|path| (path, PathUse::Create))),
+        nr::SYS_connect => Vec::from_iter(socket_path(call).map(|path| (path, PathUse::Access(W_OK)))),
         _ => match (PathArgument::old_name(call), PathArgument::new_name(call)) {
             (Some(old), Some(new)) => vec![(old, PathUse::Remove), (new, PathUse::Replace)],
             (Some(old), None) => vec![(old, PathUse::Remove)],
@@ -73,6 +75,16 @@ fn used_paths(call: &Syscall) -> Vec<(PathArgument, PathUse)> {
             (None, None) => Vec::new(),
         },
     }
+}
+
+/// The path in the address of a `bind` or `connect`, if that is a Unix socket and not abstract.
+fn socket_path(call: &Syscall) -> Option<PathArgument> {
+    const PATH_OFFSET: usize = std::mem::offset_of!(libc::sockaddr_un, sun_path);
+    let [_, address, length, ..] = call.args;
+    let start = call.memory().read_bytes(address, PATH_OFFSET + 1).ok()?;
+    let is_unix = start.starts_with(&(libc::AF_UNIX as libc::sa_family_t).to_ne_bytes());
+    let has_path = length as usize > PATH_OFFSET && start[PATH_OFFSET] != 0;
+    (is_unix && has_path).then(|| PathArgument::in_cwd(address + PATH_OFFSET as u64))
 }
 
 /// `None` if the kernel decides.

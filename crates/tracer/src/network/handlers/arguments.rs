@@ -39,17 +39,29 @@ pub(crate) fn read_address(memory: Memory, at: u64, length: socklen_t) -> RawAdd
 
 /// The file of the Unix socket that the thread finds at an address.
 pub(crate) fn unix_socket_file(call: &Syscall, address: &RawAddress) -> Option<Stat> {
-    let path = OsStr::from_bytes(address.path()?);
-    let directory = read_proc_link(call.tid, format!("/proc/{}/cwd", call.tid))?;
-    let path = ThreadPath { tid: call.tid, path: directory.join(path) };
+    let path = unix_socket_path(call, address)?;
     let stat = rustix::fs::fstat(path.open_below_root(OFlags::PATH | OFlags::CLOEXEC)?).ok()?;
     FileType::from_raw_mode(stat.st_mode).is_socket().then_some(stat)
+}
+
+pub(crate) fn unix_socket_folder(call: &Syscall, address: &RawAddress) -> Option<Stat> {
+    rustix::fs::fstat(unix_socket_path(call, address)?.name()?.directory).ok()
+}
+
+fn unix_socket_path(call: &Syscall, address: &RawAddress) -> Option<ThreadPath> {
+    let path = OsStr::from_bytes(address.path()?);
+    let directory = read_proc_link(call.tid, format!("/proc/{}/cwd", call.tid))?;
+    Some(ThreadPath { tid: call.tid, path: directory.join(path) })
 }
 
 /// Keeps Unix sockets from connecting two nodes, although the nodes share a file system.
 pub(crate) fn check_unix_peer(call: &Syscall, network: &Network, address: &RawAddress) -> Result<(), Errno> {
     // Commands such as `ready` run on the clients' node in place of another.
     if call.node == network.client_node {
+        return Ok(());
+    }
+    // A container finds the socket of another only in a volume that they share.
+    if call.credentials().is_some() {
         return Ok(());
     }
     let Some(file) = unix_socket_file(call, address) else { return Ok(()) };

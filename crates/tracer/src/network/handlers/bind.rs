@@ -3,7 +3,7 @@
 use rustix::fs::Stat;
 use rustix::net::sockopt;
 
-use super::arguments::{holder, read_address, unix_socket_file};
+use super::arguments::{holder, read_address, unix_socket_file, unix_socket_folder};
 use crate::kernel::file_id;
 use crate::network::Network;
 use crate::network::real_socket::{for_socket, is_tcp, is_udp, steer};
@@ -19,8 +19,13 @@ pub(crate) fn multipath_socket(call: &mut Syscall) -> CallResult {
     Ok(call.execute_as(plain).into())
 }
 
-/// `on_new_file` gets the file that the bind of a Unix socket has created.
-pub(crate) fn bind(call: &mut Syscall, network: &mut Network, now: i64, on_new_file: impl FnOnce(&Stat)) -> CallResult {
+/// `on_new_file` gets the file that the bind of a Unix socket has created, and its folder.
+pub(crate) fn bind(
+    call: &mut Syscall,
+    network: &mut Network,
+    now: i64,
+    on_new_file: impl FnOnce(&Stat, &Stat),
+) -> CallResult {
     let [fd, at, length, ..] = call.args;
     let address = read_address(call.memory(), at, length as u32);
     if address.path().is_some() {
@@ -29,7 +34,9 @@ pub(crate) fn bind(call: &mut Syscall, network: &mut Network, now: i64, on_new_f
             && let Some(file) = unix_socket_file(call, &address)
         {
             network.bind_unix_socket(call.node, file_id(&file));
-            on_new_file(&file);
+            if let Some(folder) = unix_socket_folder(call, &address) {
+                on_new_file(&file, &folder);
+            }
         }
         return Ok(result.into());
     }

@@ -71,6 +71,9 @@ fn send_datagram(
     // An ICMP error for an earlier datagram.
     sockopt::socket_error(&transfer.file)??;
     let payload = message.bytes(0, message.length())?;
-    network.send_udp(env, call.node, local.port(), to, &payload);
+    // Any other datagram vanishes.
+    if let Some(addresses) = network.addresses_to_peer(call.node, local, to) {
+        network.send_udp(env, addresses, &payload);
+    }
     Ok(())
 }

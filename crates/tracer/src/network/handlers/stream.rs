@@ -39,7 +39,7 @@ fn receiver(network: &Network, transfer: &Transfer) -> Option<String> {
         Role::Udp(peer) => peer,
         _ => socket.peer?,
     };
-    let node = network.node_with(peer)?;
+    let node = network.topology.node_with(*peer.ip())?;
     Some(crate::data::name(usize::from(node), usize::from(network.client_node)))
 }
 

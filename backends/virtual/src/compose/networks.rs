@@ -1,0 +1,156 @@
+//! Attaches the machines to the networks of a project. The clients are the host: they have the
+//! address of each gateway.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::Ipv4Addr;
+
+use compose_system::{AddressPool, ComposeProject};
+use ipnet::Ipv4Net;
+use sut::RunError;
+use tracer::{NetworkInterface, NodeNetworks, World};
+
+use super::{container_id, texts};
+
+pub(super) struct VirtualNetworks {
+    pub machines: Vec<NodeNetworks>,
+    clients: NodeNetworks,
+}
+
+/// One network of the project.
+struct Bridge<'a> {
+    /// Its key in the Compose file.
+    key: &'a str,
+    pool: AddressPool,
+    is_internal: bool,
+    /// By service.
+    addresses: BTreeMap<String, Ipv4Addr>,
+}
+
+impl VirtualNetworks {
+    pub fn new(project: &ComposeProject, machines: &[String]) -> Result<VirtualNetworks, RunError> {
+        let mut bridges = Vec::new();
+        let mut clients = NodeNetworks::default();
+        for (number, (key, pool)) in address_pools(project)?.into_iter().enumerate() {
+            let addresses = pool.assign(project, key).map_err(|why| network_error(key, &why))?;
+            let is_internal = project.resources["networks"][key]["internal"] == true;
+            clients.interfaces.push(NetworkInterface::new(number, in_subnet(pool.gateway, &pool)));
+            bridges.push(Bridge { key, pool, is_internal, addresses });
+        }
+        let machines = machines.iter().map(|machine| attach(project, project.network_owner(machine), &bridges));
+        Ok(VirtualNetworks { machines: machines.collect::<Result<_, _>>()?, clients })
+    }
+
+    /// Where clients connect to a machine. Without a network that is an address which nobody has.
+    pub fn address(&self, machine: usize) -> Ipv4Addr {
+        self.machines[machine].interfaces.first().map_or(Ipv4Addr::UNSPECIFIED, |first| first.address.addr())
+    }
+
+    pub fn install(&self, world: &mut World) -> io::Result<()> {
+        let mut nodes = self.machines.iter().chain([&self.clients]).enumerate();
+        nodes.try_for_each(|(node, networks)| world.set_networks(node, networks.clone()))
+    }
+}
+
+/// The pool of each network: the configured one, or else the next that Docker would choose.
+fn address_pools(project: &ComposeProject) -> Result<BTreeMap<&str, AddressPool>, RunError> {
+    let mut pools = BTreeMap::new();
+    let mut unconfigured = Vec::new();
+    for (key, definition) in project.resources("networks") {
+        let configured = AddressPool::from_definition(definition).map_err(|why| network_error(key, &why))?;
+        let Some(pool) = configured.or_else(|| implied_subnet(project, key).map(AddressPool::from_subnet)) else {
+            unconfigured.push(key.as_str());
+            continue;
+        };
+        if let Some(other) = overlapping(&pools, pool.subnet) {
+            return Err(network_error(key, &format!("overlaps the network `{other}`; change its `subnet`")));
+        }
+        pools.insert(key.as_str(), pool);
+    }
+    for key in unconfigured {
+        let free = default_subnets().find(|subnet| overlapping(&pools, *subnet).is_none());
+        let subnet = free.ok_or_else(|| network_error(key, "finds no free subnet; set one in `ipam.config`"))?;
+        pools.insert(key, AddressPool::from_subnet(subnet));
+    }
+    Ok(pools)
+}
+
+/// A subnet with all the fixed addresses of a network. The file has none for an `external` one.
+fn implied_subnet(project: &ComposeProject, key: &str) -> Option<Ipv4Net> {
+    const USUAL_PREFIX: u8 = 24;
+    let settings = project.services.values().map(|service| &service.spec["networks"][key]["ipv4_address"]);
+    let fixed: Vec<Ipv4Addr> = settings.filter_map(|setting| setting.as_str()?.parse().ok()).collect();
+    let smallest = Ipv4Net::new_assert(*fixed.first()?, USUAL_PREFIX);
+    let mut subnets = std::iter::successors(Some(smallest), Ipv4Net::supernet);
+    subnets.find(|subnet| fixed.iter().all(|address| subnet.contains(address)))
+}
+
+fn overlapping<'a>(pools: &BTreeMap<&'a str, AddressPool>, subnet: Ipv4Net) -> Option<&'a str> {
+    let found = pools.iter().find(|(_, pool)| pool.subnet.contains(&subnet) || subnet.contains(&pool.subnet));
+    found.map(|(key, _)| *key)
+}
+
+/// Docker's default address pools, without the subnet of its own bridge.
+fn default_subnets() -> impl Iterator<Item = Ipv4Net> {
+    let large = (18..=31).map(|second| Ipv4Net::new_assert(Ipv4Addr::new(172, second, 0, 0), 16));
+    let small = (0..=240).step_by(16).map(|third| Ipv4Net::new_assert(Ipv4Addr::new(192, 168, third, 0), 20));
+    large.chain(small)
+}
+
+/// `priority` numbers the devices. The default route and the lookups prefer a high `gw_priority`,
+/// then networks that are not internal, then the first name.
+fn attach(project: &ComposeProject, name: &str, bridges: &[Bridge<'_>]) -> Result<NodeNetworks, RunError> {
+    let spec = &project.services[name].spec;
+    let rank = |network: &str, setting: &str| Reverse(spec["networks"][network][setting].as_i64().unwrap_or(0));
+    let mut joined = Vec::from_iter(bridges.iter().filter(|bridge| bridge.addresses.contains_key(name)));
+    joined.sort_by_key(|bridge| rank(bridge.key, "priority"));
+    let mut numbered = Vec::from_iter(joined.into_iter().enumerate());
+    numbered.sort_by_key(|(_, it)| (rank(it.key, "gw_priority"), it.is_internal, project.network_name(it.key)));
+    let mut networks = NodeNetworks::default();
+    for (number, bridge) in numbered {
+        networks.interfaces.push(interface(project, name, number, bridge)?);
+    }
+    let links = texts(&spec["links"]).filter_map(|link| link.split_once(':'));
+    networks.links = links.map(|(service, alias)| (alias.to_lowercase(), container_id(service))).collect();
+    networks.name_servers = texts(&spec["dns"]).filter_map(|server| server.parse().ok()).collect();
+    Ok(networks)
+}
+
+fn interface(
+    project: &ComposeProject,
+    name: &str,
+    number: usize,
+    bridge: &Bridge<'_>,
+) -> Result<NetworkInterface, RunError> {
+    let spec = &project.services[name].spec;
+    let attachment = &spec["networks"][bridge.key];
+    let mut interface = NetworkInterface::new(number, in_subnet(bridge.addresses[name], &bridge.pool));
+    interface.gateway = (!bridge.is_internal).then_some(bridge.pool.gateway);
+    interface.network = project.network_name(bridge.key).into();
+    interface.names = project.names_in_network(name, bridge.key).into_iter().map(String::from).collect();
+    interface.names.push(container_id(name));
+    if let Some(device) = attachment["interface_name"].as_str() {
+        interface.device = device.into();
+    }
+    let of_service = spec["mac_address"].as_str().filter(|_| number == 0);
+    if let Some(text) = attachment["mac_address"].as_str().or(of_service) {
+        let malformed =
+            || RunError::Unavailable(format!("the service `{name}` has the malformed `mac_address` `{text}`"));
+        interface.mac_address = Some(parse_mac_address(text).ok_or_else(malformed)?);
+    }
+    Ok(interface)
+}
+
+fn parse_mac_address(text: &str) -> Option<[u8; 6]> {
+    let bytes = text.split([':', '-']).map(|byte| u8::from_str_radix(byte, 16).ok());
+    bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
+}
+
+fn in_subnet(address: Ipv4Addr, pool: &AddressPool) -> Ipv4Net {
+    Ipv4Net::new_assert(address, pool.subnet.prefix_len())
+}
+
+fn network_error(key: &str, why: &str) -> RunError {
+    RunError::Unavailable(format!("the network `{key}` {why}"))
+}
