@@ -21,6 +21,8 @@ services:
   worker:
     <<: *python
     command: python3 -m celery --app worker --quiet worker --pool solo --without-gossip --without-mingle --without-heartbeat
+    # With kombu 5.2, a worker exits if connecting to Redis times out.
+    restart: always
     healthcheck: { test: test -e /ready, interval: 2s, retries: 30 }
 
   broker:

@@ -203,7 +203,9 @@ fn problems(page: &mut Page, results: &RunResults) {
         let severity = page.paint(colour, problem.severity.name());
         page.line(&format!("  {severity}  {}", printable(&problem.title)));
         problem.evidence.iter().for_each(|evidence| page.wrapped(4, evidence));
-        if let Some(anomaly) = results.anomaly_of(problem).filter(|anomaly| anomaly.story != problem.evidence) {
+        if let Some(anomaly) =
+            results.anomaly_of(problem).filter(|anomaly| !problem.evidence.starts_with(&anomaly.story))
+        {
             explanation(page, anomaly);
         }
         // The commands at the end repeat the whole run.

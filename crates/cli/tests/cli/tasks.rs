@@ -6,7 +6,7 @@ const PLAN: &str = r#"
 testbed = "virtual"
 seed = 1
 system = { kind = "command", start = "exec /usr/bin/python3 -S service.py {ip} {port} {vars.defects}" }
-client = { add.request = "POST /{value}", read.request = "GET /" }
+client = { add = { request = "POST /{key}/{value}", ok = [202] }, read.request = "GET /{key}" }
 load.rate = "10/s"
 phases = { warmup = "0s", load = "2s", settle = "1s" }
 faults.recover = "0s"

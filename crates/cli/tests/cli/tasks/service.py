@@ -25,7 +25,7 @@ def delays(index: int) -> list[float]:
 
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
-        task = int(self.path[1:])
+        task = int(self.path.split("/")[-1])
         results.extend((time.monotonic() + delay, task) for delay in delays(len(submitted)))
         submitted.append(task)
         self.answer(202, [])
