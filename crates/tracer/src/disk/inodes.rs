@@ -19,6 +19,13 @@ use crate::time::SECOND;
 const DISK_MINOR: u32 = 900;
 const SHARED_MEMORY_MINOR: u32 = 901;
 const OTHER_MINOR: u32 = 902;
+/// Terminals have a device of their own. Otherwise the first has the numbers of `/dev/null`, and
+/// `grep` prints nothing to it.
+const TERMINALS_MINOR: u32 = 903;
+
+/// The major number of pseudo-terminals. glibc buffers what it writes to one only up to the end
+/// of a line.
+pub(super) const TERMINAL_MAJOR: u32 = 136;
 
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
@@ -244,6 +251,9 @@ impl Storage {
 
     /// The status that the caller sees in place of a real one, and the inode that has its times.
     pub(super) fn virtual_stat(&mut self, caller: Caller, real: &Stat) -> (Stat, Inode) {
+        if file_type(real) == FileType::CharacterDevice && libc::major(real.st_rdev) == TERMINAL_MAJOR {
+            return terminal_stat(caller, real);
+        }
         let inode = *self.inode(caller, real);
         let mut stat = *real;
         stat.st_dev = self.virtual_device(caller.node, real.st_dev);
@@ -281,6 +291,16 @@ impl Storage {
             real
         }
     }
+}
+
+/// A terminal gets no record, because the kernel reuses its real numbers for that of a later container.
+fn terminal_stat(caller: Caller, real: &Stat) -> (Stat, Inode) {
+    let mut stat = *real;
+    stat.st_dev = libc::makedev(0, TERMINALS_MINOR);
+    if let Some(owner) = caller.owner {
+        [stat.st_uid, stat.st_gid] = owner;
+    }
+    (stat, Inode::new(InodeNumber(real.st_ino), caller.file_time()))
 }
 
 pub(crate) fn real_modification_time(stat: &Stat) -> i128 {

@@ -27,10 +27,10 @@ services:
     tty: true
     command:
       - |
-        tty; echo "$$TERM"
+        tty; echo "$$TERM" | grep .
         for path in /dev/tty /dev/stderr /dev/console; do echo "through $$path" >$$path; done
         timeout --foreground 0.2 cat; echo "reading ends with $$?"
-        seq 20000
+        seq -s , 20000
   retried:
     <<: *job
     deploy: { restart_policy: { condition: on-failure, max_attempts: 5 } }

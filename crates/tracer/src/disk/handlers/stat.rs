@@ -4,15 +4,12 @@
 use rustix::fs::Stat;
 
 use crate::arch::nr;
+use crate::disk::inodes::TERMINAL_MAJOR;
 use crate::disk::model::pages::PAGE;
 use crate::disk::{Caller, Storage};
 use crate::kernel::Plain;
 use crate::syscall::{CallResult, Syscall};
 use crate::time::{Clock, SECOND};
-
-/// The major number of pseudo-terminals. glibc buffers what it writes to one only up to the end
-/// of a line.
-const TERMINAL_MAJOR: u32 = 136;
 
 /// Every file system reports 100 GiB, half of it free.
 const BLOCKS: u64 = (100 << 30) / PAGE;
@@ -104,6 +101,7 @@ fn execute_and_edit<T: Plain>(call: &mut Syscall, output: u64, edit: impl FnOnce
 fn stat_from_statx(statx: &libc::statx) -> Stat {
     let mut stat = Stat::zeroed();
     stat.st_dev = libc::makedev(statx.stx_dev_major, statx.stx_dev_minor);
+    stat.st_rdev = libc::makedev(statx.stx_rdev_major, statx.stx_rdev_minor);
     stat.st_ino = statx.stx_ino;
     stat.st_mode = statx.stx_mode.into();
     stat.st_nlink = statx.stx_nlink as _;
