@@ -26,6 +26,7 @@ mod front_door;
 mod images;
 mod nodes;
 mod ports;
+mod profiles;
 mod references;
 mod role;
 mod shape;
@@ -53,7 +54,7 @@ pub fn draft_plan(program: ComposeProgram, name: &str, file: &Path, folder: &Pat
     let extension = file.extension().unwrap_or_default().display();
     let overrides = Some(file.with_extension(format!("override.{extension}"))).filter(|file| file.is_file());
     let files = [file.clone()].into_iter().chain(overrides).collect();
-    let project = ComposeSource { program, files, ..ComposeSource::default() }.load()?;
+    let project = profiles::load_with_application(&ComposeSource { program, files, ..ComposeSource::default() })?;
     Ok(draft(name, project, &absolute(folder)?))
 }
 

@@ -165,3 +165,21 @@ fn a_run_that_cannot_start_says_why() {
     let no_engine = bench.command(&["run", "plan.toml"]).env("DOCKER_HOST", socket).output();
     CommandOutput::of(no_engine.expect("it runs")).refuses(69, &["no Docker engine answers"]);
 }
+
+const LATE_DATABASE: &str = "
+services:
+  app: { image: IMAGE, command: sleep 999, ports: [8000], profiles: [full] }
+  db: { image: IMAGE, command: sleep 999, expose: [5432] }
+";
+
+#[test]
+fn a_draft_enables_the_profile_of_the_application_and_waits_for_its_database() {
+    let Some(image) = TestImage::with("a_draft_enables", &["sleep"]) else { return };
+    let bench = Bench::new();
+    bench.write("compose.yaml", &LATE_DATABASE.replace("IMAGE", &image.0));
+    let drafted = bench.assize(&["new", "system", "shop", "--from", "compose.yaml"]);
+    drafted.expect(0).says(&["gets the load on port 8000"]);
+    let settings = ["testbed=virtual", "system.ready=exit 0", "system.start_limit=2s"];
+    let run = bench.assize(&with_settings(&["run", "shop.toml"], &settings));
+    run.refuses(69, &["db did not come up in time", ":5432 refuses connections"]);
+}

@@ -2,6 +2,7 @@
 
 use super::command::ServiceCommand;
 use super::dockerfile::BuildStage;
+use super::ports::WEB_PORTS;
 use super::words::{Words, is_in};
 use crate::service::ComposeService;
 
@@ -64,14 +65,14 @@ images! {
         kibana grafana prometheus pushgateway alertmanager cadvisor loki promtail tempo alloy jaeger jaegertracing \
         zipkin otel opentelemetry fluentd fluent logstash filebeat metricbeat telegraf statsd seq dozzle mailhog \
         mailpit maildev mailcatcher inbucket kafdrop akhq kowl kcat kafkacat cerebro attu flower asynqmon swagger \
-        portainer watchtower autoheal certbot ngrok cloudflared sonarqube jupyter notebook selenium";
+        portainer watchtower autoheal certbot ngrok cloudflared jupyter notebook selenium";
     Migration 0 "flyway liquibase migrate dbmate goose sqitch";
     Testing 0 "locust jmeter gatling cypress newman";
     Backing 8080 "keycloak wiremock imgproxy";
     Backing 11434 "ollama";
     Backing 4566 "localstack";
     Backing 0 "azurite gotenberg tika clamav chrome chromium browserless postfix smtp metabase mlflow temporal \
-        registry connect ksqldb searxng mercure centrifugo soketi collabora documentserver";
+        registry connect ksqldb searxng mercure centrifugo soketi collabora documentserver sonarqube";
     Coordination 26379 "sentinel";
     Pool 6432 "pgbouncer pgcat" "postgres";
     Pool 5432 "pgpool" "postgres";
@@ -119,7 +120,7 @@ images! {
 impl Image {
     /// The product that a service runs: by its image, the base of its build, its port or its name.
     pub(super) fn of(service: &ComposeService, stage: &BuildStage, command: &ServiceCommand) -> Option<&'static Image> {
-        if command.text.contains("sentinel") {
+        if ["-sentinel", "sentinel.conf", "sentinel.sh"].iter().any(|sign| command.text.contains(sign)) {
             return Image::named("sentinel");
         }
         let has_port = |it: &&Image| !it.template.is_empty() && service.ports().first() == Some(&it.port);
@@ -128,6 +129,7 @@ impl Image {
             .or_else(|| IMAGES.iter().rfind(has_port))
             .or_else(|| Image::named("nginx").filter(|_| command.words.any_in("nginx")))
             .or_else(|| Image::from_service_name(service))
+            .filter(|image| image.purpose < Purpose::Tool || !is_named_application(service))
     }
 
     fn from_reference(reference: &str, service: &ComposeService) -> Option<&'static Image> {
@@ -153,14 +155,15 @@ impl Image {
     /// Whether a longer name means this product. An application may be named after its database.
     fn is_variant(&self, words: &Words, service: &ComposeService) -> bool {
         let ports = service.ports();
+        let is_ready_made = !service.spec["build"].is_object();
         let stands_alone = service.spec["depends_on"].is_null();
-        match self.purpose {
-            Purpose::Proxy => words.last_in(self.names),
-            _ if !self.is_store() => {
-                words.last_in(self.names) && !service.spec["build"].is_object() && !is_named_application(service)
-            }
-            _ => words.any_in(self.names) && (ports.contains(&self.port) || (ports.is_empty() && stands_alone)),
+        if self.is_store() {
+            let may_be_plain = ports.is_empty() && stands_alone && is_ready_made;
+            return words.any_in(self.names) && (ports.contains(&self.port) || may_be_plain);
         }
+        let has_web_port = ports.iter().any(|port| WEB_PORTS.contains(port));
+        let is_application = !is_ready_made || is_named_application(service) || (has_web_port && !stands_alone);
+        words.last_in(self.names) && (self.purpose == Purpose::Proxy || !is_application)
     }
 
     fn from_service_name(service: &ComposeService) -> Option<&'static Image> {

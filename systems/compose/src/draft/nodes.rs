@@ -7,6 +7,7 @@ use plan::toml_text::list;
 use super::images::Purpose;
 use super::role::Role;
 use super::shape::{Candidate, Shape};
+use crate::attributes::UnmodelledAttributes;
 use crate::project::ComposeProject;
 use crate::selection::is_job;
 
@@ -70,10 +71,11 @@ impl<'a> DraftedNodes<'a> {
         text
     }
 
-    /// The settings from `skip` to `keep_restart_policy`.
+    /// The settings from `profiles` to `keep_restart_policy`.
     pub fn settings(&self) -> String {
         let services = format!("# The nodes, which faults hit.\nservices = {}\n", list(&self.shape.services));
-        [self.skip(), services, self.endpoints(), self.ready_ports(), self.jobs(), self.restart_policy()].concat()
+        let started = [self.profiles(), self.skip(), self.virtual_time_refusals()].concat();
+        [started, services, self.endpoints(), self.ready_ports(), self.jobs(), self.restart_policy()].concat()
     }
 
     fn role_name(&self, it: &Candidate<'_>) -> &'static str {
@@ -112,6 +114,23 @@ impl<'a> DraftedNodes<'a> {
 
     fn is_skipped(&self, it: &Candidate<'_>) -> bool {
         self.skipped.contains(it.facts.service.written_as.as_str())
+    }
+
+    fn profiles(&self) -> String {
+        match &self.project.source.profiles[..] {
+            [] => String::new(),
+            profiles => format!("# The application starts only with a profile.\nprofiles = {}\n", list(profiles)),
+        }
+    }
+
+    /// What only virtual time refuses. `skip` names what every run refuses.
+    fn virtual_time_refusals(&self) -> String {
+        let is_accepted = |it: &Candidate<'_>| !self.is_skipped(it) && it.facts.violations.is_empty();
+        let mut accepted = self.project.clone();
+        accepted.services.retain(|name, _| self.find(name).is_some_and(is_accepted));
+        accepted.resources = serde_json::Value::Null;
+        let refusals = UnmodelledAttributes::from_project(&accepted).refusals;
+        refusals.iter().map(|refusal| comment(&format!("TODO: virtual time refuses {refusal}."))).collect()
     }
 
     fn skip(&self) -> String {

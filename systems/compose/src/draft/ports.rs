@@ -8,7 +8,7 @@ use super::words::is_in;
 pub(super) const HTTP_PORT: u16 = 80;
 pub(super) const FASTCGI_PORT: u16 = 9000;
 /// The usual ports of web servers, the likeliest first.
-const WEB_PORTS: [u16; 6] = [HTTP_PORT, 8080, 8000, 3000, 5000, 4000];
+pub(super) const WEB_PORTS: [u16; 6] = [HTTP_PORT, 8080, 8000, 3000, 5000, 4000];
 /// Those of debuggers, profilers and live reloading. Such a port may stay closed.
 const DEBUG_PORTS: [u16; 12] = [1234, 2345, 5005, 5678, 5858, 6060, 9003, 9229, 9230, 24678, 35729, 40000];
 /// Those of SSH, mail, DNS, TLS and gRPC.

@@ -2,7 +2,7 @@
 
 use super::facts::ServiceFacts;
 use super::images::Purpose;
-use super::ports::DEVELOPMENT_PORTS;
+use super::ports::{DEVELOPMENT_PORTS, HTTP_PORT};
 use super::words::is_in;
 
 pub(super) const API_NAMES: &str = "*api *backend back server app application core";
@@ -15,7 +15,7 @@ const PROXY_NAMES: &str = "proxy lb balancer loadbalancer";
 /// Words that say nothing about a role.
 pub(super) const FILLERS: &str = "service svc container dev development prod production local";
 
-const WEB_SERVERS: &str = "gunicorn uvicorn daphne hypercorn uwsgi runserver puma unicorn fpm";
+pub(super) const WEB_SERVERS: &str = "gunicorn uvicorn daphne hypercorn uwsgi runserver puma unicorn fpm";
 const SERVING: &str = "serve *server start dev daemon";
 const BUNDLERS: &str = "vite webpack* ng react vue parcel storybook esbuild tailwind* gulp";
 const BROWSER_VARIABLES: &str = "VITE_* REACT_APP_* NEXT_PUBLIC_* VUE_APP_* NUXT_PUBLIC_*";
@@ -27,7 +27,7 @@ const WORKERS: &str = "*worker workers work celery* sidekiq resque rq dramatiq h
 
 const JOBS: &str = "init initdb initial* dbinit setup bootstrap migrat* *migrate *migrations *migrator seed seeds \
     seeder create createdb createbucket* createsuperuser provision configure configurator prestart prepare fixtures \
-    upgrade collectstatic loaddata install";
+    upgrade collectstatic loaddata install apply populate precompile";
 /// Programs that end by themselves.
 const SHORT_PROGRAMS: &str = "true exit echo chown chmod mkdir cp curl wget psql pg_restore mysql mongo mongosh \
     mongoimport mongorestore redis-cli cqlsh sqlcmd mc aws kafka-topics* alembic flyway liquibase dbmate goose";
@@ -122,7 +122,10 @@ fn runs_once(it: &ServiceFacts<'_>, all: &[ServiceFacts<'_>]) -> bool {
     }
     let builds = command.program_in(PACKAGE_MANAGERS) && command.words.any_in("ci push");
     let is_application = [API_NAMES, WEB_NAMES, WORKERS].iter().any(|list| it.words.last_in(list));
-    is_named_so || builds || (command.words.any_in(JOBS) && !is_application && it.service.ports().is_empty())
+    // It is the default, so it is written to say that the service ends.
+    let is_never_restarted = it.service.spec["restart"] == "no" && !it.service.spec["command"].is_null();
+    let seems_to_end = command.words.any_in(JOBS) || is_never_restarted;
+    is_named_so || builds || (seems_to_end && !is_application && it.service.ports().is_empty())
 }
 
 fn is_tool(it: &ServiceFacts<'_>) -> bool {
@@ -140,7 +143,7 @@ fn is_tool(it: &ServiceFacts<'_>) -> bool {
 fn is_worker(it: &ServiceFacts<'_>) -> bool {
     let is_named_so = it.words.without(FILLERS).last_in(WORKERS) || it.image().last_in(WORKERS);
     let may_serve = it.is_published() || it.words.last_in(API_NAMES) || it.words.last_in(WEB_NAMES);
-    let starts_more = may_serve && it.command.text.contains(" & ");
+    let starts_more = may_serve && (it.command.text.contains(" & ") || it.certain_port() == Some(HTTP_PORT));
     let serves = it.command.words.any_in(WEB_SERVERS) || it.words.all_in(API_NAMES) || it.words.all_in(WEB_NAMES);
     if serves || starts_more {
         return it.words.all_in(WORKERS);
@@ -148,7 +151,7 @@ fn is_worker(it: &ServiceFacts<'_>) -> bool {
     is_named_so || it.command.words.any_in(WORKERS) || (it.words.any_in(WORKERS) && !may_serve)
 }
 
-/// A program that depends on a store renders its pages itself, whatever it is called. Variables are
+/// A program that depends on a store and on no API renders its pages itself. Variables are
 /// weaker evidence, since all services may share one `env_file`.
 fn is_front_end(it: &ServiceFacts<'_>, all: &[ServiceFacts<'_>]) -> bool {
     let name = it.words.without(FILLERS);
@@ -161,7 +164,11 @@ fn is_front_end(it: &ServiceFacts<'_>, all: &[ServiceFacts<'_>]) -> bool {
     let builds = it.command.program_in(PACKAGE_MANAGERS) && it.command.words.any_in("build") && !it.is_published();
     let is_bundler = it.command.words.any_in(BUNDLERS) || has_development_port || builds;
     if stores().any(|store| it.depends_on(store)) {
-        return is_bundler && name.any_in(FRONT_END_NAMES);
+        // Some front ends wait for all other services.
+        let has_api = programs().any(|api| it.uses(api) && api.words.all_in(API_NAMES));
+        let is_only_web = name.last_in(WEB_NAMES) && !stores().any(|store| it.dials.contains(store.name));
+        return (name.any_in(FRONT_END_NAMES) && (is_bundler || has_api))
+            || (is_only_web && has_api && it.product.is_none());
     }
     let is_named_so = name.without("app end web").last_in(FRONT_END_NAMES) || name.any_in("frontend");
     if is_named_so || is_bundler {

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::facts::ServiceFacts;
 use super::front_door;
 use super::images::{Image, Purpose};
-use super::role::{ADMIN_NAMES, API_NAMES, Role, WEB_NAMES};
+use super::role::{ADMIN_NAMES, API_NAMES, Role, WEB_NAMES, WEB_SERVERS};
 use crate::project::ComposeProject;
 use crate::selection::{ServiceEndpoint, default_endpoints};
 
@@ -48,15 +48,30 @@ impl<'a> Candidate<'a> {
     pub fn role_behind(&self, all: &[Candidate<'_>]) -> Role {
         let facts = &self.facts;
         let is_used = || all.iter().any(|other| other.role.is_node() && other.facts.uses(facts));
-        let has_proxy = || all.iter().any(|other| other.role == Role::Proxy);
         match self.role {
             Role::Server if is_used() => Role::Server,
             Role::Server if facts.words.last_in(ADMIN_NAMES) || facts.image().last_in(ADMIN_NAMES) => Role::Tool,
-            Role::Server if facts.certain_port().is_none() && facts.product.is_none() && !has_proxy() => Role::Worker,
+            Role::Server if self.works_in_background(all) => Role::Worker,
             // The load does not pass it.
             Role::Proxy if !is_used() => Role::Tool,
             role => role,
         }
+    }
+
+    /// For a program that no other uses. It may have inherited `expose` from the server of its image.
+    fn works_in_background(&self, all: &[Candidate<'_>]) -> bool {
+        let facts = &self.facts;
+        let serves =
+            facts.words.last_in(API_NAMES) || facts.words.last_in("service") || facts.command.words.any_in(WEB_SERVERS);
+        if serves || facts.is_published() || facts.product.is_some() {
+            return false;
+        }
+        let is_its_server = |other: &Candidate<'_>| {
+            let has_same = |key: &str| other.facts.service.spec[key] == facts.service.spec[key];
+            other.facts.is_published() && other.role == Role::Server && has_same("image") && has_same("build")
+        };
+        let may_get_requests = facts.certain_port().is_some() || all.iter().any(|other| other.role == Role::Proxy);
+        !may_get_requests || all.iter().any(is_its_server)
     }
 }
 
@@ -137,7 +152,9 @@ impl Shape {
         behind.sort_by_cached_key(|it| {
             let is_used = all.iter().any(|user| user.role == Role::Server && user.facts.uses(&it.facts));
             let is_scheduler = it.facts.words.any_in("*beat *scheduler cron");
-            (it.role_behind(all), !is_used, it.facts.purpose(), !door.facts.uses(&it.facts), is_scheduler)
+            // Search indexes and object stores have no template, and come after the main database.
+            let product = it.facts.product.map(|product| (product.purpose, product.template.is_empty()));
+            (it.role_behind(all), !is_used, product, !door.facts.uses(&it.facts), is_scheduler)
         });
         Some(Shape {
             endpoints: endpoints(&doors),

@@ -107,3 +107,19 @@ fn a_probe_goes_to_the_port_that_a_dependency_uses() {
         "services db checked moved socket rates; endpoints app:80; ready_ports db:5432 moved:6380 rates:7000",
     );
 }
+
+#[test]
+fn unknown_commands_are_told_apart_by_their_settings() {
+    check(
+        "shop: {image: pdf-exporter, ports: [8000], depends_on: {db: {}}},
+         a: {image: pdf-exporter, command: python a.py, expose: [8000], depends_on: {db: {}}},
+         b: {image: python, command: python b.py, restart: 'no'}",
+        "services db a; endpoints shop:8000; ready_ports db:5432; jobs b",
+    );
+}
+
+#[test]
+fn what_virtual_time_refuses_is_marked() {
+    let plan = draft_beside_database("app: {image: shop, ports: [80], runtime: nvidia}");
+    assert!(plan.contains("# TODO: virtual time refuses `runtime` of the service `app`"), "{plan}");
+}
