@@ -90,6 +90,7 @@ fn main() -> ExitCode {
         eprintln!("assize failed: {panic}\nThis is a bug in assize. Please report it with what was printed above.");
     }));
     logging::init();
+    testbed::child::allow_waiting();
     let may_inject = matches!(
         arguments.command,
         Some(Command::Run { .. } | Command::Suite(_) | Command::Compare { .. } | Command::Capacity { .. })

@@ -17,6 +17,12 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Lets this process wait for its children. That fails if its caller has left `SIGCHLD` ignored.
+pub fn allow_waiting() {
+    // SAFETY: takes numbers, and installs no handler.
+    unsafe { libc::signal(libc::SIGCHLD, libc::SIG_DFL) };
+}
+
 /// Why a child has to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

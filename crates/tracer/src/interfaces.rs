@@ -31,8 +31,10 @@ pub struct NetworkInterface {
     pub mac_address: Option<[u8; 6]>,
     /// The name of the network, which may follow each of `names` after a dot.
     pub network: String,
-    /// The names of the node in this network. A reverse lookup finds the first.
+    /// The names of the node in this network.
     pub names: Vec<String>,
+    /// What a reverse lookup finds. By default it is the first name, a dot, and the network.
+    pub full_name: Option<String>,
 }
 
 impl NetworkInterface {
@@ -45,6 +47,7 @@ impl NetworkInterface {
             mac_address: None,
             network: String::new(),
             names: Vec::new(),
+            full_name: None,
         }
     }
 }

@@ -13,6 +13,9 @@ use tracer::{NetworkInterface, NodeNetworks, World};
 
 use super::{container_id, texts};
 
+/// Stands for the project's name where a service learns it. The real one is that of the caller's folder.
+const PORTABLE_PROJECT: &str = "project";
+
 pub(super) struct VirtualNetworks {
     pub machines: Vec<NodeNetworks>,
     clients: NodeNetworks,
@@ -106,7 +109,8 @@ fn attach(project: &ComposeProject, name: &str, bridges: &[Bridge<'_>]) -> Resul
     let mut joined = Vec::from_iter(bridges.iter().filter(|bridge| bridge.addresses.contains_key(name)));
     joined.sort_by_key(|bridge| rank(bridge.key, "priority"));
     let mut numbered = Vec::from_iter(joined.into_iter().enumerate());
-    numbered.sort_by_key(|(_, it)| (rank(it.key, "gw_priority"), it.is_internal, project.network_name(it.key)));
+    numbered
+        .sort_by_key(|(_, it)| (rank(it.key, "gw_priority"), it.is_internal, portable_network_name(project, it.key)));
     let mut networks = NodeNetworks::default();
     for (number, bridge) in numbered {
         networks.interfaces.push(interface(project, name, number, bridge)?);
@@ -129,7 +133,9 @@ fn interface(
     interface.gateway = (!bridge.is_internal).then_some(bridge.pool.gateway);
     interface.network = project.network_name(bridge.key).into();
     interface.names = project.names_in_network(name, bridge.key).into_iter().map(String::from).collect();
-    interface.names.push(container_id(name));
+    let container = portable_container_name(project, name);
+    interface.full_name = Some(format!("{container}.{}", portable_network_name(project, bridge.key)));
+    interface.names.extend([container, container_id(name)]);
     if let Some(device) = attachment["interface_name"].as_str() {
         interface.device = device.into();
     }
@@ -140,6 +146,20 @@ fn interface(
         interface.mac_address = Some(parse_mac_address(text).ok_or_else(malformed)?);
     }
     Ok(interface)
+}
+
+fn portable_container_name(project: &ComposeProject, name: &str) -> String {
+    let service = &project.services[name];
+    match service.spec["container_name"].as_str() {
+        Some(chosen) => chosen.into(),
+        None if service.written_as == name => format!("{PORTABLE_PROJECT}-{name}-1"),
+        None => format!("{PORTABLE_PROJECT}-{name}"),
+    }
+}
+
+fn portable_network_name(project: &ComposeProject, key: &str) -> String {
+    let name = project.network_name(key);
+    if name.ends_with(&format!("_{key}")) { format!("{PORTABLE_PROJECT}_{key}") } else { name.into() }
 }
 
 fn parse_mac_address(text: &str) -> Option<[u8; 6]> {

@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use base::Fingerprint;
 use compose_system::{ComposeProject, resolve_path};
+use runner::SdkMount;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
 use tracer::World;
 
@@ -51,7 +52,10 @@ impl SourceFiles {
         for service in services {
             for mount in &service.container.mounts {
                 let Some(source) = mount.source.as_deref().map(resolve_path) else { continue };
-                for relative in list(&source, &checkout) {
+                // The folder for the SDKs is made before the world, and would show that real time.
+                let is_for_sdks = mount.target == Path::new(SdkMount::TARGET);
+                let paths = if is_for_sdks { vec![PathBuf::new()] } else { list(&source, &checkout) };
+                for relative in paths {
                     let key = Fingerprint::of(&format!("{}:{}", service.name, mount.target.join(&relative).display()));
                     files.originals.push((join(&source, &relative), key));
                 }

@@ -5,7 +5,8 @@ use std::process::Command;
 use crate::bench::{Bench, CommandOutput};
 use crate::compose::TestImage;
 
-const SERVICES: &str = "services: { store: { image: IMAGE, command: redis-server, \
+const SERVICES: &str = "services: { visitor: { image: IMAGE, command: redis-server }, \
+    store: { image: IMAGE, command: redis-server, \
     volumes: ['./files:/read-only:ro', './copied:/writable'] } }";
 
 const PLAN: &str = r#"
@@ -22,7 +23,8 @@ command = "pwd; env date; date +%N; ulimit -s"
 when = "after"
 service = "store"
 command = """
-echo >/writable/new; cat /read-only/word; stat -c '%i %y' /read-only/* /writable/*
+echo >/writable/new; cat /read-only/word; stat -c '%i %y' /read-only/* /writable/* /.assize
+getent hosts 172.18.0.3
 umask; ulimit -s; grep SigIgn /proc/self/status; echo cores: $(ls /sys/devices/system/cpu | grep -c ^cpu)"""
 "#;
 
@@ -47,14 +49,14 @@ fn run_checkout(bench: &Bench, image: &TestImage, folder: &str, word: &str, setu
 
 #[test]
 fn a_digest_depends_on_texts_and_not_on_the_caller() {
-    let programs = ["/bin/sh", "cat", "grep", "ls", "redis-server", "stat"];
+    let programs = ["/bin/sh", "cat", "getent", "grep", "ls", "redis-server", "stat"];
     let Some(image) = TestImage::with("a_digest_depends", &programs) else { return };
     let bench = Bench::new();
     let read = |name: &str| std::fs::read_to_string(bench.path("runs/latest").join(name)).expect(name);
     let observe = || ["tests/inside.log", "trail", "digest"].map(read);
     run_checkout(&bench, &image, "shop", "oak\n", "");
     let first = observe();
-    assert!(first[0].contains("cores: 1"), "{}", first[0]);
+    assert!(first[0].contains("cores: 1") && first[0].contains("project-visitor-1"), "{}", first[0]);
 
     run_checkout(&bench, &image, "my work/deep/copy", "oak\n", OTHER_CALLER);
     assert_eq!(observe(), first);

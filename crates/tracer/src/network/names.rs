@@ -38,15 +38,16 @@ impl NameResolver<'_> {
             return peers.iter().rfind(|(_, nodes)| **nodes == [peer]).map(|(name, _)| name.clone());
         }
         let own = self.topology.interface_towards(self.node, ip)?;
-        let name = self.topology.interface_towards(peer, ip)?.names.first()?;
-        (self.is_visible)(peer).then(|| format!("{name}.{}", own.network))
+        let interface = self.topology.interface_towards(peer, ip).filter(|_| (self.is_visible)(peer))?;
+        interface.full_name.clone().or_else(|| Some(format!("{}.{}", interface.names.first()?, own.network)))
     }
 
     fn addresses_in(&self, own: &NetworkInterface, name: &str) -> Vec<Ipv4Addr> {
         let name = self.topology.nodes[self.node].links.get(name).map_or(name, String::as_str);
         let address = |peer: NodeIndex| {
             let interface = self.topology.interface_towards(peer, own.address.addr())?;
-            let has_name = interface.names.iter().any(|other| other.eq_ignore_ascii_case(name));
+            let has_name =
+                interface.names.iter().chain(&interface.full_name).any(|other| other.eq_ignore_ascii_case(name));
             (has_name && (self.is_visible)(peer)).then_some(interface.address.addr())
         };
         self.topology.nodes.nodes().filter_map(address).collect()
