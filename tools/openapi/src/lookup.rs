@@ -46,8 +46,9 @@ pub(crate) fn id_source(create: &ApiOperation<'_>, read: &ApiOperation<'_>, sent
         [is_same(name, field), is_suffix, is_any_id].iter().position(|matches| *matches)
     };
     let ranked = fields.iter().filter_map(|field| Some((field.depth(), rank(field.name)?, &field.pointer)));
-    if let Some((_, _, pointer)) = ranked.min() {
-        return IdSource::Response(pointer.clone());
+    if let Some((depth, _, pointer)) = ranked.min() {
+        // A nested id may be that of an owner.
+        return if depth == 1 { IdSource::Response(pointer.clone()) } else { IdSource::Guess(pointer.clone()) };
     }
     if create.response_headers().iter().any(|header| is_same(header, "location")) {
         return IdSource::Response("header Location".into());
@@ -65,7 +66,8 @@ fn guess_id(read: &ApiOperation<'_>, name: &str, fields: &[ResponseField<'_>]) -
     let by_name = |usual: &&str| candidates().find(|field| is_same(field.name, usual));
     let any_id = candidates().find(|field| is_id(name) && is_id(field.name));
     let found = any_id.or_else(|| ["number", "id", "slug", "key", "name", "username", "code"].iter().find_map(by_name));
-    found.map_or("/id".into(), |field| field.pointer.clone())
+    let fallback = if is_id(name) { "/id".into() } else { format!("/{name}") };
+    found.map_or(fallback, |field| field.pointer.clone())
 }
 
 /// The sent field that comes back in a response of this schema.

@@ -61,7 +61,7 @@ fn collection(operation: &ApiOperation<'_>) -> String {
 }
 
 fn best_pair<'d>(create: ApiOperation<'d>, reads: &[ApiOperation<'d>]) -> Result<ApiResource<'d>, &'static str> {
-    let says_so = has_word(&create.description(), &["create", "creates", "upsert", "put", "set", "store"]);
+    let says_so = has_word(&create.description(), &["create", "creates", "upsert", "upserts"]);
     if create.method == "PUT" && !create.success_statuses().contains(&201) && !says_so {
         return Err("it seems only to update");
     }

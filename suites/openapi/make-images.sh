@@ -1,0 +1,29 @@
+#!/bin/sh
+# Makes the images bench-fastapi and bench-gitea from PyPI and conda-forge. Needs pip, micromamba and git.
+# PostgreSQL's image comes from examples/checkout/make-images.sh.
+set -eu
+import=$(dirname "$0")/../../examples/compose/import-image.sh
+programs=$(mktemp -d)
+trap 'rm -rf "$programs"' EXIT
+micromamba create --quiet --yes --no-deps --prefix "$programs/gitea" --channel conda-forge gitea=1.25.5
+export PATH="/usr/bin:/bin:$PATH"
+python3 -m pip install --quiet --target "$programs/python" fastapi==0.170.1 uvicorn==0.58.0 psycopg2-binary==2.9.13
+
+"$import" bench-fastapi python3 /bin/sh "$(python3 -c 'import os; print(os.path.dirname(os.__file__))')" \
+    /lib/x86_64-linux-gnu/libgcc_s.so.1 /lib/x86_64-linux-gnu/librt.so.1 \
+    /lib/x86_64-linux-gnu/libpthread.so.0 /lib/x86_64-linux-gnu/libdl.so.2
+docker build --quiet --tag bench-fastapi --file - "$programs/python" <<EOF
+FROM bench-fastapi
+COPY . /packages
+ENV PYTHONPATH=/packages:/app OTEL_SDK_DISABLED=true
+EOF
+
+"$import" bench-gitea git bash cp mkdir /bin/sh /lib/x86_64-linux-gnu/libresolv.so.2 \
+    /lib/x86_64-linux-gnu/libpthread.so.0 /lib/x86_64-linux-gnu/libdl.so.2
+docker build --quiet --tag bench-gitea --file - "$programs/gitea/bin" <<EOF
+FROM bench-gitea
+COPY gitea /usr/bin/
+RUN echo git:x:1000:1000::/data:/bin/sh >/etc/passwd && mkdir -p -m 1777 /data /tmp
+USER git
+ENV GITEA_WORK_DIR=/data
+EOF
