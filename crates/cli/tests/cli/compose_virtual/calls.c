@@ -61,8 +61,9 @@ static void in_jail(void) {
 }
 
 int main(void) {
-  SHOW(mkdir("/shared", 0700));
-  SHOW(chdir("/shared"));
+  // In a volume, because fuse-overlayfs does not pass on the group of a folder.
+  SHOW(mkdir("/volume/shared", 0700));
+  SHOW(chdir("/volume/shared"));
   SHOW(chown(".", 0, 72));
   SHOW(chmod(".", S_ISVTX | S_ISGID | 0777));
   SHOW(close(creat("of-root", 0700)));
