@@ -8,6 +8,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 
 use log::debug;
+use rustix::net::sockopt;
 
 use super::dns_message::{DnsQuery, message_id, with_id};
 use super::endpoints::Addresses;
@@ -16,7 +17,7 @@ use super::{Network, NetworkEnv};
 use crate::ids::NodeIndex;
 
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
-const DNS_PORT: u16 = 53;
+pub(crate) const DNS_PORT: u16 = 53;
 /// Forwarded queries come from this port, which no protocol has.
 const FORWARDING_PORT: u16 = 4;
 const MAX_MESSAGE_BYTES: usize = 4096;
@@ -66,6 +67,8 @@ impl NameServer {
     pub fn bind() -> io::Result<NameServer> {
         let socket = UdpSocket::bind((ADDRESS, DNS_PORT))?;
         let forwarding_socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, FORWARDING_PORT))?;
+        // The container may be a name server too.
+        sockopt::set_socket_reuseaddr(&socket, true)?;
         socket.set_nonblocking(true)?;
         forwarding_socket.set_nonblocking(true)?;
         Ok(NameServer { socket, forwarding_socket, forwarded: BTreeMap::new(), last_id: 0, may_have_query: false })

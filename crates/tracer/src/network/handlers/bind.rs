@@ -6,6 +6,7 @@ use rustix::net::sockopt;
 use super::arguments::{holder, read_address, unix_socket_file, unix_socket_folder};
 use crate::kernel::file_id;
 use crate::network::Network;
+use crate::network::dns::DNS_PORT;
 use crate::network::real_socket::{for_socket, is_tcp, is_udp, steer};
 use crate::process::Processes;
 use crate::syscall::{CallResult, Outcome, Syscall};
@@ -46,6 +47,10 @@ pub(crate) fn bind(
     if address.port() == 0 {
         network.hosts[call.node].bind_ephemeral(&file, address.ip())?;
         return Ok(Outcome::Return(0));
+    }
+    if address.port() == DNS_PORT && is_udp(&file) && network.hosts[call.node].name_server.is_some() {
+        // Docker's name server leaves the port free. Ours shares it, and still gets its own queries.
+        sockopt::set_socket_reuseaddr(&file, true)?;
     }
     if is_udp(&file) && sockopt::socket_reuseport(&file) == Ok(true) {
         let result = call.execute();
