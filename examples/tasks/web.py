@@ -16,6 +16,8 @@ from redis import RedisError
 from worker import MISTAKE, invoice_task, store
 
 RESEND_SECONDS = 10
+# Behind a longer queue, overdue tasks are probably just waiting, and copies would add to the backlog.
+MAX_QUEUE_LENGTH = 100
 
 app = Flask(__name__)
 
@@ -44,10 +46,12 @@ def resend_overdue_tasks() -> None:
     while True:
         time.sleep(1)
         try:
+            if store.llen("celery") > MAX_QUEUE_LENGTH:
+                continue
             for order in store.zrangebyscore("pending", 0, time.time() - RESEND_SECONDS):
                 invoice_task.delay(int(order))
                 store.zadd("pending", {order: time.time()}, xx=True)
-        except (RedisError, OperationalError) as error:
+        except Exception as error:  # Any error that ended this thread would lose tasks.
             app.logger.warning("could not resend: %s", error)
 
 

@@ -66,12 +66,12 @@ fn history_symptom(failures: &[Finding]) -> Option<Signature> {
 pub(crate) fn evidence(results: &RunResults) -> Vec<String> {
     let failures = failures(results);
     let is_crash = |finding: &&Finding| finding.kind.category() == FindingCategory::Crash;
+    let examples = failures.iter().filter(|it| it.check == TASKS).filter_map(|it| it.evidence.first());
+    let of_tasks = Vec::from_iter(examples.map(EvidenceLine::to_string));
     let mut lines = match failures.iter().find(is_crash) {
         Some(crash) => Vec::from_iter(crash_evidence(crash).iter().map(EvidenceLine::to_string)),
-        None => match failures.iter().find(|it| it.check == TASKS) {
-            Some(of_tasks) => Vec::from_iter(of_tasks.evidence.first().map(EvidenceLine::to_string)),
-            None => Vec::from_iter(results.reasons.first().cloned()),
-        },
+        None if of_tasks.is_empty() => Vec::from_iter(results.reasons.first().cloned()),
+        None => of_tasks,
     };
     let is_error = |line: &&EvidenceLine| {
         line.kind == EvidenceKind::Log && ERROR_WORDS.iter().any(|word| line.text.to_lowercase().contains(word))
