@@ -122,8 +122,10 @@ fn runs_once(it: &ServiceFacts<'_>, all: &[ServiceFacts<'_>]) -> bool {
     }
     let builds = command.program_in(PACKAGE_MANAGERS) && command.words.any_in("ci push");
     let is_application = [API_NAMES, WEB_NAMES, WORKERS].iter().any(|list| it.words.last_in(list));
-    // It is the default, so it is written to say that the service ends.
-    let is_never_restarted = it.service.spec["restart"] == "no" && !it.service.spec["command"].is_null();
+    // `no` is the default, so it is written to say that the service ends, unless servers have it too.
+    let says_no = |other: &ServiceFacts<'_>| other.service.spec["restart"] == "no";
+    let is_everywhere = all.iter().any(|other| other.is_published() && says_no(other));
+    let is_never_restarted = says_no(it) && !is_everywhere && !it.service.spec["command"].is_null();
     let seems_to_end = command.words.any_in(JOBS) || is_never_restarted;
     is_named_so || builds || (seems_to_end && !is_application && it.service.ports().is_empty())
 }
