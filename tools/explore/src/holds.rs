@@ -45,6 +45,8 @@ const MAX_EXTRA_ROUNDS: u64 = 3;
 const FEW_TRIES: u32 = 3;
 const MAX_HOLD_MS: u64 = 1_000;
 const MIN_HOLDS_PER_RUN: u64 = 3;
+/// With more requests in flight, on average, one can overtake another.
+const OVERLAPPING_REQUESTS: f64 = 2.0;
 /// The system calls with which a server may reply; the first that has run is taken.
 const REPLY_CALLS: [&str; 2] = ["syscall:send", "syscall:write"];
 
@@ -124,7 +126,7 @@ impl HoldPlaces {
     /// Gives a hold its functions and options. The `earlier` faults of its case count as tries.
     pub(crate) fn aim(&self, hold: &mut DrawnFault, earlier: &[DrawnFault], rng: &mut Rng) {
         let class = self.draw_class(rng);
-        let requests_overlap = self.latency_us * self.operations_per_second as f64 > 2e6;
+        let requests_overlap = self.latency_us / 1e6 * self.operations_per_second as f64 > OVERLAPPING_REQUESTS;
         let slows_replies = rng.chance(if requests_overlap { 0.7 } else { 0.1 });
         // More places at once find a window sooner, but slow the threads that must pass it.
         let count = *rng.pick::<usize>(match class {
