@@ -30,7 +30,7 @@ pub static SET: Object = Object {
     name: "set",
     summary: "the last read holds every acknowledged element and none that nobody tried to add (Jepsen's set)",
     exactness: Exactness::Conditions,
-    decide: |history, options| each_key(history, options, &final_read),
+    decide: final_reads,
 };
 
 /// Jepsen's `set-full`: an element that was read or acknowledged is never lost.
@@ -171,13 +171,17 @@ fn elements(history: &Objects, read: usize) -> &[i64] {
     if list == [NOTHING] { &[] } else { list }
 }
 
-fn final_read(part: KeyHistory<'_>) -> Findings {
+fn final_reads(history: &Objects, options: &Options) -> Findings {
+    let is_any_set_read = history.calls.iter().any(|call| call.action == ObjectAction::Read && call.is_ok());
+    each_key(history, options, &|part| final_read(part, is_any_set_read))
+}
+
+fn final_read(part: KeyHistory<'_>, is_any_set_read: bool) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
     let Some((last, _)) = part.succeeded(ObjectAction::Read).max_by_key(|(_, call)| call.completed) else {
         // One of several sets needs no read if all that it got are additions without an acknowledgement.
         let mut calls = part.indices.iter().map(|&i| &history.calls[i as usize]);
-        let is_unused =
-            history.labels.has_keys() && calls.all(|call| call.action == ObjectAction::Add && !call.is_ok());
+        let is_unused = is_any_set_read && calls.all(|call| call.action == ObjectAction::Add && !call.is_ok());
         if !is_unused {
             findings.undecided(format!("the set was never read, {}", part.name()));
         }
