@@ -3,7 +3,7 @@
 #![allow(dead_code)]
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use crate::bytes;
@@ -37,7 +37,9 @@ fn proc(text: &str) {
 fn line(input: &[u8]) {
     drop(read_lock(&scratch_file("lock", input)));
     with_text(input, |text| {
-        let _ = (simple_commands(text), inherited_variables(text), host_addresses(text).map(|mut all| all.next()));
+        let _ = (simple_commands(text), inherited_variables(text));
+        let network = serde_json::json!({ "ipam": { "config": [{ "subnet": text }] } });
+        let _ = compose_system::AddressPool::from_definition(&network);
         let _ = text.split_once(' ').map(|(name, output)| find(output, name));
         let _ = (url_load::LoadObjective::parse(text), table(text, ["file", "verdict"]));
     });

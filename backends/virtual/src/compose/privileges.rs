@@ -13,6 +13,8 @@ const CAPABILITIES: &str = "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KIL
     NET_BIND_SERVICE NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE \
     SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL \
     SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF CHECKPOINT_RESTORE";
+/// A bit for each of them.
+const ALL_CAPABILITIES: u64 = (1 << 41) - 1;
 
 /// Each limit with the number of its resource.
 pub(super) fn resource_limits(spec: &Value) -> Result<Vec<(usize, ResourceLimit)>, String> {
@@ -22,6 +24,10 @@ pub(super) fn resource_limits(spec: &Value) -> Result<Vec<(usize, ResourceLimit)
 pub(super) fn set_capabilities(user: &mut ContainerUser, spec: &Value) -> Result<(), String> {
     user.dropped_capabilities = capability_set(&spec["cap_drop"])?;
     user.added_capabilities = capability_set(&spec["cap_add"])?;
+    // Docker takes single capabilities from an added `ALL`.
+    if user.added_capabilities == ALL_CAPABILITIES && user.dropped_capabilities != ALL_CAPABILITIES {
+        user.added_capabilities &= !user.dropped_capabilities;
+    }
     Ok(())
 }
 
@@ -47,7 +53,7 @@ fn capability_set(names: &Value) -> Result<u64, String> {
         let bare = name.to_uppercase().replace("CAP_", "");
         set |= match CAPABILITIES.split(' ').position(|it| it == bare) {
             Some(number) => 1u64 << number,
-            None if bare == "ALL" => u64::MAX,
+            None if bare == "ALL" => ALL_CAPABILITIES,
             None => return Err(format!("has the unknown capability `{name}`")),
         };
     }
