@@ -37,6 +37,11 @@ impl World {
         self.inspection.checkpoints.nondeterminism()
     }
 
+    /// Whether the programs so far could find the processor's `rdrand`, which no seed repeats.
+    pub fn shows_hardware_randomness(&self) -> bool {
+        self.processor.shows_hardware_randomness()
+    }
+
     /// The features that programs have used and the tracer does not model, each with a node.
     pub fn unmodelled(&self) -> Vec<(String, usize)> {
         self.inspection.unmodelled.iter().map(|(feature, node)| (feature.clone(), usize::from(*node))).collect()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use base::{NodeId, Seed};
 use fault::{FileDamage, Flow, LinkRule, PacketCounters, PacketRule};
@@ -100,6 +100,14 @@ impl World {
     /// through Unix sockets, named pipes and file locks.
     pub fn share_files(&mut self, a: usize, b: usize) {
         self.scheduler.activity.join(NodeIndex(a), NodeIndex(b));
+    }
+
+    /// Shows a file of this machine with this time, and with an inode number that depends only on `key`.
+    pub fn pin_host_file(&mut self, path: &Path, key: u64, modified: SystemTime) {
+        let since_epoch = modified.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        if let Ok(stat) = rustix::fs::lstat(path) {
+            self.storage.pin_host_file(&stat, key, since_epoch.as_nanos().cast_signed());
+        }
     }
 
     /// Replaces the rule of a link.

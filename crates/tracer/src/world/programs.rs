@@ -28,6 +28,12 @@ impl World {
         self.machine.set_processors(2);
     }
 
+    /// From now on, programs outside containers have UTC and fixed soft limits, and look files up in no
+    /// time. So the length of our `PATH` and the depth of our working folder change nothing.
+    pub fn isolate_from_caller(&mut self) {
+        self.is_isolated = true;
+    }
+
     /// Starts a program on a node.
     ///
     /// # Errors
