@@ -34,7 +34,8 @@ pub(super) fn hash(plan: &RunPlan, received: Fingerprint, folder: &Folder) -> io
     }
     let working_folder = std::env::current_dir().unwrap_or_else(|_| "/".into());
     for log in files(&folder.file("tests"), "log") {
-        let output = String::from_utf8_lossy(&fs::read(log)?).replace(&*working_folder.to_string_lossy(), "/");
+        let output = String::from_utf8_lossy(&fs::read(log)?).into_owned();
+        let output = shorten_folder(output, &working_folder.to_string_lossy());
         portable_words(&output).for_each(|word| word.hash(&mut hash));
     }
     Ok(hash.finish())
@@ -45,8 +46,17 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
     paths.filter(|path| path.extension().is_some_and(|it| it == extension)).collect()
 }
 
+/// Keeps a path in the folder one word. A folder without separators stays: `/app` may be part of `src/app.py`.
+fn shorten_folder(output: String, folder: &str) -> String {
+    if folder.contains(is_separator) { output.replace(folder, "/") } else { output }
+}
+
+fn is_separator(c: char) -> bool {
+    c.is_whitespace() || "\"'`=:([<".contains(c)
+}
+
 /// Leaves out the paths and memory addresses of stack traces, which depend on the caller.
 fn portable_words(output: &str) -> impl Iterator<Item = &str> {
-    let words = output.split(|c: char| c.is_whitespace() || "\"'`=:([<".contains(c));
+    let words = output.split(is_separator);
     words.filter(|word| !word.is_empty() && !["/", "../", "0x"].iter().any(|start| word.starts_with(start)))
 }
