@@ -14,6 +14,7 @@ const TOOL_SUFFIXES: &str = "ui gui webui admin express commander insight dashbo
     backup browser";
 /// The variables without which the usual image of a database does not start.
 const SETUP_VARIABLES: [(&str, &str); 2] = [("POSTGRES_PASSWORD", "postgres"), ("MYSQL_ROOT_PASSWORD", "mysql")];
+const DATABASE_NAMES: &str = "db database";
 
 /// What an image is for. The order is that of preference, when a draft chooses what to test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -169,7 +170,10 @@ impl Image {
     fn from_service_name(service: &ComposeService) -> Option<&'static Image> {
         let words = Words::new(&service.written_as);
         let setup = SETUP_VARIABLES.iter().find(|(variable, _)| service.spec["environment"].get(variable).is_some());
-        if let Some((_, product)) = setup.filter(|_| words.all_in("db database")) {
+        // `wait-for-db` may have the same variables as `shop-db`, but it depends on the database.
+        let stands_alone = service.spec["depends_on"].is_null();
+        let is_database = words.all_in(DATABASE_NAMES) || (words.last_in(DATABASE_NAMES) && stands_alone);
+        if let Some((_, product)) = setup.filter(|_| is_database) {
             return Image::named(product);
         }
         let words = words.without(EDITIONS);

@@ -54,8 +54,16 @@ impl<'a> Candidate<'a> {
             Role::Server if self.works_in_background(all) => Role::Worker,
             // The load does not pass it.
             Role::Proxy if !is_used() => Role::Tool,
+            Role::Store if self.is_copy_for_tests(all) && !is_used() => Role::Tool,
             role => role,
         }
+    }
+
+    /// Such as `test-db` beside `db`.
+    fn is_copy_for_tests(&self, all: &[Candidate<'_>]) -> bool {
+        let is_for_tests = |it: &Candidate<'_>| it.facts.words.any_in("test tests testing testdb");
+        let mut alike = all.iter().filter(|it| it.role == self.role && it.facts.product == self.facts.product);
+        is_for_tests(self) && alike.any(|it| !is_for_tests(it))
     }
 
     /// For a program that no other uses. It may have inherited `expose` from the server of its image.
@@ -65,6 +73,10 @@ impl<'a> Candidate<'a> {
             facts.words.last_in(API_NAMES) || facts.words.last_in("service") || facts.command.words.any_in(WEB_SERVERS);
         if serves || facts.is_published() || facts.product.is_some() {
             return false;
+        }
+        let uses_broker = all.iter().any(|to| to.facts.purpose() == Some(Purpose::Queue) && facts.uses(&to.facts));
+        if uses_broker && facts.port.is_none() && facts.words.last_in("*listener *subscriber *processor") {
+            return true;
         }
         let is_its_server = |other: &Candidate<'_>| {
             let has_same = |key: &str| other.facts.service.spec[key] == facts.service.spec[key];

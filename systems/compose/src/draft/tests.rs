@@ -119,6 +119,37 @@ fn unknown_commands_are_told_apart_by_their_settings() {
 }
 
 #[test]
+fn a_database_for_tests_is_a_node_only_if_the_application_uses_it() {
+    check(
+        "app: {image: shop, ports: [80]}, test-db: {image: postgres}",
+        "services db; endpoints app:80; ready_ports db:5432",
+    );
+    check(
+        "app: {image: shop, ports: [80], depends_on: {db: {}, test-db: {}}}, test-db: {image: postgres}",
+        "services db test-db; endpoints app:80; ready_ports db:5432 test-db:5432",
+    );
+}
+
+#[test]
+fn a_database_with_an_unknown_image_is_known_by_its_name_and_variables() {
+    check(
+        "app: {image: shop, ports: [80]}, shop-db: {image: tables, environment: {MYSQL_ROOT_PASSWORD: x}}",
+        "services db shop-db; endpoints app:80; ready_ports db:5432 shop-db:3306",
+    );
+}
+
+#[test]
+fn a_listener_on_a_broker_is_a_worker_also_beside_a_proxy() {
+    let plan = draft_beside_database(
+        "proxy: {image: nginx, ports: [80], depends_on: {app: {}}},
+         app: {image: shop, expose: [8000], depends_on: {db: {}}},
+         broker: {image: rabbitmq},
+         listener: {image: orders, depends_on: {broker: {}}}",
+    );
+    assert!(drafted_roles(&plan).any(|row| row.starts_with("  listener  worker ")), "{plan}");
+}
+
+#[test]
 fn what_virtual_time_refuses_is_marked() {
     let plan = draft_beside_database("app: {image: shop, ports: [80], runtime: nvidia}");
     assert!(plan.contains("# TODO: virtual time refuses `runtime` of the service `app`"), "{plan}");
