@@ -455,7 +455,8 @@ impl HealthChecks for ComposeNodes<'_> {
             log::debug!("the containers of {node} are not healthy");
             return Err(NotReady::new(reason, None));
         }
-        let endpoint = self.site.layout.address(node, CLIENT_PORT).filter(|_| !self.system.probes.has_ready());
+        let has_own_probe = self.system.probes.has_ready();
+        let endpoint = if has_own_probe { None } else { self.site.layout.address(node, CLIENT_PORT) };
         let probed = endpoint.into_iter().chain(self.site.layout.address(node, ComposeSystem::READY_PORT));
         probed.filter(|address| address.ip().is_loopback()).try_for_each(crate::launcher::stays_connected)
     }

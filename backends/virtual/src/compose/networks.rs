@@ -139,7 +139,8 @@ fn interface(
     if let Some(device) = attachment["interface_name"].as_str() {
         interface.device = device.into();
     }
-    let of_service = spec["mac_address"].as_str().filter(|_| number == 0);
+    // The service's own setting is for its first interface.
+    let of_service = if number == 0 { spec["mac_address"].as_str() } else { None };
     if let Some(text) = attachment["mac_address"].as_str().or(of_service) {
         let malformed =
             || RunError::Unavailable(format!("the service `{name}` has the malformed `mac_address` `{text}`"));

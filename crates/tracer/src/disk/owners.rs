@@ -117,7 +117,10 @@ impl Storage {
 
     /// The caller as the owner of a new file in this folder. A set-group-ID folder passes its group on.
     pub(super) fn creator_in<'a>(&mut self, caller: Caller<'a>, folder: &Stat) -> Caller<'a> {
-        let Some([user, _]) = caller.owner.filter(|_| folder.st_mode & libc::S_ISGID != 0) else { return caller };
+        if folder.st_mode & libc::S_ISGID == 0 {
+            return caller;
+        }
+        let Some([user, _]) = caller.owner else { return caller };
         let [_, group] = self.owner(folder);
         Caller { owner: Some([user, group]), ..caller }
     }

@@ -83,7 +83,10 @@ pub(crate) fn send_signal(
 
 /// Whether the target is one process of a container, which the caller may not signal.
 fn is_of_other_user(call: &Syscall, target: OwnTid, processes: &Processes, identities: &Identities) -> bool {
-    let Some(own) = call.credentials().filter(|_| target >= INIT) else { return false };
+    if target <= OWN_GROUP {
+        return false;
+    }
+    let Some(own) = call.credentials() else { return false };
     let Some(thread) = processes.find_own(call.program, target) else { return false };
     thread.process != call.process && identities.of(thread.id).is_some_and(|other| !own.may_signal(other))
 }

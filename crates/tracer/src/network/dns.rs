@@ -43,7 +43,7 @@ impl Network {
             // Any other name is the program's data, and may hold a secret.
             let name = if records.is_some() { query.name.as_str() } else { "an unknown name" };
             debug!("{node} looks up {name}, type {}: {} records", query.kind, records.iter().flatten().count());
-            let upstream = self.upstream_server(node).filter(|_| records.is_none());
+            let upstream = if records.is_none() { self.upstream_server(node) } else { None };
             let server = self.hosts[node].name_server.as_mut().expect("it has received the query");
             if let Some(upstream) = upstream {
                 let id = server.note_forwarded(sender, query.id);

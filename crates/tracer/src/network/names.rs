@@ -38,7 +38,10 @@ impl NameResolver<'_> {
             return peers.iter().rfind(|(_, nodes)| **nodes == [peer]).map(|(name, _)| name.clone());
         }
         let own = self.topology.interface_towards(self.node, ip)?;
-        let interface = self.topology.interface_towards(peer, ip).filter(|_| (self.is_visible)(peer))?;
+        if !(self.is_visible)(peer) {
+            return None;
+        }
+        let interface = self.topology.interface_towards(peer, ip)?;
         interface.full_name.clone().or_else(|| Some(format!("{}.{}", interface.names.first()?, own.network)))
     }
 

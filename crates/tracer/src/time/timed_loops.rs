@@ -72,7 +72,7 @@ impl RepeatBudget {
 
     /// The counter with which the thread is resumed.
     pub fn counter(&self, now: i64) -> RepeatCounter {
-        let pause = self.pauses.first().filter(|_| now < self.startup_end);
+        let pause = if now < self.startup_end { self.pauses.first() } else { None };
         RepeatCounter {
             increment: u64::from(!self.is_exempt),
             credit_ns: MAX_CREDIT_NS - (self.full_at - now).max(0) / NS_PER_CREDIT,

@@ -71,8 +71,8 @@ impl ElementSettings {
             }
             Some(IdLocation::Json(pointer)) => {
                 let text = String::from_utf8_lossy(response.body.trim_ascii());
-                let body =
-                    Datum::parse(&text).ok().filter(|_| is_json(response)).unwrap_or_else(|| Datum::from(&*text));
+                let parsed = if is_json(response) { Datum::parse(&text).ok() } else { None };
+                let body = parsed.unwrap_or_else(|| Datum::from(&*text));
                 let is_id = |id: &Datum| id.integer().is_some() || id.text().is_some_and(|text| !text.is_empty());
                 at(&body, pointer)
                     .filter(is_id)
