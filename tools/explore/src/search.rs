@@ -100,6 +100,8 @@ struct SearchState {
     repeats: RepeatRecord,
     /// The symptoms and undecided reasons seen so far. One run folder is kept for each.
     seen: BTreeSet<String>,
+    /// Only then is the corpus varied: a new search finds known bugs no sooner with it.
+    is_resumed: bool,
 }
 
 impl<'a> Exploration<'a> {
@@ -268,6 +270,7 @@ impl SearchState {
             log,
             repeats: RepeatRecord::read(folder),
             seen: BTreeSet::new(),
+            is_resumed: !lines.is_empty(),
         };
         for mut trial in
             lines.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Trial>(line).ok())
@@ -318,6 +321,7 @@ impl SearchState {
         let mut case = match strategy {
             Strategy::Aim => aim::draw(plan, &mut coverage.points, true, rng)?,
             Strategy::AimAtStart => aim::draw(plan, &mut coverage.points, false, rng)?,
+            Strategy::Mutate if !self.is_resumed => return None,
             Strategy::Mutate => corpus::mutate(plan, coverage, rng)?,
             Strategy::Sweep => sweep::draw(plan, coverage, rounds, rng)?,
             Strategy::Hold => holds::draw(plan, &coverage.functions, rounds, rng)?,

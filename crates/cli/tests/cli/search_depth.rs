@@ -100,6 +100,9 @@ fn a_failure_has_a_report_and_counts_until_it_is_known_or_fixed() {
     assert_eq!(json!([failure["is_in_first_start"], failure["disk"]]), json!([true, "nothing"]));
     let report = std::fs::read_to_string(bench.path(failure["report"].as_str().unwrap())).unwrap();
     assert!(["the header is missing", "openat(\"data\")", "--until"].iter().all(|it| report.contains(it)), "{report}");
+    let trials = bench.path("runs/explore/latest/trials.jsonl");
+    let has_variations = || std::fs::read_to_string(&trials).unwrap().contains(r#""strategy":"mutate""#);
+    assert!(!has_variations());
 
     let resume = |place: &str| {
         let known = format!("explore.known=[{{ kind = 'node-exit', place = '{place}' }}]");
@@ -110,4 +113,5 @@ fn a_failure_has_a_report_and_counts_until_it_is_known_or_fixed() {
     compile(&bench, "app/store", &include_str!("aiming/store.c").replace("has(\"header\")", "0"));
     let fixed = resume("footer is missing");
     assert!(fixed["verdict"] == "valid" && fixed["corpus"].as_u64() > Some(0), "{fixed}");
+    assert!(has_variations());
 }
