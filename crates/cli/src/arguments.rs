@@ -141,7 +141,7 @@ pub enum Command {
     /// Browse suites, runs, logs and trends in a local site
     #[command(after_help = crate::serve::HELP)]
     Serve(crate::serve::ServeOptions),
-    /// Search for bugs with drawn faults, settings and crash points
+    /// Search for bugs: run a plan many times, with random faults
     #[command(after_help = crate::explore::HELP)]
     Explore(crate::explore::ExploreOptions),
     /// Repeat a run in virtual time, and stop it to look at the nodes
@@ -170,7 +170,9 @@ pub enum Command {
         #[arg(long, value_enum, default_value = "jsonl")]
         format: crate::export::ExportFormat,
     },
-    /// Undo what killed runs left behind, run their pending heals, remove saved first starts, and with `--keep` remove old runs
+    /// Undo what killed runs left behind, and free disk space
+    ///
+    /// Runs their pending heals, removes saved first starts, and with `--keep` removes old runs.
     Clean {
         /// Also remove all but the newest N runs that passed. Other runs and baselines stay
         #[arg(long, value_name = "N")]

@@ -7,12 +7,14 @@ use crate::exit;
 use crate::list::wrap;
 
 /// The subcommands by task. Every subcommand that is not hidden is in exactly one group.
-pub const GROUPS: [(&str, &[&str]); 5] = [
-    ("Test a system", &["run", "try", "explore", "audit", "suite", "evaluate", "maelstrom", "new", "import", "list"]),
-    ("Measure performance", &["load", "capacity", "compare"]),
-    ("Work with histories and runs", &["runs", "serve", "bisect", "replay", "check", "report", "export", "clean"]),
+pub const GROUPS: [(&str, &[&str]); 7] = [
+    ("Start here", &["new", "try", "run", "explore", "load"]),
+    ("Understand a result", &["report", "replay", "runs", "serve", "bisect"]),
+    ("Measure performance", &["capacity", "compare"]),
+    ("Other kinds of test", &["suite", "audit", "check", "maelstrom", "evaluate"]),
+    ("Write plans", &["list", "import", "data"]),
     ("Study protocols and algorithms", &["sim", "hashing", "balance"]),
-    ("Other tools", &["data", "proxy", "completions"]),
+    ("Other tools", &["clean", "export", "proxy", "completions"]),
 ];
 
 /// The layout of `assize --help`. Clap itself can list subcommands under only one heading.
@@ -33,12 +35,11 @@ pub fn root_template(root: &clap::Command) -> String {
 pub fn assize() -> String {
     let examples = columns([
         ("assize", "test the built-in store under faults"),
-        ("assize run plans/etcd.toml --seed 7", "test a real etcd cluster"),
-        ("assize run my.toml --set load.rate=2k/s --times 20", ""),
-        ("assize compare a.toml b.toml", "which plan is faster, and is it chance?"),
-        ("assize capacity my.toml", "the highest rate that meets its objectives"),
-        ("assize check runs/latest history.edn", "check a run again, or any history"),
-        ("assize new system mystore", "a plan for your own system, to fill in"),
+        ("assize new system shop --from compose.yaml", "draft the plan shop.toml"),
+        ("assize try shop.toml", "see whether its requests work"),
+        ("assize run shop.toml", "run it once, with its load and faults"),
+        ("assize explore shop.toml --for 5m", "search for faults that break it"),
+        ("assize load http://127.0.0.1:8080/ --rate 200/s", "measure a server that runs already"),
     ]);
     let codes = exit::TABLE.iter().map(|(code, about)| (format!("{code:>3}"), *about));
     format!("Examples:\n{examples}\nExit codes:\n{}", columns(codes))
