@@ -129,7 +129,7 @@ fn print_summary(summary: &ExploreSummary) {
     println!("\n{}", summary.headline());
     summary.details().iter().for_each(|line| println!("  {}", printable(line)));
     for failure in &summary.failures {
-        println!("\n{} ({} of the runs)", printable(&failure.symptom), failure.runs);
+        println!("\n{} ({} of the runs)", printable(&failure.headline), failure.runs);
         failure.evidence.iter().chain(&failure.cause()).for_each(|line| println!("  {}", printable(line)));
         println!("  kind: {}", failure.kind.name());
         println!("  for its maintainer: {}", failure.report);

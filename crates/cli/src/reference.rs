@@ -89,7 +89,7 @@ fn plans() -> String {
 
 fn findings() -> String {
     let introduction = include_str!("../templates/findings.md");
-    format!("# Findings\n\n{GENERATED}\n\n{introduction}\n{}", report::FindingKind::reference_table())
+    format!("# Findings\n\n{GENERATED}\n\n{introduction}{}", report::FindingKind::reference_entries())
 }
 
 fn compose_attributes() -> String {

@@ -105,7 +105,7 @@ pub fn command(options: RunsOptions) -> CliResult {
     let (groups, trends) = (|| FailureGroup::from_runs(runs), || RunTrend::from_runs(&index, runs));
     // A search has no commit or status to filter by.
     let has_word = |it: &IndexedSearch, word: &String| {
-        it.folder.contains(word) || it.failures.iter().any(|it| it.symptom.contains(word))
+        it.folder.contains(word) || it.failures.iter().any(|it| it.headline().contains(word))
     };
     let is_narrow = [&filter.commit, &filter.branch, &filter.since, &filter.until].iter().any(|it| it.is_some())
         || !filter.statuses.is_empty();
@@ -187,7 +187,7 @@ fn print_searches(searches: &[&IndexedSearch], by_failure: bool) {
                 search.name.clone(),
                 runs.to_string(),
                 format!("assize run {}", shell_word(&smallest.plan)),
-                smallest.symptom.clone(),
+                smallest.headline().to_string(),
             ]
         };
         println!();

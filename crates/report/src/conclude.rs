@@ -1,7 +1,7 @@
 //! Derives the verdict and the exit code of a run from its checks, faults and objectives.
 
 use crate::results::{Check, Fault, ObjectiveStatus, RunResults, Verdict};
-use crate::show;
+use crate::{FindingKind, show};
 
 impl RunResults {
     /// Sets the verdict, reasons and exit code from the checks, faults and objectives. Existing
@@ -53,7 +53,8 @@ impl RunResults {
             let anomaly = self.anomalies.iter().find(|anomaly| anomaly.model == *model).map(|anomaly| &anomaly.title);
             let detail = if reason.is_empty() { anomaly } else { Some(reason) };
             let invalid = check.verdict == Verdict::Invalid;
-            let how = match (invalid, check.operations > 0 || check.model == "linearizable") {
+            let is_model = check.operations > 0 || check.model == "linearizable";
+            let how = match (invalid, is_model) {
                 // `jepsen` names the checker of a workload, so "not jepsen" would make no sense.
                 (true, true) if show::is_workload_rules(model) => "breaks the rules of its workload".to_string(),
                 (false, true) if show::is_workload_rules(model) => {
@@ -64,9 +65,22 @@ impl RunResults {
                 (true, false) => format!("`{model}` does not hold"),
                 (false, false) => format!("not known whether `{model}` holds"),
             };
-            reasons.push(detail.map_or(how.clone(), |detail| format!("{how}: {detail}")));
+            reasons.push(match detail {
+                Some(detail) if invalid && is_model => format!("{} ({how})", self.with_losses_first(detail)),
+                Some(detail) => format!("{how}: {detail}"),
+                None => how,
+            });
         }
         reasons
+    }
+
+    /// A loss says more to most readers than the name of the anomaly by which it shows.
+    fn with_losses_first(&self, anomalies: &str) -> String {
+        let failure = |kind| self.findings.iter().find(|finding| finding.kind == kind && finding.is_failure());
+        match failure(FindingKind::LostTasks).or_else(|| failure(FindingKind::LostWrites)) {
+            Some(loss) => format!("{}; {anomalies}", loss.title()),
+            None => anomalies.into(),
+        }
     }
 
     fn reasons_of_objectives(&self) -> Vec<String> {

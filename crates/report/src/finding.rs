@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize, Serializer};
 pub use self::kinds::{FindingCategory, FindingKind};
 use crate::{Check, Problem, Severity, Verdict};
 
+mod advice;
 mod crash;
 mod kinds;
 mod of_run;

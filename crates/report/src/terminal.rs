@@ -36,6 +36,7 @@ impl RunResults {
         steps::agents(&mut page, self);
         faults(&mut page, self);
         problems(&mut page, self);
+        advice(&mut page, self);
         notes(&mut page, self);
         ending(&mut page, self);
         page.out
@@ -226,6 +227,18 @@ fn problems(page: &mut Page, results: &RunResults) {
 
 fn explanation(page: &mut Page, anomaly: &Anomaly) {
     anomaly.story.iter().for_each(|line| page.wrapped(4, line));
+}
+
+/// An undecided run has no counterexample that would show where to begin.
+fn advice(page: &mut Page, results: &RunResults) {
+    if results.verdict != Verdict::Unknown || results.cut_short {
+        return;
+    }
+    if let Some(advice) = results.reasons_to_explain().first().and_then(|finding| finding.kind.advice()) {
+        page.heading("usual causes");
+        page.wrapped(2, advice.causes);
+        page.wrapped(2, advice.next);
+    }
 }
 
 fn notes(page: &mut Page, results: &RunResults) {

@@ -58,7 +58,7 @@ fn a_red_run_in_the_terminal() {
     expect![[r#"
 
         INVALID · raft-kv-stale-read · raft-kv, 5 nodes · loopback · seed 7
-          not linearizable: 2 of 100 keys are broken
+          2 of 100 keys are broken (not linearizable)
           objective missed: p90 latency never, wanted at most 50.0 ms
           objective missed: error share 17.01 %, wanted at most 10 %
           objective missed: recovery time 7.20 s, wanted at most 5.00 s

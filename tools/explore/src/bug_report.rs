@@ -25,7 +25,7 @@ const AFTER_FAULT_SECONDS: f64 = 0.001;
 pub(crate) fn render(failure: &Failure, case: &Case, runner: &TrialRunner<'_>) -> String {
     let read = |run: &String| Folder::open(&runner.runs.join(run)).ok()?.read_json::<RunResults>("results.json");
     let results = failure.run.as_ref().and_then(read).unwrap_or_default();
-    let mut text = format!("# Bug report\n\n{}", block(&[format!("{}: {}", runner.plan.name, failure.symptom)]));
+    let mut text = format!("# Bug report\n\n{}", block(&[format!("{}: {}", runner.plan.name, failure.headline)]));
     let versions = results.versions.iter().map(|fact| format!("{}: {}", fact.name, fact.value));
     text += &section("Versions", &Vec::from_iter(versions));
     text += &format!("## Expected\n\n{}\n\n", expectation(failure.kind));

@@ -20,7 +20,9 @@ use crate::trial::{Trial, TrialRunner};
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Failure {
-    /// What went wrong.
+    /// What went wrong, for people.
+    pub headline: String,
+    /// What its runs have in common, by which failures are compared.
     pub symptom: String,
     /// The kind of the finding behind the symptom.
     pub kind: FindingKind,
@@ -93,7 +95,7 @@ fn has_same_cause(group: &FailureGroup, other: &FailureGroup) -> bool {
 fn save_plan(plan: &BasePlan, failure: &Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
     let case = &trial.case;
     let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
-    let title = format!("Found by `assize explore`: {}", failure.symptom);
+    let title = format!("Found by `assize explore`: {}", failure.headline);
     let header: String = [title].iter().chain(&failure.cause()).map(comment).collect();
     let max_calls = if failure.kind == FindingKind::Livelock { case.max_calls } else { None };
     let text = header + &plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?;
@@ -117,6 +119,7 @@ impl Failure {
         let FailureGroup { symptom, smallest, repeats, .. } = group;
         let signature = smallest.signature(symptom);
         Failure {
+            headline: smallest.headline(symptom),
             symptom: symptom.clone(),
             kind: signature.kind,
             is_specific: signature.is_specific,

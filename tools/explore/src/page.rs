@@ -60,7 +60,7 @@ fn failure(failure: &Failure, runs: &Path) -> Markup {
         .map(|run| markup!(r#"; <a href="runs/{}/report.html">the report of the smallest</a>"#, run));
     markup!(
         "<article class=\"problem\"><p class=\"lead\">{}</p><p class=\"what\">Seen in {}{}</p>{}{}{}</article>\n",
-        html::prose(&failure.symptom),
+        html::prose(&failure.headline),
         counted(failure.runs, "run"),
         link,
         html::list("story", lines(&failure.cause())),

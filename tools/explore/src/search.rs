@@ -78,7 +78,7 @@ pub enum ExploreEvent<'a> {
     Progress(&'a ExploreSummary),
     /// A run has failed with a new symptom.
     Found {
-        /// The symptom.
+        /// The symptom, worded for people.
         symptom: &'a str,
         /// The run folder.
         run: &'a Path,
@@ -347,7 +347,7 @@ impl SearchState {
         ExploreSummary::new(plan, folder, &self.trials, &self.coverage)
     }
 
-    /// Stores a trial, and returns its symptoms that are new.
+    /// Stores a trial, and returns the headlines of its symptoms that are new.
     fn add(&mut self, mut trial: Trial, runner: &TrialRunner<'_>) -> Result<Vec<String>, RunError> {
         // The plan's list of known failures may change before the search is resumed.
         let mut counted = trial.clone();
@@ -361,8 +361,9 @@ impl SearchState {
         let line = serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n";
         self.log.write_all(&plan::secret::redact_file(Path::new(TRIALS_FILE), line.as_bytes()))?;
         new.retain(|_| matches!(counted.outcome, Outcome::Failed(_)));
+        let headlines = new.iter().map(|symptom| trial.headline(symptom)).collect();
         self.trials.push(Trial { outcome: counted.outcome, excused: counted.excused, ..trial });
-        Ok(new)
+        Ok(headlines)
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use report::checks::TASKS;
 use report::signature::Signature;
-use report::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults};
+use report::{AnomalyType, EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults};
 
 const MAX_LINES: usize = 3;
 const MAX_CHARACTERS: usize = 240;
@@ -59,6 +59,28 @@ fn history_symptom(failures: &[Finding]) -> Option<Signature> {
             failures.iter().any(Finding::misses_lost_writes).then(|| Finding::new(FindingKind::LostWrites).signature())
         }
     }
+}
+
+/// A symptom for people. That of a history is the same for all anomalies, so what happened comes first.
+pub(crate) fn headline(symptom: &Signature, failures: &[Finding]) -> String {
+    match what_clients_saw(failures) {
+        Some(seen) if symptom.kind == FindingKind::ModelViolated => format!("{seen}, so {}", symptom.text),
+        _ => symptom.text.clone(),
+    }
+}
+
+fn what_clients_saw(failures: &[Finding]) -> Option<String> {
+    let first = failures.iter().find(|it| matches!(it.kind, FindingKind::LostWrites | FindingKind::Anomaly(_)))?;
+    Some(match first.kind {
+        FindingKind::LostWrites => first.signature().text,
+        FindingKind::Anomaly(AnomalyType::IsolationAnomaly) => {
+            format!("transactions interfere with each other ({})", first.signature().text)
+        }
+        kind => {
+            let (initial, rest) = kind.about().trim_end_matches('.').split_at_checked(1)?;
+            initial.to_lowercase() + rest
+        }
+    })
 }
 
 /// The evidence of a broken node, or else the reason for the verdict. A system that did not recover

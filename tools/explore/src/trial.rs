@@ -161,6 +161,11 @@ impl Trial {
         stored.cloned().unwrap_or_else(|| Signature::from_text(symptom))
     }
 
+    /// One of its symptoms, for people.
+    pub(crate) fn headline(&self, symptom: &str) -> String {
+        symptoms::headline(&self.signature(symptom), &self.findings)
+    }
+
     fn has_symptom(&self, kind: FindingKind) -> bool {
         self.symptoms().any(|symptom| self.signature(symptom).kind == kind)
     }

@@ -30,6 +30,8 @@ pub struct IndexedSearch {
 pub struct SearchFailure {
     /// Its signature.
     pub symptom: String,
+    /// Earlier versions did not store it.
+    headline: Option<String>,
     /// Whether it is one bug whatever the faults; earlier versions did not store that.
     is_specific: Option<bool>,
     /// How many runs had it.
@@ -40,6 +42,13 @@ pub struct SearchFailure {
     pub plan: String,
     /// The name of the smallest run's folder, if that is kept.
     pub run: Option<String>,
+}
+
+impl SearchFailure {
+    /// What went wrong, for people.
+    pub fn headline(&self) -> &str {
+        self.headline.as_deref().unwrap_or(&self.symptom)
+    }
 }
 
 impl IndexedSearch {

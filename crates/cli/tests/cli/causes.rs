@@ -73,6 +73,7 @@ fn read(bench: &Bench, path: &str) -> String {
 fn one_click_leads_from_a_counterexample_to_the_log() {
     testkit::require!(&["cc", "chromium"]);
     const LINE: &str = "</b> comes from the cache";
+    const SHOW_ALL: &str = "document.querySelector('.controls button:last-child').click()";
     let bench = with_store();
     run(&bench, &["testbed=loopback"]).expect(1);
     let mut browser = Browser::start(&bench.path("profile"));
@@ -89,9 +90,13 @@ fn one_click_leads_from_a_counterexample_to_the_log() {
         browser.set_width(width);
         browser.open("about:blank").open(&format!("file://{}", bench.path("runs/latest/report.html").display()));
         browser.shows(&["A log line may be up to", "violation", "evidence of a problem"]);
-        let all = listed_after(&mut browser, "");
+        let at_first = listed_after(&mut browser, "");
+        assert_eq!(browser.evaluate("scrollY"), 0);
+        browser.shows(&["Usual causes", "A cache, a replica that lags"]);
+        let all = listed_after(&mut browser, SHOW_ALL);
         let near = listed_after(&mut browser, "document.querySelector('#problems a.moment').click()");
         assert!(near.contains(LINE) && near.contains("wrote") && near.len() < all.len() / 2, "{near}");
+        assert_eq!(at_first, near, "the timeline opens at the failure");
         assert_eq!(browser.evaluate("location.hash.startsWith('#t=') && !!document.querySelector('.guilty')"), true);
         assert!(!listed_after(&mut browser, &filter("outcome", "ok")).contains(LINE));
         let of_key = listed_after(&mut browser, &filter("key", "1"));
@@ -99,10 +104,7 @@ fn one_click_leads_from_a_counterexample_to_the_log() {
         assert!(!listed_after(&mut browser, &filter("text", "READ")).contains("wrote"));
         let linked = listed_after(&mut browser, "location.hash = 't=100'");
         assert_eq!(linked.trim(), "");
-        assert_eq!(
-            listed_after(&mut browser, "document.querySelector('.controls button:last-child').click()").lines().count(),
-            all.lines().count()
-        );
+        assert_eq!(listed_after(&mut browser, SHOW_ALL).lines().count(), all.lines().count());
     }
 }
 

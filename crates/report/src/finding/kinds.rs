@@ -8,6 +8,7 @@
 //! - `{count=1}` is the value, and counts as absent unless it is `1`.
 //!
 //! Findings with the same `signature` are one group. Without one, the title is the signature.
+//! Each kind also needs its causes and next steps, in `advice/`.
 
 use check_types::AnomalyType;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

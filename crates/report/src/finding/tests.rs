@@ -79,6 +79,16 @@ fn whatever_keeps_a_run_from_passing_is_a_finding() {
 }
 
 #[test]
+fn a_reason_for_unknown_comes_with_advice() {
+    let never_ok = |function| Finding::new(FindingKind::NeverOk).with("function", function);
+    let results = results_with(vec![never_ok("read"), never_ok("write")]);
+    for output in [results.to_html(), results.to_terminal(120, crate::Colour::Off)] {
+        assert_eq!(output.matches("lacks credentials").count(), 1, "{output}");
+    }
+    assert!(!results_with(Vec::new()).to_html().contains("Usual causes"));
+}
+
+#[test]
 fn panics_stay_apart_without_their_text() {
     let signature = |message: &str| {
         let lines = [EvidenceLine::log("n1", message).with_location("log", 7), EvidenceLine::log("n1", message)];

@@ -28,6 +28,7 @@ impl RunResults {
             header,
             sections::objectives,
             problems::problems,
+            problems::reasons,
             timeline::cause,
             messages::messages,
             timeline::timeline,

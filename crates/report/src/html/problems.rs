@@ -5,7 +5,7 @@ use draw::{Markup, html, markup};
 use super::sections::{mark, or_none};
 use super::{STYLE, capitalize, timeline};
 use crate::results::{Anomaly, Problem, RunResults};
-use crate::{EvidenceKind, EvidenceLine, Finding, show};
+use crate::{EvidenceKind, EvidenceLine, Finding, FindingKind, show};
 
 /// The caption of a picture that has no description of its own.
 const LANES: &str = "A lane for each process, with the node that it called; a bar from invocation to completion, \
@@ -22,7 +22,8 @@ impl RunResults {
         let wanted = findings.iter().position(|finding| finding.signature().text == signature);
         let with_picture = || self.problems.iter().position(|problem| self.anomaly_of(problem).is_some());
         let index = wanted.or_else(with_picture).unwrap_or(0);
-        findings.get(index).map(|finding| evidence(self, &self.problems[index], finding, None)).unwrap_or_default()
+        let Some(finding) = findings.get(index) else { return Markup::default() };
+        evidence(self, &self.problems[index], finding, None) + advice(finding.kind)
     }
 }
 
@@ -49,7 +50,7 @@ pub(super) fn problems(results: &RunResults) -> Markup {
             &findings,
             indices[0],
             number == 0 || results.anomaly_of(first).is_none(),
-            markup!("{}{}", repeat, others),
+            markup!("{}{}{}", advice(findings[indices[0]].kind), repeat, others),
         )
     };
     let other =
@@ -57,6 +58,22 @@ pub(super) fn problems(results: &RunResults) -> Markup {
     let all = groups.iter().enumerate().map(entry).chain(results.anomalies_without_problem().map(other));
     let articles = all.map(|content| markup!("<article class=\"problem\">{}</article>\n", content));
     html::section("problems", "Problems found", or_none(articles.collect()))
+}
+
+/// Missed objectives and reasons for `unknown`, which have no evidence to show.
+pub(super) fn reasons(results: &RunResults) -> Markup {
+    let entry = |finding: &Finding| {
+        let title = html::prose(&capitalize(&finding.title()));
+        markup!("<article class=\"reason\"><h3>{}</h3>{}</article>\n", title, advice(finding.kind))
+    };
+    html::section("reasons", "Why it did not pass", results.reasons_to_explain().iter().map(entry).collect())
+}
+
+fn advice(kind: FindingKind) -> Markup {
+    let Some(advice) = kind.advice() else { return Markup::default() };
+    let parts = [("What it means", kind.about()), ("Usual causes", advice.causes), ("What to do", advice.next)];
+    let parts = parts.map(|(name, text)| markup!("<dt>{}</dt><dd>{}</dd>", name, html::prose(text)));
+    markup!("<dl class=\"advice\">{}</dl>\n", Markup::from_iter(parts))
 }
 
 fn occurrence(results: &RunResults, findings: &[Finding], index: usize, is_open: bool, more: Markup) -> Markup {

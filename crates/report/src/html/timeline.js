@@ -1,4 +1,5 @@
 // Lanes, filters and a list for the timeline. The address `#t=FROM,TO[,PROBLEM]` chooses what they show.
+// Without it, they open at the first failure.
 "use strict";
 (() => {
   /**
@@ -67,7 +68,10 @@
   const [key, text] = [input("key"), input("text")];
   add(controls, "button", "Zoom in").onclick = () => zoom(1 / 3);
   add(controls, "button", "Zoom out").onclick = () => zoom(3);
-  add(controls, "button", "All").onclick = () => go(whole[0], whole[1]);
+  add(controls, "button", "All").onclick = () => {
+    [problem, outcome.value] = [-1, ""];
+    go(whole[0], whole[1]);
+  };
   const canvas = add(view, "canvas");
   const legend = Object.assign(add(view, "ul"), { className: "key" });
   const status = Object.assign(add(view, "p"), { className: "hint" });
@@ -193,14 +197,20 @@
     else draw();
   };
 
-  function follow() {
-    const numbers = location.hash.replace("#t=", "").split(",").map(Number);
+  /** @param {string} moment `FROM,TO[,PROBLEM]` */
+  function show(moment) {
+    const numbers = moment.split(",").map(Number);
     const [start, end, index] = [numbers[0], numbers[1] ?? numbers[0], numbers[2] ?? -1];
-    if (!location.hash.startsWith("#t=") || !Number.isFinite(start + end)) return;
+    if (!Number.isFinite(start + end)) return;
     const margin = Math.max((end - start) / 5, 0.5);
     [focus, problem, outcome.value] = [start, index, index < 0 ? "" : NOTABLE];
     node.value = key.value = text.value = "";
     go(start - margin, end + margin);
+  }
+
+  function follow() {
+    if (!location.hash.startsWith("#t=")) return;
+    show(location.hash.replace("#t=", ""));
     section.scrollIntoView();
   }
 
@@ -211,5 +221,6 @@
   addEventListener("click", (event) => {
     if (event.target instanceof Element && event.target.closest("a")?.hash === location.hash) follow();
   });
-  draw();
+  if (view.dataset.failure) show(view.dataset.failure);
+  else draw();
 })();

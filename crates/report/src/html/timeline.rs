@@ -5,7 +5,7 @@ use draw::{Axis, Chart, Markup, html, markup};
 use serde_json::{Value, json};
 
 use super::{STYLE, capitalize};
-use crate::results::{RunResults, TimelineEvent, TimelineEventKind};
+use crate::results::{RunResults, Severity, TimelineEvent, TimelineEventKind};
 use crate::show;
 use crate::timeline::{RowKind, TimelineRow};
 
@@ -30,6 +30,13 @@ impl RunResults {
 pub(super) fn link((from, to): (f64, f64), problem: Option<usize>, content: Markup) -> Markup {
     let problem = problem.map(|index| format!(",{index}"));
     markup!("<a class=\"moment\" href=\"#t={:.6},{:.6}{}\">{}</a>", from, to, problem, content)
+}
+
+/// Where the timeline opens, in the form of its links.
+fn first_failure(results: &RunResults) -> Option<String> {
+    let problems = results.problems.iter().zip(&results.whole_timeline.problem_spans).enumerate();
+    let mut failures = problems.filter(|(_, (problem, _))| problem.severity != Severity::Minor);
+    failures.find_map(|(index, (_, span))| span.map(|(from, to)| format!("{from:.6},{to:.6},{index}")))
 }
 
 pub(super) fn timeline(results: &RunResults) -> Markup {
@@ -67,8 +74,8 @@ pub(super) fn timeline(results: &RunResults) -> Markup {
         let code = markup!("<script>\n{}</script>\n", Markup::unescaped(include_str!("timeline.js")));
         html::json("timeline-rows", &data(false)) + html::json("timeline-logs", &data(true)) + code
     });
-    let content =
-        markup!("<p class=\"hint\">{}</p>\n<div class=\"view\">{}</div>\n{}", html::prose(&about), table, script);
+    let view = markup!("<div class=\"view\" data-failure=\"{}\">{}</div>", first_failure(results), table);
+    let content = markup!("<p class=\"hint\">{}</p>\n{}\n{}", html::prose(&about), view, script);
     html::section("timeline", "Timeline", content)
 }
 

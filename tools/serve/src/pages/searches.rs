@@ -22,7 +22,7 @@ pub fn table(site: Site<'_>, searches: &[IndexedSearch]) -> Markup {
             status(word.map_or("unknown", |it| it.1)),
             link(site, search),
             search.runs,
-            search.failures.iter().map(|it| markup!("<div>{}</div>", html::prose(&it.symptom))).collect::<Markup>(),
+            search.failures.iter().map(|it| markup!("<div>{}</div>", html::prose(it.headline()))).collect::<Markup>(),
         )
     };
     html::table("searches", &["status", "search", "runs", "failures"], searches.iter().map(row).collect())
