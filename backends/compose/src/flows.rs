@@ -5,9 +5,10 @@
 //! its fault, so that it meets only the later faults.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use fault::{Flow, FlowEffect, LinkFaults};
-use testbed::flows::{DISCARD_MARK, LOG_GROUP, queue_prefix};
+use testbed::flows::{DISCARD_MARK, LOG_GROUP, queue_prefix, reset_prefix};
 use testbed::nftables::Ruleset;
 
 /// The chain of packets for the node.
@@ -17,6 +18,11 @@ const LEAVING: &str = "leaving";
 
 /// The marks of the faults lie between [`DISCARD_MARK`] and this one.
 const LAST_MARK: u32 = DISCARD_MARK + 0xff_ffff;
+
+/// nftables cannot compute the length of TCP's data. A segment with data either ends a write, or is
+/// longer than any headers.
+const WITH_DATA: [&str; 2] = ["tcp flags & psh == psh", "tcp flags & psh == 0 meta length > 100"];
+const SYN_ACK: &str = "tcp flags & (syn | ack) == syn | ack";
 
 /// The name of a fault's counter.
 pub(crate) fn counter(fault: u32) -> String {
@@ -47,11 +53,25 @@ pub(crate) fn add_rules(ruleset: &mut Ruleset, fault: u32, flow: &Flow, peer: Ip
             let reset = format!("{} reject with tcp reset", log("reset"));
             ruleset.apply(OUTGOING, &replies, share, &outgoing.counter, &reset);
         }
+        FlowEffect::DataRules([to_node, from_node]) => {
+            for data in WITH_DATA {
+                incoming.only(data).add_rules(ruleset, to_node);
+                outgoing.only(data).add_rules(ruleset, from_node);
+            }
+        }
+        FlowEffect::ResetAtData { direction, after } => {
+            let chosen = if direction == 0 { incoming } else { outgoing };
+            for data in WITH_DATA {
+                chosen.only(data).add_reset(ruleset, after);
+            }
+        }
+        FlowEffect::Refuse => outgoing.only(SYN_ACK).add_reset(ruleset, Duration::ZERO),
         _ => {}
     }
 }
 
 /// The packets of a fault from one peer, or to it.
+#[derive(Clone)]
 struct FlowDirection {
     chain: &'static str,
     /// The match expression.
@@ -67,8 +87,8 @@ impl FlowDirection {
     fn both(fault: u32, flow: &Flow, peer: IpAddr) -> [FlowDirection; 2] {
         let family = if peer.is_ipv4() { "ip" } else { "ip6" };
         let transport = match flow.effect {
-            FlowEffect::LostReply(_) => "tcp",
-            _ => "meta l4proto { tcp, udp } th",
+            FlowEffect::Rules(_) => "meta l4proto { tcp, udp } th",
+            _ => "tcp",
         };
         let direction = |chain, [address_field, port_field]: [&str; 2], mark, discard| {
             let port = flow.port.map_or(String::new(), |port| format!(" {transport} {port_field} {port}"));
@@ -80,6 +100,17 @@ impl FlowDirection {
             direction(INCOMING, ["saddr", "dport"], mark, "drop".to_string()),
             direction(OUTGOING, ["daddr", "sport"], mark + 1, format!("meta mark set {DISCARD_MARK} accept")),
         ]
+    }
+
+    /// Those of its packets that also match this expression.
+    fn only(&self, expression: &str) -> FlowDirection {
+        FlowDirection { packets: format!("{} {expression}", self.packets), ..self.clone() }
+    }
+
+    /// The helper knows only IPv4, so other packets are just dropped.
+    fn add_reset(&self, ruleset: &mut Ruleset, after: Duration) {
+        let reset = if self.is_ipv4 { log(&reset_prefix(after)) } else { String::new() };
+        ruleset.apply(self.chain, &self.packets, 1.0, &self.counter, &format!("{reset} {}", self.discard));
     }
 
     fn add_rules(&self, ruleset: &mut Ruleset, rules: LinkFaults) {

@@ -33,6 +33,17 @@ pub enum FlowEffect {
     Reset,
     /// With this probability, a reset takes the place of data from the node.
     LostReply(f64),
+    /// As `Rules`, but only for TCP segments with data. Connections open as usual.
+    DataRules([LinkFaults; 2]),
+    /// Data in one direction is dropped, and its connection is reset.
+    ResetAtData {
+        /// See [`Flow::direction`].
+        direction: usize,
+        /// The time between the data and the reset.
+        after: Duration,
+    },
+    /// New connections to the node are refused.
+    Refuse,
 }
 
 /// The options of a fault of flows. Each of its targets has one flow.
@@ -56,6 +67,11 @@ impl FlowFault {
 
     pub(crate) fn on_all_links(effect: FlowEffect, description: String) -> Arc<dyn FaultEffect> {
         Arc::new(FlowFault { effect, port: None, from: None, description })
+    }
+
+    /// Another fault of the same flows.
+    pub fn with_effect(&self, effect: FlowEffect, description: String) -> FlowFault {
+        FlowFault { effect, description, ..self.clone() }
     }
 
     /// Limits a fault to the flows that its entry names with `from` and `port`, if it has either.
@@ -183,6 +199,9 @@ impl Flow {
                 if rule.messages.loss > 0.0 { "packets dropped or delayed" } else { "packets delayed" }
             }
             FlowEffect::Rules(_) => "packets dropped",
+            FlowEffect::DataRules(_) => "packets of data held back",
+            FlowEffect::ResetAtData { .. } => "packets answered with a reset",
+            FlowEffect::Refuse => "connections refused",
         };
         format!("{}{}: {what}: {count}", self.to, self.port.map_or(String::new(), |port| format!(":{port}")))
     }
@@ -202,6 +221,10 @@ pub struct FlowPacket {
     pub ends_write: bool,
     /// Whether it waits for the bandwidth even if the queue is full.
     pub never_overflows: bool,
+    /// Whether it has TCP data.
+    pub has_data: bool,
+    /// Whether it accepts a TCP connection.
+    pub is_syn_ack: bool,
 }
 
 /// What happens to one packet.
@@ -214,6 +237,8 @@ pub enum FlowVerdict {
     Drop,
     /// A reset is sent in its place.
     Reset,
+    /// It is lost, and both ends get a reset after this time.
+    ResetAfter(Duration),
 }
 
 /// The flows whose faults are in force. Without any, it draws no random numbers.
@@ -235,7 +260,7 @@ impl FlowFilter {
     /// Starts a fault's flow. `affected` counts the connections that the caller has reset for it.
     pub fn begin(&mut self, fault: u32, flow: Flow, affected: u64) {
         let mut shapers = [PacketShaper::default(); 2];
-        if let FlowEffect::Rules(rules) = flow.effect {
+        if let FlowEffect::Rules(rules) | FlowEffect::DataRules(rules) = flow.effect {
             shapers.iter_mut().zip(rules).for_each(|(shaper, rule)| shaper.rule = rule.packets);
         }
         self.0.push(ActiveFlow { fault, flow, affected, shapers, busy_until: [Time::ZERO; 2] });
@@ -255,7 +280,16 @@ impl FlowFilter {
                     active.affected += 1;
                     return FlowVerdict::Reset;
                 }
-                (FlowEffect::Rules(rules), Some(direction)) => {
+                (FlowEffect::Refuse, Some(1)) if packet.is_syn_ack => {
+                    active.affected += 1;
+                    return FlowVerdict::Reset;
+                }
+                (FlowEffect::ResetAtData { direction, after }, Some(seen)) if packet.has_data && seen == direction => {
+                    active.affected += 1;
+                    return FlowVerdict::ResetAfter(leaves.since(now) + after);
+                }
+                (FlowEffect::DataRules(_), _) if !packet.has_data => {}
+                (FlowEffect::Rules(rules) | FlowEffect::DataRules(rules), Some(direction)) => {
                     let departure = match rules[direction].messages.fate(rng) {
                         Delivery::Deliver { after } => {
                             let shaper = &mut active.shapers[direction];
@@ -279,7 +313,9 @@ impl FlowFilter {
     /// By how much the faults can lengthen the round trip of a packet that is sent now.
     pub fn round_trip(&self, now: Time, packet: &FlowPacket) -> Duration {
         let added = |active: &ActiveFlow| {
-            let FlowEffect::Rules(rules) = active.flow.effect else { return Duration::ZERO };
+            let (FlowEffect::Rules(rules) | FlowEffect::DataRules(rules)) = active.flow.effect else {
+                return Duration::ZERO;
+            };
             let one_way = |(rule, busy_until): (LinkFaults, Time)| {
                 let sending = rule.packets.bandwidth.map(|bandwidth| bandwidth.transmission_time(packet.bytes));
                 (rule.messages.delay + rule.messages.jitter).max(busy_until.since(now)) + sending.unwrap_or_default()
@@ -315,7 +351,7 @@ mod tests {
         [([n1, n2], [9, 80]), ([n2, n1], [80, 9]), ([n1, n2], [9, 81]), ([n2, n1], [9, 80]), ([None, n2], [9, 80])].map(
             |(hosts, ports)| {
                 let packet =
-                    FlowPacket { hosts, ports: Some(ports), bytes: 1000, ends_write: true, never_overflows: false };
+                    FlowPacket { hosts, ports: Some(ports), bytes: 1000, ends_write: true, ..FlowPacket::default() };
                 filter.judge(Time::ZERO, &packet, &mut Seed(1).rng())
             },
         )

@@ -12,4 +12,4 @@ mod queue;
 
 pub use connections::reset_opened_by;
 pub use helper::{DISCARD_MARK, LOG_GROUP, serve};
-pub use queue::queue_prefix;
+pub use queue::{queue_prefix, reset_prefix};

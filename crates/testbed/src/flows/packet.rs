@@ -4,6 +4,7 @@ const TCP: u8 = libc::IPPROTO_TCP as u8;
 const UDP: u8 = libc::IPPROTO_UDP as u8;
 const FINISH: u8 = 0x01;
 const PUSH: u8 = 0x08;
+const SYN_AND_ACK: u8 = 0x12;
 const RESET_AND_ACK: u8 = 0x14;
 const MORE_FRAGMENTS: u16 = 0x2000;
 /// The MTU of Ethernet.
@@ -32,6 +33,16 @@ pub(crate) fn ports(packet: &[u8]) -> Option<[u16; 2]> {
 /// Whether it is TCP with the flag PSH, which Linux sets on the last packet of a write.
 pub(crate) fn ends_write(packet: &[u8]) -> bool {
     matches!(transport(packet), Some((TCP, start)) if packet[start + 13] & PUSH != 0)
+}
+
+/// Whether it is TCP, and longer than its headers.
+pub(crate) fn has_data(packet: &[u8]) -> bool {
+    matches!(transport(packet), Some((TCP, start)) if packet.len() > start + 4 * usize::from(packet[start + 12] >> 4))
+}
+
+/// Whether it accepts a TCP connection.
+pub(crate) fn is_syn_ack(packet: &[u8]) -> bool {
+    matches!(transport(packet), Some((TCP, start)) if packet[start + 13] & SYN_AND_ACK == SYN_AND_ACK)
 }
 
 /// The reset that takes the place of a TCP packet. It has the sequence number that the receiver expects.
@@ -158,7 +169,7 @@ mod tests {
         let mut resets = 0;
         for _ in 0..20_000 {
             let mut packet = Vec::from_iter((0..rng.below(70)).map(|_| *rng.pick(&[0, 0, 0, TCP, UDP, 0x45, 0xff])));
-            let _ = (ports(&packet), ends_write(&packet));
+            let _ = (ports(&packet), ends_write(&packet), has_data(&packet), is_syn_ack(&packet));
             if let Some(reset) = to_reset(&packet) {
                 let start = reset.len() - 20;
                 assert_eq!((ports(&reset), ends_write(&reset)), (ports(&packet), false));

@@ -11,6 +11,8 @@ use super::packet;
 /// Further packets are dropped. At the usual MTU, they take 100 MB.
 const MAX_WAITING_PACKETS: usize = 65_536;
 
+const RESET_AFTER: &str = "reset-after ";
+
 /// The log prefix that makes the helper apply the delay and the bandwidth of these rules, and send
 /// the packet again with `mark`. Packets with equal prefixes share a queue.
 pub fn queue_prefix(rules: LinkFaults, mark: u32) -> String {
@@ -21,6 +23,11 @@ pub fn queue_prefix(rules: LinkFaults, mark: u32) -> String {
         Some(limit) => format!("{prefix} {}B/s {}", limit.bytes_per_second(), rules.packets.queue.as_nanos()),
         None => prefix,
     }
+}
+
+/// The log prefix that makes the helper reset both ends of the packet's connection after this time.
+pub fn reset_prefix(after: Duration) -> String {
+    format!("{RESET_AFTER}{}", after.as_nanos())
 }
 
 /// The packets that wait, of all faults.
@@ -34,8 +41,11 @@ pub(crate) struct PacketQueues {
 }
 
 impl PacketQueues {
-    /// Takes a packet that was logged with a [`queue_prefix`].
+    /// Takes a packet that was logged with a [`queue_prefix`] or a [`reset_prefix`].
     pub fn accept(&mut self, now: Time, prefix: &str, packet: &[u8], rng: &mut Rng) {
+        if let Some(nanos) = prefix.strip_prefix(RESET_AFTER) {
+            return self.add_resets(now + Duration::from_nanos(nanos.parse().unwrap_or(0)), packet);
+        }
         let link = self.links.entry(prefix.to_string()).or_insert_with(|| QueuedLink::from_prefix(prefix));
         for segment in packet::segments(packet) {
             if self.waiting.len() < MAX_WAITING_PACKETS
@@ -44,6 +54,16 @@ impl PacketQueues {
                 self.sequence += 1;
                 self.waiting.insert((departure, self.sequence), (link.mark, segment));
             }
+        }
+    }
+
+    fn add_resets(&mut self, departure: Time, packet: &[u8]) {
+        if self.waiting.len() >= MAX_WAITING_PACKETS {
+            return;
+        }
+        for reset in [packet::to_reset(packet), packet::reset_for_sender(packet)].into_iter().flatten() {
+            self.sequence += 1;
+            self.waiting.insert((departure, self.sequence), (0, reset));
         }
     }
 

@@ -128,16 +128,19 @@ impl Forwarder {
                 let mut seen = FlowPacket::default();
                 (seen.hosts, seen.bytes) = ([id.0.node(), id.1.node()], bytes.len());
                 (seen.ports, seen.ends_write) = (packet::ports(bytes), packet::ends_write(bytes));
-                let mut reset_for_sender = None;
-                let held = match self.flows.judge(now, &seen, &mut self.rng) {
-                    FlowVerdict::Pass(held) => held,
-                    FlowVerdict::Reset => {
-                        reset_for_sender = packet::reset_for_sender(bytes);
-                        frame = [header, &packet::to_reset(bytes).unwrap_or_default()].concat();
-                        Duration::ZERO
-                    }
+                seen.has_data = packet::has_data(bytes);
+                seen.is_syn_ack = packet::is_syn_ack(bytes);
+                let (held, is_reset) = match self.flows.judge(now, &seen, &mut self.rng) {
+                    FlowVerdict::Pass(held) => (held, false),
+                    FlowVerdict::Reset => (Duration::ZERO, true),
+                    FlowVerdict::ResetAfter(held) => (held, true),
                     _ => return,
                 };
+                let mut reset_for_sender = None;
+                if is_reset {
+                    reset_for_sender = packet::reset_for_sender(bytes);
+                    frame = [header, &packet::to_reset(bytes).unwrap_or_default()].concat();
+                }
                 let Some(arrival) = link.arrival(now, seen.bytes, &mut self.rng).map(|it| it + held) else { return };
                 if link.shaper.duplicates(&mut self.rng) {
                     self.enqueue(arrival, id, frame.clone());
@@ -145,7 +148,11 @@ impl Forwarder {
                 self.enqueue(arrival, id, frame);
                 if let Some(reset) = reset_for_sender {
                     let (sender, receiver) = id;
-                    self.enqueue(now, (receiver, sender), [&sender.mac()[..], &receiver.mac(), &IPV4, &reset].concat());
+                    self.enqueue(
+                        now + held,
+                        (receiver, sender),
+                        [&sender.mac()[..], &receiver.mac(), &IPV4, &reset].concat(),
+                    );
                 }
             }
             // ARP is needed only for an address that a node added itself. The reply routes its

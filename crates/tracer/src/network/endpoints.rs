@@ -198,9 +198,13 @@ impl Network {
 
     fn send_segment(&mut self, env: &mut NetworkEnv, sender: EndpointId, addresses: Addresses, segment: Segment) {
         trace!("{addresses} sends {segment}");
-        let transit = match self.links.send_segment(addresses.path(), segment.data_bytes(), env.clock.now(), env.rng) {
+        let transit = match self.links.send_segment(addresses.path(), &segment, env.clock.now(), env.rng) {
             Departure::Sent(transit) => transit,
             Departure::Reset => return self.abort(env, sender),
+            Departure::ResetAt(at) => {
+                self.events.push(at, NetworkEvent::Abort(sender));
+                return;
+            }
             Departure::Dropped => return,
         };
         let receiver = sender.peer();

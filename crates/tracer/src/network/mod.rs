@@ -109,6 +109,8 @@ enum NetworkEvent {
     Packet(Packet),
     Datagram(Datagram),
     TcpTimer(EndpointId),
+    /// A fault resets the connection.
+    Abort(EndpointId),
     LoopbackTimer(SocketId),
 }
 
@@ -195,6 +197,7 @@ impl Network {
                 NetworkEvent::Packet(packet) => self.packet_arrived(env, packet),
                 NetworkEvent::Datagram(datagram) => self.datagram_arrived(env, datagram),
                 NetworkEvent::TcpTimer(id) => self.tcp_timer_fired(env, id, at),
+                NetworkEvent::Abort(id) => self.abort(env, id),
                 NetworkEvent::LoopbackTimer(socket) => self.loopback_timer_fired(env, socket, at),
             }
         }

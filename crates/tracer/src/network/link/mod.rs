@@ -14,6 +14,7 @@ use base::{NodeId, Rng, Time};
 use fault::{Delivery, Flow, FlowFilter, FlowPacket, FlowVerdict, LinkRule, PacketCounters, PacketRule, PacketShaper};
 use log::{debug, trace};
 
+use super::tcp::{Segment, SegmentKind};
 use crate::data::LinkStats;
 use crate::ids::{NodeIndex, PerNode};
 
@@ -69,6 +70,8 @@ pub(crate) enum Departure {
     Dropped,
     /// A fault resets its connection.
     Reset,
+    /// It is dropped, and a fault resets its connection at this time.
+    ResetAt(i64),
 }
 
 impl Links {
@@ -129,14 +132,17 @@ impl Links {
     }
 
     /// Sends a TCP segment. It may overtake others, so the receiver must restore their order.
-    pub(super) fn send_segment(&mut self, path: PacketPath, data_bytes: usize, now: i64, rng: &mut Rng) -> Departure {
-        let mut packet = self.flow_packet(path, SEGMENT_HEADER_BYTES + data_bytes);
-        packet.ends_write = data_bytes > 0;
+    pub(super) fn send_segment(&mut self, path: PacketPath, segment: &Segment, now: i64, rng: &mut Rng) -> Departure {
+        let mut packet = self.flow_packet(path, SEGMENT_HEADER_BYTES + segment.data_bytes());
+        packet.has_data = segment.data_bytes() > 0;
+        packet.ends_write = packet.has_data;
+        packet.is_syn_ack = matches!(segment.kind, SegmentKind::SynAck);
         // Without congestion control, TCP would overflow a bounded queue again and again.
         packet.never_overflows = true;
         let held = match self.flows.judge(Time(now as u64), &packet, rng) {
             FlowVerdict::Pass(held) => held,
             FlowVerdict::Reset => return Departure::Reset,
+            FlowVerdict::ResetAfter(delay) => return Departure::ResetAt(now + nanos(delay)),
             _ => return Departure::Dropped,
         };
         let mut transit = self.draw_transit(path, now, rng);

@@ -13,7 +13,7 @@ fn ms(count: u64) -> Duration {
 }
 
 fn send_segment(links: &mut Links, path: PacketPath, now: i64, rng: &mut Rng) -> Transit {
-    match links.send_segment(path, 100, now, rng) {
+    match links.send_segment(path, &Segment::RESET, now, rng) {
         Departure::Sent(transit) => transit,
         other => panic!("only the fault of a flow causes {other:?}"),
     }
