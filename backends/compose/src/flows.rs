@@ -19,9 +19,10 @@ const LEAVING: &str = "leaving";
 /// The marks of the faults lie between [`DISCARD_MARK`] and this one.
 const LAST_MARK: u32 = DISCARD_MARK + 0xff_ffff;
 
+const ENDS_WRITE: &str = "tcp flags & psh == psh";
 /// nftables cannot compute the length of TCP's data. A segment with data either ends a write, or is
 /// longer than any headers.
-const WITH_DATA: [&str; 2] = ["tcp flags & psh == psh", "tcp flags & psh == 0 meta length > 100"];
+const WITH_DATA: [&str; 2] = [ENDS_WRITE, "tcp flags & psh == 0 meta length > 100"];
 const SYN_ACK: &str = "tcp flags & (syn | ack) == syn | ack";
 
 /// The name of a fault's counter.
@@ -47,11 +48,10 @@ pub(crate) fn add_rules(ruleset: &mut Ruleset, fault: u32, flow: &Flow, peer: Ip
             incoming.add_rules(ruleset, to_node);
             outgoing.add_rules(ruleset, from_node);
         }
-        // The kernel resets the node's end, and the helper the other.
-        FlowEffect::LostReply(share) if peer.is_ipv4() => {
-            let replies = format!("{} tcp flags & psh == psh", outgoing.packets);
-            let reset = format!("{} reject with tcp reset", log("reset"));
-            ruleset.apply(OUTGOING, &replies, share, &outgoing.counter, &reset);
+        FlowEffect::LostReply(share) if peer.is_ipv4() => outgoing.only(ENDS_WRITE).lose_replies(ruleset, share),
+        FlowEffect::LimitedLostReply(share, limit) if peer.is_ipv4() => {
+            let lost = ruleset.limited(ENDS_WRITE, share, &outgoing.counter, limit);
+            outgoing.only(&lost).lose_replies(ruleset, 1.0);
         }
         FlowEffect::DataRules([to_node, from_node]) => {
             for data in WITH_DATA {
@@ -105,6 +105,12 @@ impl FlowDirection {
     /// Those of its packets that also match this expression.
     fn only(&self, expression: &str) -> FlowDirection {
         FlowDirection { packets: format!("{} {expression}", self.packets), ..self.clone() }
+    }
+
+    /// The kernel resets the node's end, and the helper the other.
+    fn lose_replies(&self, ruleset: &mut Ruleset, share: f64) {
+        let reset = format!("{} reject with tcp reset", log("reset"));
+        ruleset.apply(self.chain, &self.packets, share, &self.counter, &reset);
     }
 
     /// The helper knows only IPv4, so other packets are just dropped.

@@ -33,6 +33,8 @@ pub enum FlowEffect {
     Reset,
     /// With this probability, a reset takes the place of data from the node.
     LostReply(f64),
+    /// The same, until this many replies are lost.
+    LimitedLostReply(f64, u32),
     /// As `Rules`, but only for TCP segments with data. Connections open as usual.
     DataRules([LinkFaults; 2]),
     /// Data in one direction is dropped, and its connection is reset.
@@ -193,7 +195,7 @@ impl Flow {
     pub fn evidence(&self, count: u64) -> String {
         let what = match self.effect {
             FlowEffect::Reset => "connections reset",
-            FlowEffect::LostReply(_) => "replies lost",
+            FlowEffect::LostReply(_) | FlowEffect::LimitedLostReply(..) => "replies lost",
             FlowEffect::Rules([rule, _]) if rule.packets.bandwidth.is_some() => "packets under the limit",
             FlowEffect::Rules([rule, _]) if rule.messages.delay + rule.messages.jitter > Duration::ZERO => {
                 if rule.messages.loss > 0.0 { "packets dropped or delayed" } else { "packets delayed" }
@@ -276,7 +278,10 @@ impl FlowFilter {
         let mut leaves = now;
         for active in &mut self.0 {
             match (active.flow.effect, active.flow.direction(packet)) {
-                (FlowEffect::LostReply(share), Some(1)) if packet.ends_write && rng.chance(share) => {
+                (FlowEffect::LimitedLostReply(_, limit), _) if active.affected >= u64::from(limit) => {}
+                (FlowEffect::LostReply(share) | FlowEffect::LimitedLostReply(share, _), Some(1))
+                    if packet.ends_write && rng.chance(share) =>
+                {
                     active.affected += 1;
                     return FlowVerdict::Reset;
                 }
@@ -370,6 +375,16 @@ mod tests {
         ] {
             assert_eq!(verdicts(options), [request, reply, pass, pass, pass], "{options}");
         }
+    }
+
+    #[test]
+    fn replies_pass_again_after_the_limit() {
+        let spec = read("kind = 'lost-reply', target = 'n2', share = '100%', limit = 2").unwrap();
+        let mut filter = FlowFilter::default();
+        filter.begin(1, spec.flows().unwrap().flow(NodeId(1), 3, |_| None).unwrap(), 0);
+        let reply = FlowPacket { hosts: [Some(NodeId(1)), None], ends_write: true, ..FlowPacket::default() };
+        let verdicts = [reply; 3].map(|reply| filter.judge(Time::ZERO, &reply, &mut Seed(1).rng()));
+        assert_eq!(verdicts, [FlowVerdict::Reset, FlowVerdict::Reset, FlowVerdict::Pass(Duration::ZERO)]);
     }
 
     #[test]

@@ -47,12 +47,23 @@ impl Ruleset {
 
     /// As [`drop`](Self::drop), with any statements.
     pub fn apply(&mut self, chain: &str, packets: &str, share: f64, counter: &str, statements: &str) {
-        let chance = match (share * 1e6).round() as u32 {
-            millionths @ ..1_000_000 => format!(" numgen random mod 1000000 < {millionths}"),
-            _ => String::new(),
-        };
+        let chance = chance(share);
         self.script += &format!("add counter {} {counter}\n", self.table);
         self.rule(chain, &format!("{packets}{chance} counter name {counter} {statements}"));
+    }
+
+    /// An expression that matches a share of the packets, until it has matched `limit` of them. All
+    /// rules with this `name` count together, also across a change of the rules.
+    pub fn limited(&mut self, packets: &str, share: f64, name: &str, limit: u32) -> String {
+        self.script += &format!("add limit {} {name} {{ rate 1/week burst {limit} packets; }}\n", self.table);
+        format!("{packets}{} limit name {name}", chance(share))
+    }
+}
+
+fn chance(share: f64) -> String {
+    match (share * 1e6).round() as u32 {
+        millionths @ ..1_000_000 => format!(" numgen random mod 1000000 < {millionths}"),
+        _ => String::new(),
     }
 }
 

@@ -1,9 +1,11 @@
 //! The `lost-reply` fault: a request takes effect, and its sender never learns that.
 
+use crate::fault::FaultEffect;
 use crate::flow::{FlowEffect, FlowFault};
 use crate::registry::{FaultKind, Requirement};
-use plan::Share;
 use plan::reference::field;
+use plan::{Share, Table};
+use std::sync::Arc;
 
 /// Resets connections in place of the targets' replies.
 pub static LOST_REPLY: FaultKind = FaultKind {
@@ -13,15 +15,45 @@ pub static LOST_REPLY: FaultKind = FaultKind {
     reveals: "retries that are applied twice, errors that are taken for a rollback",
     evidence: "how many replies were lost",
     needs: &[Requirement::LinkRules],
-    options: &[field(
-        "share",
-        "share",
-        "`20%`",
-        "the probability that a reply is lost; a login or a transaction gets to its last reply only if that is low",
-    )],
+    options: &[
+        field(
+            "share",
+            "share",
+            "`20%`",
+            "the probability that a reply is lost; a login or a transaction gets to its last reply only if that is low",
+        ),
+        field(
+            "limit",
+            "whole number",
+            "none",
+            "at most this many replies of each target are lost; not in a random schedule",
+        ),
+    ],
     read: |table| {
-        let Share(share) = table.or_declared(LOST_REPLY.options, "share");
-        Some(FlowFault::on_all_links(FlowEffect::LostReply(share), format!("lost-reply {:.0} %", share * 100.0)))
+        let limit = table.get("limit");
+        if limit.is_some_and(|limit| !(1..=MAX_LIMIT).contains(&limit)) {
+            table.error(
+                "limit",
+                "this is no limit for lost replies",
+                format!("write 1 to {MAX_LIMIT}, or take it out"),
+            );
+        }
+        Some(read(table, limit))
     },
-    draw: |table, _| (LOST_REPLY.read)(table),
+    // In a random schedule, `limit` belongs to other kinds.
+    draw: |table, _| Some(read(table, None)),
 };
+
+/// Within what a token bucket of nftables can hold.
+const MAX_LIMIT: u32 = 10_000;
+
+fn read(table: &Table<'_>, limit: Option<u32>) -> Arc<dyn FaultEffect> {
+    let Share(share) = table.or_declared(LOST_REPLY.options, "share");
+    let text = format!("lost-reply {:.0} %", share * 100.0);
+    match limit {
+        Some(limit) => {
+            FlowFault::on_all_links(FlowEffect::LimitedLostReply(share, limit), format!("{text} (at most {limit})"))
+        }
+        None => FlowFault::on_all_links(FlowEffect::LostReply(share), text),
+    }
+}
