@@ -33,7 +33,7 @@ pub(crate) fn image_of(service: &str) -> String {
 /// The notes of a run whose plan has [`SETTING`].
 pub(crate) fn notes(found_with: &RunVersions, images: RunVersions) -> Vec<String> {
     let mut current = images;
-    current.insert(RELEASE.into(), env!("CARGO_PKG_VERSION").into());
+    current.insert(RELEASE.into(), base::release::description().into());
     describe_changes(found_with, &current, "when the failure was found, so it may not repeat")
 }
 

@@ -50,7 +50,7 @@ impl<'a> Journal<'a> {
         command: Vec<String>,
         on_event: &'a mut dyn FnMut(&Event),
     ) -> Result<Journal<'a>, RunError> {
-        let mut versions = vec![("assize".to_string(), env!("CARGO_PKG_VERSION").to_string())];
+        let mut versions = vec![("assize".to_string(), base::release::description().to_string())];
         versions.extend(plan.system.deployment.versions());
         versions.dedup();
         let unix = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

@@ -16,6 +16,7 @@
 //! - [`ByzantineMode`], [`ByzantineModes`]: the ways in which a Byzantine node misbehaves.
 //! - [`StableMap`]: a deterministic hash map that is only used for lookups.
 //! - [`delta_debug`]: shrinks a failing list to the items that the failure needs.
+//! - [`release`]: the version and the commit of assize.
 
 #![forbid(unsafe_code)]
 
@@ -31,6 +32,7 @@ pub mod logging;
 mod named_enum;
 mod naming;
 mod node_set;
+pub mod release;
 mod rng;
 mod stable_map;
 pub mod text;

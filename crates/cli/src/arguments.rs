@@ -15,7 +15,7 @@ use crate::help;
 #[derive(Parser, Debug)]
 #[command(
     name = "assize",
-    version,
+    version = base::release::description(),
     about = "A test bench for distributed systems: deploy, load, inject faults, check the history",
     after_help = help::assize(),
 )]
@@ -42,7 +42,7 @@ pub fn parser_for_completions() -> clap::Command {
     let root = Arguments::command();
     let subcommands = root.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
     clap::Command::new("assize")
-        .version(env!("CARGO_PKG_VERSION"))
+        .version(base::release::description())
         .args(root.get_arguments().cloned())
         .groups(root.get_groups().cloned())
         .subcommands(subcommands)

@@ -76,6 +76,7 @@ use arguments::{Arguments, Command};
 use exit::{CliError, CliResult, Exit, exit_of, failed};
 
 fn main() -> ExitCode {
+    base::release::set_commit(option_env!("ASSIZE_COMMIT"));
     let arguments = match options::parse(std::env::args_os().collect()) {
         Ok((arguments, warnings)) => {
             warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

@@ -47,6 +47,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    base::release::set_commit(option_env!("ASSIZE_COMMIT"));
     let result = match Arguments::try_parse() {
         Ok(Arguments { command: Some(Command::Node(options)), .. }) => options.serve(&RAFT),
         Ok(Arguments { set, .. }) => run(&set),

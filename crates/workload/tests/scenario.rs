@@ -45,8 +45,8 @@ means = { function = "withdraw", account = "{customers.email}", amount = "{amoun
 /// Method, path, headers and body.
 fn sent(invoked: &Invocation) -> String {
     let words = invoked.body.get("send").map_or(&[][..], Datum::items).iter().filter_map(Datum::text);
-    let agent = concat!("User-Agent: assize/", env!("CARGO_PKG_VERSION"), "\r\n");
-    words.map(|word| word.replace(agent, "").trim_end().replace("\r\n", " ; ")).collect::<Vec<_>>().join(" | ")
+    let agent = format!("User-Agent: assize/{}\r\n", base::release::VERSION);
+    words.map(|word| word.replace(&agent, "").trim_end().replace("\r\n", " ; ")).collect::<Vec<_>>().join(" | ")
 }
 
 fn answer(json: &str) -> Answer {

@@ -77,7 +77,7 @@ impl Deployment for ReferenceSystem {
     }
 
     fn versions(&self) -> Vec<(String, String)> {
-        vec![(self.protocol.name.to_string(), env!("CARGO_PKG_VERSION").to_string())]
+        vec![(self.protocol.name.to_string(), base::release::VERSION.to_string())]
     }
 
     fn start_command(&self, node: NodeId, site: &Site) -> NodeSpec {

@@ -78,7 +78,7 @@ pub fn default_headers(body: &[u8], accept_compressed: bool) -> Vec<(&'static st
         _ if std::str::from_utf8(body).is_err() => "application/octet-stream",
         _ => "application/x-www-form-urlencoded",
     };
-    let mut defaults = vec![("User-Agent", concat!("assize/", env!("CARGO_PKG_VERSION")))];
+    let mut defaults = vec![("User-Agent", base::release::USER_AGENT)];
     defaults.extend((!body.is_empty()).then_some(("Content-Type", content_type)));
     defaults.extend(accept_compressed.then_some(("Accept-Encoding", "gzip, br")));
     defaults

@@ -184,8 +184,9 @@ fn the_search_finds_a_crash_point_and_saves_a_regression_test() {
     let is_cause = |class: &&String| class.contains("after unlink `^log$`") || class.contains("before rename");
     assert!(faults.iter().any(is_cause) && failure["repeats"] == true, "{failure}");
     let saved = failure["plan"].as_str().unwrap();
-    let release = concat!("assize = \"", env!("CARGO_PKG_VERSION"));
-    assert!(std::fs::read_to_string(bench.path(saved)).unwrap().contains(release));
+    let version = bench.assize(&["--version"]).out;
+    let release = format!("assize = \"{}\"", version.trim().trim_start_matches("assize "));
+    assert!(std::fs::read_to_string(bench.path(saved)).unwrap().contains(&release));
     bench.assize(&["run", saved, "--quiet", "--set", "system.env.ORDER=right"]).expect(0);
     bench.assize(&["run", saved, "--quiet"]).expect(1);
     bench.assize(&["replay", "runs/latest"]).expect(1).says(&["it did the same as the run"]);

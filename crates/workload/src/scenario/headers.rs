@@ -1,14 +1,13 @@
 //! The settings that a step inherits from the workload, its scenario and its groups: headers, basic
 //! authentication, redirects and `on_error`. The nearest one wins.
 
+use base::release::USER_AGENT;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use plan::{Scalar, Table};
 
 use super::scope::PlaceholderScope;
 use super::template::{Lookup, StepTemplate};
-
-const USER_AGENT: &str = concat!("assize/", env!("CARGO_PKG_VERSION"));
 
 /// The shared settings at one level of a plan.
 #[derive(Clone, Debug, Default)]

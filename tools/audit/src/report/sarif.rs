@@ -18,7 +18,7 @@ pub fn log(report: &AuditReport) -> Value {
     let rules: BTreeMap<&str, Value> = findings.iter().map(|(check, it)| (it.rule.as_str(), rule(check, it))).collect();
     let without_result = report.checks.iter().filter(|it| matches!(it.status, Status::NotRun | Status::Undecided));
     let driver =
-        json!({ "name": "assize", "version": env!("CARGO_PKG_VERSION"), "rules": Vec::from_iter(rules.values()) });
+        json!({ "name": "assize", "version": base::release::description(), "rules": Vec::from_iter(rules.values()) });
     let invocation = json!({
         "executionSuccessful": !report.checks.iter().any(Outcome::is_open),
         "exitCode": report.exit_code,
