@@ -478,7 +478,8 @@ fn supported_ports(plan: &RunPlan) -> Result<Vec<PortSpec>, RunError> {
     Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {hint}")))
 }
 
-/// Fails if a fault needs virtual time and the run has none, or if a program is missing.
+/// Fails if a fault needs virtual time and the run has none, if this machine cannot provide it, or if a
+/// program is missing.
 fn require_available(plan: &RunPlan, wall_clock: bool) -> Result<(), RunError> {
     const MACHINE_FAULTS: &[&str] =
         &["clock", "full-disk", "slow-disk", "failing-disk", "power-cut", "flip-bit", "truncate-file"];
@@ -486,6 +487,9 @@ fn require_available(plan: &RunPlan, wall_clock: bool) -> Result<(), RunError> {
     if let Some(name) = names.find(|name| wall_clock && MACHINE_FAULTS.contains(name)) {
         let text = format!("`{name}` needs virtual time; take `testbed = \"{WALL_CLOCK_TESTBED}\"` out");
         return Err(RunError::Unavailable(text));
+    }
+    if !wall_clock {
+        tracer::check_machine().map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
     }
     let missing = plan.system.missing();
     if missing.is_empty() { Ok(()) } else { Err(RunError::Unavailable(missing.join("\n"))) }

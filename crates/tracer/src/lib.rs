@@ -11,7 +11,7 @@
 //! - [`World::damage_file`]: flips a bit in a file, or truncates it.
 //! - [`World::connect`], [`World::send`], [`World::receive`]: talk to a node as a client, with
 //!   buffers instead of sockets.
-//! - [`try_world`], [`setup_hint`]: check whether this machine allows tracing, and what to change
+//! - [`check_machine`], [`try_world`], [`setup_hint`]: check whether this machine allows tracing, and what to change
 //!   if not.
 //! - [`World::checkpoints`], [`World::nondeterminism`]: checkpoints that show where two runs diverge, and the
 //!   reason why a run may not be reproducible.
@@ -64,6 +64,7 @@ mod network;
 mod probe;
 #[cfg(can_trace)]
 mod process;
+mod requirements;
 #[cfg(can_trace)]
 mod scheduler;
 #[cfg(can_trace)]
@@ -90,6 +91,7 @@ pub use data::{
 };
 pub use interfaces::{NetworkInterface, NodeNetworks};
 pub use probe::try_world;
+pub use requirements::check_machine;
 pub use uninterrupted::uninterrupted;
 #[cfg(not(can_trace))]
 pub use unsupported::{World, setup_hint};

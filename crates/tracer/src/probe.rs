@@ -15,6 +15,7 @@ use crate::{Exit, Options, Program, World};
 /// # Errors
 /// The step that failed; [`setup_hint`](crate::setup_hint) explains it.
 pub fn try_world(folder: &Path) -> io::Result<()> {
+    crate::check_machine()?;
     let span = (Duration::from_millis(1), Duration::from_millis(1));
     let options = Options {
         seed: Seed(1),

@@ -89,7 +89,7 @@ fn setting(path: &str) -> String {
 }
 
 const CONTAINER_HINT: &str = "in a container, allow it (Docker: `--security-opt seccomp=unconfined --security-opt apparmor=unconfined \
-                         --security-opt systempaths=unconfined`; others: docs/guides/ci.md)";
+                         --security-opt systempaths=unconfined`; others: docs/reference/machines.md)";
 
 /// A hint on how to allow the step. `read` reads the kernel's settings.
 fn help(step: &SetupStep, error: &io::Error, read: &dyn Fn(&str) -> String) -> String {
@@ -113,6 +113,9 @@ fn help(step: &SetupStep, error: &io::Error, read: &dyn Fn(&str) -> String) -> S
         {
             "`sysctl kernel.apparmor_restrict_unprivileged_userns=0` allows it to ordinary users (Ubuntu)".into()
         }
+        (SetupStep::Identity, Some(libc::EPERM)) => {
+            "root needs `CAP_SETFCAP` for that (Docker: `--cap-add SETFCAP`); or run as an ordinary user".into()
+        }
         (SetupStep::Trace, _) if !is_untraced(&read("self/status")) => {
             "assize is being traced itself: run it without `strace -f` or a debugger".into()
         }
@@ -122,10 +125,10 @@ fn help(step: &SetupStep, error: &io::Error, read: &dyn Fn(&str) -> String) -> S
         (SetupStep::Mount(mount_point), Some(libc::ENOENT)) => format!("make it: `mkdir -p {mount_point}`, or an empty file if it is one"),
         (SetupStep::Mount(mount_point), _) if mount_point == "/proc" => {
             "parts of the present one are hidden, as in most containers: show them (Docker: `--security-opt systempaths=unconfined`; \
-             others: docs/guides/ci.md)"
+             others: docs/reference/machines.md)"
                 .into()
         }
-        (_, Some(libc::ENOSYS)) => "a newer kernel has it: Linux 5.9 or later".into(),
+        (_, Some(libc::ENOSYS)) => "a newer kernel has it: Linux 5.12 or later".into(),
         _ => CONTAINER_HINT.into(),
     }
 }
@@ -158,6 +161,7 @@ mod tests {
                 ("sys/kernel/unprivileged_userns_clone", "0"),
                 "kernel.unprivileged_userns_clone=1",
             ),
+            (SetupStep::Identity, libc::EPERM, ("", ""), "SETFCAP"),
             (SetupStep::Trace, libc::EPERM, ("self/status", "Name:\ta\nTracerPid:\t12\n"), "strace -f"),
             (SetupStep::Trace, libc::EPERM, ("sys/kernel/yama/ptrace_scope", "3"), "ptrace_scope"),
             (SetupStep::Trace, libc::EPERM, ("self/status", "TracerPid:\t0\n"), "seccomp=unconfined"),

@@ -10,9 +10,14 @@ use crate::bench::{Bench, CommandOutput};
 
 /// Runs assize as root of a user namespace, after a shell has changed something there.
 fn after(bench: &Bench, change: &str, arguments: &[&str]) -> CommandOutput {
+    wrapped(bench, &["unshare", "--user", "--map-root-user", "--mount"], change, arguments)
+}
+
+/// Runs a shell command and then assize, both below a program like `unshare`.
+fn wrapped(bench: &Bench, wrapper: &[&str], change: &str, arguments: &[&str]) -> CommandOutput {
     let assize = bench.command(arguments);
-    let mut shell = Command::new("unshare");
-    shell.args(["--user", "--map-root-user", "--mount", "sh", "-c", &format!("{change} && exec \"$0\" \"$@\"")]);
+    let mut shell = Command::new(wrapper[0]);
+    shell.args(&wrapper[1..]).args(["sh", "-c", &format!("{change} && exec \"$0\" \"$@\"")]);
     shell.arg(assize.get_program()).args(assize.get_args()).current_dir(bench.path(".")).stdin(Stdio::null());
     shell.envs(assize.get_envs().filter_map(|(name, value)| Some((name, value?))));
     CommandOutput::of(shell.output().expect("it runs"))
@@ -39,6 +44,23 @@ fn what_a_machine_does_not_allow_is_named_with_a_hint() {
     let listed = bench.assize(&["list", "testbeds"]).expect(0);
     assert!(!listed.out.contains("`virtual` cannot"), "{}", listed.out);
     assert_eq!(std::fs::read_dir(bench.path("tmp")).expect("it is there").count(), 0, "the trial cleans up");
+}
+
+#[test]
+fn an_old_kernel_is_refused() {
+    testkit::require!(&["setarch"]);
+    let run = ["run", "raft-kv", "--set", "testbed=virtual", "--quiet"];
+    wrapped(&Bench::new(), &["setarch", "--uname-2.6"], "true", &run).refuses(69, &["Linux 2.6", "5.11 or later"]);
+}
+
+#[test]
+fn proc_may_treat_access_times_in_any_way() {
+    testkit::require!(&["unshare"], root = true);
+    let bench = Bench::new();
+    for options in ["noatime", "strictatime", "relatime,nodiratime"] {
+        let change = format!("mount -o remount,bind,{options} /proc");
+        wrapped(&bench, &["unshare", "--mount"], &change, &["try-virtual", &bench.path(options).to_string_lossy()]).expect(0);
+    }
 }
 
 #[test]

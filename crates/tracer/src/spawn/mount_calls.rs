@@ -5,6 +5,8 @@ use std::io;
 use std::path::Path;
 use std::ptr::null;
 
+use rustix::fs::StatVfsMountFlags;
+
 use super::c_string;
 use super::mounts::Mount;
 
@@ -46,8 +48,8 @@ impl MountCall {
     pub fn new(step: &Mount) -> io::Result<MountCall> {
         let (action, path) = match step {
             Mount::Bind(from, to) => (mount(c_string(from)?, libc::MS_BIND | libc::MS_REC, c"", false), c_string(to)?),
-            Mount::Proc => (mount(c"proc".into(), 0, c"", false), c"/proc".into()),
-            Mount::Sysfs => (mount(c"sysfs".into(), libc::MS_RDONLY, c"", true), c"/sys".into()),
+            Mount::Proc => (mount(c"proc".into(), atime_flags(c"/proc"), c"", false), c"/proc".into()),
+            Mount::Sysfs => (mount(c"sysfs".into(), libc::MS_RDONLY | atime_flags(c"/sys"), c"", true), c"/sys".into()),
             Mount::Terminals => (mount(c"devpts".into(), 0, c"ptmxmode=0666", true), c"/dev/pts".into()),
             Mount::Tmpfs(path) => {
                 // In a sticky folder, `O_CREAT` is refused for devices of another user.
@@ -118,6 +120,21 @@ impl MountCall {
             }
         }
     }
+}
+
+/// In a user namespace, a new `/proc` or `/sys` must treat access times as the present one does.
+/// WSL2 mounts both with `noatime`.
+fn atime_flags(mount_point: &CStr) -> libc::c_ulong {
+    let Ok(present) = rustix::fs::statvfs(mount_point) else { return 0 };
+    let of_files = if present.f_flag.contains(StatVfsMountFlags::NOATIME) {
+        libc::MS_NOATIME
+    } else if present.f_flag.contains(StatVfsMountFlags::RELATIME) {
+        libc::MS_RELATIME
+    } else {
+        libc::MS_STRICTATIME
+    };
+    let of_folders = if present.f_flag.contains(StatVfsMountFlags::NODIRATIME) { libc::MS_NODIRATIME } else { 0 };
+    of_files | of_folders
 }
 
 fn mount(source: CString, flags: libc::c_ulong, options: &'static CStr, is_optional: bool) -> MountAction {
