@@ -5,13 +5,15 @@
 //! time of the last commit, so the same sources give the same packages.
 
 mod deb;
+mod licenses;
 mod man;
 mod wheel;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::{error_at, output, root, step, text, write};
+use crate::target::Target;
+use crate::{HOST, error_at, output, root, step, text, write};
 
 /// The files that the README and the docs link to, or that their commands need.
 const TREES: &[&str] = &["docs", "plans", "products", "examples", "suites"];
@@ -19,6 +21,7 @@ const TEXTS: &[&str] = &[
     "README.md",
     "ARCHITECTURE.md",
     "CONTRIBUTING.md",
+    "SECURITY.md",
     "LICENSE",
     "LICENSE-APACHE",
     "LICENSE-MIT",
@@ -29,6 +32,7 @@ const TEXTS: &[&str] = &[
 
 /// A release that is being built.
 struct Release {
+    target: Target,
     /// The output folder.
     folder: PathBuf,
     /// The binary, without symbols.
@@ -38,22 +42,22 @@ struct Release {
     glibc: String,
     /// The time of the last commit, in Unix seconds.
     time: String,
+    /// The licences of the crates that it links.
+    licenses: String,
 }
 
 /// Builds the release.
 ///
 /// # Errors
 /// Which tool is missing or failed.
-pub fn run() -> Result<(), String> {
-    step("cargo", &["build", "--release", "--package", "assize"], &[])?;
-    let folder = root().join("target/dist");
-    let _ = fs::remove_dir_all(&folder);
-    make_folder(&folder)?;
-    let binary = folder.join("assize");
-    step("strip", &["-o", &text(&binary), "target/release/assize"], &[])?;
-    let version = output(&text(&binary), &["--version"], &root())?.trim().replace("assize ", "");
-    let time = output("git", &["log", "-1", "--format=%ct"], &root())?.trim().to_string();
-    let release = Release { glibc: glibc(&binary)?, folder, binary, version, time };
+pub fn run(arguments: &[String]) -> Result<(), String> {
+    let target = match arguments {
+        [] => Target::from_triple(HOST)?,
+        [option, triple] if option == "--target" => Target::from_triple(triple)?,
+        _ => return Err("usage: cargo xtask dist [--target TRIPLE]".into()),
+    };
+    require_cross_tools(target)?;
+    let release = Release::build(target)?;
     let files = [release.archive()?, deb::build(&release)?, wheel::build(&release)?];
     release.sum(&files)?;
     let _ = fs::remove_file(&release.binary);
@@ -63,10 +67,38 @@ pub fn run() -> Result<(), String> {
     Ok(())
 }
 
+/// Fails before the long build. The emulator runs the binary for its version and its completions.
+fn require_cross_tools(target: Target) -> Result<(), String> {
+    let tools = [target.tool("gcc"), target.tool("strip"), target.emulator()];
+    match tools.iter().find(|tool| !testkit::on_path(tool)) {
+        Some(missing) if !target.is_host() => Err(format!(
+            "`{missing}` is missing; `apt install crossbuild-essential-{} qemu-user`, and `rustup target add {}`",
+            target.debian_architecture, target.triple
+        )),
+        _ => Ok(()),
+    }
+}
+
 impl Release {
+    /// Builds the binary, and puts it into the emptied output folder.
+    fn build(target: Target) -> Result<Release, String> {
+        let licenses = licenses::collect(target)?;
+        let built = target.build(&["build", "--release", "--locked", "--package", "assize"])?;
+        let built = built.first().ok_or("cargo has reported no binary")?;
+        let folder = root().join("target/dist");
+        let _ = fs::remove_dir_all(&folder);
+        make_folder(&folder)?;
+        let binary = folder.join("assize");
+        step(&target.tool("strip"), &["-o", &text(&binary), &text(built)], &[])?;
+        let version_line = target.output(&binary, &["--version"])?;
+        let version = version_line.split_whitespace().nth(1).ok_or("the binary names no version")?.to_string();
+        let time = output("git", &["log", "-1", "--format=%ct"], &root())?.trim().to_string();
+        Ok(Release { glibc: glibc(&binary)?, target, folder, binary, version, time, licenses })
+    }
+
     /// The archive: one folder, in which the commands of the README work.
     fn archive(&self) -> Result<String, String> {
-        let name = format!("assize-{}-{}-linux", self.version, std::env::consts::ARCH);
+        let name = format!("assize-{}-{}-linux", self.version, self.target.architecture);
         let tree = self.folder.join(&name);
         self.install(&self.binary, &tree.join("assize"))?;
         for file in TEXTS {
@@ -80,6 +112,7 @@ impl Release {
             &tree.join("completions/_assize"),
             &tree.join("completions/assize.fish"),
         ])?;
+        write(&tree.join(licenses::FILE), &self.licenses)?;
         write(&tree.join("assize.1"), &man::page(&self.version)?)?;
         let file = format!("{name}.tar.gz");
         let (time, folder) = (format!("--mtime=@{}", self.time), text(&self.folder));
@@ -93,7 +126,7 @@ impl Release {
     /// The completions of bash, zsh and fish, each into its file.
     fn completions(&self, files: [&Path; 3]) -> Result<(), String> {
         for (shell, file) in ["bash", "zsh", "fish"].into_iter().zip(files) {
-            write(file, &output(&text(&self.binary), &["completions", shell], &root())?)?;
+            write(file, &self.target.output(&self.binary, &["completions", shell])?)?;
         }
         Ok(())
     }

@@ -12,6 +12,7 @@ mod pictures;
 mod python;
 mod site;
 mod skips;
+mod target;
 mod test;
 mod time_to_bug;
 
@@ -36,7 +37,9 @@ usage: cargo xtask COMMAND
   fuzz [SECONDS] [TARGET]
                        coverage-guided fuzzing of our parsers: every target of fuzz/src/main.rs or one, 10 seconds each without a number
   pgo                  builds assize for speed, guided by the profile of a training run; needs `rustup component add llvm-tools`
-  dist                 what is installed without Rust, in target/dist: an archive, a Debian package, a wheel
+  dist [--target TRIPLE]
+                       what is installed without Rust, in target/dist: an archive, a Debian package, a wheel;
+                       for this machine, or for a target like aarch64-unknown-linux-gnu
   docs [--check]       write the reference pages from the registries; --check fails if they are out of date
   docs --site          build the manual as a site with search, in target/site, and check its links
   docs --pictures      take the pictures of the manual again, from new runs
@@ -53,7 +56,7 @@ fn main() -> ExitCode {
         Some("fuzz") => fuzz::run(rest),
         Some("time-to-bug") => time_to_bug::run(rest),
         Some("pgo") => pgo::run(),
-        Some("dist") => dist::run(),
+        Some("dist") => dist::run(rest),
         Some("docs") if rest.iter().any(|argument| argument == "--site") => site::run(),
         Some("docs") if rest.iter().any(|argument| argument == "--pictures") => pictures::run(),
         Some("docs") => docs(rest.iter().any(|argument| argument == "--check")),
@@ -84,15 +87,21 @@ fn root() -> PathBuf {
 fn step(program: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<(), String> {
     let line = format!("{program} {}", arguments.join(" "));
     eprintln!("\n== {line}");
+    let status = command(program).args(arguments).envs(environment.iter().copied()).status();
+    let status = status.map_err(|error| format!("`{line}` does not start: {error}"))?;
+    if status.success() { Ok(()) } else { Err(format!("`{line}` ended with {status}")) }
+}
+
+/// A command that runs in the workspace root.
+fn command(program: &str) -> Command {
     let mut command = Command::new(program);
     // `cargo run` sets these for us. Build scripts watch them, so a nested cargo would build again.
     let is_ours = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_ours) {
         command.env_remove(name);
     }
-    command.args(arguments).current_dir(root()).envs(environment.iter().copied());
-    let status = command.status().map_err(|error| format!("`{line}` does not start: {error}"))?;
-    if status.success() { Ok(()) } else { Err(format!("`{line}` ended with {status}")) }
+    command.current_dir(root());
+    command
 }
 
 /// Runs a command in `folder` and returns its standard output.

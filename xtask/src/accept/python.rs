@@ -14,7 +14,7 @@ pub fn spark(acceptance: &mut Acceptance) -> Result<(), String> {
 
 /// Runs the test files with the wheel and one of its extras.
 fn pytest(acceptance: &mut Acceptance, extra: &str, files: &[&str]) -> Result<(), String> {
-    dist::run()?;
+    dist::run(&[])?;
     let wheel = output("find", &["target/dist", "-name", "*.whl"], &root())?;
     let environment = output("mktemp", &["-d"], &root())?.trim().to_string();
     let python = format!("{environment}/bin/python");

@@ -4,16 +4,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use super::{Release, TEXTS, TREES, copy_tree, error_at, man, text, write};
+use super::{Release, TEXTS, TREES, copy_tree, error_at, licenses, man, text, write};
 use crate::{root, step};
 
 /// Builds the package; returns its file's name.
 pub fn build(release: &Release) -> Result<String, String> {
-    let architecture = match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    };
+    let architecture = release.target.debian_architecture;
     let file = format!("assize_{}_{architecture}.deb", release.version);
     let tree = release.folder.join("deb");
     fill(release, &tree)?;
@@ -43,6 +39,7 @@ fn fill(release: &Release, tree: &Path) -> Result<(), String> {
     for folder in TREES {
         copy_tree(folder, &doc.join(folder))?;
     }
+    write(&doc.join(licenses::FILE), &release.licenses)?;
     write(&doc.join("copyright"), &copyright()?)
 }
 
@@ -53,9 +50,11 @@ fn copyright() -> Result<String, String> {
     let owner = mit.lines().find_map(|line| line.strip_prefix("Copyright ")).unwrap_or("The assize authors");
     let indented = |line: &str| if line.trim().is_empty() { " .\n".to_string() } else { format!(" {line}\n") };
     Ok(format!(
-        "Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/\nUpstream-Name: assize\n\n\
+        "Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/\nUpstream-Name: assize\n\
+         Comment: {} in this folder has the licences of the linked libraries.\n\n\
          Files: *\nCopyright: {owner}\nLicense: MIT or Apache-2.0\n\n\
          License: Apache-2.0\n See /usr/share/common-licenses/Apache-2.0.\n\nLicense: MIT\n{}",
+        licenses::FILE,
         mit.lines().map(indented).collect::<String>()
     ))
 }

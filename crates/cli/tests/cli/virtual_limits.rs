@@ -59,7 +59,8 @@ fn proc_may_treat_access_times_in_any_way() {
     let bench = Bench::new();
     for options in ["noatime", "strictatime", "relatime,nodiratime"] {
         let change = format!("mount -o remount,bind,{options} /proc");
-        wrapped(&bench, &["unshare", "--mount"], &change, &["try-virtual", &bench.path(options).to_string_lossy()]).expect(0);
+        wrapped(&bench, &["unshare", "--mount"], &change, &["try-virtual", &bench.path(options).to_string_lossy()])
+            .expect(0);
     }
 }
 
