@@ -5,6 +5,10 @@ use http_driver::http_request::{RequestStart, read_request};
 
 use crate::input::{Target, files, texts};
 
+#[allow(dead_code)]
+#[path = "../../tools/fault-api/src/http/message.rs"]
+mod fault_api;
+
 pub const RESPONSE: Target = (response, || {
     let coded = |coding: &str, body: &[u8]| {
         [format!("HTTP/1.0 200 OK\r\nContent-Encoding: {coding}\r\n\r\n").as_bytes(), body].concat()
@@ -39,6 +43,9 @@ fn response(bytes: &[u8]) {
 
 fn request(bytes: &[u8]) {
     drop(read_request(bytes));
+    if let Ok(fault_api::ParseResult::Complete { length, .. }) = fault_api::Request::parse(bytes) {
+        assert!(length <= bytes.len());
+    }
     if let Ok(Some(start)) = RequestStart::read(bytes) {
         body(start.body, &bytes[start.head.length..]);
     }

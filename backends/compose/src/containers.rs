@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use base::NodeId;
@@ -14,7 +15,7 @@ use fault::{FaultAction, Flow, Injection, Requirement};
 use local_backend::{DelayedLogs, FlowControl, HealthChecks, LinkTraffic, LocalNodes, ResourceMeter, Services};
 use runner::folder::short_path;
 use runner::startup::{NotReady, start_cluster};
-use runner::{FaultEvidence, Folder, RunPlan, Stop, Traffic};
+use runner::{FaultEvidence, Folder, RunPlan, Stop, Traffic, Unsupported};
 use sut::{CLIENT_PORT, RunError, Site, System};
 use testbed::{Footprint, Guard, ProcessTreeMeter, RunTag};
 
@@ -38,6 +39,10 @@ pub(crate) struct ComposeNodes<'a> {
     pub services: Vec<Vec<String>>,
     has_link_faults: bool,
     needs_helper: bool,
+    /// Set once a test has requested a network fault. Every node then has its filter and its helper.
+    has_requested_links: AtomicBool,
+    /// Why that was not possible.
+    no_filter: OnceLock<Option<Unsupported>>,
     /// The addresses of the clients.
     gateways: Vec<IpAddr>,
     tracked: Mutex<Vec<TrackedNode>>,
@@ -101,6 +106,8 @@ impl<'a> ComposeNodes<'a> {
             services,
             has_link_faults,
             needs_helper,
+            has_requested_links: AtomicBool::new(false),
+            no_filter: OnceLock::new(),
             gateways,
             tracked,
             restart_log: Mutex::default(),
@@ -213,11 +220,13 @@ impl<'a> ComposeNodes<'a> {
     /// Reinstalls the link rules of these nodes after a start. Returns the errors.
     fn after_start(&self, nodes: &[NodeId]) -> Vec<String> {
         let (mut tracked, mut failures) = (lock(&self.tracked), Vec::new());
+        let is_requested = self.has_requested_links.load(Ordering::Relaxed);
         for node in nodes {
             let node = &mut tracked[node.index()];
             node.starts += 1;
-            if self.has_link_faults && node.states[0].is_up() {
-                failures.extend(node.filter.enter(self.tools, &node.states[0], self.needs_helper).err());
+            if (self.has_link_faults || is_requested) && node.states[0].is_up() {
+                failures
+                    .extend(node.filter.enter(self.tools, &node.states[0], self.needs_helper || is_requested).err());
             }
         }
         // An IPv6 address is not fixed, so the rules of the peers may need the new one.
@@ -228,6 +237,21 @@ impl<'a> ComposeNodes<'a> {
         let receivers = NodeId::all(tracked.len()).filter(is_affected).collect();
         failures.extend(install_filters(&mut tracked, &receivers));
         failures
+    }
+
+    /// Prepares all nodes for any network fault, or returns why that fails.
+    fn enter_networks(&self) -> Option<Unsupported> {
+        if let Some(unsupported) = crate::filter::unavailable(self.tools) {
+            return Some(unsupported);
+        }
+        let mut failures = self.follow_restarts();
+        self.has_requested_links.store(true, Ordering::Relaxed);
+        let mut tracked = self.refresh();
+        let running = tracked.iter_mut().filter(|node| node.states[0].is_up());
+        let entered = in_parallel(running, |node| node.filter.enter(self.tools, &node.states[0], true));
+        failures.extend(entered.into_iter().filter_map(Result::err));
+        let reason = format!("packets cannot be filtered: {}", failures.pop()?);
+        Some(Unsupported::new(&reason, "run it in virtual time: `--set testbed=virtual`"))
     }
 
     /// Reinstalls the rules of the nodes that their policies have restarted. Returns the errors.
@@ -296,6 +320,10 @@ impl LocalNodes for ComposeNodes<'_> {
             failures.extend(install_filters(&mut lock(&self.tracked), &nodes.into_iter().collect()));
         }
         failures.pop().map_or(Ok(()), |why| Err(RunError::Unavailable(format!("packets cannot be filtered: {why}"))))
+    }
+
+    fn prepare_fault(&self, system: &System, injection: &Injection) -> Option<Unsupported> {
+        crate::unsupported(injection, system, &|| self.no_filter.get_or_init(|| self.enter_networks()).clone())
     }
 
     fn apply(&self, _system: &System, actions: &[FaultAction]) -> Vec<FaultEvidence> {

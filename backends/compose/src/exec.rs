@@ -1,5 +1,6 @@
 //! Runs the plan's test commands inside services.
 
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -12,6 +13,7 @@ use serde_json::json;
 use sut::RunError;
 
 use crate::containers::ComposeNodes;
+use crate::engine::{self, ContainerState};
 
 /// The engine cannot kill what `docker exec` has started. This script kills the processes whose
 /// environment has its argument.
@@ -48,6 +50,12 @@ fn mark(id: usize) -> String {
 }
 
 impl ComposeNodes<'_> {
+    /// The container whose network a service uses, if it is up.
+    fn network_container(&self, service: &str) -> Option<ContainerState> {
+        let owner = self.project.network_owner(service).to_string();
+        engine::inspect(self.tools.docker, [&owner]).remove(&owner).filter(ContainerState::is_up)
+    }
+
     /// Waits until the commands in a node have started. If a pause freezes `runc init` halfway, the
     /// engine answers no request about that container any more, not even `unpause`.
     pub(crate) fn wait_for_execs(&self, node: NodeId) {
@@ -108,5 +116,14 @@ impl Services for ComposeNodes<'_> {
 
     fn restarts_by_policy(&self, node: NodeId) -> u64 {
         self.policy_restarts(node)
+    }
+
+    fn network_of(&self, service: &str) -> Option<u64> {
+        Some(self.network_container(service)?.pid.into())
+    }
+
+    fn listen(&self, service: &str, port: u16) -> Result<TcpListener, String> {
+        let container = self.network_container(service).ok_or("its service is not running")?;
+        crate::listener::open(self.tools, &container, port).map_err(|error| error.to_string())
     }
 }

@@ -91,14 +91,14 @@ impl NodeFilter {
         with_helper: bool,
     ) -> Result<(), String> {
         // The sampler may have noticed the start first.
-        if self.shell.is_some() && self.pid == container.pid {
-            return Ok(());
+        if self.shell.is_none() || self.pid != container.pid {
+            self.earlier = self.counters();
+            (self.current, self.is_stale, self.shell, self.helper) = (BTreeMap::new(), false, None, None);
+            self.shell = Some(tools.network_shell(Some(container)).map_err(|error| error.to_string())?);
         }
-        self.earlier = self.counters();
-        (self.current, self.is_stale, self.shell, self.helper) = (BTreeMap::new(), false, None, None);
-        self.shell = Some(tools.network_shell(Some(container)).map_err(|error| error.to_string())?);
-        self.helper =
-            with_helper.then(|| tools.flow_helper(container)).transpose().map_err(|error| error.to_string())?;
+        if with_helper && self.helper.is_none() {
+            self.helper = Some(tools.flow_helper(container).map_err(|error| error.to_string())?);
+        }
         self.pid = container.pid;
         Ok(())
     }

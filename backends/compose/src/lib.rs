@@ -11,7 +11,7 @@ use base::NodeId;
 use compose_system::ComposeSystem;
 use fault::{ClusterView, FaultAction, Injection, Requirement};
 use runner::{Backend, BackendKind, Journal, RunPlan, Stop, Unsupported, leave_out};
-use sut::{RunError, Transport};
+use sut::{RunError, System, Transport};
 use testbed::DockerProject;
 
 mod addresses;
@@ -21,6 +21,7 @@ mod exec;
 mod filter;
 mod flows;
 mod launcher;
+mod listener;
 mod mounts;
 mod networks;
 mod restarts;
@@ -44,6 +45,9 @@ pub const BACKEND: BackendKind = {
 /// The built-in program that applies faults of flows in a container's network, with its name.
 pub const FLOW_HELPER: (&str, Helper) = ("flows", testbed::flows::serve);
 
+/// The built-in program that opens a socket in a container's network for a user other than root.
+pub const LISTEN_HELPER: (&str, Helper) = (listener::HELPER, listener::serve);
+
 type Helper = fn(&[String], &mut dyn std::io::BufRead, &mut dyn std::io::Write) -> std::io::Result<()>;
 
 struct ComposeBackend;
@@ -62,7 +66,7 @@ impl Backend for ComposeBackend {
         let docker = DockerProject::register(&guard.tag())?;
         let tools = HostTools::new(&docker);
         let no_filter = std::cell::LazyCell::new(|| filter::unavailable(&tools));
-        let left_out = leave_out(plan, &|injection, plan| unsupported(injection, plan, &|| no_filter.clone()))?;
+        let left_out = leave_out(plan, &|injection, plan| unsupported(injection, &plan.system, &|| no_filter.clone()))?;
         let (nodes, notes) = ComposeNodes::prepare(system, project, &tools, &guard, plan, journal.folder())?;
         journal.started(plan, BACKEND.name, &notes)?;
         journal.left_out(left_out)?;
@@ -78,7 +82,7 @@ impl Backend for ComposeBackend {
 /// Why a fault is unsupported in containers, if it is. `no_filter` checks packet filtering.
 fn unsupported(
     injection: &Injection,
-    plan: &RunPlan,
+    system: &System,
     no_filter: &dyn Fn() -> Option<Unsupported>,
 ) -> Option<Unsupported> {
     let hint = "describe the system by commands (`kind = \"command\"`), or take the fault out";
@@ -90,7 +94,7 @@ fn unsupported(
         return no_filter();
     }
     let hint = "for `delay`, `flaky` and `bandwidth`, name the link with `from` or `port`";
-    let actions = injection.actions(&ClusterView::new(plan.system.nodes(), Some(NodeId(0))));
+    let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
     actions.iter().find_map(|action| match action {
         FaultAction::Kill(_) | FaultAction::Start(_) | FaultAction::Pause(_) | FaultAction::Resume(_) => None,
         FaultAction::Link { rule, .. } if rule.delay.is_zero() && rule.jitter.is_zero() => no_filter(),

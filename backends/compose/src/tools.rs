@@ -37,14 +37,21 @@ impl<'a> HostTools<'a> {
 
     /// Starts the helper of flows in the network namespace of a container, and waits until it listens.
     pub fn flow_helper(&self, container: &ContainerState) -> Result<NetworkShell, Error> {
-        let assize = std::env::current_exe().unwrap_or_default();
-        let mount = format!("--volume={0}:{0}:ro", assize.display());
-        let mut command = self.in_network(Some(container), &["--cap-add=NET_RAW", &mount])?;
-        let mut helper = spawn(command.arg(&assize).args(["client", crate::FLOW_HELPER.0]))?;
+        let mut command = self.helper(crate::FLOW_HELPER.0, container, "--cap-add=NET_RAW")?;
+        let mut helper = spawn(&mut command)?;
         // The command holds the write end of the pipe open.
         drop(command);
         helper.expect("ready").map_err(Error::State)?;
         Ok(helper)
+    }
+
+    /// A command that runs a built-in program in the network of a container. `option` is for `docker run`.
+    pub fn helper(&self, name: &str, container: &ContainerState, option: &str) -> Result<Command, Error> {
+        let assize = std::env::current_exe().unwrap_or_default();
+        let mount = format!("--volume={0}:{0}:ro", assize.display());
+        let mut command = self.in_network(Some(container), &[option, &mount])?;
+        command.arg(&assize).args(["client", name]);
+        Ok(command)
     }
 
     /// A command that enters a network namespace. The caller appends the program. `options` are for `docker run`.

@@ -6,14 +6,14 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::time::Instant;
 
 use base::{ByzantineModes, NodeId, Time};
-use fault::{FaultAction, Flow};
+use fault::{FaultAction, Flow, Injection};
 use history::{AdminAction, AdminOperation};
 use runner::leader::LeaderTracker;
 use runner::record::LeaderRecord;
 use runner::startup::NotReady;
 use runner::{
     ByzantineFaults, ByzantineNodes, Cluster, CommandHost, FaultEvidence, FaultMechanisms, FlowFaults, FlowNetwork,
-    HealResult, PacketTraffic, ResolvedFault, Restartable, Traffic, describe_byzantine,
+    HealResult, PacketTraffic, ResolvedFault, Restartable, Traffic, Unsupported, describe_byzantine,
 };
 use sut::System;
 
@@ -80,8 +80,16 @@ impl Cluster for LocalCluster<'_> {
         evidence
     }
 
+    fn prepare_fault(&mut self, injection: &Injection) -> Option<Unsupported> {
+        self.deployed.prepare_fault(self.system, injection)
+    }
+
     fn inject_fault(&mut self, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
         self.mechanisms.handle().inject(self, fault)
+    }
+
+    fn is_in_force(&self, fault: &ResolvedFault) -> Option<bool> {
+        self.mechanisms.is_in_force(fault)
     }
 
     fn heal_fault(&mut self, fault: &ResolvedFault) -> HealResult {

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use base::NodeId;
 use base::units::show_duration;
@@ -28,6 +30,10 @@ impl FaultMechanism<LocalCluster<'_>> for CommandFaults {
         Some(Vec::new())
     }
 
+    fn is_in_force(&self, fault: &ResolvedFault) -> Option<bool> {
+        self.0.get(&fault.id).map_or(Some(true), ActiveCommandFault::is_in_force)
+    }
+
     fn heal(&mut self, _: &mut LocalCluster<'_>, fault: &ResolvedFault) -> HealResult {
         self.0.get_mut(&fault.id).map_or(Ok(Some(Vec::new())), ActiveCommandFault::heal)
     }
@@ -41,11 +47,16 @@ struct ActiveCommandFault {
     /// Dropping these senders tells the threads to heal.
     in_force: Vec<Sender<()>>,
     threads: Vec<JoinHandle<NodeResult>>,
+    /// On how many nodes `prove` has succeeded.
+    proven: Arc<AtomicUsize>,
+    began: Instant,
+    timeout: Duration,
 }
 
 impl ActiveCommandFault {
     fn inject(fault: &CommandFault, nodes: &[NodeId], system: &System, deployed: &dyn LocalNodes) -> Self {
         let servers = system.servers(deployed.site());
+        let proven = Arc::new(AtomicUsize::new(0));
         let start = |node: &NodeId| {
             let address = address_of(*node, &servers);
             let host = address.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(&*address, |it| it.0);
@@ -65,14 +76,23 @@ impl ActiveCommandFault {
             };
             let (inject, name, clients) = (templates.command(&fault.inject), node.to_string(), deployed.clients());
             let (in_force, fault_end) = mpsc::channel();
+            let proven = Arc::clone(&proven);
             let thread = base::thread::spawn(move || match clients.enter() {
-                Ok(()) => break_node(&name, &inject, command, &fault_end),
+                Ok(()) => break_node(&name, &inject, command, &fault_end, &proven),
                 Err(error) => Ok(vec![FaultEvidence::new(false, format!("{name} was left alone: {error}"))]),
             });
             (in_force, thread)
         };
         let (in_force, threads) = nodes.iter().map(start).unzip();
-        ActiveCommandFault { in_force, threads }
+        ActiveCommandFault { in_force, threads, proven, began: Instant::now(), timeout: fault.timeout }
+    }
+
+    fn is_in_force(&self) -> Option<bool> {
+        if self.proven.load(Ordering::Relaxed) == self.threads.len() {
+            return Some(true);
+        }
+        let has_failed = self.threads.iter().any(JoinHandle::is_finished) || self.began.elapsed() > self.timeout;
+        has_failed.then_some(false)
     }
 
     fn heal(&mut self) -> HealResult {
@@ -104,7 +124,13 @@ fn address_of(node: NodeId, servers: &Servers<'_>) -> String {
 }
 
 /// Injects the fault, proves it, and heals it when the `fault_end` channel closes.
-fn break_node(node: &str, inject: &str, command: HealCommand, fault_end: &Receiver<()>) -> NodeResult {
+fn break_node(
+    node: &str,
+    inject: &str,
+    command: HealCommand,
+    fault_end: &Receiver<()>,
+    proven: &AtomicUsize,
+) -> NodeResult {
     let left_alone = |why: String| Ok(vec![FaultEvidence::new(false, format!("{node} was left alone: {why}"))]);
     // If `prove` succeeds before the fault, it proves nothing or the node is already broken.
     if command.run(&command.prove).is_ok() {
@@ -118,6 +144,7 @@ fn break_node(node: &str, inject: &str, command: HealCommand, fault_end: &Receiv
     let injected = match command.run(inject).and_then(|_| prove(command, fault_end)) {
         Ok(()) => {
             let text = format!("{node}: `{inject}` took effect within {}", show_duration(began.elapsed()));
+            proven.fetch_add(1, Ordering::Relaxed);
             let _ = fault_end.recv();
             FaultEvidence::new(true, format!("{text}, as `{}` shows", command.prove))
         }

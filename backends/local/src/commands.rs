@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use base::NodeId;
-use runner::{CommandHost, HostCommand};
+use runner::{CommandHost, HostCommand, OutputLine};
 use rustix::process::{Pid, Signal, kill_process_group};
 use sut::{Site, System};
 
@@ -80,5 +81,30 @@ impl CommandHost for LocalCluster<'_> {
 
     fn copy_from_service(&mut self, service: &str, folder: &str, to: &Path) -> Result<bool, String> {
         self.deployed.as_services().ok_or("this testbed has no services")?.copy(service, folder, to)
+    }
+
+    fn network_of(&mut self, service: Option<&str>) -> Option<u64> {
+        match self.deployed.as_services().zip(service) {
+            Some((services, service)) => services.network_of(service),
+            None => Some(0),
+        }
+    }
+
+    fn listen(&mut self, service: Option<&str>, port: u16) -> Result<TcpListener, String> {
+        if let Some((services, service)) = self.deployed.as_services().zip(service) {
+            return services.listen(service, port);
+        }
+        let listener = self.deployed.clients().run_inside(|| TcpListener::bind((Ipv4Addr::LOCALHOST, port)));
+        listener.map_err(|error| error.to_string())
+    }
+
+    fn own_port(&self, node: NodeId, name: &str) -> Option<u16> {
+        self.deployed.port(node, name)
+    }
+
+    fn delayed_logs(&mut self) -> Vec<OutputLine> {
+        let mut lines = Vec::new();
+        self.deployed.timed_logs(self.epoch, &mut |line| lines.push(line));
+        lines
     }
 }

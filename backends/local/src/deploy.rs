@@ -7,12 +7,12 @@ use std::time::Duration;
 use base::NodeId;
 use report::SkippedFault;
 use runner::startup::StartHistory;
-use runner::{Folder, RunPlan, Unsupported, leave_out};
+use runner::{Folder, RunPlan, leave_out};
 use sut::{Launch, Layout, PortSpec, RunError, Site, System};
 use testbed::{ClientNamespace, Framing, Guard, Loopback, LoopbackOptions, Namespaces, RunTag, Testbed, User};
 
 use crate::assertion_terminals::AssertionTerminals;
-use crate::support::unsupported;
+use crate::support::{unsupported, unsupported_when_attached};
 use crate::{LocalBackend, Network};
 
 /// A system on its testbed.
@@ -29,6 +29,8 @@ pub(crate) struct DeployedSystem {
     pub notes: Vec<String>,
     /// The faults of the plan that cannot be injected here.
     pub left_out: Vec<SkippedFault>,
+    /// Whether the nodes could use relays, and the plan has turned them off.
+    pub bypasses_relays: bool,
     /// The user that nodes run as, if it differs from ours.
     pub user: Option<User>,
     pub tag: RunTag,
@@ -55,8 +57,9 @@ impl DeployedSystem {
         let Launch::Processes { ports, relayed } = plan.system.info().launch.clone() else {
             return DeployedSystem::attach(plan, site, guard.tag());
         };
+        let bypasses_relays = relayed && !backend.relays;
         let supported = PreparedTestbed::make(backend.network, relayed && backend.relays, plan, guard, &ports)
-            .and_then(|prepared| Ok((prepared.leave_out(plan, relayed && !backend.relays)?, prepared)));
+            .and_then(|prepared| Ok((prepared.leave_out(plan, bypasses_relays)?, prepared)));
         refuse_missing(&plan.system, supported.as_ref().map(|(left_out, _)| &left_out[..]))?;
         let (left_out, PreparedTestbed { mut testbed, layout, mut notes }) = supported?;
         let user = other_user(&plan.system, folder)?;
@@ -72,6 +75,7 @@ impl DeployedSystem {
             testbed: Some(Arc::new(Mutex::new(testbed))),
             notes,
             left_out,
+            bypasses_relays,
             user,
             tag: guard.tag(),
             starts: Mutex::default(),
@@ -86,11 +90,10 @@ impl DeployedSystem {
             return Err(RunError::Unavailable(text.into()));
         }
         refuse_missing(&plan.system, Ok(&[]))?;
-        let hint = "define the fault in `[faults.commands]`, or let the run start the system (`kind = \"command\"`)";
-        let unsupported = Unsupported::new("built-in faults cannot be injected into a system that runs already", hint);
         Ok(DeployedSystem {
             testbed: None,
-            left_out: leave_out(plan, &|_, _| Some(unsupported.clone()))?,
+            left_out: leave_out(plan, &|_, _| Some(unsupported_when_attached()))?,
+            bypasses_relays: false,
             site,
             clients: ClientNamespace::default(),
             name: "attached",
@@ -213,7 +216,8 @@ impl PreparedTestbed {
     /// turned the relays off.
     fn leave_out(&self, plan: &mut RunPlan, bypassed: bool) -> Result<Vec<SkippedFault>, RunError> {
         let capabilities = self.testbed.capabilities();
-        let left_out = leave_out(plan, &|injection, plan| unsupported(&capabilities, bypassed, injection, plan));
+        let left_out =
+            leave_out(plan, &|injection, plan| unsupported(&capabilities, bypassed, injection, &plan.system));
         left_out.map_err(|refused| match refused {
             RunError::Unavailable(text) => RunError::Unavailable([&self.notes[..], &[text]].concat().join("\n")),
             other => other,

@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use base::NodeId;
-use fault::{FaultAction, Flow};
+use fault::{FaultAction, Flow, Injection};
 use runner::startup::NotReady;
-use runner::{FaultEvidence, PacketTraffic, Stop, Traffic};
+use runner::{FaultEvidence, PacketTraffic, Stop, Traffic, Unsupported};
 use sut::{RunError, Site, System};
 use testbed::{ClientNamespace, Footprint, RunTag};
 
@@ -58,6 +58,14 @@ pub trait LocalNodes: Sync {
     fn unexpected_exit(&self, node: NodeId) -> Option<String>;
 
     // Capabilities.
+
+    /// As [`Cluster::prepare_fault`](runner::Cluster::prepare_fault). The default allows the faults
+    /// that need only the required methods.
+    fn prepare_fault(&self, _system: &System, injection: &Injection) -> Option<Unsupported> {
+        let needs_more = injection.spec().kind.needs.iter().any(|need| *need != fault::Requirement::ProcessControl);
+        let reason = "on this testbed a test can request only faults of processes";
+        needs_more.then(|| Unsupported::new(reason, "put the fault into the plan, or choose another `testbed`"))
+    }
 
     /// See [`ClientPlacement`].
     fn as_client_placement(&self) -> Option<&dyn ClientPlacement> {

@@ -3,15 +3,16 @@
 use std::time::{Duration, Instant};
 
 use base::NodeId;
-use fault::{FaultAction, Flow};
+use fault::{FaultAction, Flow, Injection};
 use runner::startup::start_cluster;
-use runner::{FaultEvidence, PacketTraffic, Stop, Traffic};
+use runner::{FaultEvidence, PacketTraffic, Stop, Traffic, Unsupported};
 use sut::{RunError, Site, System};
 use testbed::{ClientNamespace, Evidence, Footprint, LinkChange, RunTag, Testbed};
 
 use crate::deploy::DeployedSystem;
 use crate::launcher::LocalLauncher;
 use crate::nodes::{ClientPlacement, FlowControl, HostProcesses, LinkTraffic, LocalNodes, ResourceMeter};
+use crate::support::{unsupported, unsupported_when_attached};
 
 const ATTACHED: &str = "an attached system cannot be harmed";
 
@@ -30,6 +31,13 @@ impl LocalNodes for DeployedSystem {
 
     fn start_all(&self, system: &System, stop: &Stop, epoch: Instant) -> Result<(), RunError> {
         start_cluster(system, &self.site, &mut LocalLauncher { system, deployed: self, stop, epoch })
+    }
+
+    fn prepare_fault(&self, system: &System, injection: &Injection) -> Option<Unsupported> {
+        match self.testbed() {
+            Some(testbed) => unsupported(&testbed.capabilities(), self.bypasses_relays, injection, system),
+            None => Some(unsupported_when_attached()),
+        }
     }
 
     fn apply(&self, system: &System, actions: &[FaultAction]) -> Vec<FaultEvidence> {

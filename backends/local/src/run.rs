@@ -97,7 +97,8 @@ pub fn run_nodes(
     let scheduler = FaultScheduler::from_plan(plan);
     let online_checker = plan.online_checker();
     let threads = if agents.is_some() { 1 } else { plan.client.threads as u16 };
-    let (check, initial, has_faults) = (plan.check, plan.initial, !plan.faults.is_empty());
+    let RunPlan { check, initial, .. } = *plan;
+    let has_faults = !plan.faults.is_empty() || plan.may_request_faults();
     let (phases, system) = PhaseRunner::new(plan);
     let leaders = LeaderTracker::default();
     let shared = LocalRun {
@@ -354,7 +355,9 @@ impl LocalRun<'_> {
                 let _ = healed.send(());
                 load_finished = false;
             }
-            let timeout = scheduler.next_transition().since(nodes.now()).min(POLL_INTERVAL);
+            // A test that requests faults waits for the scheduler's polls.
+            let next = if scheduler.has_had_requests() { scheduler.next() } else { scheduler.next_transition() };
+            let timeout = next.since(nodes.now()).min(POLL_INTERVAL);
             let message = match messages.recv_timeout(timeout) {
                 Ok(message) => message,
                 Err(mpsc::RecvTimeoutError::Timeout) => continue,

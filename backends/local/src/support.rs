@@ -2,7 +2,8 @@
 
 use base::NodeId;
 use fault::{ClusterView, FaultAction, Injection, Requirement};
-use runner::{RunPlan, Unsupported};
+use runner::Unsupported;
+use sut::System;
 use testbed::{Capability, Namespaces};
 
 /// Why a testbed with these capabilities cannot inject a fault. `bypassed`: the nodes could use
@@ -11,12 +12,12 @@ pub(crate) fn unsupported(
     capabilities: &[Capability],
     bypassed: bool,
     injection: &Injection,
-    plan: &RunPlan,
+    system: &System,
 ) -> Option<Unsupported> {
     let kind = injection.spec().kind;
     if let Some(need) = kind.needs.iter().find(|need| matches!(need, Requirement::Clock | Requirement::Disk)) {
         let reason = format!("it needs {need}, which processes on this machine do not leave to us");
-        let hint = match plan.system.deployment.state_machines() {
+        let hint = match system.deployment.state_machines() {
             Some(_) if !injection.spec().effect.fails_disks() && injection.spec().effect.damages_file().is_none() => {
                 "run it in the simulated world: `--set testbed=simulated`"
             }
@@ -27,7 +28,7 @@ pub(crate) fn unsupported(
     if injection.spec().flows().is_some() && !capabilities.contains(&Capability::has(fault::RESET.name)) {
         return Some(Unsupported::new("on loopback all traffic has the same addresses", &Namespaces::way_in()));
     }
-    let actions = injection.actions(&ClusterView::new(plan.system.nodes(), Some(NodeId(0))));
+    let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
     let is_needed = |capability: &&Capability| {
         capability.fault == kind.name || actions.iter().any(|action| requires(action, capability.fault))
     };
@@ -53,4 +54,9 @@ fn requires(action: &FaultAction, fault: &str) -> bool {
         (FaultAction::Packets { rule, .. }, "bandwidth") => rule.bandwidth.is_some(),
         _ => false,
     }
+}
+
+pub(crate) fn unsupported_when_attached() -> Unsupported {
+    let hint = "define the fault in `[faults.commands]`, or let the run start the system (`kind = \"command\"`)";
+    Unsupported::new("built-in faults cannot be injected into a system that runs already", hint)
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use fault::{EventKind, FaultAction, MachineRule, Trigger, TriggerHit};
+use fault::{EventKind, FaultAction, Injection, MachineRule, Trigger, TriggerHit};
 use history::{AdminAction, AdminOperation, Completion, ErrorKind};
 use load::AdminClient;
 use proto::{Target, Token};
@@ -19,7 +19,7 @@ use runner::record::LeaderRecord;
 use runner::startup::{NotReady, StartHistory};
 use runner::{
     Cluster, EventSource, FaultEvidence, FaultMechanisms, HealResult, PacketTraffic, ResolvedFault, Restartable,
-    Traffic,
+    Traffic, Unsupported,
 };
 use sut::{LeaderProbe, LinkCounters, NodeStatus, RunError, Site, System};
 use tracer::{Exit, Program, ProgramId};
@@ -29,6 +29,7 @@ use crate::compose::Supervisor;
 use crate::connections::{ConnectionOwner, SharedState};
 use crate::host::ProgramHost;
 use crate::probes::{PendingProbe, PendingReadiness};
+use crate::saved_start::DESTRUCTIVE_FAULTS;
 use crate::transport::{AdminTransport, Dialer};
 
 mod action;
@@ -457,6 +458,13 @@ impl Cluster for VirtualCluster<'_> {
             }
         }
         evidence
+    }
+
+    fn prepare_fault(&mut self, injection: &Injection) -> Option<Unsupported> {
+        if self.system.fixture.is_saved_start && DESTRUCTIVE_FAULTS.contains(&injection.spec().kind.name) {
+            return Some(Unsupported::new("the nodes began with saved disks", "set `virtual.saved_start = false`"));
+        }
+        crate::network::unsupported(injection, self.system)
     }
 
     fn inject_fault(&mut self, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {

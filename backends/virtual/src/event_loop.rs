@@ -97,6 +97,8 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             self.nodes.poll_services()?;
             self.nodes.poll_leader();
             self.nodes.poll_actions();
+            // A hook may read them.
+            self.write_traced_lines()?;
             self.scheduler.run_due(&mut self.nodes, self.journal)?;
             self.follow_faults()?;
             let now = self.nodes.now();
@@ -153,7 +155,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             now: self.nodes.now(),
             start: self.shared.borrow().events.borrow().load_start.unwrap_or_default(),
             last_fault: self.last_fault,
-            has_faults_left: !self.scheduler.is_over(),
+            has_faults_left: !self.scheduler.is_over() || self.scheduler.has_had_requests(),
         };
         early_end.reason = match self.nodes.has_failed_node() {
             true => Some(EndReason::NodeFailed),
@@ -246,14 +248,20 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         Ok(())
     }
 
-    fn write_output(&mut self) -> Result<(), RunError> {
-        self.console.print_stderr(self.nodes.now(), self.journal)?;
+    fn write_traced_lines(&mut self) -> Result<(), RunError> {
         let lines = self.shared.borrow_mut().world.world_mut().map(tracer::World::take_log_lines).unwrap_or_default();
         let nodes = self.shared.borrow().world.client_node();
         for line in lines {
             let node = tracer::name(line.node, nodes);
             self.output_log.push(&OutputLine::new(line.at, node, &line.text))?;
         }
+        Ok(())
+    }
+
+    fn write_output(&mut self) -> Result<(), RunError> {
+        self.console.print_stderr(self.nodes.now(), self.journal)?;
+        self.write_traced_lines()?;
+        let nodes = self.shared.borrow().world.client_node();
         for restart in self.nodes.supervisor.iter_mut().flat_map(|supervisor| supervisor.new_restarts.drain(..)) {
             self.output_log.push(&restart)?;
         }

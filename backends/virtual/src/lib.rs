@@ -341,7 +341,7 @@ fn run(
 ) -> Result<(), RunError> {
     let guard = testbed::claim(journal.folder().path().to_owned(), |text| journal.note(text))?;
     let ports = supported_ports(plan)?;
-    let left_out = runner::leave_out(plan, &network::unsupported)?;
+    let left_out = runner::leave_out(plan, &|injection, plan| network::unsupported(injection, &plan.system))?;
     require_available(plan, wall_clock)?;
     journal.set_now(Time::ZERO);
     journal.started(
@@ -541,7 +541,8 @@ fn world(
         sync: (settings.sync.min, settings.sync.max),
         shuffle: settings.shuffle,
         shortest_sleep: MIN_SLEEP,
-        power_cuts: plan.faults.iter().any(|injection| injection.spec().effect.cuts_power()),
+        power_cuts: plan.may_request_faults()
+            || plan.faults.iter().any(|injection| injection.spec().effect.cuts_power()),
     });
     let mut world = world.map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
     world.set_disk_model(all.disk);

@@ -2,17 +2,17 @@
 
 use base::NodeId;
 use fault::{Injection, Regions};
-use runner::{RunPlan, Unsupported};
-use sut::Transport;
+use runner::Unsupported;
+use sut::{System, Transport};
 use tracer::World;
 
 /// Why a fault is unsupported in virtual time; `None` if it is supported.
-pub(crate) fn unsupported(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
+pub(crate) fn unsupported(injection: &Injection, system: &System) -> Option<Unsupported> {
     if !injection.spec().effect.lies().is_empty() {
         return Some(Unsupported::new("traced programs cannot be made Byzantine", "choose `simulated` or `loopback`"));
     }
-    let rule = injection.link_faults(plan.system.nodes()).packets;
-    if plan.system.transport() == Transport::Stdio && (!rule.is_clear() || injection.spec().flows().is_some()) {
+    let rule = injection.link_faults(system.nodes()).packets;
+    if system.transport() == Transport::Stdio && (!rule.is_clear() || injection.spec().flows().is_some()) {
         let hint = "use `delay`, `loss` or `partition`, without `from` and `port`";
         return Some(Unsupported::new("nodes without sockets exchange messages, not packets", hint));
     }

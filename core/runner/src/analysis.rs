@@ -149,7 +149,8 @@ impl StoredRun {
         let record: RunRecord = folder.read_json("run.json").ok_or_else(damaged)?;
         let plan = folder.file("plan.toml");
         let plan_text = std::fs::read_to_string(&plan).map_err(|error| base::io_error::at(&plan, error))?;
-        let plan = registry.read_stored_plan(&plan_text)?;
+        let mut plan = registry.read_stored_plan(&plan_text)?;
+        plan.optional_faults = folder.read_lines(crate::record::OPTIONAL_FAULTS_FILE);
         let checker = HistoryChecker::from_plan(&plan).for_run(folder.path());
         let steps = plan.generator.steps();
         let names = plan.system.use_node_names();

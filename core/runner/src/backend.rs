@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{ByzantineModes, NodeId, Time};
-use fault::{FaultAction, FaultSpec, PacketCounters, Trigger, TriggerHit};
+use fault::{FaultAction, FaultSpec, Injection, PacketCounters, Trigger, TriggerHit};
 use history::{AdminAction, AdminOperation, Answer};
 use load::Stage;
 use sut::{LinkCounters, RunError};
@@ -17,6 +17,7 @@ use sut::{LinkCounters, RunError};
 use crate::command_host::CommandHost;
 use crate::end_record::EndRecord;
 use crate::event::Event;
+use crate::fault_support::Unsupported;
 use crate::journal::Journal;
 use crate::plan::RunPlan;
 use crate::record::LeaderRecord;
@@ -210,10 +211,20 @@ pub trait Cluster {
 
     // Capabilities.
 
+    /// Gets ready for a fault that the plan does not list, or returns why it cannot be injected.
+    fn prepare_fault(&mut self, _injection: &Injection) -> Option<Unsupported> {
+        Some(Unsupported::new("this testbed injects only the faults of the plan", "choose another `testbed`"))
+    }
+
     /// Injects a fault that needs more than its actions, after those were applied. `None` if the
     /// backend has no mechanism for it. See [`FaultMechanisms`](crate::FaultMechanisms).
     fn inject_fault(&mut self, _fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
         None
+    }
+
+    /// As [`FaultMechanism::is_in_force`](crate::FaultMechanism::is_in_force).
+    fn is_in_force(&self, _fault: &ResolvedFault) -> Option<bool> {
+        Some(true)
     }
 
     /// Heals what [`inject_fault`](Cluster::inject_fault) did.

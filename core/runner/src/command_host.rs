@@ -1,9 +1,12 @@
 //! The [`CommandHost`] capability: runs the plan's own commands while the run goes on.
 
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use base::NodeId;
 use sut::{Site, System};
+
+use crate::output_line::OutputLine;
 
 /// Starts commands beside the clients or inside a service, without waiting for them. Those that
 /// still run are killed with the nodes.
@@ -37,6 +40,34 @@ pub trait CommandHost {
     /// If it cannot be read.
     fn copy_from_service(&mut self, _service: &str, _folder: &str, _to: &Path) -> Result<bool, String> {
         Err("this testbed has no services".into())
+    }
+
+    /// Identifies the network of a service, or of the clients. Services may share one, and a restart
+    /// may replace it. `None` if the service is not running.
+    fn network_of(&mut self, _service: Option<&str>) -> Option<u64> {
+        Some(0)
+    }
+
+    /// Listens on 127.0.0.1 in that network, where no fault affects the traffic. Port 0 means any.
+    ///
+    /// # Errors
+    /// Why that is not possible.
+    fn listen(&mut self, _service: Option<&str>, _port: u16) -> Result<TcpListener, String> {
+        Err("this testbed cannot listen for commands".into())
+    }
+
+    /// Call after writing to a connection of such a listener, or closing it. In virtual time the
+    /// program at its other end would not notice otherwise.
+    fn wake(&mut self, _service: Option<&str>) {}
+
+    /// The port that a node listens on under this name. Clients may know a published one instead.
+    fn own_port(&self, node: NodeId, name: &str) -> Option<u16> {
+        Some(self.deployed().1.layout.address(node, name)?.port())
+    }
+
+    /// The log lines so far, if they reach the run folder only at the end.
+    fn delayed_logs(&mut self) -> Vec<OutputLine> {
+        Vec::new()
     }
 }
 

@@ -8,7 +8,7 @@ use sut::RunError;
 
 use crate::backend::Backend;
 use crate::event::Event;
-use crate::fault_support::upgrade_binaries;
+use crate::fault_settings::upgrade_binaries;
 use crate::folder::{Folder, describe_client_log, short_path};
 use crate::journal::Journal;
 use crate::plan::RunPlan;

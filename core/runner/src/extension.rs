@@ -13,6 +13,7 @@ use sut::System;
 
 use crate::folder::Folder;
 use crate::hook::RunHook;
+use crate::test_server::TestServer;
 
 /// The settings that an extension has read. Their type identifies them.
 pub(crate) type AnySettings = Box<dyn Any + Send + Sync>;
@@ -22,6 +23,9 @@ type ReviewRun = fn(&ExtensionSettings, &Folder) -> io::Result<Review>;
 
 /// Returns the hook for one run; `None` if the plan gives it nothing to do.
 type StartHook = fn(&HookInput<'_>) -> Option<Box<dyn RunHook>>;
+
+/// Returns the server for the test commands of one run; `None` if the plan wants none.
+type StartTestServer = fn(&HookInput<'_>) -> Option<Box<dyn TestServer>>;
 
 /// The registry entry of a top-level section of the plan that the runner does not know.
 #[derive(Clone, Copy)]
@@ -43,12 +47,23 @@ pub struct Extension {
     pub review: Option<ReviewRun>,
     /// Lets it act during every run.
     pub hook: Option<StartHook>,
+    /// Lets it answer the requests of the plan's test commands.
+    pub test_server: Option<StartTestServer>,
 }
 
 impl Extension {
     /// An extension with plain texts, without documented settings or results.
     pub const fn new(name: &'static str, read: fn(&ExtensionInput<'_>) -> AnySettings) -> Extension {
-        Extension { name, sections: &[], read, text_kind: |_| None, takes_secrets: false, review: None, hook: None }
+        Extension {
+            name,
+            sections: &[],
+            read,
+            text_kind: |_| None,
+            takes_secrets: false,
+            review: None,
+            hook: None,
+            test_server: None,
+        }
     }
 
     /// The kind of the string setting at these keys, which start at the plan's root.
@@ -79,6 +94,10 @@ pub struct HookInput<'a> {
     pub settings: &'a ExtensionSettings,
     /// The run's seed, to derive others from.
     pub seed: Seed,
+    /// The name of the backend.
+    pub testbed: &'static str,
+    /// Whether it runs in virtual time.
+    pub virtual_time: bool,
     /// Whether the plan sends operations.
     pub has_load: bool,
     /// `phases.settle`.
@@ -126,6 +145,10 @@ impl ExtensionSettings {
 
     pub(crate) fn hooks(&self, input: &HookInput<'_>) -> Vec<Box<dyn RunHook>> {
         self.0.iter().filter_map(|(extension, _)| extension.hook?(input)).collect()
+    }
+
+    pub(crate) fn test_servers(&self, input: &HookInput<'_>) -> Vec<Box<dyn TestServer>> {
+        self.0.iter().filter_map(|(extension, _)| extension.test_server?(input)).collect()
     }
 
     /// Stores the results of each extension in the run folder.

@@ -3,9 +3,11 @@
 //! The run is then checked as if the plan did not have them. In contrast, a fault that is injected
 //! and has no effect makes the run `unknown`.
 
+use std::fmt;
+
 use fault::{EventKind, FaultSpec, Injection};
 use report::SkippedFault;
-use sut::RunError;
+use sut::{RunError, System};
 
 use crate::plan::RunPlan;
 
@@ -23,6 +25,12 @@ impl Unsupported {
     }
 }
 
+impl fmt::Display for Unsupported {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}; {}", self.reason, self.hint)
+    }
+}
+
 /// Removes the faults that the system or the backend (`unsupported`) cannot inject.
 ///
 /// # Errors
@@ -31,15 +39,10 @@ pub fn leave_out(
     plan: &mut RunPlan,
     unsupported: &dyn Fn(&Injection, &RunPlan) -> Option<Unsupported>,
 ) -> Result<Vec<SkippedFault>, RunError> {
+    let support = FaultSupport::from_plan(plan);
     let mut left_out = Vec::new();
     for injection in std::mem::take(&mut plan.faults) {
-        let rejection = match injection.spec().effect.commands() {
-            Some(_) => plan.virtual_time.then(|| {
-                Unsupported::new("no command can reach nodes in virtual time", "use a built-in kind of fault")
-            }),
-            None => unsupported_by_plan(&injection, plan).or_else(|| unsupported(&injection, plan)),
-        };
-        match rejection.or_else(|| unsupported_event(&injection, plan)) {
+        match support.obstacle(&injection, || unsupported(&injection, plan)) {
             Some(Unsupported { reason, hint }) => left_out.push(SkippedFault {
                 id: injection.id,
                 kind: injection.spec().kind_name().to_string(),
@@ -60,39 +63,65 @@ pub fn leave_out(
     Ok(left_out)
 }
 
-fn unsupported_by_plan(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
-    let FaultSpec { kind, effect, .. } = injection.spec();
-    // A backend that can reset connections has the mechanism of all flows.
-    let mechanism = if injection.spec().flows().is_some() { fault::RESET.name } else { kind.name };
-    if effect.mechanism().is_some() && plan.mechanisms.iter().all(|supported| supported.name != mechanism) {
-        return Some(Unsupported::new("this testbed has no mechanism for it", "choose another `testbed`"));
-    }
-    if kind.name == fault::ACTION.name && plan.system.actions().is_empty() {
-        return Some(Unsupported::new(
-            "the system has no actions",
-            "let the run start the nodes, and write `system.actions`",
-        ));
-    }
-    let hint = "take the fault out, or choose one of them (`assize list systems`)";
-    let is_unsupported = !effect.lies().is_empty() && !plan.system.info().supports_byzantine;
-    is_unsupported.then(|| Unsupported::new("only the reference protocols can be made Byzantine", hint))
+/// What decides about a fault before its backend is asked.
+pub(crate) struct FaultSupport {
+    system: System,
+    mechanisms: &'static [&'static fault::FaultKind],
+    virtual_time: bool,
+    has_remote_nodes: bool,
+    traces_programs: bool,
 }
 
-fn unsupported_event(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
-    let fault::Trigger { event, from_start, .. } = injection.spec().trigger?;
-    let starts_processes = matches!(plan.system.info().launch, sut::Launch::Processes { .. });
-    let has_live_logs = starts_processes && !plan.has_remote_nodes && !plan.virtual_time;
-    let reason = match event {
-        _ if plan.traces_programs => return None,
-        _ if from_start => "events before the load are seen only in virtual time",
-        EventKind::Log if !has_live_logs => "the logs of these nodes cannot be read while they run",
-        _ if event.is_system_call() => "system calls are seen only in virtual time",
-        _ => return None,
-    };
-    Some(Unsupported::new(reason, "set `testbed = \"virtual\"`, or give the fault a fixed time"))
-}
+impl FaultSupport {
+    pub fn from_plan(plan: &RunPlan) -> FaultSupport {
+        let RunPlan { mechanisms, virtual_time, has_remote_nodes, traces_programs, .. } = *plan;
+        FaultSupport { system: plan.system.clone(), mechanisms, virtual_time, has_remote_nodes, traces_programs }
+    }
 
-/// The binaries onto which rolling restarts upgrade the nodes.
-pub(crate) fn upgrade_binaries(faults: &[Injection]) -> impl Iterator<Item = String> {
-    faults.iter().filter_map(|injection| injection.spec().effect.rolling_restart()?.bin.clone())
+    /// Why a fault cannot be injected, if it cannot.
+    pub fn obstacle(
+        &self,
+        injection: &Injection,
+        ask_backend: impl FnOnce() -> Option<Unsupported>,
+    ) -> Option<Unsupported> {
+        let rejection = match injection.spec().effect.commands() {
+            Some(_) => self.virtual_time.then(|| {
+                Unsupported::new("no command can reach nodes in virtual time", "use a built-in kind of fault")
+            }),
+            None => self.unsupported_by_plan(injection).or_else(ask_backend),
+        };
+        rejection.or_else(|| self.unsupported_event(injection))
+    }
+
+    fn unsupported_by_plan(&self, injection: &Injection) -> Option<Unsupported> {
+        let FaultSpec { kind, effect, .. } = injection.spec();
+        // A backend that can reset connections has the mechanism of all flows.
+        let mechanism = if injection.spec().flows().is_some() { fault::RESET.name } else { kind.name };
+        if effect.mechanism().is_some() && self.mechanisms.iter().all(|supported| supported.name != mechanism) {
+            return Some(Unsupported::new("this testbed has no mechanism for it", "choose another `testbed`"));
+        }
+        if kind.name == fault::ACTION.name && self.system.actions().is_empty() {
+            return Some(Unsupported::new(
+                "the system has no actions",
+                "let the run start the nodes, and write `system.actions`",
+            ));
+        }
+        let hint = "take the fault out, or choose one of them (`assize list systems`)";
+        let is_unsupported = !effect.lies().is_empty() && !self.system.info().supports_byzantine;
+        is_unsupported.then(|| Unsupported::new("only the reference protocols can be made Byzantine", hint))
+    }
+
+    fn unsupported_event(&self, injection: &Injection) -> Option<Unsupported> {
+        let fault::Trigger { event, from_start, .. } = injection.spec().trigger?;
+        let starts_processes = matches!(self.system.info().launch, sut::Launch::Processes { .. });
+        let has_live_logs = starts_processes && !self.has_remote_nodes && !self.virtual_time;
+        let reason = match event {
+            _ if self.traces_programs => return None,
+            _ if from_start => "events before the load are seen only in virtual time",
+            EventKind::Log if !has_live_logs => "the logs of these nodes cannot be read while they run",
+            _ if event.is_system_call() => "system calls are seen only in virtual time",
+            _ => return None,
+        };
+        Some(Unsupported::new(reason, "set `testbed = \"virtual\"`, or give the fault a fixed time"))
+    }
 }

@@ -1,6 +1,6 @@
 //! The fault scheduler (Jepsen's nemesis). It starts and heals the plan's faults and sends its
 //! admin operations at their times or events, and records evidence that each fault took effect. It
-//! also polls the hooks of extensions, which must know of the faults.
+//! also polls the hooks of extensions, and carries out their requests for faults.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,9 +15,12 @@ use self::after_start::RestartHooks;
 use self::compat::FallbackMechanisms;
 use self::down_limit::DownLimit;
 use self::events::EventFaults;
+use self::recovery::RecoveringNodes;
 use self::rolling_restart::RestartProgress;
 use crate::backend::{Cluster, FaultEvidence, PacketTraffic, ResolvedFault, Restartable, Traffic};
 use crate::event::Event;
+use crate::fault_control::{FaultControl, FaultState};
+use crate::fault_support::FaultSupport;
 use crate::hook::{HookContext, Outages, RunHooks};
 use crate::journal::Journal;
 use crate::plan::{AdminStep, RunPlan};
@@ -27,6 +30,8 @@ mod after_start;
 mod compat;
 mod down_limit;
 mod events;
+mod recovery;
+mod requests;
 mod rolling_restart;
 
 /// How often the scheduler polls for a new leader and for the result of an admin operation.
@@ -67,6 +72,10 @@ pub struct FaultScheduler {
     is_suspended: bool,
     after_start: RestartHooks,
     hooks: RunHooks,
+    control: FaultControl,
+    /// `None` without a plan.
+    support: Option<FaultSupport>,
+    recovering: RecoveringNodes,
     /// The ends of the faults that are over.
     outages: Outages,
 }
@@ -122,6 +131,9 @@ impl FaultScheduler {
             is_suspended: false,
             after_start: RestartHooks::default(),
             hooks: RunHooks::default(),
+            control: FaultControl::default(),
+            support: None,
+            recovering: RecoveringNodes::default(),
             outages: Outages::default(),
         }
     }
@@ -132,6 +144,9 @@ impl FaultScheduler {
             down_limit: DownLimit::new(plan.fault_policy.max_down),
             has_teardown: !plan.system.fixture.teardown.is_empty(),
             hooks: plan.start_hooks(),
+            control: FaultControl::new(plan.fault_catalog.clone(), plan.system.clone()),
+            support: Some(FaultSupport::from_plan(plan)),
+            recovering: RecoveringNodes::new(plan.recovery.timeout.max(plan.system.info().start_timeout)),
             ..FaultScheduler::new(&plan.faults, &plan.admin)
         }
     }
@@ -151,6 +166,11 @@ impl FaultScheduler {
         self.open.is_empty()
     }
 
+    /// Whether a hook has requested a fault, so that more may follow after the schedule.
+    pub fn has_had_requests(&self) -> bool {
+        self.control.has_had_requests()
+    }
+
     /// Whether `faults.max_down` lets this node go down now.
     pub fn may_take_down(&self, node: NodeId) -> bool {
         !self.down_limit.is_exceeded_by(self.down_nodes().into_iter().chain([node]).collect())
@@ -166,10 +186,12 @@ impl FaultScheduler {
         self.next_poll.min(self.next_transition())
     }
 
-    /// Whether the schedule is complete and every fault is healed.
+    /// Whether the schedule is complete and its faults are healed. Hooks wait for their own.
     pub fn is_over(&self) -> bool {
-        let is_healed = self.transitions.is_empty() && self.open.is_empty() && self.restarting.is_empty();
-        is_healed
+        let mut unfinished = self.transitions.iter().map(|it| it.injection.id).chain(self.open.keys().copied());
+        unfinished.all(|id| self.control.is_requested(id))
+            && self.healing.is_empty()
+            && self.restarting.is_empty()
             && (self.is_interrupted || self.after_start.is_idle())
             && self.planned.is_empty()
             && self.admin.is_empty()
@@ -199,7 +221,9 @@ impl FaultScheduler {
                 .retain(|(node, until)| now < *until && !matches!(cluster.poll_readiness(*node), Some(Ok(()))));
             self.administer(cluster, journal)?;
             self.poll_after_start(cluster, journal)?;
+            self.follow_requests(cluster);
             self.call_hooks(RunHooks::poll, cluster, journal)?;
+            self.carry_out_requests(cluster, journal)?;
             self.advance_restarts(cluster, journal)?;
             self.healing.clone().into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
         }
@@ -225,7 +249,7 @@ impl FaultScheduler {
     }
 
     fn call_hooks(
-        &self,
+        &mut self,
         call: fn(&RunHooks, &mut HookContext<'_>) -> Result<(), RunError>,
         cluster: &mut dyn Cluster,
         journal: &mut Journal<'_>,
@@ -233,6 +257,7 @@ impl FaultScheduler {
         let mut context = HookContext {
             now: cluster.now(),
             outages: &self.current_outages(),
+            faults: &mut self.control,
             commands: cluster.as_command_host(),
             folder: journal.folder(),
             progress: Vec::new(),
@@ -257,22 +282,42 @@ impl FaultScheduler {
         self.admin.clear();
         self.pending_admin = None;
         let cancelled = self.call_hooks(RunHooks::cancel, cluster, journal);
-        self.end_faults(cluster, journal)?;
+        self.active_ids().into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
         cancelled
     }
 
-    /// Heals the active faults, and records the others as missed. Hooks and admin operations go on.
+    /// Heals the active faults of the schedule, and records the others as missed. Hooks, their faults
+    /// and admin operations go on.
     ///
     /// # Errors
     /// If the journal cannot be written.
     pub fn end_faults(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        for transition in self.transitions.drain(..).filter(|transition| transition.begins) {
-            let why = "the load had ended before its time".into();
-            journal.fault_missed(&missed_record(&transition.injection, cluster.now(), why))?;
+        let is_scheduled = |transition: &FaultTransition| !self.control.is_requested(transition.injection.id);
+        let (scheduled, requested): (VecDeque<_>, _) = self.transitions.drain(..).partition(is_scheduled);
+        self.transitions = requested;
+        for transition in scheduled.iter().filter(|transition| transition.begins) {
+            self.record_missed(&transition.injection, "the load had ended before its time", cluster.now(), journal)?;
         }
-        let active_ids: Vec<u32> =
-            self.open.keys().copied().chain(self.events.waiting().iter().map(|it| it.id)).collect();
-        active_ids.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))
+        let mut active = self.active_ids();
+        active.retain(|id| !self.control.is_requested(*id));
+        active.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))
+    }
+
+    /// The faults that are in force, or wait for their events.
+    fn active_ids(&self) -> Vec<u32> {
+        self.open.keys().copied().chain(self.events.waiting().iter().map(|it| it.id)).collect()
+    }
+
+    fn record_missed(
+        &mut self,
+        injection: &Injection,
+        why: &str,
+        now: Time,
+        journal: &mut Journal<'_>,
+    ) -> Result<(), RunError> {
+        let record = FaultRecord::missed(injection, now, why);
+        self.control.update(&record, FaultState::Missed);
+        journal.fault_missed(&record)
     }
 
     /// As [`cancel`](Self::cancel), for a run that is interrupted. Call [`run_due`](Self::run_due)
@@ -297,6 +342,7 @@ impl FaultScheduler {
     fn arm(&mut self, injection: Injection, trigger: Trigger, cluster: &mut dyn Cluster, journal: &Journal<'_>) {
         log::debug!("fault #{} waits for its event", injection.id);
         self.schedule_deadline(injection.clone());
+        self.control.set_state(injection.id, FaultState::Waiting);
         self.events.arm(injection, trigger, cluster, journal.folder());
     }
 
@@ -331,16 +377,11 @@ impl FaultScheduler {
             injection.set_target(FaultTarget::Random);
         }
         let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
-        let down = self.down_nodes().into_iter().chain(taken_down(&actions)).collect();
-        let exceeds_limit = injection.spec().effect.rolling_restart().is_none() && self.down_limit.is_exceeded_by(down);
-        if exceeds_limit || (self.is_suspended && trigger.is_none()) {
-            let Some(mut trigger) = trigger else {
-                let why = match exceeds_limit {
-                    true => "it was skipped, because more than `faults.max_down` nodes would be down",
-                    false => "it was skipped, because the system had not recovered from the last fault",
-                };
-                return journal.fault_missed(&missed_record(&injection, now, why.into()));
-            };
+        if let Some(why) = self.reason_to_skip(&injection, &actions, now) {
+            if self.control.is_paused(now) {
+                journal.make_optional(injection.id)?;
+            }
+            let Some(mut trigger) = trigger else { return self.record_missed(&injection, why, now, journal) };
             trigger.nth = 1;
             self.arm(injection, trigger, cluster, journal);
             return Ok(());
@@ -355,8 +396,27 @@ impl FaultScheduler {
             active.record.evidence.insert(0, format!("it began {text}"));
         }
         journal.fault_began(&active.record)?;
+        // `follow_requests` waits until a requested fault has taken effect.
+        let state = if self.control.is_requested(injection.id) { FaultState::Starting } else { FaultState::Active };
+        self.control.update(&active.record, state);
         self.open.insert(injection.id, active);
         Ok(())
+    }
+
+    fn reason_to_skip(&self, injection: &Injection, actions: &[FaultAction], now: Time) -> Option<&'static str> {
+        let spec = injection.spec();
+        let down = self.down_nodes().into_iter().chain(taken_down(actions)).collect();
+        if self.control.is_requested(injection.id) {
+            None
+        } else if self.control.is_paused(now) {
+            Some("it was skipped, because a test had paused the faults")
+        } else if spec.effect.rolling_restart().is_none() && self.down_limit.is_exceeded_by(down) {
+            Some("it was skipped, because more than `faults.max_down` nodes would be down")
+        } else if self.is_suspended && spec.trigger.is_none() {
+            Some("it was skipped, because the system had not recovered from the last fault")
+        } else {
+            None
+        }
     }
 
     /// The nodes that the faults in force have killed or paused, without rolling restarts.
@@ -390,7 +450,7 @@ impl FaultScheduler {
         let record = FaultRecord {
             nodes: affected_nodes(&fault.actions),
             evidence: observed.iter().map(|evidence| evidence.text.clone()).collect(),
-            ..new_record(injection, now)
+            ..FaultRecord::beginning(injection, now)
         };
         let confirmed = !fault.actions.is_empty() && observed.iter().all(|evidence| evidence.holds);
         ActiveFault {
@@ -430,7 +490,7 @@ impl FaultScheduler {
         if let Some(injection) = self.events.disarm(id, cluster) {
             let trigger = injection.spec().trigger.map(|trigger| trigger.to_string()).unwrap_or_default();
             let why = format!("it was to begin {trigger}, and that event did not come in time");
-            return journal.fault_missed(&missed_record(&injection, cluster.now(), why));
+            return self.record_missed(&injection, &why, cluster.now(), journal);
         }
         let Entry::Occupied(mut entry) = self.open.entry(id) else { return Ok(()) };
         let open = entry.get_mut();
@@ -457,13 +517,13 @@ impl FaultScheduler {
             }
             None => self.down_limit.restarted(fault.killed(), cluster.now()),
         }
-        let actions = fault.actions;
-        if packet_rules(&actions).next().is_some() {
-            observed.extend(packet_evidence(&actions, &packets_before, &cluster.packet_traffic()));
+        let actions = &fault.actions;
+        if packet_rules(actions).next().is_some() {
+            observed.extend(packet_evidence(actions, &packets_before, &cluster.packet_traffic()));
         }
         record.proven = confirmed && observed.iter().all(|evidence| evidence.holds);
-        if links(&actions).next().is_some() {
-            let affected = affected_links(&actions, &before, &cluster.traffic());
+        if links(actions).next().is_some() {
+            let affected = affected_links(actions, &before, &cluster.traffic());
             if affected.is_empty() && cluster.routes_messages() {
                 record.evidence.push("nobody sent anything over these links while it lasted".into());
             } else {
@@ -473,11 +533,12 @@ impl FaultScheduler {
         }
         record.evidence.extend(observed.into_iter().map(|FaultEvidence { text, .. }| text));
         record.end_ns = cluster.now().nanos();
-        self.outages.add(taken_down(&actions), cluster.now());
+        self.outages.add(taken_down(actions), cluster.now());
         // The schedule is not over while a restart needs its command.
         self.poll_after_start(cluster, journal)?;
         record.evidence.extend(elections_since(&journal.metrics.leaders, record.start_ns));
         log::debug!("fault #{id} is healed; proven: {}", record.proven);
+        self.note_healed(&fault, &record, cluster.now());
         journal.fault_ended(&record)
     }
 
@@ -511,18 +572,6 @@ impl FaultTransition {
     fn order(&self) -> (Duration, bool, u32) {
         (self.at, self.begins, self.injection.id)
     }
-}
-
-/// The record of a fault that begins now.
-fn new_record(injection: &Injection, now: Time) -> FaultRecord {
-    let spec = injection.spec();
-    let (kind, target, text) = (spec.kind_name().to_string(), spec.target.to_string(), spec.to_string());
-    FaultRecord { id: injection.id, kind, target, text, start_ns: now.nanos(), ..FaultRecord::default() }
-}
-
-/// The record of a fault that never began. It has no nodes.
-fn missed_record(injection: &Injection, now: Time, why: String) -> FaultRecord {
-    FaultRecord { end_ns: now.nanos(), evidence: vec![why], ..new_record(injection, now) }
 }
 
 /// The changes of leader since a time, as lines of evidence.

@@ -13,6 +13,7 @@ use base::{NodeId, Time};
 use sut::RunError;
 
 use crate::command_host::CommandHost;
+use crate::fault_control::FaultControl;
 use crate::folder::Folder;
 
 /// What an extension does while a run goes on.
@@ -67,6 +68,8 @@ pub struct HookContext<'a> {
     pub now: Time,
     /// The faults so far.
     pub outages: &'a Outages,
+    /// Starts, heals and pauses faults.
+    pub faults: &'a mut FaultControl,
     /// Where commands run; `None` if the testbed has no such place.
     pub commands: Option<&'a mut dyn CommandHost>,
     /// The run folder, for the records that the extension's `review` reads.

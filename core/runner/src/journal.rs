@@ -306,6 +306,11 @@ impl<'a> Journal<'a> {
         Ok(self.faults.push(fault)?)
     }
 
+    /// Records that a fault is dropped if it has no effect, although the plan does not say so.
+    pub(crate) fn make_optional(&mut self, id: u32) -> Result<(), RunError> {
+        Ok(self.folder.append(crate::record::OPTIONAL_FAULTS_FILE)?.push(&id)?)
+    }
+
     /// Records the outcome of an admin operation.
     pub(crate) fn admin_completed(&mut self, operation: &AdminRecord) -> Result<(), RunError> {
         if let Some(admin) = &mut self.admin {

@@ -11,7 +11,8 @@
 //! - [`analysis`]: from a run folder to results, the same now and later.
 //! - [`export`]: a run's measurements in the formats of other tools; [`prune`]: removes old runs.
 //! - [`oracles`]: log patterns, assertions inside the nodes, and a command that checks their data.
-//! - [`CommandHost`]: where the plan's own test commands run.
+//! - [`CommandHost`]: where the plan's own test commands run; [`TestServer`]: answers their requests.
+//! - [`FaultControl`]: how hooks and those servers start and heal faults.
 //! - [`snapshot`], [`SnapshotCache`]: the disks after the first start, from which later runs begin.
 //! - [`seeds`]: one job for many seeds, in parallel.
 //! - [`fixture`], [`leader`], [`logs`], [`online`], [`tls`], [`secrets`], [`threads`], [`machine`]:
@@ -32,6 +33,8 @@ mod evidence;
 mod execute;
 pub mod export;
 mod extension;
+mod fault_control;
+mod fault_settings;
 mod fault_support;
 mod faults;
 mod final_reads;
@@ -49,6 +52,7 @@ mod mechanism;
 pub mod online;
 mod operation_tally;
 pub mod oracles;
+mod output_line;
 mod phases;
 mod plan;
 pub mod prune;
@@ -67,6 +71,7 @@ mod tap;
 mod tasks;
 mod test_commands;
 mod test_formats;
+mod test_server;
 pub mod threads;
 mod timeline;
 pub mod tls;
@@ -87,6 +92,8 @@ pub use event::{Event, Tick};
 pub use evidence::load::TOO_FEW_CLIENTS;
 pub use execute::{RunRequest, execute, execute_on};
 pub use extension::{Extension, ExtensionInput, ExtensionSettings, HookInput, TextKind};
+pub use fault_control::{FaultControl, FaultState, FaultStatus};
+pub use fault_settings::FaultRequest;
 pub use fault_support::{Unsupported, leave_out};
 pub use faults::{FaultScheduler, POLL_INTERVAL};
 pub use flows::{FlowFaults, FlowNetwork};
@@ -97,6 +104,7 @@ pub use interim_check::InterimCheck;
 pub use journal::{Journal, tick_event};
 pub use leader::LeaderTracker;
 pub use mechanism::{FaultMechanism, FaultMechanisms};
+pub use output_line::OutputLine;
 pub use phases::PhaseRunner;
 pub use reader::{NAME_FIELD, PlanSource, PortablePlan};
 pub use registry::{BackendKind, Registry};
@@ -104,4 +112,5 @@ pub use sessions::further_endpoints;
 pub use snapshot_cache::{CachedSnapshot, SnapshotCache};
 pub use stop::Stop;
 pub use test_commands::SdkMount;
-pub use timeline::{LogFollower, OutputLine};
+pub use test_server::{TestContext, TestServer, TestStart};
+pub use timeline::LogFollower;

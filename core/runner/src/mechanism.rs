@@ -12,6 +12,11 @@ pub trait FaultMechanism<C: ?Sized> {
     /// Injects the fault and returns the evidence. `None` if this mechanism does not handle it.
     fn inject(&mut self, cluster: &mut C, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>>;
 
+    /// `None` while this mechanism is injecting the fault in the background, and false if that has failed.
+    fn is_in_force(&self, _fault: &ResolvedFault) -> Option<bool> {
+        Some(true)
+    }
+
     /// Heals the fault, if this mechanism injected it. The scheduler calls this repeatedly until it
     /// returns evidence, and begins no fault meanwhile.
     ///
@@ -42,6 +47,11 @@ impl<C> FaultMechanisms<C> {
     /// Implements [`Cluster::inject_fault`](crate::Cluster::inject_fault).
     pub fn inject(self, cluster: &mut C, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
         self.0.borrow_mut().iter_mut().filter_map(|it| it.inject(cluster, fault)).reduce(|a, b| [a, b].concat())
+    }
+
+    /// Implements [`Cluster::is_in_force`](crate::Cluster::is_in_force).
+    pub fn is_in_force(&self, fault: &ResolvedFault) -> Option<bool> {
+        self.0.borrow().iter().try_fold(true, |all, mechanism| Some(mechanism.is_in_force(fault)? && all))
     }
 
     /// Implements [`Cluster::heal_fault`](crate::Cluster::heal_fault).

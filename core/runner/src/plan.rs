@@ -14,6 +14,7 @@ use workload::{Generator, LoadShape, Profile, Workload};
 use self::tasks::TaskSettings;
 use self::test_commands::PlannedTest;
 use crate::extension::{ExtensionSettings, HookInput};
+use crate::fault_settings::FaultCatalog;
 use crate::folder::Folder;
 use crate::hook::RunHooks;
 use crate::tap::Tap;
@@ -73,6 +74,9 @@ pub struct RunPlan {
     pub shape: LoadShape,
     /// The faults, timed from the start of the load phase.
     pub faults: Vec<Injection>,
+    pub(crate) fault_catalog: FaultCatalog,
+    /// For a stored run, the ids of the faults that have become optional while it ran.
+    pub(crate) optional_faults: Vec<u32>,
     /// The ids of the faults after which another node must take over.
     pub(crate) failovers: Vec<u32>,
     /// The limits that hold for all faults.
@@ -197,7 +201,9 @@ impl RunPlan {
     }
 
     pub(crate) fn is_optional_fault(&self, id: u32) -> bool {
-        self.fault_policy.optional || self.faults.iter().any(|fault| fault.id == id && fault.spec().optional)
+        self.fault_policy.optional
+            || self.optional_faults.contains(&id)
+            || self.faults.iter().any(|fault| fault.id == id && fault.spec().optional)
     }
 
     /// Creates the hooks of the extensions for a new run.
@@ -205,6 +211,8 @@ impl RunPlan {
         self.hooks.start(self.extensions.hooks(&HookInput {
             settings: &self.extensions,
             seed: self.seed,
+            testbed: self.testbed,
+            virtual_time: self.virtual_time,
             has_load: self.has_load,
             settle: self.phases.settle,
             requires_recovery: self.recovery.required,
@@ -215,6 +223,11 @@ impl RunPlan {
 
     pub(crate) fn tests(&self) -> &[PlannedTest] {
         self.extensions.get::<Vec<PlannedTest>>().map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether it has tests, which may request faults that are not in [`faults`](Self::faults).
+    pub fn may_request_faults(&self) -> bool {
+        !self.tests().is_empty()
     }
 
     /// The services in which its tests run.

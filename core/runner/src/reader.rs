@@ -16,6 +16,7 @@ use workload::{Arrivals, Generator, LoadShape, Profile, RateStep, Shape, Spacing
 
 use self::reference::{CHECK, PHASES};
 use crate::extension::{AnySettings, Extension, ExtensionInput, ExtensionSettings, TextKind};
+use crate::fault_settings::{FaultCatalog, check_faults};
 use crate::hook::RunHooks;
 use crate::plan::tasks::TaskSettings;
 use crate::plan::{
@@ -310,6 +311,7 @@ impl Registry {
         let mut faults =
             fault::Schedule::for_topology(&self.fault_kinds(), &section, seed.derive("faults"), length, topology)
                 .injections;
+        let catalog = FaultCatalog::new(self.fault_kinds(), &section, &faults, seed);
         let failovers = fault::Schedule::failovers(&section, &faults);
         let regions = root.table("regions").and_then(|table| self.read_regions(&table, backend, nodes));
         let mut admin = AdminStep::from_plan(&root.section("admin"), length, nodes);
@@ -323,7 +325,7 @@ impl Registry {
             let message = "faults and admin operations come at fixed times, and this load has no fixed length";
             root.error("load", message, "take `count` and `iterations` out, and set `phases.load`");
         }
-        ScheduleSections { faults, failovers, regions, admin }
+        ScheduleSections { faults, catalog, failovers, regions, admin }
     }
 
     fn read_extensions(
@@ -395,6 +397,8 @@ impl PlanSections {
             shape: load.shape,
             attached: load.agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
             agents: load.agents,
+            fault_catalog: schedule.catalog,
+            optional_faults: Vec::new(),
             failovers: schedule.failovers,
             faults: schedule.faults,
             fault_policy: self.fault_policy,
@@ -532,6 +536,7 @@ fn read_workload(root: &Table<'_>, seed: Seed, backend: &BackendKind) -> Option<
 /// `[faults]`, `[regions]` and `[admin]`.
 struct ScheduleSections {
     faults: Vec<Injection>,
+    catalog: FaultCatalog,
     failovers: Vec<u32>,
     regions: Option<Regions>,
     admin: Vec<AdminStep>,
@@ -634,36 +639,6 @@ fn check_without_load(root: &Table<'_>, system: &System) {
         && system.driver_properties().is_user_defined
     {
         root.warning("client", "the plan has no `[load]`, so the client sends nothing", help);
-    }
-}
-
-/// Reports unknown placeholders in the commands of faults, unknown ports and actions, and the upgrade of a
-/// system without a binary.
-fn check_faults(section: &Table<'_>, system: &System, faults: &[Injection]) {
-    for fault in fault::CommandFault::all_from_plan(section) {
-        for (key, template) in [("inject", &fault.inject), ("heal", &fault.heal), ("prove", &fault.prove)] {
-            if let Err(error) = sut::NodeTemplates::check(template, system.info(), base::NodeId(0)) {
-                section.section("commands").section(&fault.name).error(key, error.message, error.help);
-            }
-        }
-    }
-    if let sut::Launch::Processes { ports, .. } = &system.info().launch {
-        let names = Vec::from_iter(ports.iter().map(|port| port.name.as_str()));
-        let named = faults.iter().filter_map(|injection| injection.spec().flows()?.port.clone());
-        for port in named.filter(|port| port.parse::<u16>().is_err() && !names.contains(&port.as_str())) {
-            section.error("", format!("there is no port `{port}`"), format!("write a number, or {}", names.join(", ")));
-        }
-    }
-    let actions = system.actions();
-    for spec in faults.iter().map(Injection::spec).filter(|_| !actions.is_empty()) {
-        let action = spec.effect.mechanism().and_then(|it| it.downcast_ref::<fault::OperatorAction>());
-        if let Some(name) = action.and_then(|action| action.name.as_ref()).filter(|name| !actions.contains(name)) {
-            section.error("", format!("the system has no action `{name}`"), format!("known: {}", actions.join(", ")));
-        }
-    }
-    if crate::fault_support::upgrade_binaries(faults).next().is_some() && !system.info().supports_upgrade {
-        let help = "name the program in `system.bin`, and write `{bin}` in `system.start`";
-        section.error("at", "an upgrade needs a `system.bin` to replace", help);
     }
 }
 

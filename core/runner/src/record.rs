@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use base::Time;
+use fault::Injection;
 use history::AdminOperation;
 use measure::Histogram;
 use report::SkippedFault;
@@ -61,6 +62,9 @@ pub struct RunRecord {
     pub complete: bool,
 }
 
+/// Has a line with the id of each fault that was requested as optional, or was cut short by a pause.
+pub(crate) const OPTIONAL_FAULTS_FILE: &str = "optional-faults.jsonl";
+
 /// A line of `faults.jsonl`, written when the fault is healed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultRecord {
@@ -85,6 +89,18 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
+    /// The record of a fault that begins now.
+    pub(crate) fn beginning(injection: &Injection, now: Time) -> FaultRecord {
+        let spec = injection.spec();
+        let (kind, target, text) = (spec.kind_name().to_string(), spec.target.to_string(), spec.to_string());
+        FaultRecord { id: injection.id, kind, target, text, start_ns: now.nanos(), ..FaultRecord::default() }
+    }
+
+    /// The record of a fault that never began. It has no nodes.
+    pub(crate) fn missed(injection: &Injection, now: Time, why: &str) -> FaultRecord {
+        FaultRecord { end_ns: now.nanos(), evidence: vec![why.into()], ..FaultRecord::beginning(injection, now) }
+    }
+
     /// False if it was skipped, or its event never came.
     pub(crate) fn has_begun(&self) -> bool {
         !self.nodes.is_empty() || self.start_ns < self.end_ns

@@ -1,5 +1,5 @@
 //! The extension for `[tests]`. Its hook runs the commands on a [`CommandHost`], and records each run
-//! for the oracle.
+//! for the oracle. It also polls the [`TestServer`]s of other extensions.
 //!
 //! - `lanes`: which commands there are, and which may start next.
 //! - `running`: one process, and its time limits.
@@ -24,11 +24,13 @@ pub use self::sdk::SdkMount;
 use self::sdk::SdkOutput;
 use crate::command_host::{CommandHost, HostCommand, in_shell};
 use crate::extension::{Extension, HookInput, TextKind};
+use crate::fault_control::FaultControl;
 use crate::folder::Folder;
 use crate::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
 use crate::oracles::test_cases;
 use crate::oracles::test_runs::{TestOutcome, TestRecord, TestRun};
 use crate::plan::test_commands::{PlannedTest, SECTION, TestSource};
+use crate::test_server::{TestContext, TestServer, TestStart};
 
 mod junit_file;
 mod lanes;
@@ -69,6 +71,7 @@ struct TestScheduler {
     lanes: Vec<Lane>,
     running: Vec<RunningTest>,
     started: u64,
+    servers: Vec<Box<dyn TestServer>>,
     services: Vec<SdkOutput>,
     next_sdk_poll: Time,
     passed: u64,
@@ -82,12 +85,32 @@ struct PollContext<'a> {
     outages: &'a Outages,
     host: &'a mut dyn CommandHost,
     folder: &'a Folder,
+    faults: &'a mut FaultControl,
+    notes: &'a mut Vec<String>,
 }
 
 impl<'a> PollContext<'a> {
     fn from_hook(context: &'a mut HookContext<'_>) -> Option<PollContext<'a>> {
         let host = context.commands.as_deref_mut()?;
-        Some(PollContext { now: context.now, outages: context.outages, host, folder: context.folder })
+        Some(PollContext {
+            now: context.now,
+            outages: context.outages,
+            host,
+            folder: context.folder,
+            faults: &mut *context.faults,
+            notes: &mut context.progress,
+        })
+    }
+
+    fn for_servers(&mut self, running: &[RunningTest]) -> TestContext<'_> {
+        TestContext {
+            now: self.now,
+            host: &mut *self.host,
+            faults: &mut *self.faults,
+            folder: self.folder,
+            running: running.iter().map(|test| test.number).collect(),
+            notes: &mut *self.notes,
+        }
     }
 
     /// When the last fault ended that took the command's service down.
@@ -135,6 +158,7 @@ impl TestScheduler {
             lanes: Vec::new(),
             running: Vec::new(),
             started: 0,
+            servers: input.settings.test_servers(input),
             services: Vec::new(),
             next_sdk_poll: Time::ZERO,
             passed: 0,
@@ -158,6 +182,13 @@ impl TestScheduler {
             return Ok(HookStatus::Busy);
         }
         self.reap(context)?;
+        for server in &mut self.servers {
+            server.poll(&mut context.for_servers(&self.running));
+        }
+        // The next command must not meet the faults that the last one has left.
+        if context.faults.has_abandoned_faults() {
+            return Ok(HookStatus::Busy);
+        }
         self.start_due(context)?;
         if stage != HookStage::During && self.running.is_empty() && self.current_lanes().next().is_none() {
             self.services.iter_mut().try_for_each(|service| service.collect(folder))?;
@@ -274,7 +305,7 @@ impl TestScheduler {
         Ok(())
     }
 
-    fn start(&mut self, lane: usize, index: usize, context: &mut PollContext<'_>) -> io::Result<RunningTest> {
+    fn start(&mut self, lane: usize, index: usize, context: &mut PollContext<'_>) -> Result<RunningTest, RunError> {
         self.started += 1;
         let command = &self.commands[index];
         let planned = &self.tests[command.test];
@@ -295,8 +326,18 @@ impl TestScheduler {
         start.env.extend(sdk::variables(&own_folder));
         start.env.push(("ASSIZE_SEED".into(), (self.seed.nth(self.started).0 >> 33).to_string()));
         start.service.clone_from(&command.service);
+        let mut served = TestStart { number: self.started, service: command.service.clone(), ..TestStart::default() };
+        for server in &mut self.servers {
+            server.command_starts(&mut served, &mut context.for_servers(&self.running))?;
+        }
+        start.env.extend(served.env);
+        for (variable, text) in served.scripts {
+            sdk.add_script(variable, text)?;
+            start.env.push((variable.into(), own_folder.join(variable).display().to_string()));
+        }
         Ok(RunningTest {
             id: context.host.start_command(&start),
+            number: self.started,
             lane,
             command: index,
             start: context.now,
@@ -315,6 +356,10 @@ impl TestScheduler {
     fn reap(&mut self, context: &mut PollContext<'_>) -> io::Result<()> {
         for mut test in std::mem::take(&mut self.running) {
             let outage = context.outage(&self.commands[test.command]);
+            // A command that has paused its own service can neither heal that nor time out.
+            if outage == Some(Time::MAX) && context.now >= test.start + test.timeout {
+                context.faults.release(test.number);
+            }
             match test.poll(context.now, outage, context.host) {
                 Some(end) => self.record(test, &end, context)?,
                 None => self.running.push(test),
@@ -323,7 +368,9 @@ impl TestScheduler {
         Ok(())
     }
 
-    fn record(&mut self, mut test: RunningTest, end: &CommandEnd, context: &PollContext<'_>) -> io::Result<()> {
+    fn record(&mut self, mut test: RunningTest, end: &CommandEnd, context: &mut PollContext<'_>) -> io::Result<()> {
+        context.faults.release(test.number);
+        self.servers.iter_mut().for_each(|server| server.command_ended(test.number));
         let command = &mut self.commands[test.command];
         let lane = &mut self.lanes[test.lane];
         let planned = &self.tests[command.test];
@@ -333,6 +380,7 @@ impl TestScheduler {
             end_ns: context.now.nanos(),
             output: log::tail(&test.output),
             is_retry: matches!(lane.kind, LaneKind::Retry { .. }),
+            faults: context.faults.requested_by(test.number),
             ..TestRun::default()
         };
         let mut report = CommandReport::read(&test.output, planned)?;

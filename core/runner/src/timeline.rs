@@ -1,6 +1,6 @@
 //! Records what the nodes write, with its time, for the timeline of a run.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -8,60 +8,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use serde::{Deserialize, Serialize};
 
 use crate::folder::{Folder, JsonLinesFile, node_logs};
 use crate::oracles::ASSERTION_FOLDER;
+use crate::output_line::OutputLine;
 
 /// How much of each file is recorded.
 const MAX_BYTES: u64 = 16 << 20;
 /// How long a line waits for the response that shows a word in it to be a token. The end of the run
 /// redacts the file again, so this only protects a run that is killed.
 const TOKEN_DELAY: Duration = Duration::from_secs(5);
-
-/// A line that a program wrote, and when.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct OutputLine {
-    pub(crate) at_ns: u64,
-    pub(crate) node: String,
-    pub(crate) text: String,
-    /// How much earlier it may have been written.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) uncertainty_ns: Option<u64>,
-    /// Whether the text is ours, about a restart.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_restart: bool,
-}
-
-impl OutputLine {
-    /// The file of the run folder that has these lines.
-    pub const FILE: &str = "said.jsonl";
-
-    /// A line of this node.
-    pub fn new(at: Time, node: String, text: &str) -> OutputLine {
-        OutputLine {
-            at_ns: at.0,
-            node,
-            text: console::strip_ansi_codes(text).into(),
-            uncertainty_ns: None,
-            is_restart: false,
-        }
-    }
-
-    /// A service has ended at this time, and its restart policy applies. `how` is like `with exit code 1`.
-    pub fn policy_restart(at: Time, service: String, how: Option<String>) -> OutputLine {
-        let how = how.map(|how| format!(" {how}")).unwrap_or_default();
-        let text = format!("has ended{how}, and its restart policy starts it again");
-        OutputLine { is_restart: true, ..OutputLine::new(at, service, &text) }
-    }
-
-    /// Removes the lines of each node that has printed a private key.
-    pub(crate) fn remove_logs_with_keys(lines: &mut Vec<OutputLine>) {
-        let with_key = lines.iter().filter(|line| line.text.contains("PRIVATE KEY-----"));
-        let hidden = BTreeSet::from_iter(with_key.map(|line| line.node.clone()));
-        lines.retain(|line| line.is_restart || !hidden.contains(&line.node));
-    }
-}
 
 /// Gives lines the time at which they were first seen in their files. The programs notice nothing.
 pub struct LogFollower {

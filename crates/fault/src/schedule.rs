@@ -109,10 +109,8 @@ impl Schedule {
         }
         let seed = faults.get("seed").map_or_else(|| seed.derive("faults"), Seed);
         let commands = CommandFault::all_from_plan(faults);
-        let built_in = kinds.iter().filter(|kind| commands.iter().all(|commands| commands.name != kind.name));
-        let kinds = commands.iter().map(KindChoice::Commands).chain(built_in.map(|kind| KindChoice::BuiltIn(kind)));
         let constraints = Constraints {
-            kinds: kinds.map(|kind| (kind.name(), kind)).collect(),
+            kinds: KindChoice::all(kinds, &commands),
             load,
             nodes: topology.nodes,
             topology,
@@ -138,6 +136,25 @@ impl Schedule {
         let only: Option<Vec<u64>> = faults.get("only");
         let injections = numbered.filter(|it| only.as_ref().is_none_or(|only| only.contains(&u64::from(it.id))));
         Schedule { injections: injections.collect() }
+    }
+
+    /// Reads a fault that is not in the schedule: an entry like those of `[[faults.at]]`, without its
+    /// times. It waits for its event without a limit. Errors are reported to the table.
+    pub fn read_fault(
+        kinds: &[&'static FaultKind],
+        commands: &[CommandFault],
+        entry: &Table<'_>,
+        topology: &Topology,
+    ) -> Option<FaultSpec> {
+        let constraints = Constraints {
+            kinds: KindChoice::all(kinds, commands),
+            load: Duration::MAX,
+            nodes: topology.nodes,
+            topology,
+            recover: Duration::ZERO,
+            beyond_quorum: true,
+        };
+        constraints.read_fault(entry, Duration::MAX)
     }
 
     /// The ids of those `injections` whose entry in the `[faults]` section has `failover = true`.
@@ -179,6 +196,13 @@ enum KindChoice<'k> {
 }
 
 impl<'k> KindChoice<'k> {
+    /// By their names. Commands replace the built-in kind of their name.
+    fn all(kinds: &[&'static FaultKind], commands: &'k [CommandFault]) -> Vec<(&'k str, KindChoice<'k>)> {
+        let built_in = kinds.iter().filter(|kind| commands.iter().all(|commands| commands.name != kind.name));
+        let kinds = commands.iter().map(KindChoice::Commands).chain(built_in.map(|kind| KindChoice::BuiltIn(kind)));
+        kinds.map(|kind| (kind.name(), kind)).collect()
+    }
+
     fn name(self) -> &'k str {
         match self {
             KindChoice::BuiltIn(kind) => kind.name,
@@ -227,19 +251,25 @@ impl<'k> Constraints<'k> {
         let at_event = Trigger::is_named(entry);
         let at = if at_event { Some(entry.or("at", Duration::ZERO)) } else { entry.need("at") };
         let lasts = entry.need::<Duration>("lasts");
+        if let (Some(at), Some(lasts)) = (at, lasts) {
+            self.check_time(entry, at, lasts);
+        }
+        let until = self.load.saturating_sub(lasts.unwrap_or_default()).saturating_sub(self.recover);
+        let fault = self.read_fault(entry, until.max(at.unwrap_or_default()))?;
+        Some(PlannedFault { at: at?, lasts: lasts?, fault })
+    }
+
+    /// All of an entry but its times. `until` ends the wait for its event.
+    fn read_fault(&self, entry: &Table<'_>, until: Duration) -> Option<FaultSpec> {
         let target = match self.topology.read_target(entry, "target") {
-            None if at_event => Some(FaultTarget::Random),
+            None if Trigger::is_named(entry) => Some(FaultTarget::Random),
             None if !entry.keys().contains(&"target") => entry.need("target"),
             target => target,
         };
         let kind = entry.choice_needed("kind", &self.kinds);
         let effect = kind.and_then(|kind| kind.effect(|kind| (kind.read)(entry)));
         let effect = FlowFault::narrow(entry, self.topology, kind.map(KindChoice::kind).zip(effect));
-        if let (Some(at), Some(lasts)) = (at, lasts) {
-            self.check_time(entry, at, lasts);
-        }
-        let until = self.load.saturating_sub(lasts.unwrap_or_default()).saturating_sub(self.recover);
-        let trigger = Trigger::from_plan(entry, until.max(at.unwrap_or_default()));
+        let trigger = Trigger::from_plan(entry, until);
         if let Some(node) = trigger.as_ref().and_then(|trigger| trigger.node) {
             self.check_target(entry, "node", &FaultTarget::Node(node));
         }
@@ -248,7 +278,7 @@ impl<'k> Constraints<'k> {
         if self.check_target(entry, "target", &fault.target) {
             self.check_effect(entry, &fault);
         }
-        Some(PlannedFault { at: at?, lasts: lasts?, fault })
+        Some(fault)
     }
 
     fn fault(&self, kind: KindChoice<'k>, effect: SharedEffect, target: FaultTarget) -> FaultSpec {

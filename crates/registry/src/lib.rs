@@ -65,6 +65,7 @@ pub static CLIENT_PROGRAMS: &[(&str, stdio_driver::built_in::ClientProgram)] = &
     (files_driver::DRIVER.name, files_driver::serve),
     (job_driver::DRIVER.name, job_driver::serve),
     compose_backend::FLOW_HELPER,
+    compose_backend::LISTEN_HELPER,
 ];
 
 /// The values of `testbed`, the default first.
@@ -80,7 +81,7 @@ static BACKENDS: &[BackendKind] = &[
 ];
 
 /// The sections of tools.
-static EXTENSIONS: &[Extension] = &[extensions::EXPLORE, extensions::SECURITY];
+static EXTENSIONS: &[Extension] = &[extensions::EXPLORE, extensions::SECURITY, fault_api::EXTENSION];
 
 /// Everything that plans can name.
 pub static REGISTRY: Registry = Registry::from_lists(SYSTEMS, DRIVERS, BACKENDS, EXTENSIONS, plans::load);

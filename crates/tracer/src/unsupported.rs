@@ -100,6 +100,9 @@ methods! {
     receive(&mut Self, ConnectionId, &mut [u8]) -> io::Result<Option<usize>>;
     is_closed(&Self, ConnectionId) -> bool;
     close(&mut Self, ConnectionId);
+    listen(&mut Self, usize, u16) -> io::Result<std::net::TcpListener>;
+    network_id(&Self, usize) -> u64;
+    wake_node(&mut Self, usize);
     observe_events(&mut Self, crate::EventObserver);
     observe_nodes(&mut Self, crate::NodeObserver);
     begin_flow(&mut Self, u32, fault::Flow);

@@ -1,5 +1,6 @@
 //! What only some [`LocalNodes`](super::LocalNodes) can do.
 
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -112,4 +113,17 @@ pub trait Services {
 
     /// How often the engine has started a node again by itself.
     fn restarts_by_policy(&self, node: NodeId) -> u64;
+
+    /// As [`CommandHost::network_of`](runner::CommandHost::network_of). The clients have 0.
+    fn network_of(&self, _service: &str) -> Option<u64> {
+        Some(1)
+    }
+
+    /// As [`CommandHost::listen`](runner::CommandHost::listen).
+    ///
+    /// # Errors
+    /// Why that is not possible.
+    fn listen(&self, _service: &str, _port: u16) -> Result<TcpListener, String> {
+        Err("this testbed cannot listen in a service".into())
+    }
 }

@@ -1,12 +1,13 @@
 //! Implements [`CommandHost`]: the plan's commands are programs on the clients' node, or in
 //! a service.
 
+use std::net::TcpListener;
 use std::path::Path;
 
 use base::NodeId;
 use runner::{CommandHost, HostCommand};
 use sut::{Site, System};
-use tracer::Exit;
+use tracer::{Exit, World};
 
 use super::VirtualCluster;
 
@@ -63,5 +64,30 @@ impl CommandHost for VirtualCluster<'_> {
         let mut copy = std::process::Command::new("cp");
         copy.args(["-dR", "--attributes-only", "--preserve=mode", "/proc/self/fd/0/."]).arg(to).stdin(opened);
         testbed::command_output(&mut copy).map(|_| true).map_err(|error| error.to_string())
+    }
+
+    fn network_of(&mut self, service: Option<&str>) -> Option<u64> {
+        self.on_machine_of(service, |world, machine| world.network_id(machine))
+    }
+
+    fn listen(&mut self, service: Option<&str>, port: u16) -> Result<TcpListener, String> {
+        let listener = self.on_machine_of(service, |world, machine| world.listen(machine, port));
+        listener.ok_or("its service is not running")?.map_err(|error| error.to_string())
+    }
+
+    fn wake(&mut self, service: Option<&str>) {
+        self.on_machine_of(service, World::wake_node);
+    }
+}
+
+impl VirtualCluster<'_> {
+    /// Calls `act` with the tracer's node of a service, or with that of the clients.
+    fn on_machine_of<T>(&self, service: Option<&str>, act: impl FnOnce(&mut World, usize) -> T) -> Option<T> {
+        let shared = &mut *self.shared.borrow_mut();
+        let machine = match service {
+            Some(service) => self.supervisor.as_ref()?.machine_of(service)?,
+            None => shared.world.client_node(),
+        };
+        Some(act(shared.world.world_mut()?, machine))
     }
 }

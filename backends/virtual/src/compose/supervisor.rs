@@ -146,8 +146,13 @@ impl Supervisor {
     }
 
     pub fn node_of(&self, service: &str) -> Option<NodeId> {
-        let machine = self.project.services[self.find(service)?].machine;
+        let machine = self.machine_of(service)?;
         (machine < self.project.nodes).then_some(NodeId(machine as u16))
+    }
+
+    /// The tracer's node on which a service runs.
+    pub fn machine_of(&self, service: &str) -> Option<usize> {
+        Some(self.project.services[self.find(service)?].machine)
     }
 
     /// Why a node is not ready by its healthchecks, if it is not.

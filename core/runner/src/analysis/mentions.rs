@@ -4,7 +4,7 @@ use base::Time;
 use report::EvidenceLine;
 
 use super::StoredRun;
-use crate::timeline::OutputLine;
+use crate::output_line::OutputLine;
 
 const MAX_LINES: usize = 4;
 /// A number in more lines than this also means something else there.

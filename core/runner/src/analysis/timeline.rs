@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::StoredRun;
 use crate::oracles::test_runs::{TestOutcome, TestRun};
-use crate::timeline::OutputLine;
+use crate::output_line::OutputLine;
 
 type Span = (f64, f64);
 

@@ -11,7 +11,7 @@ use report::{EvidenceLine, Finding, FindingKind};
 use super::{Evidence, EvidenceSource, failure_streaks};
 use crate::end_record::{EndRecord, ProbeRecord, StepOutcome, StepProbeRecord, UnreadyNode};
 use crate::operation_tally::{is_pending_poll, is_success};
-use crate::timeline::OutputLine;
+use crate::output_line::OutputLine;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     if !run.plan.recovery.required {

@@ -76,7 +76,7 @@ impl TestResults {
                 self.faults_without_tests().map(|it| format!("#{}", it.id)).collect(),
             );
         }
-        if self.requires_recovery && !self.faults.is_empty() {
+        if self.requires_recovery && self.faults.iter().any(|fault| !self.was_requested(fault)) {
             add(
                 "tests that run once, and were not tried again after the faults",
                 names(|it| it.meets_faults && !it.repeats),
@@ -121,6 +121,10 @@ impl TestResults {
         review.tables.extend((!table.rows.is_empty()).then_some(table));
         review.tests = test_cases::results(folder, &self.faults, &failed_runs);
         review
+    }
+
+    fn was_requested(&self, fault: &FaultRecord) -> bool {
+        self.commands.iter().flat_map(|(_, runs)| runs).any(|run| run.faults.contains(&fault.id))
     }
 
     fn chosen(&self) -> impl Iterator<Item = &(TestRecord, Vec<TestRun>)> {
@@ -195,21 +199,24 @@ impl TestResults {
     }
 
     /// A command that may fail is excused from the start of a fault until the system has settled,
-    /// and a run that began after the fault has passed.
+    /// and a run that began after the fault has passed. Its own faults excuse nothing.
     fn counted_failures<'r>(&self, record: &TestRecord, runs: &'r [TestRun]) -> Vec<&'r TestRun> {
         let passed = || runs.iter().filter(|run| run.outcome == TestOutcome::Passed);
         let excused_span = |fault: &FaultRecord| {
             let recovered = passed().find(|run| run.start_ns >= fault.end_ns).map_or(u64::MAX, |run| run.end_ns);
             (fault.start_ns, recovered.max((Time(fault.end_ns) + self.settle).nanos()))
         };
-        let spans: Vec<(u64, u64)> =
-            self.faults.iter().filter(|_| record.may_fail && record.meets_faults).map(excused_span).collect();
+        let own_faults = BTreeSet::from_iter(runs.iter().flat_map(|run| run.faults.iter().copied()));
+        let mut spans: Vec<(u64, u64)> = Vec::new();
+        if record.may_fail && record.meets_faults {
+            spans.extend(self.faults.iter().filter(|fault| !own_faults.contains(&fault.id)).map(excused_span));
+        }
         // Once a command has passed, the exit code of a missing program comes from inside it.
         let was_found = has_passed(runs);
         let has_failed =
             |run: &&TestRun| run.outcome == TestOutcome::Failed || (run.outcome == TestOutcome::NotRun && was_found);
         let is_excused = |run: &TestRun| match run.is_retry {
-            true => record.may_fail && !(run.has_given_up && was_found),
+            true => !spans.is_empty() && !(run.has_given_up && was_found),
             false => spans.iter().any(|(from, to)| *from <= run.end_ns && run.start_ns <= *to),
         };
         runs.iter().filter(has_failed).filter(|run| !is_excused(run)).collect()

@@ -43,6 +43,9 @@ pub(crate) struct TestRun {
     pub is_retry: bool,
     /// Whether it is the last retry, and has not passed.
     pub has_given_up: bool,
+    /// The ids of the faults that it has requested.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<u32>,
 }
 
 impl TestRun {

@@ -16,6 +16,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct RunningTest {
     pub id: Result<usize, String>,
+    /// Counts the starts of all commands.
+    pub number: u64,
     pub lane: usize,
     pub command: usize,
     pub start: Time,

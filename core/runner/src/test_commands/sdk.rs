@@ -130,6 +130,11 @@ impl SdkOutput {
         Ok(open_file(&self.folder, name)?.0)
     }
 
+    /// Puts a script into the folder, which any user of a container may run.
+    pub fn add_script(&self, name: &str, text: &str) -> io::Result<()> {
+        create_file(&open_folder(&self.folder)?, name, 0o755)?.write_all(text.as_bytes())
+    }
+
     pub fn remove(self) {
         let _ = fs::remove_dir_all(self.folder);
     }
@@ -143,10 +148,16 @@ fn create_files(folder: &Path, run: &Folder) -> io::Result<()> {
     fs::create_dir(folder)?;
     let opened = open_folder(folder)?;
     for name in FILES {
-        let file = rustix::fs::openat(&opened, name, OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC, Mode::empty())?;
-        File::from(file).set_permissions(Permissions::from_mode(0o666))?;
+        create_file(&opened, name, 0o666)?;
     }
     opened.set_permissions(Permissions::from_mode(0o777))
+}
+
+fn create_file(folder: &File, name: &str, mode: u32) -> io::Result<File> {
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::openat(folder, name, flags, Mode::empty())?);
+    file.set_permissions(Permissions::from_mode(mode))?;
+    Ok(file)
 }
 
 fn open_folder(folder: &Path) -> io::Result<File> {

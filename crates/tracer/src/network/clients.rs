@@ -79,6 +79,15 @@ impl Network {
         Ok(id)
     }
 
+    /// A socket of assize on a node's loopback device. The kernel carries its connections.
+    pub fn listen_for_caller(&mut self, node: NodeIndex, port: u16) -> Result<OwnedFd, Errno> {
+        self.hosts[node].namespace.listen_on_localhost(port)
+    }
+
+    pub fn namespace_id(&self, node: NodeIndex) -> u64 {
+        self.hosts[node].namespace.id()
+    }
+
     /// Returns false if the connection is not open.
     pub fn write_client(&mut self, env: &mut NetworkEnv, id: ConnectionId, bytes: &[u8]) -> bool {
         let Some(client) = self.clients.open.get_mut(&id) else { return false };

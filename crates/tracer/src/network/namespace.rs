@@ -44,6 +44,8 @@ const FIRST_PROXY: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 2);
 /// Half of the reserved addresses.
 const PROXY_ADDRESSES: u32 = 1 << (31 - RESERVED_PREFIX);
 const PROXY_PORT: u16 = 1;
+/// Assize's own listeners get the ports above the ephemeral ones.
+const FIRST_LISTENER_PORT: u16 = 64_700;
 
 /// What the tracer connects a program's socket to.
 #[derive(Clone, Copy)]
@@ -114,6 +116,21 @@ impl Namespace {
     /// The sockets and processes that this thread creates from now on are in this namespace.
     pub fn enter(&self) -> Result<(), Errno> {
         rustix::thread::move_into_link_name_space(self.file.as_fd(), Some(rustix::thread::LinkNameSpaceType::Network))
+    }
+
+    /// The number of its inode.
+    pub fn id(&self) -> u64 {
+        rustix::fs::fstat(&self.file).map_or(0, |stat| stat.st_ino)
+    }
+
+    /// Port 0 stands for the first free one, because the kernel would draw one at random.
+    pub fn listen_on_localhost(&self, port: u16) -> Result<OwnedFd, Errno> {
+        self.enter()?;
+        let listen = |port: u16| listener((Ipv4Addr::LOCALHOST, port).into(), libc::SOMAXCONN);
+        match port {
+            0 => (FIRST_LISTENER_PORT..=u16::MAX).find_map(|port| listen(port).ok()).ok_or(Errno::ADDRINUSE),
+            _ => listen(port),
+        }
     }
 
     /// Chooses which of the node's addresses a socket gets when it is connected to a [`Target`].

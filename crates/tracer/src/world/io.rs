@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddrV4;
+use std::net::{SocketAddrV4, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -75,6 +75,26 @@ impl World {
     /// Closes a client connection.
     pub fn close(&mut self, id: ConnectionId) {
         self.with_network(|network, env| network.close_client(env, id));
+    }
+
+    /// Listens on 127.0.0.1 of a node, with a real socket that does not block. Port 0 means any. Call
+    /// [`wake_node`](World::wake_node) after writing to one of its connections, or closing it.
+    ///
+    /// # Errors
+    /// If the port is in use.
+    pub fn listen(&mut self, node: usize, port: u16) -> io::Result<TcpListener> {
+        Ok(self.network.listen_for_caller(NodeIndex(node), port)?.into())
+    }
+
+    /// Identifies the network namespace of a node, which [`set_networks`](World::set_networks) replaces.
+    /// The number differs from run to run.
+    pub fn network_id(&self, node: usize) -> u64 {
+        self.network.namespace_id(NodeIndex(node))
+    }
+
+    /// Lets the waiting threads of a node look at their descriptors again.
+    pub fn wake_node(&mut self, node: usize) {
+        self.scheduler.activity.note(NodeIndex(node));
     }
 
     /// Gives a node a name server with these names. It reaches only their nodes, and the clients.

@@ -1,0 +1,22 @@
+//! The HTTP API through which a run's test commands start and heal faults.
+//!
+//! - `access`: gives each command a secret address, and lets nobody else in.
+//! - `routes`: what each request does; `views`: nodes, faults and log lines as JSON.
+//! - `http`: a server that the fault scheduler polls, so it also works in virtual time.
+//! - `stop-faults.sh`: the program behind `ANTITHESIS_STOP_FAULTS`.
+
+#![forbid(unsafe_code)]
+
+use runner::Extension;
+
+mod access;
+mod http;
+mod routes;
+mod views;
+
+/// The registry entry. It serves the commands of `[tests]`, and has no settings of its own.
+pub const EXTENSION: Extension = {
+    let mut extension = Extension::new("tests", |_| Box::new(()));
+    extension.test_server = Some(|input| Some(Box::new(access::FaultApi::new(input))));
+    extension
+};
