@@ -216,7 +216,8 @@ impl TestResults {
         let has_failed =
             |run: &&TestRun| run.outcome == TestOutcome::Failed || (run.outcome == TestOutcome::NotRun && was_found);
         let is_excused = |run: &TestRun| match run.is_retry {
-            true => !spans.is_empty() && !(run.has_given_up && was_found),
+            true if run.has_given_up && was_found => false,
+            true => !spans.is_empty(),
             false => spans.iter().any(|(from, to)| *from <= run.end_ns && run.start_ns <= *to),
         };
         runs.iter().filter(has_failed).filter(|run| !is_excused(run)).collect()

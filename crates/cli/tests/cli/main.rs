@@ -25,6 +25,7 @@ mod compose_virtual;
 mod endings;
 mod exhaustive;
 mod explore;
+mod fault_api;
 mod fault_table;
 mod findings;
 mod fixtures;
