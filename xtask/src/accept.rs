@@ -70,6 +70,12 @@ const STEPS: &[Step] = &[
         run: |acceptance| ignored_tests("fault_table", acceptance),
     },
     Step {
+        name: "tutorials",
+        promise: "the commands of the long tutorials work in an empty folder, and print what the pages show",
+        runs: 1,
+        run: |acceptance| ignored_tests("tutorials", acceptance),
+    },
+    Step {
         name: "truth",
         promise: "recorder, checker and load engine agree with the truth at full length",
         runs: DEFAULT_RUNS,

@@ -15,7 +15,7 @@ fn pages(folder: &str) -> Vec<PathBuf> {
 }
 
 fn manual() -> Vec<PathBuf> {
-    ["guides", "reference", "internals", "measurements"]
+    ["tutorials", "guides", "reference", "internals", "measurements"]
         .iter()
         .flat_map(|part| pages(&format!("docs/{part}")))
         .collect()

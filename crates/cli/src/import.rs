@@ -90,7 +90,7 @@ fn report(plan: &ImportedPlan, output: Option<&Path>) {
     if let Some(output) = output.map(Path::display) {
         let plural = if plan.requests == 1 { "" } else { "s" };
         println!("wrote {output}: {} request{plural} to {}", plan.requests, plan.origins.join(", "));
-        println!("docs/guides/import.md has the differences that hold for every plan");
+        println!("docs/reference/import.md has the differences that hold for every plan");
         println!(
             "read it, point it at a system that you may load, then: assize try {}",
             runner::folder::shell_word(&output.to_string())

@@ -9,12 +9,13 @@ use testkit::http::{Server, Then};
 use crate::bench::{Bench, CommandOutput, root};
 use crate::schema::{VALIDATOR, objections, tracked};
 
+mod tutorials;
+
 const FIRST_PAGES: [&str; 4] =
     ["README.md", "docs/guides/applications.md", "docs/guides/start.md", "docs/guides/load.md"];
 
 /// Parts of commands, and what makes them quick, and independent of a busy machine.
 const SHORTER: &[(&str, &str)] = &[
-    ("--until-invalid", "--until-invalid --seed 1 --minimize-for 1s"),
     ("run shop.toml", "run shop.toml --seed 1 --set testbed=virtual --set load.rate=5/s"),
     ("run store/right.toml", "run store/right.toml --set testbed=virtual --set load.rate=20/s"),
     ("run mystore.toml", "run mystore.toml --set testbed=virtual --set load.rate=20/s"),
@@ -28,14 +29,35 @@ const SHORTER: &[(&str, &str)] = &[
 /// The reader's own server, as the guide calls it.
 const MY_SERVER: &str = "#!/bin/sh\nmkdir -p $6; echo 1 >$6/_health; exec python3 store/right.py $2 $4 $6\n";
 
-/// The fenced blocks of one language on a page.
-fn blocks(page: &str, language: &str) -> Vec<String> {
+/// The fenced blocks of a page, each as its language and its text.
+fn fenced_blocks(page: &str) -> Vec<(String, String)> {
     let text = std::fs::read_to_string(root().join(page)).expect(page);
-    let fenced = text.split("\n```").skip(1).step_by(2);
-    fenced.filter_map(|block| Some(block.strip_prefix(language)?.strip_prefix('\n')?.to_string())).collect()
+    let fenced = text.split("\n```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
+    fenced.map(|(language, text)| (language.to_string(), text.to_string())).collect()
 }
 
-/// Runs the chosen commands of a page. Each must end with 0, or with 1 if its comment says `invalid`.
+/// The fenced blocks of one language on a page.
+fn blocks(page: &str, language: &str) -> Vec<String> {
+    fenced_blocks(page).into_iter().filter(|(it, _)| it == language).map(|(_, text)| text).collect()
+}
+
+/// A shell in the bench's folder, in which `assize` is the binary under test.
+fn shell(bench: &Bench, script: &str) -> Command {
+    let assize = bench.command::<&str>(&[]);
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &format!("assize() {{ \"$0\" \"$@\"; }}\n{script}")]).arg(assize.get_program());
+    shell.current_dir(bench.path("")).envs(assize.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    shell
+}
+
+/// Runs a script, which must end with 0, or with 1 if a comment says so.
+fn run_script(bench: &Bench, script: &str) -> CommandOutput {
+    println!("{script}");
+    let must_fail = script.contains("# invalid") || script.contains("# exit code 1");
+    CommandOutput::of(shell(bench, script).output().expect("a shell")).expect(must_fail.into())
+}
+
+/// Runs the chosen commands of a page.
 fn run_commands(bench: &Bench, page: &str, is_chosen: impl Fn(&str) -> bool) {
     let server = Server::start(|_| (b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n".into(), Then::Keep));
     let blocks = blocks(page, "sh");
@@ -43,24 +65,8 @@ fn run_commands(bench: &Bench, page: &str, is_chosen: impl Fn(&str) -> bool) {
     assert!(!lines.is_empty(), "{page} has no commands");
     for line in lines {
         let script = SHORTER.iter().fold(line.to_string(), |line, (long, short)| line.replace(long, short));
-        let script = script.replace("127.0.0.1:8080", &server.address.to_string());
-        let assize = bench.command::<&str>(&[]);
-        let mut shell = Command::new("sh");
-        shell.args(["-c", &format!("assize() {{ \"$0\" \"$@\"; }}\n{script}")]).arg(assize.get_program());
-        shell.current_dir(bench.path("")).envs(assize.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        println!("{script}");
-        CommandOutput::of(shell.output().expect("a shell")).expect(line.contains("# invalid").into());
+        run_script(bench, &script.replace("127.0.0.1:8080", &server.address.to_string()));
     }
-}
-
-fn is_for_compose(line: &str) -> bool {
-    line.contains("shop") || line.contains("checkout")
-}
-
-#[test]
-fn the_example_of_the_readme_has_its_bug() {
-    testkit::require!(&["python3"]);
-    run_commands(&Bench::new(), "README.md", |line| line.contains("compaction"));
 }
 
 #[test]
@@ -69,9 +75,9 @@ fn the_commands_of_the_first_pages_work() {
     let bench = Bench::new();
     bench.write("my-server", MY_SERVER);
     std::fs::set_permissions(bench.path("my-server"), std::fs::Permissions::from_mode(0o755)).expect("our file");
-    // The commands of cargo build and run these tests.
+    // The commands of cargo build and run these tests, and a tutorial runs those for `compaction`.
     run_commands(&bench, "README.md", |it| {
-        !(it.starts_with("cargo ") || it.contains("compaction") || is_for_compose(it))
+        !(it.starts_with("cargo ") || it.contains("compaction") || it.contains("shop"))
     });
     run_commands(&bench, "docs/guides/start.md", |_| true);
     run_commands(&bench, "docs/guides/load.md", |_| true);
@@ -91,7 +97,9 @@ fn the_commands_for_compose_work() {
     }
     let _images = crate::applications::CHECKOUT_IMAGES.lock();
     let (bench, page) = (Bench::new(), "docs/guides/applications.md");
-    run_commands(&bench, page, |line| line.contains("checkout"));
+    run_script(&bench, "assize new example checkout; checkout/make-images.sh");
+    let search = "assize explore checkout/plan.toml --until-invalid --minimize-for 1s";
+    run_script(&bench, &format!("{search} --set system.env.MISTAKE=swallows-errors # invalid"));
     // The example stands for the reader's project.
     for file in ["compose.yaml", "app.py"] {
         std::fs::copy(bench.path("checkout").join(file), bench.path(file)).expect(file);
@@ -135,7 +143,7 @@ fn the_plans_of_the_first_pages_are_read() {
 fn the_settings_in_all_guides_fit_the_schemas() {
     testkit::require!(&[VALIDATOR, "git"]);
     let (bench, mut files) = (Bench::new(), Vec::new());
-    for page in tracked(&["README.md", "docs/guides/*.md"]) {
+    for page in tracked(&["README.md", "docs/guides/*.md", "docs/reference/*.md", ":!docs/reference/plan-*"]) {
         for (index, block) in blocks(&page, "toml").iter().enumerate().filter(|(_, it)| !it.contains("dependencies]")) {
             let name = format!("{}-{index}", page.replace('/', "-"));
             bench.write(&name, block);

@@ -1,0 +1,72 @@
+//! Follows the tutorials as a reader does. Each `sh` block runs as it stands, and each `text` block
+//! must be an excerpt of what the block before it has printed.
+
+use std::net::TcpListener;
+
+use testkit::KillOnDrop;
+
+use super::{blocks, fenced_blocks, run_script, shell};
+use crate::bench::Bench;
+
+#[test]
+fn a_crash_bug_is_found_and_corrected() {
+    testkit::require!(&["python3"]);
+    let page = "docs/tutorials/storage.md";
+    follow(&Bench::new(), page);
+
+    let commands = blocks(page, "sh").join("\n");
+    for line in blocks("README.md", "sh").join("\n").lines().filter(|line| line.contains("compaction")) {
+        assert!(commands.contains(line), "no test runs `{line}` of the README");
+    }
+}
+
+#[test]
+#[ignore = "takes minutes: cargo xtask accept tutorials"]
+fn a_mistake_of_an_application_is_found_and_corrected() {
+    let _images = crate::applications::CHECKOUT_IMAGES.lock();
+    follow(&Bench::exclusive(), "docs/tutorials/application.md");
+}
+
+#[test]
+#[ignore = "takes minutes on an idle machine: cargo xtask accept tutorials"]
+fn a_limit_is_measured_and_raised() {
+    follow(&Bench::exclusive(), "docs/tutorials/load.md");
+}
+
+fn follow(bench: &Bench, page: &str) {
+    let address = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port").to_string();
+    let mut servers = Vec::new();
+    let mut printed = String::new();
+    for (language, block) in fenced_blocks(page) {
+        let block = block.replace("127.0.0.1:8080", &address);
+        match language.as_str() {
+            "sh" if block.contains("# keeps running") => {
+                let server = shell(bench, &format!("exec {block}"));
+                servers.push(KillOnDrop::listening(server, &address).expect("the tutorial's server"));
+            }
+            "sh" => {
+                let output = run_script(bench, &block);
+                printed = output.err + &output.out;
+            }
+            "text" => assert_excerpt(&block, &printed),
+            _ => {}
+        }
+    }
+    assert!(!printed.is_empty(), "{page} has no commands");
+}
+
+fn assert_excerpt(excerpt: &str, printed: &str) {
+    let printed_words = stable_words(printed);
+    for line in excerpt.lines() {
+        assert!(printed_words.contains(&stable_words(line)), "`{line}` is not in:\n{printed}");
+    }
+}
+
+/// A text without what differs between machines: numbers, their units, and the layout.
+fn stable_words(text: &str) -> String {
+    let words = text.split_whitespace().filter(|word| !word.contains(char::is_numeric));
+    let words = words.map(|word| word.trim_matches(|letter: char| !letter.is_alphabetic()));
+    // A number also decides between singular and plural.
+    let words = words.map(|word| word.trim_end_matches('s'));
+    Vec::from_iter(words.filter(|word| word.len() > 1)).join(" ")
+}
