@@ -120,6 +120,9 @@ impl Folder {
 
     /// Merges `added` into `review.json`, which the analysis includes in the results.
     pub fn add_review(&self, added: Review) -> io::Result<()> {
+        if added == Review::default() {
+            return Ok(());
+        }
         let mut review: Review = self.read_json(Review::FILE).unwrap_or_default();
         review.checks.extend(added.checks);
         review.notes.extend(added.notes);

@@ -51,7 +51,7 @@ const PLAN_PAGES: &[(&str, &str, &[&str])] = &[
     ("client", "Clients", &["client"]),
     ("workload", "Workloads and test data", &["workload", "data"]),
     ("load", "Load and objectives", &["load", "phases", "objectives"]),
-    ("faults", "Faults and searches", &["faults", "regions", "admin", "explore"]),
+    ("faults", "Faults and searches", &["faults", "regions", "admin", "explore", "toxiproxy"]),
     ("checks", "Checks and reports", &["tests", "check", "recovery", "tasks", "coverage", "report", "security"]),
 ];
 

@@ -3,6 +3,7 @@
 //! - `access`: gives each command a secret address, and lets nobody else in.
 //! - `routes`: what each request does; `views`: nodes, faults and log lines as JSON.
 //! - `http`: a server that the fault scheduler polls, so it also works in virtual time.
+//! - `toxiproxy`: a second API on that server, for Toxiproxy's clients.
 //! - `stop-faults.sh`: the program behind `ANTITHESIS_STOP_FAULTS`.
 
 #![forbid(unsafe_code)]
@@ -12,7 +13,10 @@ use runner::Extension;
 mod access;
 mod http;
 mod routes;
+mod toxiproxy;
 mod views;
+
+pub use toxiproxy::TOXIPROXY;
 
 /// The registry entry. It serves the commands of `[tests]`, and has no settings of its own.
 pub const EXTENSION: Extension = {

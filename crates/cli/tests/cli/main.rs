@@ -84,6 +84,7 @@ mod streams;
 mod suite;
 mod tasks;
 mod test_commands;
+mod toxiproxy;
 mod trial;
 mod unsupported_faults;
 mod values;

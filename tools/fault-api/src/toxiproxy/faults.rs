@@ -1,0 +1,108 @@
+//! Starts and heals faults until they match the proxies. It takes one step at a time, because their
+//! order matters: a connection must be reset while new ones are refused, or its data is still dropped.
+
+use std::sync::Arc;
+
+use base::Time;
+use runner::{FaultState, TestContext};
+
+use super::proxy::LinkProxy;
+use super::settings::ProxyLink;
+use super::toxic::ProxyEffect;
+use crate::views;
+
+#[derive(Default)]
+pub(super) struct ProxyFaults {
+    started: Vec<StartedEffect>,
+    /// The fault that the last step has started or healed.
+    awaited: Option<u32>,
+    /// The faults that the next steps heal.
+    to_heal: Vec<u32>,
+}
+
+struct StartedEffect {
+    /// The index of its proxy.
+    proxy: usize,
+    effect: ProxyEffect,
+    fault: u32,
+    /// When the open connections are to be reset.
+    reset_at: Option<Time>,
+}
+
+impl ProxyFaults {
+    /// Returns whether the faults match the proxies. The error says why one could not be started.
+    pub fn advance(&mut self, proxies: &[LinkProxy], run: &mut TestContext<'_>) -> Result<bool, String> {
+        if let Some(status) = self.awaited.and_then(|id| run.faults.status(id)) {
+            if status.state.is_changing() {
+                return Ok(false);
+            }
+            self.awaited = None;
+            // A fault of a link has evidence before its heal only if it could not begin.
+            if status.state != FaultState::Healed && !status.record.evidence.is_empty() {
+                if status.state.is_over() {
+                    self.started.retain(|started| started.fault != status.record.id);
+                }
+                return Err(format!("`{}` is not possible: {}", status.record.text, status.record.evidence.join("; ")));
+            }
+        }
+        self.awaited = self.step(proxies, run)?;
+        Ok(self.awaited.is_none())
+    }
+
+    /// Starts or heals one fault, and returns its id. `None` if there is nothing to do.
+    fn step(&mut self, proxies: &[LinkProxy], run: &mut TestContext<'_>) -> Result<Option<u32>, String> {
+        if let Some(fault) = self.to_heal.pop() {
+            run.faults.heal(fault);
+            return Ok(Some(fault));
+        }
+        // The new form of an updated toxic starts before the old one ends, so no data slips through.
+        if let Some((proxy, effect)) = self.first_missing(proxies) {
+            let fault = start(&proxies[proxy].link, Some(&effect), run)?;
+            let reset_at = effect.resets_after.map(|after| run.now + after);
+            self.started.push(StartedEffect { proxy, effect, fault, reset_at });
+            return Ok(Some(fault));
+        }
+        if let Some(index) = self.started.iter().position(|it| !proxies[it.proxy].effects().contains(&it.effect)) {
+            let StartedEffect { proxy, effect, fault, .. } = self.started.remove(index);
+            let is_updated = proxies[proxy].effects().iter().any(|other| other.toxic == effect.toxic);
+            let is_active = run.faults.status(fault).is_some_and(|status| status.state == FaultState::Active);
+            self.to_heal.push(fault);
+            if effect.resets_at_end && is_active && !is_updated {
+                return self.reset(&proxies[proxy].link, run).map(Some);
+            }
+            return self.step(proxies, run);
+        }
+        let Some(due) = self.started.iter_mut().find(|it| it.reset_at.is_some_and(|at| at <= run.now)) else {
+            return Ok(None);
+        };
+        due.reset_at = None;
+        let link = &proxies[due.proxy].link;
+        self.reset(link, run).map(Some)
+    }
+
+    /// An effect that has no fault yet, with the index of its proxy.
+    fn first_missing(&self, proxies: &[LinkProxy]) -> Option<(usize, ProxyEffect)> {
+        proxies.iter().enumerate().find_map(|(index, proxy)| {
+            let is_started = |effect: &ProxyEffect| self.started.iter().any(|it| it.proxy == index && it.effect == *effect);
+            Some((index, proxy.effects().into_iter().find(|effect| !is_started(effect))?))
+        })
+    }
+
+    fn reset(&mut self, link: &ProxyLink, run: &mut TestContext<'_>) -> Result<u32, String> {
+        let fault = start(link, None, run)?;
+        self.to_heal.push(fault);
+        Ok(fault)
+    }
+}
+
+/// Requests a fault of a link: a reset, or one with this effect in its place.
+fn start(link: &ProxyLink, effect: Option<&ProxyEffect>, run: &mut TestContext<'_>) -> Result<u32, String> {
+    let mut request = run.faults.read(&link.reset_settings(&views::nodes(run.host, false)))?;
+    let spec = &mut request.spec;
+    if let Some(effect) = effect {
+        let flows = spec.flows().expect("a reset is a fault of flows");
+        spec.effect = Arc::new(flows.with_effect(effect.flow, effect.description.clone()));
+        spec.kind = effect.kind();
+    }
+    run.faults.submit(request, &run.running)
+}

@@ -1,0 +1,186 @@
+//! The requests, with the statuses of Toxiproxy's `api.go`.
+
+use percent_encoding::percent_decode_str;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::proxy::LinkProxy;
+use super::toxic::Toxic;
+use crate::http::{Request, Response};
+
+const VERSION: &str = "2.12.0";
+const MAX_TOXICS: usize = 32;
+
+pub(super) type ProxyResult<T = Response> = Result<T, ProxyError>;
+
+#[derive(Debug)]
+pub(super) struct ProxyError {
+    pub status: u16,
+    pub message: String,
+}
+
+impl ProxyError {
+    /// The status is 400 also where 501 would fit, because more clients turn it into an exception.
+    pub fn refused(message: impl Into<String>) -> ProxyError {
+        ProxyError::new(400, message)
+    }
+
+    fn new(status: u16, message: impl Into<String>) -> ProxyError {
+        ProxyError { status, message: message.into() }
+    }
+
+    pub fn to_response(&self) -> Response {
+        Response::json(self.status, &json!({ "error": self.message, "status": self.status }))
+    }
+}
+
+/// The body of a request that creates or updates a proxy. Nothing ever uses its addresses.
+#[derive(Deserialize)]
+struct ProxyFields {
+    name: Option<String>,
+    listen: Option<String>,
+    upstream: Option<String>,
+    enabled: Option<bool>,
+}
+
+pub(super) struct ProxyCall<'a> {
+    pub request: &'a Request,
+    /// The caller's [view of the nodes](crate::views::nodes).
+    pub nodes: &'a Value,
+    /// The test commands that are running. Without a token, the caller may be any of them.
+    pub owners: &'a [u64],
+}
+
+impl ProxyCall<'_> {
+    pub fn answer(&self, proxies: &mut [LinkProxy]) -> ProxyResult {
+        self.check_caller()?;
+        let segments = self.request.path.split('/').filter(|segment| !segment.is_empty());
+        let decoded = Vec::from_iter(segments.map(|segment| percent_decode_str(segment).decode_utf8_lossy()));
+        let path: Vec<&str> = decoded.iter().map(AsRef::as_ref).collect();
+        let mut listed = proxies.iter_mut().filter(|proxy| !proxy.is_deleted);
+        match (self.request.method.as_str(), path.as_slice()) {
+            ("GET", ["version"]) => ok(json!({ "version": VERSION })),
+            ("GET", ["proxies"]) => ok(listed.map(|it| (it.link.name.clone(), it.to_json(self.nodes))).collect()),
+            ("POST", ["reset"]) => {
+                listed.for_each(LinkProxy::reset);
+                no_content()
+            }
+            ("POST", ["proxies"]) => Ok(Response::json(201, &self.create(&[self.body()?], proxies)?[0])),
+            ("POST", ["populate"]) => {
+                let created = self.create(&self.body::<Vec<ProxyFields>>()?, proxies)?;
+                Ok(Response::json(201, &json!({ "proxies": created })))
+            }
+            (_, ["proxies", name, rest @ ..]) => match listed.find(|proxy| proxy.link.name == *name) {
+                Some(proxy) => self.answer_for_proxy(proxy, rest),
+                None => Err(ProxyError::new(404, format!("proxy not found: `{name}`"))),
+            },
+            _ => Err(self.no_route()),
+        }
+    }
+
+    fn check_caller(&self) -> ProxyResult<()> {
+        // A page can change its `User-Agent` in some browsers, but not its `Origin`.
+        let agent = self.request.header("user-agent").unwrap_or_default();
+        if agent.starts_with("Mozilla/") || self.request.header("origin").is_some() {
+            return Err(ProxyError::new(403, "browsers cannot use this API"));
+        }
+        if self.owners.is_empty() {
+            return Err(ProxyError::new(403, "no test command is running"));
+        }
+        Ok(())
+    }
+
+    /// Suites begin by creating their proxies. That succeeds for those that the plan has.
+    fn create(&self, wanted: &[ProxyFields], proxies: &mut [LinkProxy]) -> ProxyResult<Vec<Value>> {
+        let find = |fields: &ProxyFields| {
+            let name = fields.name.as_deref().unwrap_or_default();
+            proxies.iter().position(|proxy| proxy.link.name == name).ok_or_else(|| {
+                let known = Vec::from_iter(proxies.iter().map(|proxy| proxy.link.name.as_str())).join(", ");
+                ProxyError::refused(format!("the plan has no proxy `{name}`, only {known}; add it to `toxiproxy.proxies`"))
+            })
+        };
+        let indices = wanted.iter().map(find).collect::<ProxyResult<Vec<usize>>>()?;
+        let mut created = Vec::new();
+        for (index, fields) in indices.into_iter().zip(wanted) {
+            proxies[index].set_enabled(fields.enabled.unwrap_or(true), self.owners);
+            created.push(proxies[index].to_json(self.nodes));
+        }
+        Ok(created)
+    }
+
+    fn answer_for_proxy(&self, proxy: &mut LinkProxy, path: &[&str]) -> ProxyResult {
+        match (self.request.method.as_str(), path) {
+            ("GET", []) => ok(proxy.to_json(self.nodes)),
+            ("POST" | "PATCH", []) => self.update(proxy),
+            ("DELETE", []) => {
+                proxy.delete(self.owners);
+                no_content()
+            }
+            ("GET", ["toxics"]) => ok(json!(proxy.toxics)),
+            ("POST", ["toxics"]) => self.add_toxic(&mut proxy.toxics),
+            (_, ["toxics", name]) => self.answer_for_toxic(&mut proxy.toxics, name),
+            _ => Err(self.no_route()),
+        }
+    }
+
+    fn update(&self, proxy: &mut LinkProxy) -> ProxyResult {
+        let fields: ProxyFields = self.body()?;
+        for (key, address) in [("listen", fields.listen), ("upstream", fields.upstream)] {
+            if address.is_some_and(|address| address != proxy.link.address(self.nodes)) {
+                let name = &proxy.link.name;
+                return Err(ProxyError::refused(format!("`{name}` is a link of the run, so its `{key}` cannot change")));
+            }
+        }
+        if let Some(is_enabled) = fields.enabled {
+            proxy.set_enabled(is_enabled, self.owners);
+        }
+        ok(proxy.to_json(self.nodes))
+    }
+
+    fn add_toxic(&self, toxics: &mut Vec<Toxic>) -> ProxyResult {
+        let toxic = Toxic::from_fields(&self.body()?, self.owners).map_err(ProxyError::refused)?;
+        if toxics.iter().any(|other| other.name == toxic.name) {
+            return Err(ProxyError::new(409, format!("toxic already exists: `{}`", toxic.name)));
+        }
+        if toxics.len() >= MAX_TOXICS {
+            return Err(ProxyError::refused(format!("a proxy can have {MAX_TOXICS} toxics")));
+        }
+        toxics.push(toxic);
+        ok(json!(toxics.last()))
+    }
+
+    fn answer_for_toxic(&self, toxics: &mut Vec<Toxic>, name: &str) -> ProxyResult {
+        let Some(index) = toxics.iter().position(|toxic| toxic.name == name) else {
+            return Err(ProxyError::new(404, format!("toxic not found: `{name}`")));
+        };
+        match self.request.method.as_str() {
+            "GET" => ok(json!(toxics[index])),
+            "POST" | "PATCH" => {
+                toxics[index] = toxics[index].updated(&self.body()?).map_err(ProxyError::refused)?;
+                ok(json!(toxics[index]))
+            }
+            "DELETE" => {
+                toxics.remove(index);
+                no_content()
+            }
+            _ => Err(self.no_route()),
+        }
+    }
+
+    fn body<T: DeserializeOwned>(&self) -> ProxyResult<T> {
+        serde_json::from_slice(&self.request.body).map_err(|why| ProxyError::refused(format!("bad request body: {why}")))
+    }
+
+    fn no_route(&self) -> ProxyError {
+        ProxyError::new(404, format!("assize has no `{} {}`", self.request.method, self.request.path))
+    }
+}
+
+fn ok(body: Value) -> ProxyResult {
+    Ok(Response::json(200, &body))
+}
+
+fn no_content() -> ProxyResult {
+    Ok(Response::json(204, &Value::Null))
+}
