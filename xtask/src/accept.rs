@@ -161,6 +161,12 @@ const STEPS: &[Step] = &[
         run: python::package,
     },
     Step {
+        name: "pytest",
+        promise: "with the installed wheel, each mistake of `checkout` fails one pytest test, and Toxiproxy's clients drive a run",
+        runs: 1,
+        run: python::plugin,
+    },
+    Step {
         name: "spark",
         promise: "Spark gives the verdicts of one machine, finds one stale read in 100 million operations, and survives the loss of an executor",
         runs: 1,

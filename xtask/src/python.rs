@@ -5,8 +5,9 @@ use std::process::Command;
 
 use crate::{root, skips, step};
 
-/// Pinned, so that a new release of either cannot fail an unchanged checkout. Flask is there for its types.
-const TOOLS: [&str; 3] = ["ruff==0.14.0", "mypy==1.18.2", "flask==3.1.2"];
+/// Pinned, so that a new release of either cannot fail an unchanged checkout. Flask and pytest are
+/// there for their types.
+const TOOLS: [&str; 4] = ["ruff==0.14.0", "mypy==1.18.2", "flask==3.1.2", "pytest==8.4.2"];
 const ENVIRONMENT: &str = "target/python-tools";
 
 /// With `with_install`, first installs both tools into a virtual environment under `target`.

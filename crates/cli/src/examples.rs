@@ -31,7 +31,8 @@ examples! {
     "broker", "queues and locks over HTTP, right and wrong":
         "broker.py" "lock-wrong.toml" "lock.toml" "queue-wrong.toml" "queue.toml";
     "checkout", "an application with PostgreSQL and Redis in Compose, and five usual mistakes":
-        "app.py" "compose.yaml" "make-images.sh" "plan.toml" "postgres/Dockerfile" "postgres/entrypoint.sh";
+        "app.py" "compose.yaml" "make-images.sh" "plan.toml" "postgres/Dockerfile" "postgres/entrypoint.sh"
+        "tests.toml" "tests/test_faults.py";
     "compaction", "a store whose bug needs a kill between two system calls":
         "right.toml" "store.py" "wrong.toml";
     "compose", "three etcd containers from a Compose file":

@@ -81,7 +81,8 @@ static BACKENDS: &[BackendKind] = &[
 ];
 
 /// The sections of tools.
-static EXTENSIONS: &[Extension] = &[extensions::EXPLORE, extensions::SECURITY, fault_api::EXTENSION, fault_api::TOXIPROXY];
+static EXTENSIONS: &[Extension] =
+    &[extensions::EXPLORE, extensions::SECURITY, fault_api::EXTENSION, fault_api::TOXIPROXY];
 
 /// Everything that plans can name.
 pub static REGISTRY: Registry = Registry::from_lists(SYSTEMS, DRIVERS, BACKENDS, EXTENSIONS, plans::load);

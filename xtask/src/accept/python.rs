@@ -5,15 +5,19 @@ use super::Acceptance;
 use crate::{dist, output, root, step, text};
 
 pub fn package(acceptance: &mut Acceptance) -> Result<(), String> {
-    pytest(acceptance, "arrow", &["test_package.py"])
+    pytest(acceptance, "arrow", &[], &["test_package.py"])
+}
+
+pub fn plugin(acceptance: &mut Acceptance) -> Result<(), String> {
+    pytest(acceptance, "pytest", &["toxiproxy-python==0.1.1"], &["test_plugin.py"])
 }
 
 pub fn spark(acceptance: &mut Acceptance) -> Result<(), String> {
-    pytest(acceptance, "spark", &["test_spark.py", "test_scale.py"])
+    pytest(acceptance, "spark", &[], &["test_spark.py", "test_scale.py"])
 }
 
-/// Runs the test files with the wheel and one of its extras.
-fn pytest(acceptance: &mut Acceptance, extra: &str, files: &[&str]) -> Result<(), String> {
+/// Runs the test files with the wheel, one of its extras, and further packages.
+fn pytest(acceptance: &mut Acceptance, extra: &str, packages: &[&str], files: &[&str]) -> Result<(), String> {
     dist::run(&[])?;
     let wheel = output("find", &["target/dist", "-name", "*.whl"], &root())?;
     let environment = output("mktemp", &["-d"], &root())?.trim().to_string();
@@ -23,7 +27,8 @@ fn pytest(acceptance: &mut Acceptance, extra: &str, files: &[&str]) -> Result<()
     arguments.extend(tests.iter().map(String::as_str));
     let passed = step("python3", &["-m", "venv", &environment], &[])
         .and_then(|()| {
-            step(&python, &["-m", "pip", "install", "-q", "pytest", &format!("{}[{extra}]", wheel.trim())], &[])
+            let wheel = format!("{}[{extra}]", wheel.trim());
+            step(&python, &[&["-m", "pip", "install", "-q", "pytest", wheel.as_str()][..], packages].concat(), &[])
         })
         .and_then(|()| step(&python, &arguments, &[]));
     let _ = std::fs::remove_dir_all(&environment);

@@ -42,7 +42,8 @@ fn toxics_work_in_containers() {
     let Some(image) = TestImage::with("toxics_work", &["sh"]) else { return };
     let bench = Bench::new();
     let folders = ["/usr", "/lib", "/lib64"].into_iter().filter(|folder| std::path::Path::new(folder).exists());
-    let mounts = Value::from_iter(folders.map(|it| format!("{it}:{it}:ro")).chain(["./toxics.py:/toxics.py:ro".into()]));
+    let mounts =
+        Value::from_iter(folders.map(|it| format!("{it}:{it}:ro")).chain(["./toxics.py:/toxics.py:ro".into()]));
     let command = "/usr/bin/python3 /toxics.py 0.0.0.0 80";
     let service = format!("image: {}, dns: 127.0.0.1, init: true, volumes: {mounts}, command: {command}", image.name());
     bench.write("compose.yaml", &format!("services:\n  db: {{ {service} }}\n"));

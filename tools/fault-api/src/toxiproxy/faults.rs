@@ -83,7 +83,8 @@ impl ProxyFaults {
     /// An effect that has no fault yet, with the index of its proxy.
     fn first_missing(&self, proxies: &[LinkProxy]) -> Option<(usize, ProxyEffect)> {
         proxies.iter().enumerate().find_map(|(index, proxy)| {
-            let is_started = |effect: &ProxyEffect| self.started.iter().any(|it| it.proxy == index && it.effect == *effect);
+            let is_started =
+                |effect: &ProxyEffect| self.started.iter().any(|it| it.proxy == index && it.effect == *effect);
             Some((index, proxy.effects().into_iter().find(|effect| !is_started(effect))?))
         })
     }

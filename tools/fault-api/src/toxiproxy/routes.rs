@@ -97,7 +97,9 @@ impl ProxyCall<'_> {
             let name = fields.name.as_deref().unwrap_or_default();
             proxies.iter().position(|proxy| proxy.link.name == name).ok_or_else(|| {
                 let known = Vec::from_iter(proxies.iter().map(|proxy| proxy.link.name.as_str())).join(", ");
-                ProxyError::refused(format!("the plan has no proxy `{name}`, only {known}; add it to `toxiproxy.proxies`"))
+                ProxyError::refused(format!(
+                    "the plan has no proxy `{name}`, only {known}; add it to `toxiproxy.proxies`"
+                ))
             })
         };
         let indices = wanted.iter().map(find).collect::<ProxyResult<Vec<usize>>>()?;
@@ -129,7 +131,9 @@ impl ProxyCall<'_> {
         for (key, address) in [("listen", fields.listen), ("upstream", fields.upstream)] {
             if address.is_some_and(|address| address != proxy.link.address(self.nodes)) {
                 let name = &proxy.link.name;
-                return Err(ProxyError::refused(format!("`{name}` is a link of the run, so its `{key}` cannot change")));
+                return Err(ProxyError::refused(format!(
+                    "`{name}` is a link of the run, so its `{key}` cannot change"
+                )));
             }
         }
         if let Some(is_enabled) = fields.enabled {
@@ -169,7 +173,8 @@ impl ProxyCall<'_> {
     }
 
     fn body<T: DeserializeOwned>(&self) -> ProxyResult<T> {
-        serde_json::from_slice(&self.request.body).map_err(|why| ProxyError::refused(format!("bad request body: {why}")))
+        serde_json::from_slice(&self.request.body)
+            .map_err(|why| ProxyError::refused(format!("bad request body: {why}")))
     }
 
     fn no_route(&self) -> ProxyError {

@@ -62,7 +62,12 @@ impl ToxiproxySettings {
         let read = |name| ProxyLink::from_plan(name, &proxies.section(name), &targets);
         let mut links = Vec::from_iter(proxies.keys().into_iter().filter_map(read));
         if links.is_empty() {
-            links.extend(nodes.into_iter().map(|name| ProxyLink { target: name.clone(), name, from: None, port: None }));
+            links.extend(nodes.into_iter().map(|name| ProxyLink {
+                target: name.clone(),
+                name,
+                from: None,
+                port: None,
+            }));
         }
         Some(ToxiproxySettings { port: section.or_declared(SECTIONS[0].fields, "port"), links })
     }
@@ -76,7 +81,11 @@ impl ProxyLink {
         let from_node = from.as_ref().filter(|from| *from != "clients");
         for (key, node) in [("target", target.as_ref()), ("from", from_node)] {
             if let Some(unknown) = node.filter(|node| !targets.contains(node)) {
-                table.error(key, format!("there is no node or role `{unknown}`"), format!("known: {}", targets.join(", ")));
+                table.error(
+                    key,
+                    format!("there is no node or role `{unknown}`"),
+                    format!("known: {}", targets.join(", ")),
+                );
             }
         }
         Some(ProxyLink { name: name.into(), target: target?, from, port })

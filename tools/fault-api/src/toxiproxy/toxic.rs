@@ -153,7 +153,9 @@ impl ProxyEffect {
     pub fn kind(&self) -> &'static FaultKind {
         match self.flow {
             FlowEffect::DataRules(rules) if rules.iter().any(|rule| rule.messages.cut) => &fault::PARTITION,
-            FlowEffect::DataRules(rules) if rules.iter().any(|rule| rule.packets.bandwidth.is_some()) => &fault::BANDWIDTH,
+            FlowEffect::DataRules(rules) if rules.iter().any(|rule| rule.packets.bandwidth.is_some()) => {
+                &fault::BANDWIDTH
+            }
             FlowEffect::DataRules(_) => &fault::DELAY,
             _ => &fault::RESET,
         }

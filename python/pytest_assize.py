@@ -1,0 +1,459 @@
+"""A pytest plugin whose fixture `assize` breaks the system under test at one line of a test.
+
+    def test_a_lost_reply_charges_once(assize):
+        with assize.fault("lost-reply", source="app", target="db"):
+            place_order(assize.url("app"), 1)
+        assert charges(assize.url("app")) == [1]
+
+`pytest --assize compose.yaml` starts the system. As a test command of a plan, pytest uses the run
+that has started it. This file needs only pytest: copy it into an image, and add `-p pytest_assize`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import importlib.util
+import json
+import os
+import select
+import shlex
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Generator, Iterator
+from pathlib import Path
+from typing import IO, Any
+from urllib.parse import urlsplit
+
+import pytest
+
+__all__ = ["ApiError", "Assize", "Fault"]
+
+API_VARIABLE = "ASSIZE_API"
+MAX_LOG_LINES = 100
+
+
+class ApiError(Exception):
+    """The run has refused a call, or has ended."""
+
+
+class Assize:
+    """The running system. Its faults are healed when the fixture ends."""
+
+    def __init__(self) -> None:
+        self._faults: list[Fault] = []
+        self._start: float = call_api("GET", "/run")["time"]
+
+    def nodes(self) -> list[str]:
+        """The names of the nodes."""
+        return [node["name"] for node in call_api("GET", "/nodes")]
+
+    def url(self, node: str) -> str:
+        """The URL of a node's endpoint, without a slash at its end."""
+        __tracebackhide__ = True
+        url: str | None = self._node(node)["url"]
+        if url is None:
+            raise ApiError(f"`{node}` has no endpoint; use `host({node!r})` with a port, or set `system.endpoints`")
+        return url
+
+    def host(self, node: str) -> str:
+        """The name or address under which the test reaches a node."""
+        __tracebackhide__ = True
+        return str(self._node(node)["host"])
+
+    def fault(self, kind: str, *, source: str | None = None, **settings: object) -> Fault:
+        """Starts a fault, and returns when it is in force.
+
+        The settings are those of `[[faults.at]]` in a plan, with `source` for `from`.
+        """
+        __tracebackhide__ = True
+        if source is not None:
+            settings["from"] = source
+        # A plan's default is a share that suits a load, and would mostly miss a single request.
+        if kind == "lost-reply" and "share" not in settings:
+            settings = {"share": "100%", "limit": 1, **settings}
+        fault = Fault(call_api("POST", "/faults", {"kind": kind, **settings}))
+        self._faults.append(fault)
+        return fault
+
+    @contextlib.contextmanager
+    def pause_faults(self) -> Iterator[None]:
+        """Heals the faults of the plan or the search, and keeps further ones out of the block."""
+        __tracebackhide__ = True
+        try:
+            require_ready(call_api("POST", "/pause"))
+            yield
+        finally:
+            call_api("DELETE", "/pause")
+
+    def logs(self, node: str | None = None) -> list[str]:
+        """The lines that a node, or all nodes, have logged since the fixture began."""
+        __tracebackhide__ = True
+        name = None if node is None else self._node(node)["name"]
+        lines = call_api("GET", f"/logs?since={self._start}")["lines"]
+        return [line["text"] for line in lines if name in (None, line["node"])]
+
+    def _node(self, name: str) -> Any:
+        """A node, or the first one of a role."""
+        __tracebackhide__ = True
+        for node in call_api("GET", "/nodes"):
+            if name in (node["name"], node["role"]):
+                return node
+        raise ApiError(f"there is no node `{name}`; known: {', '.join(self.nodes())}")
+
+    def _heal_all(self) -> None:
+        """Heals the latest fault first, and goes on if one fails."""
+        __tracebackhide__ = True
+        with contextlib.ExitStack() as stack:
+            for fault in self._faults:
+                stack.push(fault)
+
+
+class Fault:
+    """A fault that a test has started. As a context manager, it is healed when the block ends."""
+
+    def __init__(self, status: Any) -> None:
+        self._status = status
+        self._path = f"/faults/{status['id']}"
+        self._has_ended = False
+
+    @property
+    def nodes(self) -> list[str]:
+        """The nodes that it has hit."""
+        return list(self._status["nodes"])
+
+    @property
+    def evidence(self) -> list[str]:
+        """What it has affected. The list is complete after the heal."""
+        return list(self._status["evidence"])
+
+    @property
+    def proven(self) -> bool:
+        """Whether it has ended, and had an effect."""
+        return bool(self._status["proven"])
+
+    def heal(self) -> None:
+        """Ends it, and waits until its nodes are ready. Fails the test if it met nothing."""
+        __tracebackhide__ = True
+        if self._has_ended:
+            return
+        self._end()
+        require_ready(self._status)
+        if not self.proven and not self._status["optional"]:
+            pytest.fail(
+                f"the fault `{self._status['text']}` met nothing: {'; '.join(self.evidence)}\n"
+                "Use what it breaks while it is in force, or pass `optional=True`."
+            )
+
+    def wait(self) -> None:
+        """Like `heal`, for a fault that ends by itself: a rolling restart, or one with `lasts`."""
+        __tracebackhide__ = True
+        call_api("GET", f"{self._path}/end")
+        self.heal()
+
+    def _end(self) -> None:
+        __tracebackhide__ = True
+        self._has_ended = True
+        self._status = call_api("DELETE", self._path)
+
+    def __enter__(self) -> Fault:
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        __tracebackhide__ = True
+        if error_type is None:
+            self.heal()
+        else:
+            # The block's own error says more than any that follows from it.
+            with contextlib.suppress(ApiError):
+                self._end()
+
+    def __repr__(self) -> str:
+        return f"<Fault #{self._status['id']} {self._status['text']}>"
+
+
+@pytest.fixture
+def assize() -> Iterator[Assize]:
+    """The running system, whose faults last at most until the end of the test."""
+    yield from system_fixture()
+
+
+@pytest.fixture(scope="session")
+def assize_session() -> Iterator[Assize]:
+    """Like `assize`, for fixtures that several tests share."""
+    yield from system_fixture()
+
+
+def system_fixture() -> Iterator[Assize]:
+    if not RunPlugin.api:
+        hint = "run `pytest --assize compose.yaml`, or make pytest a test command of a plan"
+        pytest.fail(f"this test needs a running system: {hint}", pytrace=False)
+    system = Assize()
+    yield system
+    system._heal_all()
+
+
+def call_api(method: str, path: str, body: object = None) -> Any:
+    __tracebackhide__ = True
+    url = urlsplit(RunPlugin.api)
+    # No timeout: a heal takes as long as its nodes need to start.
+    with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=None)) as connection:
+        try:
+            connection.request(method, url.path + path, None if body is None else json.dumps(body))
+            response = connection.getresponse()
+            answer = json.loads(response.read() or "null")
+        except (OSError, http.client.HTTPException) as error:
+            raise ApiError(f"the run does not answer, and may have ended: {error}") from None
+    if response.status >= 400:
+        raise ApiError(answer["error"])
+    return answer
+
+
+def require_ready(answer: Any) -> None:
+    __tracebackhide__ = True
+    if answer["not_ready"]:
+        pytest.fail(f"not ready again after the heal: {'; '.join(answer['not_ready'])}")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    group = parser.getgroup("assize", "faults with assize")
+    group.addoption("--assize", metavar="FILE", help="start this Compose file, or this plan's system, for the tests")
+    group.addoption(
+        "--assize-set", metavar="KEY=VALUE", action="append", default=[], help="override a setting of that plan"
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    RunPlugin.api = os.environ.get(API_VARIABLE, "")
+    if RunPlugin.api or config.getoption("assize"):
+        config.pluginmanager.register(RunPlugin())
+
+
+class RunPlugin:
+    """The hooks of a session that has a run."""
+
+    api = ""
+    """The address of the run's fault API. Tests may clear the environment."""
+
+    def __init__(self) -> None:
+        self.test_start: float | None = None
+        self.outcomes: dict[str, str] = {}
+        self.is_interrupted = False
+        self.summary = ""
+
+    @pytest.fixture(scope="session", autouse=True)
+    def _assize_run(self, pytestconfig: pytest.Config) -> Iterator[None]:
+        """Starts a run, unless pytest is a test command of one."""
+        if RunPlugin.api:
+            yield
+            return
+        with contextlib.closing(ChildRun(pytestconfig)) as run, pytest.MonkeyPatch.context() as patch:
+            for name, value in run.start().items():
+                patch.setenv(name, value)
+            RunPlugin.api = os.environ[API_VARIABLE]
+            yield
+            RunPlugin.api = ""
+            if self.is_interrupted:
+                return
+            is_valid = run.finish(self.outcomes)
+            self.summary = run.summary()
+        # The run also sees what no test does, such as a service that has crashed.
+        if not is_valid and "failed" not in self.outcomes.values():
+            pytest.fail(self.summary, pytrace=False)
+
+    @pytest.fixture(autouse=True)
+    def _assize_test(self) -> None:
+        __tracebackhide__ = True
+        self.test_start = call_api("GET", "/run")["time"]
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
+        report = (yield).get_result()
+        if report.failed and RunPlugin.api:
+            since = self.test_start or 0.0
+            with contextlib.suppress(ApiError):
+                sections = [("Faults", describe_faults(since)), ("Logs of the services", describe_logs(since))]
+                report.sections += [(title, text) for title, text in sections if text]
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if self.outcomes.get(report.nodeid) != "failed" and (report.when == "call" or not report.passed):
+            self.outcomes[report.nodeid] = report.outcome
+
+    def pytest_keyboard_interrupt(self) -> None:
+        self.is_interrupted = True
+
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        if self.summary:
+            terminalreporter.write_sep("-", "assize")
+            terminalreporter.write_line(self.summary)
+
+
+def describe_faults(since: float) -> str:
+    lines = []
+    for fault in call_api("GET", "/faults"):
+        if fault["start"] is None or (fault["end"] is not None and fault["end"] <= since):
+            continue
+        end = "still in force" if fault["end"] is None else f"until {fault['end']:.3f} s"
+        origin = "" if fault["requested"] else ", from the plan or the search"
+        lines.append(f"{fault['start']:8.3f} s  #{fault['id']} {fault['text']}, {end}{origin}")
+        lines += [f"{'':15}{evidence}" for evidence in fault["evidence"]]
+    return "\n".join(lines)
+
+
+def describe_logs(since: float) -> str:
+    logs = call_api("GET", f"/logs?since={since}")
+    shown = logs["lines"][-MAX_LOG_LINES:]
+    omitted = logs["omitted"] + len(logs["lines"]) - len(shown)
+    lines = [f"({omitted} earlier lines are in the run folder)"] if omitted else []
+    lines += [f"{line['time']:8.3f} s  {line['node']}: {line['text']}" for line in shown]
+    return "\n".join(lines)
+
+
+# The test command of a child run. It hands its variables to pytest and ends with pytest's result. If
+# pytest dies, the socket closes, so the run ends and removes what it has started.
+STAND_IN = """
+import json, os, socket, sys
+connection = socket.socket(socket.AF_UNIX)
+connection.connect(sys.argv[1])
+names = ["ASSIZE_API", "ASSIZE_SEED", "TOXIPROXY_URL"]
+connection.sendall(json.dumps({name: os.environ[name] for name in names if name in os.environ}).encode())
+connection.shutdown(socket.SHUT_WR)
+output, exit_code = json.loads(connection.makefile().read() or '["pytest has died", 1]')
+print(output)
+sys.exit(exit_code)
+"""
+
+# The tests take the place of these parts of a plan.
+REPLACED = "load workload objectives phases tests tasks admin explore faults.at faults.random faults.only".split()
+
+
+class ChildRun:
+    """An `assize run` that lasts as long as the session. Its one test command stands in for pytest."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self.source: str = config.getoption("assize")
+        self.settings: list[str] = config.getoption("assize_set")
+        self.folder = config.invocation_params.dir
+        self.resources = contextlib.ExitStack()
+        self.events = self.resources.enter_context(tempfile.TemporaryFile())
+        self.errors = self.resources.enter_context(tempfile.TemporaryFile())
+
+    def start(self) -> dict[str, str]:
+        """Waits until the system is ready, and returns the variables of a test command."""
+        with tempfile.TemporaryDirectory(prefix="assize-pytest-") as folder, socket.socket(socket.AF_UNIX) as listener:
+            listener.bind(f"{folder}/socket")
+            listener.listen()
+            plan = self.write_plan(Path(folder))
+            self.spawn("run", "--json", *(f"--set={setting}" for setting in self.settings), str(plan))
+            while not select.select([listener], [], [], 0.1)[0]:
+                self.check_start()
+            self.check_start()
+            self.connection = self.resources.enter_context(listener.accept()[0])
+        self.ready_at = time.monotonic()
+        with self.connection.makefile() as stream:
+            return dict(json.load(stream))
+
+    def finish(self, outcomes: dict[str, str]) -> bool:
+        """Ends the run with the tests' outcomes, in the form that pytest prints. Returns whether it passed."""
+        failures = [f"FAILED {test}" for test, outcome in outcomes.items() if outcome == "failed"]
+        results = list(outcomes.values())
+        counts = ", ".join(f"{results.count(outcome)} {outcome}" for outcome in sorted(set(results)))
+        output = "\n".join([*failures, f"{counts} in {time.monotonic() - self.ready_at:.2f}s"])
+        with contextlib.suppress(OSError):
+            self.connection.sendall(json.dumps([output, 1 if failures else 0]).encode())
+            self.connection.shutdown(socket.SHUT_WR)
+        return self.process.wait() == 0
+
+    def summary(self) -> str:
+        """The verdict of a run that has ended, or its error."""
+        finished = self.event("finished")
+        if finished is None:
+            return read_all(self.errors).strip() or f"assize has ended with {self.process.returncode}"
+        folder = Path(finished["folder"])
+        reasons = json.loads((self.folder / folder / "results.json").read_bytes())["reasons"]
+        return "\n  ".join([f"the run is {finished['verdict']}: {folder / 'report.html'}", *reasons])
+
+    def close(self) -> None:
+        self.resources.close()
+
+    def spawn(self, *arguments: str) -> None:
+        self.process = subprocess.Popen(
+            [find_binary(), *arguments],
+            cwd=self.folder,
+            env={"ASSIZE_PYTHON": sys.executable, **os.environ},
+            stdin=subprocess.DEVNULL,
+            stdout=self.events,
+            stderr=self.errors,
+            # Ctrl-C in the debugger must not end the run.
+            start_new_session=True,
+        )
+        # Not `kill`: a run must heal its faults and stop its nodes.
+        self.resources.callback(self.process.wait)
+        self.resources.callback(self.process.terminate)
+
+    def write_plan(self, folder: Path) -> Path:
+        source = self.folder / self.source
+        base = str(source) if source.exists() else self.source
+        replaced = REPLACED
+        if source.suffix in (".yaml", ".yml"):
+            base = str(folder / "pytest.toml")
+            replaced = [*REPLACED, "client"]
+            self.spawn("new", "system", base, f"--from={self.source}")
+            if self.process.wait() != 0:
+                pytest.exit(self.summary(), pytest.ExitCode.USAGE_ERROR)
+        # A plan can remove only what it inherits, so one in between has all of it.
+        write_toml(folder / "between.toml", {"extends": base, **{key: {} for key in replaced}})
+        (folder / "stand_in.py").write_text(STAND_IN)
+        command = [sys.executable, "-I", str(folder / "stand_in.py"), str(folder / "socket")]
+        settings = {
+            "extends": "between.toml",
+            "remove": replaced,
+            "tests.pytest.command": shlex.join(command),
+            "tests.pytest.repeat": False,
+            "tests.pytest.timeout": "24h",
+            "phases.load": "1s",
+        }
+        write_toml(folder / "plan.toml", settings)
+        return folder / "plan.toml"
+
+    def check_start(self) -> None:
+        if self.process.poll() is not None:
+            pytest.exit(f"{self.source} did not start\n{self.summary()}", pytest.ExitCode.USAGE_ERROR)
+        started = self.event("started")
+        if started is not None and started["testbed"].startswith(("namespaces", "virtual")):
+            pytest.exit(
+                f"pytest cannot reach the testbed `{started['testbed']}` from outside; "
+                'add `tests.pytest.command = "pytest"` to the plan, and start it with `assize run`',
+                pytest.ExitCode.USAGE_ERROR,
+            )
+
+    def event(self, kind: str) -> Any:
+        """The run's first event of a kind, if there is one yet."""
+        whole_lines = read_all(self.events).split("\n")[:-1]
+        events = (json.loads(line) for line in whole_lines if line.startswith("{"))
+        return next((event for event in events if event["event"] == kind), None)
+
+
+def find_binary() -> str:
+    """The binary of the wheel, or else the one on `PATH`."""
+    package = importlib.util.find_spec("assize")
+    folders = [str(Path(package.origin).with_name("bin"))] if package and package.origin else []
+    binary = shutil.which("assize", path=os.pathsep.join(folders + os.get_exec_path()))
+    if binary is None:
+        pytest.exit("`--assize` needs the program `assize`: install its wheel", pytest.ExitCode.USAGE_ERROR)
+    return binary
+
+
+def write_toml(path: Path, settings: dict[str, Any]) -> None:
+    """Texts, lists of them and empty tables are written in TOML as in JSON."""
+    lines = [f"{key} = {json.dumps(value, ensure_ascii=False)}\n" for key, value in settings.items()]
+    path.write_text("".join(lines), encoding="utf-8")
+
+
+def read_all(file: IO[bytes]) -> str:
+    """Leaves the position alone, which the file's writer shares."""
+    return os.pread(file.fileno(), os.fstat(file.fileno()).st_size, 0).decode(errors="replace")
