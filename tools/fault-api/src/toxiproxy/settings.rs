@@ -101,13 +101,15 @@ impl ProxyLink {
 
     /// The settings of a fault that resets its connections. As in Toxiproxy, there need not be any.
     pub fn reset_settings(&self, nodes: &Value) -> Value {
-        let mut settings = json!({ "kind": "reset", "target": format!("all {}", self.target), "optional": true });
+        let first = self.first_target(nodes);
+        let target = if first["role"] == self.target { format!("all {}", self.target) } else { self.target.clone() };
+        let mut settings = json!({ "kind": "reset", "target": target, "optional": true });
         if let Some(from) = &self.from {
             settings["from"] = json!(from);
         }
         if let Some(port) = &self.port {
             settings["port"] = json!(port);
-        } else if self.first_target(nodes)["address"].is_string() {
+        } else if first["address"].is_string() {
             settings["port"] = json!(CLIENT_PORT);
         }
         settings
