@@ -92,7 +92,7 @@ fn one_click_leads_from_a_counterexample_to_the_log() {
         browser.shows(&["A log line may be up to", "violation", "evidence of a problem"]);
         let at_first = listed_after(&mut browser, "");
         assert_eq!(browser.evaluate("scrollY"), 0);
-        browser.shows(&["Usual causes", "A cache, a replica that lags"]);
+        browser.shows(&["Usual causes", "answers before the write is committed"]);
         let all = listed_after(&mut browser, SHOW_ALL);
         let near = listed_after(&mut browser, "document.querySelector('#problems a.moment').click()");
         assert!(near.contains(LINE) && near.contains("wrote") && near.len() < all.len() / 2, "{near}");
