@@ -97,7 +97,11 @@ fn finish(mut chart: Chart, results: &RunResults, title: &str) -> Markup {
 const MAX_MULTIPLE_OF_OFFERED: f64 = 2.0;
 
 fn throughput(results: &RunResults) -> Markup {
-    let windows = &results.series.windows;
+    // A load that ends just after a request leaves a last window that is too short to have a rate.
+    let windows = match results.series.windows.split_last() {
+        Some((last, rest @ [first, ..])) if last.seconds < first.seconds / 10.0 => rest,
+        _ => results.series.windows.as_slice(),
+    };
     let offered = windows.iter().map(|w| rate(w.asked, w)).fold(1.0, f64::max);
     let peak = windows.iter().map(|w| rate(w.completed, w)).fold(offered, f64::max);
     let y = Axis::counts(peak.min(offered * MAX_MULTIPLE_OF_OFFERED));
