@@ -104,7 +104,7 @@ fn an_upgrade_that_loses_data_or_does_not_start_fails() {
     let bench = with_plan(Bench::new());
     let run =
         |bin| bench.assize(&arguments(&["testbed=virtual", "phases.load=6s", "recovery.timeout=1s", &upgrade(bin)]));
-    run("forgetful").expect(1).says(&["not linearizable"]);
+    run("forgetful").expect(1).says(&["INVALID  linearizable"]);
     run("broken").expect(1).says(&["exit code 3 of its program `store`", "cannot read the old format"]);
     assert_eq!(log(&bench, "n2").len(), 3, "the upgrade stops at the first node");
     run("missing").refuses(69, &["missing.sh` of the upgrade is missing"]);

@@ -28,7 +28,7 @@ fn a_sealed_store_takes_signed_conditional_writes() {
     bench.write("plan.toml", PLAN);
     let run = |set: &[&str]| bench.assize(&with_settings(&["run", "plan.toml"], set));
     run(&[]).expect(0).says(&["precondition-failed"]);
-    run(&["system.vars.bug=ignores-missing"]).expect(1).says(&["not linearizable"]);
+    run(&["system.vars.bug=ignores-missing"]).expect(1).says(&["INVALID  linearizable"]);
     let leaks = std::process::Command::new("grep").args(["-rl", "key-from-init"]).arg(bench.path("runs")).output();
     assert_eq!(String::from_utf8_lossy(&leaks.expect("it runs").stdout), "");
     run(&["client.s3.secret_key='{init.none}'"]).refuses(69, &["prints no value for `{init.none}`"]);

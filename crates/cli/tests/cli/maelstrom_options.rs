@@ -162,7 +162,7 @@ fn every_model_of_a_list_is_checked() {
         )
     };
     let ended = models("PL-3,strong-session-snapshot-isolation").expect(1);
-    has(&ended.out, "not strong-session-snapshot-isolation");
+    has(&bench.results()["reasons"].to_string(), "not strong-session-snapshot-isolation");
     has(&ended.out, "valid    PL-3");
     models("PL-3,strong-read-uncommitted").expect(0);
 }

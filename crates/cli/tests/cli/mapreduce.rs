@@ -34,7 +34,9 @@ fn commands_count_the_words_of_files() {
 #[test]
 fn a_combiner_that_changes_the_result_is_invalid() {
     let bench = Bench::exclusive();
-    run(&bench, &["system.mapper=cat", "system.combiner=head -n 1"]).expect(1).says(&["not equal to a sequential run"]);
+    run(&bench, &["system.mapper=cat", "system.combiner=head -n 1"]).expect(1);
+    let reasons = bench.results()["reasons"].to_string();
+    assert!(reasons.contains("not equal to a sequential run"), "{reasons}");
     assert_ne!(bench.assize(&["check", "runs/latest"]).code, 0);
 }
 

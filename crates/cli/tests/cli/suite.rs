@@ -170,7 +170,7 @@ fn a_timeout_shows_the_violation_of_its_run() {
     assert_eq!(start_with_violation(&bench, "5s").wait().unwrap().code(), Some(1));
     let case = cases(&bench).remove(0);
     assert!(
-        case["message"].as_str().unwrap().starts_with("timed out after 5.0 s, and is invalid: not linear"),
+        case["message"].as_str().unwrap().starts_with("timed out after 5.0 s, and is invalid: stale read"),
         "{case}"
     );
     assert!(case["retried"] == serde_json::json!([]) && bench.path("runs/latest/report.html").exists(), "{case}");
