@@ -139,6 +139,11 @@ fn an_unknown_run_in_the_terminal() {
           #1  kill leader (n1)      8.0 s  11.0 s   69.93 %      1.90 s       1.90 s
           #2  partition node (n5)  41.6 s  41.9 s     100 %  load ended      2.29 ms  no evidence
 
+        usual causes
+          The run ended early, or lacks something that the check needs.
+          The check's line in the report says what is missing. Deal with the other
+          findings first.
+
         notes
           no root: partitions of the kernel's packet filter were left out
 
