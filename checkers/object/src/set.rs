@@ -101,10 +101,15 @@ impl GrowOnlySet {
             let members = elements(history, read);
             let new: Vec<i64> = members.iter().copied().filter(|element| !seen.contains(element)).collect();
             if members.len() != seen.len() + new.len() || new.windows(2).any(|pair| pair[0] == pair[1]) {
+                if let Some(element) = repeated_element(members) {
+                    let because = format!("a read sees an element twice: {element}");
+                    let witness = self.adds.get(&element).copied().into_iter().chain([read]);
+                    return findings.add(AnomalyType::Duplicate, location, because, witness);
+                }
                 let lost = previous.and_then(|previous| lost_between(history, [previous, read]));
                 let because = match lost {
                     Some(lost) => format!("the later read lacks {lost}, which the earlier one sees"),
-                    None => "a read sees an element twice".to_string(),
+                    None => "neither read has all that the other sees".to_string(),
                 };
                 let add = lost.and_then(|lost| self.adds.get(&lost).copied());
                 let witness = previous.into_iter().chain([read]).chain(add);
@@ -159,6 +164,11 @@ fn lost_between(history: &Objects, mut reads: [usize; 2]) -> Option<i64> {
     reads.sort_by_key(|&read| history.calls[read].invoked);
     let later: BTreeSet<i64> = elements(history, reads[1]).iter().copied().collect();
     elements(history, reads[0]).iter().copied().find(|element| !later.contains(element))
+}
+
+fn repeated_element(members: &[i64]) -> Option<i64> {
+    let mut seen = BTreeSet::new();
+    members.iter().copied().find(|element| !seen.insert(*element))
 }
 
 /// `latest`, if it was invoked after operation `i` completed.

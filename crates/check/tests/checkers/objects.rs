@@ -586,6 +586,24 @@ fn ids_are_given_out_once() {
 }
 
 #[test]
+fn an_element_that_is_read_twice_is_shown_with_its_addition() {
+    expect![[r#"
+        invalid
+        duplicate
+          process 0 added 7, from 0.001 s to 0.002 s
+          process 1 read [7 7], from 0.003 s to 0.004 s
+          a read sees an element twice: 7
+    "#]]
+    .assert_eq(&explained(
+        "linearizable-set",
+        "0 invoke add 7
+         0 ok add 7
+         1 invoke read nil
+         1 ok read [7 7]",
+    ));
+}
+
+#[test]
 fn a_growing_set_is_read_in_one_order() {
     expect![[r#"
         invalid
