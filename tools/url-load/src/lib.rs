@@ -218,6 +218,9 @@ pub struct LoadOutcome {
     pub bytes: u64,
 }
 
+/// The share of its responses that a server which keeps up has sent when the load ends.
+const MIN_SHARE_IN_TIME: f64 = 0.95;
+
 impl LoadOutcome {
     /// Why requests got no response. Error statuses are listed with the statuses.
     pub fn unanswered(&self) -> impl Iterator<Item = (ErrorKind, u64)> {
@@ -229,9 +232,13 @@ impl LoadOutcome {
         self.statuses.iter().filter(|(status, _)| Response::is_good_status(*status)).map(|(_, count)| count).sum()
     }
 
-    /// [`LoadOutcome::good`] responses per second.
+    /// [`LoadOutcome::good`] responses per second. If the server has fallen behind, the time in which
+    /// it answered its backlog counts too.
     pub fn good_per_s(&self) -> f64 {
-        self.good() as f64 / self.report.lasted().as_secs_f64().max(f64::EPSILON)
+        let report = &self.report;
+        let has_backlog = (report.answered_in_time as f64) < report.counts.answered as f64 * MIN_SHARE_IN_TIME;
+        let length = if has_backlog { report.drained.since(report.started) } else { report.lasted() };
+        self.good() as f64 / length.as_secs_f64().max(f64::EPSILON)
     }
 
     /// The share of requests that got no good answer.

@@ -60,3 +60,24 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
     results.conclude();
     results
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    /// The rate of a load of ten seconds with 500 responses.
+    fn achieved_rate(answered_in_time: u64, drained_ms: u64) -> f64 {
+        let [ended, drained] = [10_000, drained_ms].map(|ms| base::Time::ZERO + Duration::from_millis(ms));
+        let mut report = load::StageReport { ended, drained, answered_in_time, ..Default::default() };
+        report.counts.answered = 500;
+        LoadOutcome { report, statuses: vec![(200, 500)], bytes: 0 }.measurement().achieved_rate
+    }
+
+    #[test]
+    fn a_backlog_lowers_the_rate_and_a_few_requests_in_flight_do_not() {
+        assert_eq!(achieved_rate(400, 12_500), 40.0);
+        assert_eq!(achieved_rate(497, 10_050), 50.0);
+    }
+}
