@@ -108,8 +108,9 @@ fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
         ExploreEvent::Progress(ExploreSummary { runs, passed, failed, reached, runs_since_new, .. }) => {
             line.show(|| {
                 let events = format!("; {reached} events reached, none new for {runs_since_new} runs");
+                let noun = if *runs == 1 { "run" } else { "runs" };
                 format!(
-                    "{clock}  {runs} runs, {passed} passed, {failed} failed{}",
+                    "{clock}  {runs} {noun}, {passed} passed, {failed} failed{}",
                     if *reached > 0 { &events } else { "" }
                 )
             })
@@ -119,7 +120,8 @@ fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
             println!("{clock}  found: {}\n      {}", printable(symptom), short_path(run));
         }
         ExploreEvent::Minimizing { symptom, faults } => {
-            line.show(|| format!("{clock}  minimising, {faults} faults left: {}", printable(symptom)));
+            let noun = if *faults == 1 { "fault" } else { "faults" };
+            line.show(|| format!("{clock}  minimising, {faults} {noun} left: {}", printable(symptom)));
         }
         _ => {}
     }
