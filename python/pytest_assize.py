@@ -230,11 +230,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     RunPlugin.api = os.environ.get(API_VARIABLE, "")
     if RunPlugin.api or config.getoption("assize"):
-        config.pluginmanager.register(RunPlugin())
+        config.pluginmanager.register(RunPlugin(), RunPlugin.NAME)
 
 
 class RunPlugin:
     """The hooks of a session that has a run."""
+
+    NAME = "assize-run"
 
     api = ""
     """The address of the run's fault API. Tests may clear the environment."""
@@ -245,8 +247,15 @@ class RunPlugin:
         self.is_interrupted = False
         self.summary = ""
 
+    @staticmethod
     @pytest.fixture(scope="session", autouse=True)
-    def _assize_run(self, pytestconfig: pytest.Config) -> Iterator[None]:
+    def _assize_run(pytestconfig: pytest.Config) -> Iterator[None]:
+        # pytest warns of a session's fixture that is an instance method.
+        plugin = pytestconfig.pluginmanager.get_plugin(RunPlugin.NAME)
+        assert isinstance(plugin, RunPlugin)
+        yield from plugin.session_run(pytestconfig)
+
+    def session_run(self, pytestconfig: pytest.Config) -> Iterator[None]:
         """Starts a run, unless pytest is a test command of one."""
         if RunPlugin.api:
             yield
