@@ -36,6 +36,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("/usr/bin/eslint", "eslint"),
     ("/usr/bin/tsc", "node-typescript"),
     ("gdb", "gdb"),
+    ("qemu-x86_64", "qemu-user"),
     ("clamscan", "clamav"),
     ("curl", "curl"),
 ];

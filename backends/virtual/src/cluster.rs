@@ -156,7 +156,7 @@ impl<'a> VirtualCluster<'a> {
         path.strip_prefix(tracer::HOME).map_or_else(|_| path.to_path_buf(), |inside| self.folder.join(inside))
     }
 
-    fn node_folder(&self, node: NodeId) -> PathBuf {
+    pub fn node_folder(&self, node: NodeId) -> PathBuf {
         self.real_path(&self.site.node_folder(node))
     }
 

@@ -11,10 +11,17 @@ use tracer::Exit;
 use crate::cluster::{VirtualCluster, describe_exit};
 use crate::determinism;
 use crate::event_loop::VirtualRun;
+use crate::noexec;
 use crate::probes::{PendingCall, PendingReadiness};
 
 /// The polling interval for a pending probe or program.
 const STEP: Duration = POLL_INTERVAL.checked_div(10).unwrap();
+
+/// The exit code of a shell that has found a program, but cannot execute it.
+const EXIT_NOT_EXECUTABLE: i32 = 126;
+
+const FOREGROUND_HINT: &str =
+    "if it went on in the background, let it stay in the foreground: here all that a program has started ends with it";
 
 impl NodeLauncher for VirtualRun<'_, '_> {
     fn now(&self) -> Time {
@@ -67,13 +74,15 @@ impl NodeLauncher for VirtualRun<'_, '_> {
         let (node, (program, exit)) =
             NodeId::all(self.nodes.nodes()).find_map(|node| Some((node, self.nodes.unexpected_exit(node)?)))?;
         let subject = program.map(|name| format!("lost its program `{name}`, which ")).unwrap_or_default();
-        let background = match exit {
-            Exit::Code(0) => {
-                "; if it went on in the background, let it stay in the foreground: here all that a program has started ends with it"
+        let hint = match exit {
+            Exit::Code(0) => Some(FOREGROUND_HINT.to_string()),
+            Exit::Code(EXIT_NOT_EXECUTABLE) => {
+                noexec::project_hint().or_else(|| noexec::node_folder_hint(&self.nodes.node_folder(node)))
             }
-            _ => "",
+            _ => None,
         };
-        Some(self.nodes.start_error(node, &format!("{subject}ended with {}{background}", describe_exit(exit))))
+        let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+        Some(self.nodes.start_error(node, &format!("{subject}ended with {}{hint}", describe_exit(exit))))
     }
 
     /// The start error, with any likely reason why the program makes no progress in virtual time.

@@ -57,6 +57,7 @@ mod host;
 mod launcher;
 mod livelock;
 mod network;
+mod noexec;
 mod pipes;
 mod probes;
 pub mod saved_start;

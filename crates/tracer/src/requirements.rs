@@ -4,8 +4,8 @@
 use std::fs::File;
 use std::io::{self, Read as _};
 
-/// The tracer waits with `epoll_pwait2`.
-const MIN_KERNEL: [u32; 2] = [5, 11];
+/// The tracer waits with `epoll_pwait2` (5.11), and makes mounts read-only with `mount_setattr` (5.12).
+const MIN_KERNEL: [u32; 2] = [5, 12];
 
 /// Enough for the vendor and the model of the first processor. The whole file is slow to read.
 const CPU_INFO_BYTES: u64 = 256;
@@ -102,10 +102,10 @@ mod tests {
 
     #[test]
     fn only_old_kernels_are_refused() {
-        for old in ["5.10.0-28-amd64", "5.4.0", "4.19.128-microsoft-standard"] {
-            assert!(native(old).obstacle().expect(old).contains("5.11 or later"));
+        for old in ["5.10.0-28-amd64", "5.11.22", "4.19.128-microsoft-standard"] {
+            assert!(native(old).obstacle().expect(old).contains("5.12 or later"));
         }
-        for other in ["5.11.0", "6.1-rc2", "10.0.1", "unusual"] {
+        for other in ["5.12.0", "6.1-rc2", "10.0.1", "unusual"] {
             assert_eq!(native(other).obstacle(), None);
         }
     }

@@ -128,7 +128,7 @@ fn help(step: &SetupStep, error: &io::Error, read: &dyn Fn(&str) -> String) -> S
              others: docs/reference/machines.md)"
                 .into()
         }
-        (_, Some(libc::ENOSYS)) => "a newer kernel has it: Linux 5.12 or later".into(),
+        (_, Some(libc::ENOSYS)) => format!("the kernel was built without it, or a seccomp profile hides it; {CONTAINER_HINT}"),
         _ => CONTAINER_HINT.into(),
     }
 }

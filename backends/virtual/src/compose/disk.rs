@@ -124,6 +124,10 @@ impl MachineDisk {
         }
         let refusal = Overlay::mount(&self.data, &layers).map(|overlay| self.overlay.replace(Some(overlay))).err();
         if refusal.is_some() {
+            // An overlay would have had mount options of its own.
+            if let Some(hint) = crate::noexec::node_folder_hint(&self.data) {
+                return Err(io::Error::other(hint));
+            }
             layers.iter().try_for_each(copy)?;
         }
         for path in self.saved.iter().flat_map(|saved| &saved.removed).map(|path| self.data.join(path)) {

@@ -129,6 +129,16 @@ fn limits_terminals_and_restarts_are_those_of_docker() {
     }
 }
 
+#[test]
+fn an_image_is_not_copied_to_a_noexec_folder() {
+    let file = "services: { peer: { image: IMAGE, command: redis-server } }";
+    let Some((bench, _image)) = project("an_image_is_not_copied", file, IDLE_PEER) else { return };
+    // No overlay can be mounted on a ramfs.
+    let change = "mkdir runs && mount -t ramfs -o noexec none runs";
+    crate::virtual_limits::after(&bench, change, &["run", "plan.toml", "--quiet", "--set", "testbed=virtual"])
+        .refuses(69, &["is mounted `noexec`", "`--runs`"]);
+}
+
 const OPTIONAL: &str = r#"
 services:
   peer:

@@ -9,7 +9,7 @@ use testkit::{available, eventually};
 use crate::bench::{Bench, CommandOutput};
 
 /// Runs assize as root of a user namespace, after a shell has changed something there.
-fn after(bench: &Bench, change: &str, arguments: &[&str]) -> CommandOutput {
+pub fn after(bench: &Bench, change: &str, arguments: &[&str]) -> CommandOutput {
     wrapped(bench, &["unshare", "--user", "--map-root-user", "--mount"], change, arguments)
 }
 
@@ -50,7 +50,30 @@ fn what_a_machine_does_not_allow_is_named_with_a_hint() {
 fn an_old_kernel_is_refused() {
     testkit::require!(&["setarch"]);
     let run = ["run", "raft-kv", "--set", "testbed=virtual", "--quiet"];
-    wrapped(&Bench::new(), &["setarch", "--uname-2.6"], "true", &run).refuses(69, &["Linux 2.6", "5.11 or later"]);
+    wrapped(&Bench::new(), &["setarch", "--uname-2.6"], "true", &run).refuses(69, &["Linux 2.6", "5.12 or later"]);
+}
+
+#[test]
+fn an_emulator_is_refused() {
+    let emulator = format!("qemu-{}", std::env::consts::ARCH);
+    testkit::require!(&[&emulator]);
+    let emulate = format!("exec {emulator} \"$0\" \"$@\"");
+    let run = ["run", "raft-kv", "--set", "testbed=virtual", "--quiet"];
+    wrapped(&Bench::new(), &["env"], &emulate, &run).refuses(69, &["QEMU's user mode", "for the real processor"]);
+}
+
+#[test]
+fn a_noexec_folder_is_named() {
+    testkit::require!(&["unshare"]);
+    let bench = Bench::new();
+    plan_of(&bench, "cp /bin/true {dir}/server && {dir}/server");
+    let cases = [
+        ("mkdir runs && mount -t tmpfs -o noexec none runs", "`--runs`"),
+        ("mount -t tmpfs -o noexec none runs && cp own.toml runs && cd runs", "move the project"),
+    ];
+    for (change, remedy) in cases {
+        after(&bench, change, &["run", "own.toml", "--quiet"]).refuses(69, &["is mounted `noexec`", remedy]);
+    }
 }
 
 #[test]
