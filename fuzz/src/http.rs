@@ -1,5 +1,6 @@
 //! HTTP/1.x: heads, chunked bodies and content codings.
 
+use fault::{FlowFault, HTTP_ERROR, HttpExchange, HttpFilter};
 use http_driver::http::{self, BodyReader, ResponseContext, ResponseHead};
 use http_driver::http_request::{RequestStart, read_request};
 
@@ -28,6 +29,27 @@ pub const REQUEST: Target = (request, || {
         "POST / HTTP/1.1\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n42\r\n0\r\n\r\n",
     ])
 });
+
+pub const ERROR_FAULT: Target = (error_fault, || {
+    texts(&["PUT http://a/b HTTP/1.1\r\n\r\n|HTTP/1.1 100 Continue\r\n\r\n|42|HTTP/1.1 200 OK\r\n\r\n"])
+});
+
+/// The client and the server take turns at each `|`.
+fn error_fault(bytes: &[u8]) {
+    let options = plan::Document::parse("plan.toml", "when = 'after'\npath = '/b'").unwrap();
+    let effect = (HTTP_ERROR.read)(&options.root()).unwrap();
+    let flows: &FlowFault = effect.mechanism().unwrap().downcast_ref().unwrap();
+    let mut filter = HttpFilter::from_flow(&flows.flow(base::NodeId(0), 2, |_| None).unwrap()).unwrap();
+    let mut exchange = HttpExchange::default();
+    let mut rng = base::Seed(1).rng();
+    for (turn, data) in bytes.split(|byte| *byte == b'|').enumerate() {
+        if turn % 2 == 0 {
+            assert_eq!(filter.on_client_data(&mut exchange, data, &mut rng), None);
+        } else if let Some(response) = filter.on_server_data(&mut exchange, data, &mut rng) {
+            assert!(matches!(ResponseHead::read_final(&response, false), Ok(Some(_))));
+        }
+    }
+}
 
 fn response(bytes: &[u8]) {
     for (head, ended) in [(false, false), (false, true), (true, false)] {

@@ -44,6 +44,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("unit", plans::UNIT),
     ("http-response", http::RESPONSE),
     ("http-request", http::REQUEST),
+    ("http-error", http::ERROR_FAULT),
     ("http-client", clients::HTTP),
     ("http2-client", clients::HTTP2),
     ("websocket-client", clients::WEBSOCKET),

@@ -435,7 +435,7 @@ impl FlowControl for ComposeNodes<'_> {
     }
 
     fn end_flow(&self, fault: u32, flow: &Flow) -> Result<u64, String> {
-        self.change_filter(flow.to, |filter| filter.end_flow(fault))
+        self.change_filter(flow.to, |filter| filter.end_flow(fault))?
     }
 }
 

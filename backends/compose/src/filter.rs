@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use base::NodeId;
-use fault::{Flow, FlowEffect, LinkRule};
+use fault::{Flow, FlowEffect, HttpFilter, LinkRule};
 use runner::Unsupported;
 use sut::LinkCounters;
+use testbed::flows::replace_http_filter;
 use testbed::nftables::{self, Ruleset};
 
 use crate::engine::ContainerState;
@@ -30,6 +31,8 @@ pub(crate) struct NodeFilter {
     rules: BTreeMap<NodeId, LinkRule>,
     /// By fault, each with the addresses of its other ends.
     flows: BTreeMap<u32, (Flow, Vec<IpAddr>)>,
+    /// By fault. The helper has copies, which do the counting.
+    http_filters: BTreeMap<u32, HttpFilter>,
     /// Counted in the namespaces of earlier starts, and by the helper.
     earlier: BTreeMap<String, LinkCounters>,
     /// Counted in the current namespace, at the last reading.
@@ -58,15 +61,29 @@ impl NodeFilter {
         if flow.effect == FlowEffect::Reset {
             self.earlier.entry(flows::counter(fault)).or_default().dropped = self.reset(&peers, flow.port)?;
         }
+        if let Some(filter) = HttpFilter::from_flow(flow) {
+            if let Some(helper) = &mut self.helper {
+                replace_http_filter(fault, Some(&filter), |line| helper.ask(line))?;
+            }
+            self.http_filters.insert(fault, filter);
+        }
         self.flows.insert(fault, (flow.clone(), peers));
         Ok(())
     }
 
     /// Removes a flow for the next [`install`](Self::install), and returns its count.
-    pub fn end_flow(&mut self, fault: u32) -> u64 {
+    pub fn end_flow(&mut self, fault: u32) -> Result<u64, String> {
         let counted = self.counters().get(&flows::counter(fault)).map_or(0, |counters| counters.dropped);
         self.flows.remove(&fault);
-        counted
+        self.take_http_filter(fault).map_or(Ok(counted), |filter| filter.outcome())
+    }
+
+    /// Removes a filter, here and in the helper. If the helper has died, its counts are lost.
+    fn take_http_filter(&mut self, fault: u32) -> Option<HttpFilter> {
+        let initial = self.http_filters.remove(&fault)?;
+        let Some(helper) = &mut self.helper else { return Some(initial) };
+        let current = replace_http_filter(fault, None, |line| helper.ask(line));
+        Some(current.ok().flatten().unwrap_or(initial))
     }
 
     /// Whether its rules have the addresses of one of these nodes.
@@ -93,11 +110,16 @@ impl NodeFilter {
         // The sampler may have noticed the start first.
         if self.shell.is_none() || self.pid != container.pid {
             self.earlier = self.counters();
+            let faults = Vec::from_iter(self.http_filters.keys().copied());
+            self.http_filters = faults.into_iter().filter_map(|id| Some((id, self.take_http_filter(id)?))).collect();
             (self.current, self.is_stale, self.shell, self.helper) = (BTreeMap::new(), false, None, None);
             self.shell = Some(tools.network_shell(Some(container)).map_err(|error| error.to_string())?);
         }
         if with_helper && self.helper.is_none() {
-            self.helper = Some(tools.flow_helper(container).map_err(|error| error.to_string())?);
+            let helper = self.helper.insert(tools.flow_helper(container).map_err(|error| error.to_string())?);
+            for (fault, filter) in &self.http_filters {
+                replace_http_filter(*fault, Some(filter), |line| helper.ask(line))?;
+            }
         }
         self.pid = container.pid;
         Ok(())

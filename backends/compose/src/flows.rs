@@ -1,5 +1,5 @@
 //! Writes the nftables rules of a flow's fault for the network namespace of its node. What they log,
-//! the helper in `testbed::flows` queues or turns into a reset.
+//! the helper in `testbed::flows` queues, answers, or turns into a reset.
 //!
 //! The rules are in the order of the faults' ids. The helper sends a packet again with the mark of
 //! its fault, so that it meets only the later faults.
@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use fault::{Flow, FlowEffect, LinkFaults};
-use testbed::flows::{DISCARD_MARK, LOG_GROUP, queue_prefix, reset_prefix};
+use testbed::flows::{DISCARD_MARK, LOG_GROUP, http_prefix, queue_prefix, reset_prefix};
 use testbed::nftables::Ruleset;
 
 /// The chain of packets for the node.
@@ -66,6 +66,12 @@ pub(crate) fn add_rules(ruleset: &mut Ruleset, fault: u32, flow: &Flow, peer: Ip
             }
         }
         FlowEffect::Refuse => outgoing.only(SYN_ACK).add_reset(ruleset, Duration::ZERO),
+        FlowEffect::HttpError if peer.is_ipv4() => {
+            // The helper may answer in either direction, and the higher mark passes the rules of both.
+            for (direction, packets) in [&incoming, &outgoing].into_iter().enumerate() {
+                packets.only("meta l4proto tcp").divert(ruleset, &http_prefix(fault, direction, outgoing.mark));
+            }
+        }
         _ => {}
     }
 }
@@ -105,6 +111,11 @@ impl FlowDirection {
     /// Those of its packets that also match this expression.
     fn only(&self, expression: &str) -> FlowDirection {
         FlowDirection { packets: format!("{} {expression}", self.packets), ..self.clone() }
+    }
+
+    /// Gives the packets to the helper instead of their receiver.
+    fn divert(&self, ruleset: &mut Ruleset, prefix: &str) {
+        ruleset.rule(self.chain, &format!("{} {} {}", self.packets, log(prefix), self.discard));
     }
 
     /// The kernel resets the node's end, and the helper the other.

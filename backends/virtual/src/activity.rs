@@ -25,6 +25,8 @@ pub struct Activity {
     pub holdable_calls: BTreeSet<String>,
     /// Who has connected to whom.
     pub links: BTreeSet<(String, String)>,
+    /// Those of them that have carried plain HTTP/1.x.
+    pub http_links: BTreeSet<(String, String)>,
 }
 
 /// The functions of one executable or library.
@@ -74,6 +76,7 @@ impl Activity {
             modules: world.function_coverage().into_iter().map(module).collect(),
             holdable_calls: world.call_coverage().into_iter().map(String::from).collect(),
             links: world.used_links().into_iter().map(|(from, to)| (name(from), name(to))).collect(),
+            http_links: world.http_links().into_iter().map(|(from, to)| (name(from), name(to))).collect(),
         }
     }
 }

@@ -75,7 +75,7 @@ const WALL_CLOCK_TESTBED: &str = "loopback";
 
 /// The kinds of faults that only a mechanism can inject.
 const MECHANISM_FAULTS: &[&fault::FaultKind] =
-    &[&fault::HOLD, &fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::KILL_PROCESS];
+    &[&fault::HOLD, &fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR, &fault::KILL_PROCESS];
 
 /// The registry entry of `testbed = "virtual"`.
 pub const BACKEND: BackendKind = {

@@ -22,7 +22,7 @@ pub trait FlowNetwork {
     /// Ends that, and returns the count for [`Flow::evidence`].
     ///
     /// # Errors
-    /// Why it could not be ended.
+    /// Why it could not be ended, or did not apply to the traffic.
     fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64, String>;
 }
 

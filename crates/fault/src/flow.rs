@@ -11,6 +11,7 @@ use plan::{Scalar, Table};
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
+use crate::kinds::http_error::HttpError;
 use crate::link::{Delivery, LinkFaults};
 use crate::packet::PacketShaper;
 use crate::registry::FaultKind;
@@ -46,6 +47,8 @@ pub enum FlowEffect {
     },
     /// New connections to the node are refused.
     Refuse,
+    /// Requests to the node get an error from an [`HttpFilter`](crate::HttpFilter).
+    HttpError,
 }
 
 /// The options of a fault of flows. Each of its targets has one flow.
@@ -59,21 +62,27 @@ pub struct FlowFault {
     /// The other ends, and their name in the plan. `None` means all.
     from: Option<(String, Vec<Host>)>,
     description: String,
+    http_error: Option<HttpError>,
 }
 
 impl FlowFault {
     /// Whether faults of this kind can be limited to one link.
     pub fn is_possible(kind: &str) -> bool {
-        LINK_KINDS.contains(&kind) || [crate::RESET.name, crate::LOST_REPLY.name].contains(&kind)
+        LINK_KINDS.contains(&kind) || [crate::RESET.name, crate::LOST_REPLY.name, crate::HTTP_ERROR.name].contains(&kind)
     }
 
     pub(crate) fn on_all_links(effect: FlowEffect, description: String) -> Arc<dyn FaultEffect> {
-        Arc::new(FlowFault { effect, port: None, from: None, description })
+        Arc::new(FlowFault { effect, port: None, from: None, description, http_error: None })
+    }
+
+    pub(crate) fn from_http_error(error: HttpError) -> FlowFault {
+        let description = error.to_string();
+        FlowFault { effect: FlowEffect::HttpError, port: None, from: None, description, http_error: Some(error) }
     }
 
     /// Another fault of the same flows.
     pub fn with_effect(&self, effect: FlowEffect, description: String) -> FlowFault {
-        FlowFault { effect, description, ..self.clone() }
+        FlowFault { effect, description, http_error: None, ..self.clone() }
     }
 
     /// Limits a fault to the flows that its entry names with `from` and `port`, if it has either.
@@ -87,12 +96,13 @@ impl FlowFault {
         if from.is_none() && port.is_none() {
             return Some(whole);
         }
-        let effect = match whole.mechanism().and_then(|it| it.downcast_ref::<FlowFault>()) {
+        let all_flows = whole.mechanism().and_then(|it| it.downcast_ref::<FlowFault>());
+        let effect = match all_flows {
             Some(flows) => flows.effect,
             None if LINK_KINDS.contains(&kind.name) => FlowEffect::Rules(rules_between_two(entry, &*whole)?),
             None => {
                 let key = if from.is_some() { "from" } else { "port" };
-                let help = format!("it is for {}, reset and lost-reply", LINK_KINDS.join(", "));
+                let help = format!("it is for {}, reset, lost-reply and http-error", LINK_KINDS.join(", "));
                 entry.error(key, format!("`{}` has no `{key}`", kind.name), help);
                 return None;
             }
@@ -101,9 +111,9 @@ impl FlowFault {
             Some(name) => Some((name.clone(), hosts_named(entry, topology, &name)?)),
             None => None,
         };
-        let description = whole.mechanism().and_then(|it| it.downcast_ref::<FlowFault>());
-        let description = description.map_or(whole.to_string().replace(" isolate", ""), |it| it.description.clone());
-        Some(Arc::new(FlowFault { effect, port, from, description }))
+        let http_error = all_flows.and_then(|it| it.http_error.clone());
+        let description = all_flows.map_or(whole.to_string().replace(" isolate", ""), |it| it.description.clone());
+        Some(Arc::new(FlowFault { effect, port, from, description, http_error }))
     }
 
     /// The flow of one target among `nodes`. `None` if `port_named` does not know the port.
@@ -115,7 +125,7 @@ impl FlowFault {
             Some(port) => Some(port.parse().ok().or_else(|| port_named(port))?),
             None => None,
         };
-        Some(Flow { from, to, port, effect: self.effect })
+        Some(Flow { from, to, port, effect: self.effect, http_error: self.http_error.clone() })
     }
 }
 
@@ -178,6 +188,8 @@ pub struct Flow {
     pub port: Option<u16>,
     /// What happens.
     pub effect: FlowEffect,
+    /// The options of [`FlowEffect::HttpError`].
+    pub(crate) http_error: Option<HttpError>,
 }
 
 impl Flow {
@@ -204,6 +216,7 @@ impl Flow {
             FlowEffect::DataRules(_) => "packets of data held back",
             FlowEffect::ResetAtData { .. } => "packets answered with a reset",
             FlowEffect::Refuse => "connections refused",
+            FlowEffect::HttpError => "requests answered with an error",
         };
         format!("{}{}: {what}: {count}", self.to, self.port.map_or(String::new(), |port| format!(":{port}")))
     }

@@ -13,6 +13,7 @@
 //! - [`PacketRule`]: duplication, reordering and bandwidth on a link, applied by a
 //!   [`PacketShaper`].
 //! - [`FlowFault`]: a fault of only some traffic, by hosts and port, applied by a [`FlowFilter`].
+//! - [`HttpFilter`]: which requests of a flow get an HTTP error.
 //! - [`Regions`]: the latency between nodes without any fault.
 //! - [`SearchSpace`]: the faults and settings that a search may draw.
 //! - [`MachineRule`]: the faults of a node's clock and disk.
@@ -24,6 +25,7 @@ mod active;
 mod compat;
 mod fault;
 mod flow;
+mod http;
 mod kinds;
 mod link;
 mod machine;
@@ -43,6 +45,7 @@ pub use active::ActiveFaults;
 pub use compat::*;
 pub use fault::{FaultContext, FaultEffect, FaultSpec};
 pub use flow::{Flow, FlowEffect, FlowFault, FlowFilter, FlowPacket, FlowVerdict};
+pub use http::{HttpExchange, HttpFilter};
 pub use kinds::bandwidth::{BANDWIDTH, Bandwidth};
 pub use kinds::clock::{CLOCK, Clock};
 pub use kinds::command::CommandFault;
@@ -52,6 +55,7 @@ pub use kinds::duplicate::DUPLICATE;
 pub use kinds::failing_disk::{FAILING_DISK, FailingDisk};
 pub use kinds::full_disk::{FULL_DISK, FullDisk};
 pub use kinds::hold::{HOLD, Hold};
+pub use kinds::http_error::HTTP_ERROR;
 pub use kinds::kill::{KILL, Kill};
 pub use kinds::kill_process::KILL_PROCESS;
 pub use kinds::lie::{Byzantine, LIE};

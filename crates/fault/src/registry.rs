@@ -26,6 +26,7 @@ pub static FAULTS: &[&FaultKind] = &[
     &crate::BANDWIDTH,
     &crate::RESET,
     &crate::LOST_REPLY,
+    &crate::HTTP_ERROR,
     &clock::CLOCK,
     &slow_disk::SLOW_DISK,
     &full_disk::FULL_DISK,

@@ -536,7 +536,7 @@ const AT_SECTION: Section = Section {
         field(
             "from",
             "a node, a role or service, or `clients`",
-            "all other nodes; with `port`, `reset` and `lost-reply` the clients too",
+            "all other nodes; with `port`, `reset`, `lost-reply` and `http-error` the clients too",
             "limits a network fault to [the link](../guides/applications.md#faults-on-one-link) between these and the target",
         ),
         field(

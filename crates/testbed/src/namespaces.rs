@@ -188,7 +188,7 @@ impl Testbed for Namespaces {
     }
 
     fn capabilities(&self) -> Vec<Capability> {
-        ["kill", "pause", "partition", "loss", "delay", "duplicate", "reorder", "bandwidth", "reset", "lost-reply"]
+        ["kill", "pause", "partition", "loss", "delay", "duplicate", "reorder", "bandwidth", "reset", "lost-reply", "http-error"]
             .map(Capability::has)
             .into()
     }
@@ -251,12 +251,13 @@ impl Testbed for Namespaces {
             FlowEffect::Reset => self.reset_connections(flow.to, &peers, flow.port)?,
             _ => 0,
         };
-        switch.flows(|flows| flows.begin(fault, flow.clone(), reset));
+        switch.with_forwarder(|forwarder| forwarder.begin_flow(fault, flow.clone(), reset));
         Ok(())
     }
 
     fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64> {
-        Ok(self.count_flow(flow, |flows| flows.saturating_sub(1))?.flows(|flows| flows.end(fault, flow.to)))
+        let switch = self.count_flow(flow, |flows| flows.saturating_sub(1))?;
+switch.with_forwarder(|forwarder| forwarder.end_flow(fault, flow.to)).map_err(Error::State)
     }
 
     fn heal_links(&mut self, _reset: bool) -> Result<Vec<Evidence>> {

@@ -106,12 +106,14 @@ methods! {
     observe_events(&mut Self, crate::EventObserver);
     observe_nodes(&mut Self, crate::NodeObserver);
     begin_flow(&mut Self, u32, fault::Flow);
+    try_end_flow(&mut Self, u32, base::NodeId) -> Result<u64, String>;
     end_flow(&mut Self, u32, base::NodeId) -> u64;
     begin_hold(&mut Self, u32, usize, &fault::Hold);
     end_hold(&mut Self, u32, usize) -> crate::HoldStats;
     record_functions(&mut Self, bool);
     function_coverage(&Self) -> Vec<crate::ModuleCoverage>;
     call_coverage(&Self) -> Vec<&'static str>;
+    http_links(&Self) -> Vec<(usize, usize)>;
     used_links(&Self) -> Vec<(usize, usize)>;
     kill_worker(&mut Self, &[ProgramId]) -> Option<String>;
     node_calls(&Self, usize) -> u64;

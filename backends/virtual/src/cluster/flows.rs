@@ -19,6 +19,6 @@ impl FlowNetwork for VirtualCluster<'_> {
     }
 
     fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64, String> {
-        Ok(self.shared.borrow_mut().world.world_mut().ok_or(NO_NETWORK)?.end_flow(fault, flow.to))
+        self.shared.borrow_mut().world.world_mut().ok_or(NO_NETWORK)?.try_end_flow(fault, flow.to)
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod failing_disk;
 pub(crate) mod flaky;
 pub(crate) mod full_disk;
 pub(crate) mod hold;
+pub(crate) mod http_error;
 pub(crate) mod kill;
 pub(crate) mod kill_process;
 pub(crate) mod lie;

@@ -3,18 +3,21 @@
 //! A rule drops a packet and logs it to [`LOG_GROUP`]. With a [`queue_prefix`](super::queue_prefix)
 //! the helper sends it again later, and with the prefix `reset` it sends a reset in its place. For
 //! each line `PORT PEER...` of its input it resets connections, and prints their number. Port 0
-//! means all.
+//! means all. Lines and prefixes that start with `http` are for [`HttpFaults`].
 
 use std::io::{self, BufRead, Write};
 use std::net::{IpAddr, SocketAddrV4};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use base::thread::lock;
 use base::{Seed, Time};
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SendFlags, SocketType, ipproto};
 
+use super::http_faults::{HTTP, HttpFaults};
 use super::queue::PacketQueues;
 use super::{connections, packet};
 use crate::namespaces::netlink::{Netlink, attribute, attributes};
@@ -52,10 +55,16 @@ pub fn serve(_arguments: &[String], input: &mut dyn BufRead, output: &mut dyn Wr
     add_discard_routes().map_err(|error| io::Error::other(format!("packets cannot be routed by mark: {error}")))?;
     let (sender, logged) = mpsc::sync_channel(MAX_UNREAD_PACKETS);
     base::thread::spawn(move || read_log(&log, &sender));
-    base::thread::spawn(move || relay(&logged, &raw));
+    let http_faults = Arc::new(Mutex::new(HttpFaults::default()));
+    let shared = Arc::clone(&http_faults);
+    base::thread::spawn(move || relay(&logged, &raw, &shared));
     writeln!(output, "ready")?;
     for line in input.lines() {
         let line = line?;
+        if let Some(request) = line.strip_prefix(HTTP) {
+            writeln!(output, "{}", lock(&http_faults).replace(request)?)?;
+            continue;
+        }
         let port = line.split(' ').next().and_then(|port| port.parse().ok()).filter(|port| *port != 0);
         let peers: Vec<IpAddr> = line.split(' ').filter_map(|word| word.parse().ok()).collect();
         match connections::reset(&peers, port) {
@@ -99,7 +108,7 @@ fn read_log(log: &Netlink, logged: &SyncSender<LoggedPacket>) {
 }
 
 /// Sends each logged packet when it is due, or its reset at once.
-fn relay(logged: &Receiver<LoggedPacket>, raw: &OwnedFd) {
+fn relay(logged: &Receiver<LoggedPacket>, raw: &OwnedFd, http_faults: &Mutex<HttpFaults>) {
     let epoch = Instant::now();
     let now = || Time::ZERO + epoch.elapsed();
     let mut queues = PacketQueues::default();
@@ -108,6 +117,10 @@ fn relay(logged: &Receiver<LoggedPacket>, raw: &OwnedFd) {
         match logged.recv_timeout(queues.next_due().map_or(Duration::MAX, |due| due.since(now()))) {
             Ok(LoggedPacket { prefix, bytes }) if prefix == "reset" => {
                 packet::to_reset(&bytes).iter().for_each(|reset| send(raw, 0, reset));
+            }
+            Ok(LoggedPacket { prefix, bytes }) if prefix.starts_with(HTTP) => {
+                let packets = lock(http_faults).accept(&prefix, &bytes, &mut rng);
+                packets.iter().for_each(|(mark, packet)| send(raw, *mark, packet));
             }
             Ok(LoggedPacket { prefix, bytes }) => queues.accept(now(), &prefix, &bytes, &mut rng),
             Err(RecvTimeoutError::Timeout) => {}

@@ -1,8 +1,9 @@
 //! Reads and rewrites IPv4 packets (RFC 791, 768 and 9293). This module does no I/O.
 
-const TCP: u8 = libc::IPPROTO_TCP as u8;
+use super::segment::FIN;
+
+pub(super) const TCP: u8 = libc::IPPROTO_TCP as u8;
 const UDP: u8 = libc::IPPROTO_UDP as u8;
-const FINISH: u8 = 0x01;
 const PUSH: u8 = 0x08;
 const SYN_AND_ACK: u8 = 0x12;
 const RESET_AND_ACK: u8 = 0x14;
@@ -13,7 +14,7 @@ const MAX_SEGMENT_BYTES: usize = 1500;
 const FRAGMENT_DATA_BYTES: usize = 1200;
 
 /// The protocol and the start of its header, if that is a whole header of TCP or UDP.
-fn transport(packet: &[u8]) -> Option<(u8, usize)> {
+pub(super) fn transport(packet: &[u8]) -> Option<(u8, usize)> {
     let header = packet.first_chunk::<20>()?;
     let (start, fragment_offset) = (4 * usize::from(header[0] & 0xf), u16::from_be_bytes([header[6], header[7]]) << 3);
     let length = match header[9] {
@@ -80,7 +81,7 @@ pub(crate) fn segments(packet: &[u8]) -> Vec<Vec<u8>> {
     split(headers, data, MAX_SEGMENT_BYTES - headers.len(), |segment, offset, is_last| {
         segment[start + 4..start + 8].copy_from_slice(&first_sequence.wrapping_add(offset as u32).to_be_bytes());
         if !is_last {
-            segment[start + 13] &= !(PUSH | FINISH);
+            segment[start + 13] &= !(PUSH | FIN);
         }
     })
 }

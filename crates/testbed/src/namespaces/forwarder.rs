@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use base::{Rng, Time};
-use fault::{Delivery, FlowFilter, FlowPacket, FlowVerdict, LinkRule, PacketShaper};
+use base::{NodeId, Rng, Time};
+use fault::{Delivery, Flow, FlowFilter, FlowPacket, FlowVerdict, HttpFilter, LinkRule, PacketShaper};
 use sut::LinkCounters;
 
 use super::host::{Host, LinkId};
+use crate::flows::http::HttpInterceptor;
 use crate::flows::packet;
 
 /// The memory for waiting frames: a second of delay at 1 Gbit/s.
@@ -65,7 +66,9 @@ impl Link {
 /// The links between all hosts, and the frames that are on their way.
 pub struct Forwarder {
     pub links: BTreeMap<LinkId, Link>,
-    pub flows: FlowFilter,
+    flows: FlowFilter,
+    /// By fault and target.
+    http_faults: BTreeMap<(u32, NodeId), (Flow, HttpInterceptor)>,
     /// Frames that were dropped because the queue had no memory left.
     pub overruns: u64,
     /// By time of arrival, then in the order of sending.
@@ -82,11 +85,28 @@ impl Forwarder {
         Forwarder {
             links,
             flows: FlowFilter::default(),
+            http_faults: BTreeMap::new(),
             overruns: 0,
             queue: BTreeMap::new(),
             sequence: 0,
             queued_bytes: 0,
             rng,
+        }
+    }
+
+    /// As [`FlowFilter::begin`].
+    pub fn begin_flow(&mut self, fault: u32, flow: Flow, affected: u64) {
+        match HttpFilter::from_flow(&flow) {
+            Some(filter) => _ = self.http_faults.insert((fault, flow.to), (flow, HttpInterceptor::new(filter))),
+            None => self.flows.begin(fault, flow, affected),
+        }
+    }
+
+    /// As [`FlowFilter::end`]. The error says why the fault could not apply.
+    pub fn end_flow(&mut self, fault: u32, to: NodeId) -> Result<u64, String> {
+        match self.http_faults.remove(&(fault, to)) {
+            Some((_, interceptor)) => interceptor.filter.outcome(),
+            None => Ok(self.flows.end(fault, to)),
         }
     }
 
@@ -98,7 +118,10 @@ impl Forwarder {
             return;
         }
         if header[..6] == to.switched_mac() {
-            self.forward(now, (from, to), frame);
+            match self.intercept_http((from, to), &frame) {
+                Some(forged) => forged.into_iter().for_each(|(link, frame)| self.forward(now, link, frame)),
+                None => self.forward(now, (from, to), frame),
+            }
         } else if header[0] & 1 == 1 {
             let outgoing = self.links.range((from, Host(0))..=(from, Host(u8::MAX)));
             let outgoing: Vec<LinkId> = outgoing.map(|(link, _)| *link).collect();
@@ -119,17 +142,26 @@ impl Forwarder {
         Some(frame)
     }
 
+    /// The frames that an `http-error` sends in place of this one; `None` if it passes.
+    fn intercept_http(&mut self, (from, to): LinkId, frame: &[u8]) -> Option<Vec<(LinkId, Vec<u8>)>> {
+        let bytes = frame[ETHERNET_HEADER_BYTES - IPV4.len()..].strip_prefix(&IPV4)?;
+        self.http_faults.values_mut().find_map(|(flow, interceptor)| {
+            let direction = flow.direction(&flow_packet((from, to), bytes))?;
+            let to_frame = |(sender, packet): (usize, Vec<u8>)| {
+                let link = if sender == direction { (from, to) } else { (to, from) };
+                (link, ipv4_frame(link, &packet))
+            };
+            Some(interceptor.intercept(direction, bytes, &mut self.rng)?.into_iter().map(to_frame).collect())
+        })
+    }
+
     fn forward(&mut self, now: Time, id: LinkId, mut frame: Vec<u8>) {
         let Some(link) = self.links.get_mut(&id) else { return };
         frame[..6].copy_from_slice(&id.1.mac());
         match [frame[12], frame[13]] {
             IPV4 => {
                 let (header, bytes) = frame.split_at(ETHERNET_HEADER_BYTES);
-                let mut seen = FlowPacket::default();
-                (seen.hosts, seen.bytes) = ([id.0.node(), id.1.node()], bytes.len());
-                (seen.ports, seen.ends_write) = (packet::ports(bytes), packet::ends_write(bytes));
-                seen.has_data = packet::has_data(bytes);
-                seen.is_syn_ack = packet::is_syn_ack(bytes);
+                let seen = flow_packet(id, bytes);
                 let (held, is_reset) = match self.flows.judge(now, &seen, &mut self.rng) {
                     FlowVerdict::Pass(held) => (held, false),
                     FlowVerdict::Reset => (Duration::ZERO, true),
@@ -147,12 +179,8 @@ impl Forwarder {
                 }
                 self.enqueue(arrival, id, frame);
                 if let Some(reset) = reset_for_sender {
-                    let (sender, receiver) = id;
-                    self.enqueue(
-                        now + held,
-                        (receiver, sender),
-                        [&sender.mac()[..], &receiver.mac(), &IPV4, &reset].concat(),
-                    );
+                    let back = (id.1, id.0);
+self.enqueue(now + held, back, ipv4_frame(back, &reset));
                 }
             }
             // ARP is needed only for an address that a node added itself. The reply routes its
@@ -177,6 +205,21 @@ impl Forwarder {
         self.sequence += 1;
         self.queue.insert((arrival, self.sequence), (id, frame));
     }
+}
+
+fn flow_packet((from, to): LinkId, bytes: &[u8]) -> FlowPacket {
+    let mut seen = FlowPacket::default();
+    seen.hosts = [from.node(), to.node()];
+    seen.bytes = bytes.len();
+    seen.ports = packet::ports(bytes);
+    seen.ends_write = packet::ends_write(bytes);
+    seen.has_data = packet::has_data(bytes);
+    seen.is_syn_ack = packet::is_syn_ack(bytes);
+    seen
+}
+
+fn ipv4_frame((from, to): LinkId, packet: &[u8]) -> Vec<u8> {
+    [&to.mac()[..], &from.mac(), &IPV4, packet].concat()
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 
 use base::thread::lock;
 use base::{Rng, Time};
-use fault::FlowFilter;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec};
 
 use super::bridge::{Bridge, HOST_INTERFACE};
@@ -77,8 +76,8 @@ impl Switch {
         Ok(result)
     }
 
-    pub fn flows<T>(&self, change: impl FnOnce(&mut FlowFilter) -> T) -> T {
-        change(&mut lock(&self.state).forwarder.flows)
+    pub fn with_forwarder<T>(&self, change: impl FnOnce(&mut Forwarder) -> T) -> T {
+        change(&mut lock(&self.state).forwarder)
     }
 
     /// How many frames were lost without a rule, because the switch could not keep up.

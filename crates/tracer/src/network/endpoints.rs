@@ -10,6 +10,7 @@ use log::{debug, trace};
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags, SendFlags, sockopt};
 
+use super::http::EndpointData;
 use super::link::{Departure, PacketPath, Transit};
 use super::listeners::Backlog;
 use super::real_socket::unread_bytes;
@@ -51,10 +52,22 @@ pub(crate) struct Endpoint {
     pub proxy: Option<Proxy>,
     /// The program has called `shutdown`, so the end of its stream does not mean that it has closed.
     pub shut_down: bool,
+    /// A fault has answered for the owner, whose data is discarded in both directions.
+    pub is_intercepted: bool,
     /// The arrival time of its latest packet. Later packets never arrive earlier.
     last_arrival: i64,
     /// The time of its earliest timer event.
     timer: i64,
+}
+
+impl Endpoint {
+    /// Sends the last data to the peer. To the owner, the peer seems to have closed.
+    pub(super) fn answer_for_owner(&mut self, response: &[u8]) {
+        self.is_intercepted = true;
+        self.tcp.write(response, false);
+        // It fails only if the owner has closed already.
+        let _ = write_proxy(self.proxy.as_ref(), &[]);
+    }
 }
 
 /// The addresses of a connection or a datagram, as one end sees them.
@@ -141,7 +154,7 @@ impl Network {
             self.used_links.insert((addresses.remote_node, node));
         }
         let endpoint =
-            Endpoint { node, addresses, tcp, owner, proxy: None, shut_down: false, last_arrival: 0, timer: NEVER };
+            Endpoint { node, addresses, tcp, owner, proxy: None, shut_down: false, is_intercepted: false, last_arrival: 0, timer: NEVER };
         let replaced = self.endpoints.insert(id, endpoint);
         assert!(replaced.is_none(), "{addresses} exists already");
     }
@@ -162,7 +175,11 @@ impl Network {
     pub(super) fn write_endpoint(&mut self, env: &mut NetworkEnv, id: EndpointId, bytes: &[u8], flags: SendFlags) {
         let Some(endpoint) = self.endpoints.get_mut(&id) else { return };
         env.checkpoints.note_bytes(endpoint.node, &bytes[..bytes.len().min(MAX_HASHED_BYTES)]);
-        endpoint.tcp.write(bytes, flags.contains(SendFlags::MORE));
+        if self.http_faults.intercept(id, endpoint, EndpointData::Written(bytes), &self.links, env.rng) {
+            env.activity.note(endpoint.node);
+        } else {
+            endpoint.tcp.write(bytes, flags.contains(SendFlags::MORE));
+        }
         self.flush(env, id);
     }
 
@@ -284,13 +301,16 @@ impl Network {
         for bytes in endpoint.tcp.receive(segment, env.clock.now()) {
             self.delivered_bytes += bytes.len() as u64;
             env.activity.note(endpoint.node);
+            if self.http_faults.intercept(id, endpoint, EndpointData::Received(&bytes), &self.links, env.rng) {
+                continue;
+            }
             match endpoint.owner {
                 Owner::Client(client) => self.clients.deliver(client, &bytes, env.events),
                 _ => write_proxy(endpoint.proxy.as_ref(), &bytes)?,
             }
         }
         // A probe also makes up for a read that the tracer has not seen.
-        if is_probe || matches!(endpoint.owner, Owner::Client(_)) {
+        if is_probe || endpoint.is_intercepted || matches!(endpoint.owner, Owner::Client(_)) {
             self.update_window(env, id);
         }
         Ok(())
@@ -303,6 +323,7 @@ impl Network {
             return;
         }
         let unread = match endpoint.owner {
+            _ if endpoint.is_intercepted => Some(0),
             Owner::Program(socket) => self.sockets.find(socket, env.processes).as_ref().map(unread_bytes),
             Owner::Client(_) => Some(0),
             Owner::Nobody => None,

@@ -42,6 +42,7 @@ impl Network {
         for id in &reset {
             self.abort(env, *id);
         }
+        self.http_faults.begin(fault, &flow);
         self.links.begin_flow(fault, flow, reset.len() as u64);
     }
 

@@ -10,6 +10,7 @@
 //! - [`topology`], [`names`], [`dns_message`]: the addresses of the nodes, and their lookup. Pure too.
 //! - [`sockets`]: what the tracer knows about the programs' sockets.
 //! - [`host`], [`listeners`], [`dns`]: the ports and the name server of each node.
+//! - [`http`]: the faults that answer HTTP requests.
 //! - [`clients`]: assize's own connections, which have buffers instead of sockets.
 //!
 //! Its methods are grouped by the kind of traffic:
@@ -31,6 +32,7 @@ mod endpoints;
 mod faults;
 pub(crate) mod handlers;
 mod host;
+mod http;
 mod link;
 mod listeners;
 mod loopback;
@@ -56,6 +58,7 @@ use self::clients::Clients;
 use self::dns::NameServer;
 use self::endpoints::{Endpoint, EndpointId, Packet};
 use self::host::Host;
+use self::http::HttpFaults;
 use self::link::Links;
 use self::poller::{Poller, Watched};
 use self::sockets::{SocketId, Sockets};
@@ -81,6 +84,7 @@ pub(crate) struct Network {
     connections_opened: u64,
     /// The active and the passive end of each connection so far.
     pub used_links: BTreeSet<(NodeIndex, NodeIndex)>,
+    pub http_faults: HttpFaults,
     clients: Clients,
     sockets: Sockets,
     /// The node that has bound each Unix socket.
@@ -130,6 +134,7 @@ impl Network {
             endpoints: BTreeMap::new(),
             connections_opened: 0,
             used_links: BTreeSet::new(),
+            http_faults: HttpFaults::default(),
             clients: Clients::default(),
             sockets: Sockets::new(host_count),
             unix_sockets: BTreeMap::new(),

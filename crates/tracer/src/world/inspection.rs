@@ -123,6 +123,11 @@ impl World {
         self.network.used_links.iter().map(|&(from, to)| (from.into(), to.into())).collect()
     }
 
+    /// Which node has sent a plain HTTP/1.x request to which.
+    pub fn http_links(&self) -> Vec<(usize, usize)> {
+        self.network.http_faults.used_links.iter().map(|&(from, to)| (from.into(), to.into())).collect()
+    }
+
     /// Keeps the latest calls of each node from now on. That slows the run, and does not change it.
     pub fn record_calls(&mut self) {
         self.inspection.calls.start_recording();

@@ -167,7 +167,16 @@ impl World {
 
     /// Ends that, and returns the count for [`Flow::evidence`].
     pub fn end_flow(&mut self, fault: u32, to: NodeId) -> u64 {
-        self.network.links_mut().end_flow(fault, to, self.clock.now())
+        self.try_end_flow(fault, to).unwrap_or(0)
+    }
+
+    /// As [`end_flow`](Self::end_flow).
+    ///
+    /// # Errors
+    /// Why the fault did not apply to the traffic. It has ended all the same.
+    pub fn try_end_flow(&mut self, fault: u32, to: NodeId) -> Result<u64, String> {
+        let count = self.network.links_mut().end_flow(fault, to, self.clock.now());
+        self.network.http_faults.end(fault, to).unwrap_or(Ok(count))
     }
 
     /// Delivers what is due, and returns the time of the next event.

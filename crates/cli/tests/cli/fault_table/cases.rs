@@ -114,7 +114,7 @@ impl Case {
 
     /// How often a packet meets the fault. Between two targets it belongs to the flows of both.
     pub fn hits(&self, targets: &[usize], sender: Socket, receiver: Socket) -> usize {
-        let is_flow = self.has_link() || ["reset", "lost-reply"].contains(&self.row.kind);
+        let is_flow = self.has_link() || ["reset", "lost-reply", "http-error"].contains(&self.row.kind);
         let is_selected = |own: Socket, other: Socket| match self.row.scope {
             Scope::Nothing => false,
             Scope::Node => true,

@@ -96,7 +96,10 @@ impl Observations {
         }
         let client = Socket { host: path.from, port: None };
         let server = Socket { host: path.to, port: Some(path.port) };
-        let is_hit = case.hits(targets, client, server) + case.hits(targets, server, client) > 0;
+        let is_hit = match case.row.tcp {
+            Tcp::HttpError { .. } => targets.contains(&path.to) && case.hits(&[path.to], client, server) > 0,
+            _ => case.hits(targets, client, server) + case.hits(targets, server, client) > 0,
+        };
         let on_path =
             |event| self.events(path.from, event).filter(move |it| it.peer == path.to && it.port == path.port);
 
@@ -111,6 +114,11 @@ impl Observations {
         let was_served = |request: &&ProbeEvent| self.events(path.to, "served").any(|it| it.sent == request.sent);
         if expected == Tcp::Reset && !targets.contains(&path.from) && !requests.iter().all(was_served) {
             return Err("a request was lost instead of its reply".into());
+        }
+        if let Tcp::HttpError { is_served } = expected
+            && requests.iter().any(|request| was_served(request) != is_served)
+        {
+            return Err(format!("a request was {}", if is_served { "not served" } else { "served" }));
         }
         check_requests(&requests, expected)
     }
@@ -178,6 +186,7 @@ fn check_requests(requests: &[&ProbeEvent], expected: Tcp) -> Result<(), String>
         "timeout" | "EHOSTUNREACH" => Some(Tcp::Silence),
         "ECONNREFUSED" => Some(Tcp::Refusal),
         "ECONNRESET" => Some(Tcp::Reset),
+        "503" if matches!(expected, Tcp::HttpError { .. }) => Some(expected),
         _ => None,
     };
     let count = |wanted| requests.iter().filter(|it| outcome(it) == Some(wanted)).count();

@@ -25,6 +25,7 @@ TIMEOUT = 0.7
 DATAGRAM_BYTES = 1000
 LEADER = 2
 CONTENT = b"x" * 32768
+OUTCOMES = {b"HTTP/1.1 200": "reply", b"HTTP/1.1 503": "503", b"": "closed"}
 STARTED = time.monotonic()
 
 lines = []
@@ -62,14 +63,14 @@ class Connection:
     def on_ready(self, _):
         try:
             if self.is_open:
-                self.end("reply" if self.socket.recv(100) else "closed")
+                self.end(OUTCOMES.get(self.socket.recv(100)[:12], "garbage"))
             elif error := self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                 self.end(errno.errorcode[error])
             else:
                 self.is_open = True
                 self.probe.watch(self.socket, self.on_ready)
                 if not self.is_idle:
-                    self.socket.send(f"ECHO {self.sent}".encode())
+                    self.socket.send(f"ECHO /{self.sent} HTTP/1.1\r\n\r\n".encode())
         except OSError as error:
             self.end(errno.errorcode[error.errno])
 
@@ -128,8 +129,8 @@ class Probe:
         try:
             method, argument = client.recv(1000).decode().split()[:2]
             if method == "ECHO":
-                log("served", sent=float(argument))
-                client.send(b"ok")
+                log("served", sent=float(argument[1:]))
+                client.send(b"HTTP/1.1 200 OK\r\n\r\n")
                 return
             if argument != "/leader":
                 note(argument[1:])

@@ -32,6 +32,8 @@ pub const ROWS: &[Row] = &[
     row("bandwidth", "bandwidth='80kbit/s', queue='200ms'", &[Namespaces]).links(Udp::Queue, Tcp::Stalls),
     row("reset", "", FLOWS).links(Udp::Normal, Tcp::Normal).breaks_connections(),
     row("lost-reply", "share='100%'", FLOWS).links(Udp::Normal, Tcp::Reset),
+    row("http-error", "when='before', method='ECHO'", FLOWS).links(Udp::Normal, Tcp::HttpError { is_served: false }),
+    row("http-error", "when='after', method='ECHO'", FLOWS).links(Udp::Normal, Tcp::HttpError { is_served: true }),
     row("clock", "ahead='2s'", &[Virtual]).notes(&["clock +2 s"]).built_in(&[Simulated], Store::Proven),
     row("slow-disk", "times=400", &[Virtual]).notes(&["slow sync"]).built_in(&[Simulated], Store::Slow),
     row("full-disk", "", &[Virtual]).notes(&["ENOSPC"]).built_in(&[Simulated], Store::Outage),
@@ -101,6 +103,8 @@ pub enum Tcp {
     Silence,
     Refusal,
     Reset,
+    /// Those to a target get a 503. Its own requests pass.
+    HttpError { is_served: bool },
     Delay,
     /// Some are late or time out, and none gets an error.
     Stalls,

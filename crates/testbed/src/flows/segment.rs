@@ -1,0 +1,73 @@
+//! A TCP segment as a value: read from an IPv4 packet, or written as one.
+
+use std::net::SocketAddrV4;
+
+use super::packet::{self, TCP};
+
+pub(super) const FIN: u8 = 0x01;
+pub(super) const SYN: u8 = 0x02;
+pub(super) const RST: u8 = 0x04;
+pub(super) const ACK: u8 = 0x10;
+
+pub(super) struct TcpSegment<'a> {
+    pub source: SocketAddrV4,
+    pub destination: SocketAddrV4,
+    pub sequence: u32,
+    pub ack: u32,
+    pub flags: u8,
+    pub data: &'a [u8],
+}
+
+impl<'a> TcpSegment<'a> {
+    pub fn parse(packet: &'a [u8]) -> Option<TcpSegment<'a>> {
+        let (TCP, start) = packet::transport(packet)? else { return None };
+        let [source_port, destination_port] = packet::ports(packet)?;
+        let word = |at: usize| u32::from_be_bytes([0, 1, 2, 3].map(|index| packet[at + index]));
+        Some(TcpSegment {
+            source: SocketAddrV4::new(word(12).into(), source_port),
+            destination: SocketAddrV4::new(word(16).into(), destination_port),
+            sequence: word(start + 4),
+            ack: word(start + 8),
+            flags: packet[start + 13],
+            data: packet.get(start + 4 * usize::from(packet[start + 12] >> 4)..)?,
+        })
+    }
+
+    pub fn has(&self, flag: u8) -> bool {
+        self.flags & flag != 0
+    }
+
+    /// The sequence number after its data and its FIN.
+    pub fn end(&self) -> u32 {
+        self.sequence.wrapping_add(self.data.len() as u32 + u32::from(self.has(FIN)))
+    }
+
+    pub fn needs_ack(&self) -> bool {
+        self.end() != self.sequence
+    }
+
+    /// A packet without options, and with the largest window.
+    pub fn to_packet(&self) -> Vec<u8> {
+        // Version 4, and a header of five words.
+        let mut bytes = vec![0x45, 0];
+        bytes.extend((40 + self.data.len() as u16).to_be_bytes());
+        // No id, "don't fragment", the time to live, the protocol and the checksum.
+        bytes.extend([0, 0, 0x40, 0, 64, TCP, 0, 0]);
+        bytes.extend(self.source.ip().octets());
+        bytes.extend(self.destination.ip().octets());
+        bytes.extend(self.source.port().to_be_bytes());
+        bytes.extend(self.destination.port().to_be_bytes());
+        bytes.extend(self.sequence.to_be_bytes());
+        bytes.extend(self.ack.to_be_bytes());
+        // Five words, the flags, the window, the checksum and the urgent pointer.
+        bytes.extend([5 << 4, self.flags, 0xff, 0xff, 0, 0, 0, 0]);
+        bytes.extend(self.data);
+        packet::set_checksums(&mut bytes);
+        bytes
+    }
+}
+
+/// Compares sequence numbers, which wrap around.
+pub(super) fn is_before(a: u32, b: u32) -> bool {
+    (a.wrapping_sub(b) as i32) < 0
+}
