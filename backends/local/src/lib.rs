@@ -61,7 +61,8 @@ pub const LOOPBACK: BackendKind = {
 pub const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::ACTION];
 
 /// The same for those that implement [`LocalNodes::begin_flow`].
-pub const FLOW_AND_MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR];
+pub const FLOW_AND_MECHANISM_FAULTS: &[&fault::FaultKind] =
+    &[&fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR];
 
 /// The registry entry of `testbed = "namespaces"`.
 pub const NAMESPACES: BackendKind = with_regions(BackendKind::new(

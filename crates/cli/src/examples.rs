@@ -50,6 +50,8 @@ examples! {
         "kv.proto" "right.toml" "scenario.toml" "store.py" "websocket.toml" "wrong.toml";
     "hosts", "a script that makes hosts for `--hosts` on this machine":
         "with-hosts";
+    "payments", "a shop that retries after a 503, and pays twice without an idempotency key":
+        "app.py" "plan.toml";
     "postgres", "PostgreSQL through a client program, at two isolation levels":
         "client.py" "repeatable-read.toml" "serializable.toml";
     "power", "etcd, LMDB, MariaDB, PostgreSQL and SQLite under power cuts":

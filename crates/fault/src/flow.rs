@@ -68,7 +68,8 @@ pub struct FlowFault {
 impl FlowFault {
     /// Whether faults of this kind can be limited to one link.
     pub fn is_possible(kind: &str) -> bool {
-        LINK_KINDS.contains(&kind) || [crate::RESET.name, crate::LOST_REPLY.name, crate::HTTP_ERROR.name].contains(&kind)
+        LINK_KINDS.contains(&kind)
+            || [crate::RESET.name, crate::LOST_REPLY.name, crate::HTTP_ERROR.name].contains(&kind)
     }
 
     pub(crate) fn on_all_links(effect: FlowEffect, description: String) -> Arc<dyn FaultEffect> {

@@ -188,9 +188,21 @@ impl Testbed for Namespaces {
     }
 
     fn capabilities(&self) -> Vec<Capability> {
-        ["kill", "pause", "partition", "loss", "delay", "duplicate", "reorder", "bandwidth", "reset", "lost-reply", "http-error"]
-            .map(Capability::has)
-            .into()
+        [
+            "kill",
+            "pause",
+            "partition",
+            "loss",
+            "delay",
+            "duplicate",
+            "reorder",
+            "bandwidth",
+            "reset",
+            "lost-reply",
+            "http-error",
+        ]
+        .map(Capability::has)
+        .into()
     }
 
     fn nodes(&mut self) -> &mut Nodes {
@@ -257,7 +269,7 @@ impl Testbed for Namespaces {
 
     fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64> {
         let switch = self.count_flow(flow, |flows| flows.saturating_sub(1))?;
-switch.with_forwarder(|forwarder| forwarder.end_flow(fault, flow.to)).map_err(Error::State)
+        switch.with_forwarder(|forwarder| forwarder.end_flow(fault, flow.to)).map_err(Error::State)
     }
 
     fn heal_links(&mut self, _reset: bool) -> Result<Vec<Evidence>> {

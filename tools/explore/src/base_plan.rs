@@ -20,6 +20,8 @@ const DEFAULT_FAULTS: [&str; 5] = ["kill", "pause", "rolling-restart", "partitio
 const DEFAULT_VIRTUAL_FAULTS: [&str; 6] = ["delay", "loss", "flaky", "slow-disk", "hold", "kill-process"];
 /// What an application should also survive, between it and the nodes behind it.
 const DEFAULT_LINK_FAULTS: [&str; 3] = ["delay", "reset", "lost-reply"];
+/// Drawn where a run in virtual time has seen their protocol. A stored search may lack them.
+const PROTOCOL_FAULTS: [&str; 1] = ["http-error"];
 /// The failure model of a stored search may lack these.
 const LATER_FAULTS: [&str; 3] = ["rolling-restart", "hold", "action"];
 /// These overlap with no other fault. A node may legitimately exit during a disk fault, and another
@@ -207,8 +209,8 @@ impl BasePlan {
     fn add_link_faults(&mut self) {
         let has_several_roles = self.roles.values().min() != self.roles.values().max();
         if self.is_traced && has_several_roles {
-            self.only_between_services =
-                DEFAULT_LINK_FAULTS.into_iter().filter(|kind| !self.kinds.contains(kind)).collect();
+            let kinds = DEFAULT_LINK_FAULTS.into_iter().chain(PROTOCOL_FAULTS);
+            self.only_between_services = kinds.filter(|kind| !self.kinds.contains(kind)).collect();
             self.kinds.extend(&self.only_between_services);
         }
     }
@@ -309,8 +311,9 @@ impl BasePlan {
         let earlier =
             self.kinds.iter().filter(|kind| **kind != "kill-process" && !self.only_between_services.contains(kind));
         let earliest = earlier.clone().filter(|kind| !LATER_FAULTS.contains(kind));
+        let previous = self.kinds.iter().filter(|kind| !PROTOCOL_FAULTS.contains(kind));
         let current =
-            [describe(self.kinds.iter().collect()), describe(earlier.collect()), describe(earliest.collect())];
+            [self.kinds.iter().collect(), previous.collect(), earlier.collect(), earliest.collect()].map(describe);
         // Earlier versions had no `workload.padding`, and their products no `client.padded`.
         let is_new = |line: &str| line.starts_with("padding = ") || line.starts_with("padded = ");
         let without_padding =

@@ -140,6 +140,7 @@ impl Coverage {
     pub(crate) fn possible_kinds(&self, plan: &BasePlan) -> Vec<&'static str> {
         let is_possible = |kind: &&str| match *kind {
             "action" => !plan.actions.is_empty(),
+            "http-error" => !self.services.links_for(kind, plan).is_empty(),
             "hold" => self.functions.can_hold(),
             "kill-process" => !self.services.with_workers(plan).is_empty(),
             _ => !plan.only_between_services.contains(kind) || !self.services.links_to_break(plan).is_empty(),

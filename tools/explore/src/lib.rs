@@ -30,6 +30,7 @@ mod failure;
 mod fault_options;
 mod first_run;
 mod holds;
+mod http_errors;
 mod known;
 mod minimize;
 mod page;

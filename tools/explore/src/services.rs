@@ -24,6 +24,7 @@ pub(crate) struct FaultPlacement {
 #[derive(Default)]
 pub(crate) struct ServiceGraph {
     links: BTreeSet<Link>,
+    http_links: BTreeSet<Link>,
     with_workers: BTreeSet<String>,
     /// How often sweeps have drawn each.
     pub swept: BTreeMap<FaultPlacement, u32>,
@@ -44,6 +45,7 @@ impl ServiceGraph {
     /// Leaves the trial only its new links. Returns whether a fault has had its first effect somewhere.
     pub(crate) fn add(&mut self, trial: &mut Trial) -> bool {
         trial.links.retain(|link| self.links.insert(link.clone()));
+        trial.http_links.retain(|link| self.http_links.insert(link.clone()));
         let at_work = trial.points.iter().filter(|point| point.is_steady).flat_map(|point| &point.samples);
         self.with_workers.extend(at_work.filter(|it| it.is_in_worker && it.at_ms.is_some()).map(|it| it.node.clone()));
         let known = self.effective.len();
@@ -96,6 +98,15 @@ impl ServiceGraph {
         // No link is seen in real time, or with UDP.
         let all = plan.applications.iter().flat_map(|from| plan.targets.iter().map(|to| (from.clone(), to.clone())));
         all.filter(|(from, to)| from != to).collect()
+    }
+
+    /// Those of them on which this kind of fault can apply. In real time their protocols are unknown.
+    pub(crate) fn links_for(&self, kind: &str, plan: &BasePlan) -> Vec<Link> {
+        let mut links = self.links_to_break(plan);
+        if kind == "http-error" && plan.is_traced {
+            links.retain(|link| self.http_links.contains(link));
+        }
+        links
     }
 
     /// All nodes and other services, then all links.

@@ -144,7 +144,7 @@ impl<'a> Swarm<'a> {
         let weight = |kind: &str| match kind {
             "partition" => 6,
             _ if CRASHES.contains(&kind) => 4,
-            "pause" | "hold" | "action" | "reset" | "lost-reply" => 2,
+            "pause" | "hold" | "action" | "reset" | "lost-reply" | "http-error" => 2,
             _ => 1,
         };
         let weighted: Vec<&str> = model.iter().flat_map(|kind| vec![*kind; weight(kind)]).collect();
@@ -215,9 +215,9 @@ impl<'a> Swarm<'a> {
     /// Puts a network fault on a link between two services. If the nodes form a cluster, it may
     /// also stay on all links of its target.
     fn limit_to_link(&mut self, fault: &mut DrawnFault) {
-        let links = self.coverage.services.links_to_break(self.plan);
+        let links = self.coverage.services.links_for(&fault.kind, self.plan);
         let is_cluster = self.plan.has_leader || self.plan.applications.is_empty();
-        let may_stay = is_cluster && !["reset", "lost-reply"].contains(&&*fault.kind);
+        let may_stay = is_cluster && !["reset", "lost-reply", "http-error"].contains(&&*fault.kind);
         if links.is_empty() || (may_stay && self.rng.chance(0.5)) {
             return;
         }

@@ -63,7 +63,8 @@ fn placements(plan: &BasePlan, coverage: &Coverage) -> Vec<FaultPlacement> {
         match kind {
             _ if links.is_empty() || kind == "hold" || DESTRUCTIVE_FAULTS.contains(&kind) => {}
             _ if FlowFault::is_possible(kind) => {
-                all.extend(links.iter().cloned().map(|(from, to)| FaultPlacement { from: Some(from), ..on_node(to) }));
+                let links = coverage.services.links_for(kind, plan);
+                all.extend(links.into_iter().map(|(from, to)| FaultPlacement { from: Some(from), ..on_node(to) }));
             }
             "action" => all.extend(plan.actions.keys().cloned().map(on_node)),
             "kill-process" => all.extend(coverage.services.with_workers(plan).into_iter().map(on_node)),
@@ -76,7 +77,7 @@ fn placements(plan: &BasePlan, coverage: &Coverage) -> Vec<FaultPlacement> {
 /// A kind comes the earlier and the more often, the more it finds for its cost.
 fn interval(kind: &str) -> u32 {
     match kind {
-        "lost-reply" | "reset" => 2,
+        "lost-reply" | "http-error" | "reset" => 2,
         "partition" => 3,
         "kill" | "power-cut" | "kill-process" => 5,
         "pause" | "delay" | "action" => 8,

@@ -59,6 +59,8 @@ pub(crate) struct Trial {
     pub holdable_calls: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub links: BTreeSet<Link>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub http_links: BTreeSet<Link>,
     /// The name and the error of each action that has failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_actions: Vec<(String, String)>,
@@ -306,6 +308,7 @@ impl TrialRunner<'_> {
             modules: BTreeMap::new(),
             holdable_calls: BTreeSet::new(),
             links: BTreeSet::new(),
+            http_links: BTreeSet::new(),
             failed_actions: Vec::new(),
             has_fault_before_load: false,
             excused: Vec::new(),
@@ -416,6 +419,7 @@ fn read_run(trial: &mut Trial, folder: &Folder) {
     trial.modules = activity.modules;
     trial.holdable_calls = activity.holdable_calls;
     trial.links = activity.links;
+    trial.http_links = activity.http_links;
     trial.assertions = folder.read_json::<OracleFindings>(OracleFindings::FILE).unwrap_or_default().assertions;
     if results.exit_code == 1 {
         trial.evidence = symptoms::evidence(&results);

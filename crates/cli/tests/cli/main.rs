@@ -30,6 +30,7 @@ mod fault_table;
 mod findings;
 mod fixtures;
 mod hosts;
+mod http_errors;
 mod http_stores;
 mod import;
 mod import_curl;

@@ -32,7 +32,12 @@ pub static HTTP_ERROR: FaultKind = FaultKind {
         field("method", "text", "all", "only requests with this method"),
         field("path", "text", "all", "only requests whose path starts with this text"),
         field("share", "share", "`100%`; 20 % in a random schedule", "the probability that such a request fails"),
-        field("limit", "whole number", "none", "at most this many requests fail at each target; not in a random schedule"),
+        field(
+            "limit",
+            "whole number",
+            "none",
+            "at most this many requests fail at each target; not in a random schedule",
+        ),
         field("retry_after", "duration", "none", "adds the header `Retry-After`, rounded up to seconds"),
     ],
     read: |table| Some(read(table, table.or_declared(HTTP_ERROR.options, "share"), table.get("limit"))),

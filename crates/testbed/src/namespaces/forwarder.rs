@@ -180,7 +180,7 @@ impl Forwarder {
                 self.enqueue(arrival, id, frame);
                 if let Some(reset) = reset_for_sender {
                     let back = (id.1, id.0);
-self.enqueue(now + held, back, ipv4_frame(back, &reset));
+                    self.enqueue(now + held, back, ipv4_frame(back, &reset));
                 }
             }
             // ARP is needed only for an address that a node added itself. The reply routes its

@@ -153,8 +153,17 @@ impl Network {
         if id.is_passive() {
             self.used_links.insert((addresses.remote_node, node));
         }
-        let endpoint =
-            Endpoint { node, addresses, tcp, owner, proxy: None, shut_down: false, is_intercepted: false, last_arrival: 0, timer: NEVER };
+        let endpoint = Endpoint {
+            node,
+            addresses,
+            tcp,
+            owner,
+            proxy: None,
+            shut_down: false,
+            is_intercepted: false,
+            last_arrival: 0,
+            timer: NEVER,
+        };
         let replaced = self.endpoints.insert(id, endpoint);
         assert!(replaced.is_none(), "{addresses} exists already");
     }

@@ -104,7 +104,9 @@ pub enum Tcp {
     Refusal,
     Reset,
     /// Those to a target get a 503. Its own requests pass.
-    HttpError { is_served: bool },
+    HttpError {
+        is_served: bool,
+    },
     Delay,
     /// Some are late or time out, and none gets an error.
     Stalls,
