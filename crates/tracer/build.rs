@@ -2,7 +2,7 @@
 
 use std::env;
 
-const PROCESSORS: [&str; 1] = ["x86_64"];
+const PROCESSORS: [&str; 2] = ["aarch64", "x86_64"];
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

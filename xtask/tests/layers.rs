@@ -153,7 +153,20 @@ fn the_facade_of_the_tracer_has_at_most_eight_files() {
 
 #[test]
 fn one_module_of_the_tracer_knows_the_processor() {
-    let specific = ["x86_64", "X86_64", "EM_X86_64", "user_regs_struct", "global_asm", "rax", "rdi", "rip", "cpuid"];
+    let specific = [
+        "x86_64",
+        "X86_64",
+        "EM_X86_64",
+        "user_regs_struct",
+        "global_asm",
+        "rax",
+        "rdi",
+        "rip",
+        "cpuid",
+        "aarch64",
+        "AArch64",
+        "pstate",
+    ];
     let source = root().join(TRACER);
     let mut files = code_below(&source);
     files.retain(|_, code| words(code).any(|word| specific.contains(&word)));

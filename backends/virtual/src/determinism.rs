@@ -9,6 +9,8 @@ use crate::host::ProgramHost;
 
 const RDRAND_NOTE: &str = "this processor cannot hide `rdrand` (no `cpuid_fault` in `/proc/cpuinfo`): a program that \
                            uses it gets true randomness, and then the seed does not repeat the run";
+const COUNTER_NOTE: &str = "this kernel cannot hide the counter `CNTVCT_EL0` (Linux 6.12 can): a program that uses \
+                            it gets real time, and then the seed does not repeat the run";
 
 /// Describes the first source of nondeterminism in the run, if there was one.
 pub(crate) fn describe(world: &ProgramHost, nodes: usize) -> Option<String> {
@@ -28,6 +30,9 @@ pub(crate) fn record(world: &ProgramHost, nodes: usize, journal: &mut Journal<'_
     }
     if world.world().is_some_and(tracer::World::shows_hardware_randomness) {
         journal.note(RDRAND_NOTE.into())?;
+    }
+    if world.world().is_some_and(tracer::World::shows_real_counter) {
+        journal.note(COUNTER_NOTE.into())?;
     }
     let unmodelled = world.world().map(tracer::World::unmodelled).unwrap_or_default();
     for users in unmodelled.chunk_by(|a, b| a.0 == b.0) {

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::compression::{decompress, is_compressed};
 use crate::layers::{MAX_BYTES, UnpackedFiles, resolve_in_root};
 use crate::reference::{ImageMatch, ImageReference};
-use crate::{digest_text, invalid, sha256};
+use crate::{ARCHITECTURE, digest_text, invalid, sha256};
 
 const MAX_JSON_BYTES: u64 = 8 << 20;
 const MAX_FILES: usize = 100_000;
@@ -212,7 +212,7 @@ fn digest_of(descriptor: &Value) -> &str {
 
 fn is_for_this_machine(descriptor: &Value) -> bool {
     let platform = &descriptor["platform"];
-    platform.is_null() || (platform["architecture"] == "amd64" && platform["os"] != "windows")
+    platform.is_null() || (platform["architecture"] == ARCHITECTURE && platform["os"] != "windows")
 }
 
 fn items(list: &Value) -> &[Value] {

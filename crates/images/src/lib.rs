@@ -19,6 +19,13 @@ pub use cache::{Image, ImageCache};
 pub use layers::{UnpackedFiles, resolve_in_root};
 pub use reference::ImageMatch;
 
+/// What images call the processor of this machine.
+pub const ARCHITECTURE: &str = match std::env::consts::ARCH.as_bytes() {
+    b"x86_64" => "amd64",
+    b"aarch64" => "arm64",
+    _ => std::env::consts::ARCH,
+};
+
 /// Creates a folder and its missing parents with the mode that containers expect, whatever the umask.
 ///
 /// # Errors

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::{ImageArchive, ImageCache, ImageMatch, sha256};
+use crate::{ARCHITECTURE, ImageArchive, ImageCache, ImageMatch, sha256};
 
 /// Returns its descriptor.
 fn write_blob(folder: &Path, content: &Value) -> Value {
@@ -17,10 +17,12 @@ fn write_blob(folder: &Path, content: &Value) -> Value {
 
 /// Writes an OCI layout with a nested index. Returns the digests of index, manifest and configuration.
 fn write_layout(folder: &Path, name: Option<&str>) -> [String; 3] {
-    let config = write_blob(folder, &json!({ "architecture": "amd64" }));
+    let config = write_blob(folder, &json!({ "architecture": ARCHITECTURE }));
     let manifest = write_blob(folder, &json!({ "config": config }));
-    let foreign = json!({ "digest": "sha256:0", "platform": { "architecture": "amd64", "os": "windows" } });
-    let mut index = write_blob(folder, &json!({ "manifests": [foreign, manifest] }));
+    let foreign = json!({ "digest": "sha256:0", "platform": { "architecture": ARCHITECTURE, "os": "windows" } });
+    let mut other_processor = write_blob(folder, &json!({}));
+    other_processor["platform"] = json!({ "architecture": "s390x", "os": "linux" });
+    let mut index = write_blob(folder, &json!({ "manifests": [foreign, other_processor, manifest] }));
     index["annotations"] = json!({ "org.opencontainers.image.ref.name": name });
     fs::write(folder.join("index.json"), json!({ "manifests": [index] }).to_string()).unwrap();
     [index, manifest, config].map(|descriptor| descriptor["digest"].as_str().unwrap().into())

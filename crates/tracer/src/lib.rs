@@ -23,7 +23,7 @@
 //!
 //! `docs/internals/tracer.md` explains how it works, and has a picture of the modules.
 //!
-//! This works only on x86-64. On other architectures the same types exist, and [`World::new`]
+//! This works only on x86-64 and ARM64. Elsewhere the same types exist, and [`World::new`]
 //! fails. To check that build on x86-64: `RUSTFLAGS='--cfg assize_foreign'
 //! CARGO_TARGET_DIR=target/foreign cargo check -p assize-tracer`.
 //!

@@ -1,4 +1,4 @@
-//! A stub of `World` for CPU architectures other than x86-64. Creating one fails with an
+//! A stub of `World` for CPU architectures other than x86-64 and ARM64. Creating one fails with an
 //! explanation.
 
 use std::convert::Infallible;
@@ -18,7 +18,7 @@ pub fn setup_hint(error: &io::Error) -> String {
     format!("programs cannot run in virtual time here: {error}")
 }
 
-/// A stub that cannot be constructed, because tracing needs an x86-64 CPU.
+/// A stub that cannot be constructed, because tracing needs an x86-64 or ARM64 CPU.
 // A structure, because callers of functions that return an empty `enum` are warned of code that is
 // never reached.
 pub struct World(Infallible);
@@ -39,7 +39,7 @@ impl World {
     /// # Errors
     /// Always.
     pub fn new(_options: Options) -> io::Result<World> {
-        Err(io::Error::new(io::ErrorKind::Unsupported, "it needs an x86-64 processor"))
+        Err(io::Error::new(io::ErrorKind::Unsupported, "it needs an x86-64 or ARM64 processor"))
     }
 }
 
@@ -48,6 +48,7 @@ methods! {
     isolate_from_caller(&mut Self);
     pin_host_file(&mut Self, &std::path::Path, u64, std::time::SystemTime);
     shows_hardware_randomness(&Self) -> bool;
+    shows_real_counter(&Self) -> bool;
     set_start_date(&mut Self, std::time::SystemTime);
     install_files(&mut Self, usize, &[(std::path::PathBuf, crate::FileOwner)]);
     install_layers(&mut Self, usize, &std::path::Path, &[std::path::PathBuf], &[(std::path::PathBuf, crate::FileOwner)]) -> io::Result<()>;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use compose_system::ComposeProject;
-use images::{Image, ImageArchive, ImageCache, ImageMatch};
+use images::{ARCHITECTURE, Image, ImageArchive, ImageCache, ImageMatch};
 use runner::Event;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -69,7 +69,9 @@ fn load(
         return Ok(image);
     }
     if sut::find_program("docker").is_none() {
-        return Err(io::Error::other("no archive of `system.images` has it, and `docker` is not installed"));
+        return Err(io::Error::other(format!(
+            "no archive of `system.images` has it for `linux/{ARCHITECTURE}`, and `docker` is not installed"
+        )));
     }
     let question = ("image", name, build.map(Value::to_string));
     let image = sut::memo::try_remember(question, || find_in_engine(project, name, build, announce))?;

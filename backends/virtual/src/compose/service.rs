@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use compose_system::{ComposeProject, Healthcheck, ServiceDependency};
-use images::{Image, resolve_in_root};
+use images::{ARCHITECTURE, Image, resolve_in_root};
 use serde_json::Value;
 use tracer::{Container, ContainerUser, Program};
 
@@ -41,8 +41,11 @@ impl ServiceSpec {
     ) -> Result<ServiceSpec, String> {
         let (service, config, owner) = (&project.services[name], &image.config["config"], project.network_owner(name));
         let spec = &service.spec;
-        if let Some(other) = image.config["architecture"].as_str().filter(|it| *it != "amd64") {
-            return Err(format!("has an image for `{other}`, and virtual time needs `amd64`"));
+        if let Some(other) = image.config["architecture"].as_str().filter(|it| *it != ARCHITECTURE) {
+            return Err(format!(
+                "has an image for `{other}`, and virtual time runs only this machine's `{ARCHITECTURE}`: \
+                 pull or build it with `--platform linux/{ARCHITECTURE}`, and save it again if it is in an archive"
+            ));
         }
         let setting =
             |key: &str, of_image: &str| scalar(&spec[key]).or(scalar(&config[of_image])).filter(|it| !it.is_empty());

@@ -15,7 +15,7 @@ fn a_grpc_store_is_valid_and_its_twin_is_not() {
     let (code, results) = bench.run_example("grpc/right", 1, &[SHORT]);
     assert_eq!(code, 0, "{results}");
     assert!(results["operations"]["fail"].as_u64() > Some(0), "the server was killed");
-    if cfg!(target_arch = "x86_64") {
+    if cfg!(any(target_arch = "aarch64", target_arch = "x86_64")) {
         let digests = [(); 2].map(|()| {
             assert_eq!(bench.run_example("grpc/wrong", 1, &[SHORT, "testbed=virtual"]).0, 1);
             bench.digest()

@@ -1,15 +1,26 @@
 //! All that depends on the processor. A port adds a folder beside `x86_64` with the items that are
 //! exported here, and its name in `build.rs`.
 
+#[cfg(target_arch = "aarch64")]
+mod aarch64;
+mod recent_calls;
 #[cfg(target_arch = "x86_64")]
 mod x86_64;
 
+#[cfg(target_arch = "aarch64")]
+use aarch64 as native;
 #[cfg(target_arch = "x86_64")]
 use x86_64 as native;
 
-pub(crate) use native::instructions::{Processor, trap_counter_reads};
-pub(crate) use native::registers::{LoopState, Registers};
-pub(crate) use native::{ELF_MACHINE, PAGE_BYTES, RED_ZONE_BYTES, breakpoint, frames, nr, vdso};
+pub(crate) use native::instructions::Processor;
+pub(crate) use native::registers::{GeneralRegisters, LoopState, Registers};
+pub(crate) use native::{
+    ELF_MACHINE, MAX_PAGE_BYTES, RED_ZONE_BYTES, RESTARTS_BEFORE_SIGNAL_STOP, breakpoint, emulate_step, frames, nr,
+    vdso,
+};
+
+/// The smallest size of a page. Every mapping begins and ends at a multiple of it.
+pub(crate) const PAGE_BYTES: u64 = 4096;
 
 /// A system call as the kernel gets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +31,7 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub fn new(number: i64, args: [u64; 6]) -> Request {
+    pub const fn new(number: i64, args: [u64; 6]) -> Request {
         Request { number, args }
     }
 
@@ -50,6 +61,8 @@ pub(crate) struct StackFrame {
     pub instruction_pointer: u64,
     pub stack_pointer: u64,
     pub frame_pointer: u64,
+    /// Of the innermost frame, on a processor whose calls leave the return address in a register.
+    pub link_register: Option<u64>,
 }
 
 /// The page that the [`vdso`] of every program reads the time from.
@@ -106,5 +119,5 @@ pub(crate) struct SkewPage {
 }
 
 /// Where the code and the [`SkewPage`] are in a program, counted from the [`ClockPage`].
-pub(crate) const CLOCK_CODE_OFFSET: u64 = PAGE_BYTES;
-pub(crate) const SKEW_PAGE_OFFSET: u64 = 2 * PAGE_BYTES;
+pub(crate) const CLOCK_CODE_OFFSET: u64 = MAX_PAGE_BYTES;
+pub(crate) const SKEW_PAGE_OFFSET: u64 = 2 * MAX_PAGE_BYTES;

@@ -102,6 +102,9 @@ pub(crate) fn prepare_program(
         match key {
             libc::AT_NULL => break,
             libc::AT_RANDOM => _ = memory.write_bytes(value, &random_bytes(16)),
+            libc::AT_HWCAP2 => {
+                _ = memory.write(address, &AuxiliaryEntry { key, value: value & !Processor::HIDDEN_FEATURES })
+            }
             libc::AT_SYSINFO_EHDR if !redirect_vdso(thread, watchdog, clock, value) => {
                 log::debug!("{thread}: gets no vDSO, and reads clocks by system calls");
                 let _ = memory.write(address + offset_of!(AuxiliaryEntry, key) as u64, &libc::AT_IGNORE);
@@ -128,7 +131,12 @@ fn redirect_vdso(thread: &Thread, watchdog: &Watchdog, clock: &Clock, start: u64
     let functions = vdso_functions(thread.memory(), start);
     let Some(&(_, scratch)) = functions.iter().find(|(name, _)| name == "clock_gettime") else { return false };
     let injector = Injector { thread, watchdog, code: scratch };
-    injector.call(Processor::AFTER_EXEC);
+    for request in Processor::AFTER_EXEC {
+        injector.call(*request);
+    }
+    if !has_room_for_patches(&functions) {
+        return false;
+    }
     // An inherited descriptor would be simpler, but programs close and reuse any number.
     let Some(fd) = injector.pass_descriptor(clock.descriptor()) else { return false };
     let is_mapped = Clock::map_requests(thread.node, fd).into_iter().all(|mmap| injector.call(mmap).is_some());
@@ -140,6 +148,14 @@ fn redirect_vdso(thread: &Thread, watchdog: &Watchdog, clock: &Clock, start: u64
         ptrace::poke(thread.tid, *address, &vdso::patch(name));
     }
     true
+}
+
+/// A compiler may have reduced a function to a jump, which is shorter than its patch.
+fn has_room_for_patches(functions: &[(String, u64)]) -> bool {
+    functions.iter().all(|(name, start)| {
+        let overwritten = start + 1..start + vdso::patch(name).len() as u64;
+        !functions.iter().any(|(_, other)| overwritten.contains(other))
+    })
 }
 
 /// The name and address of each function of the vDSO.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use libc::{Elf64_Ehdr, Elf64_Phdr};
 use object::elf::{ET_CORE, EV_CURRENT, NT_AUXV, NT_FILE, NT_PRSTATUS, PF_R, PF_W, PF_X, PT_LOAD, PT_NOTE};
 
-use crate::arch::{ELF_MACHINE, PAGE_BYTES, Registers};
+use crate::arch::{ELF_MACHINE, GeneralRegisters, PAGE_BYTES, Registers};
 use crate::ids::Pid;
 use crate::kernel::Plain;
 use crate::kernel::procfs::{Mapping, MemoryMaps, thread_name};
@@ -31,7 +31,7 @@ struct StatusNote {
     pid: i32,
     parent_group_and_session: [i32; 3],
     times: [libc::timeval; 4],
-    registers: Registers,
+    registers: GeneralRegisters,
     has_floating_point: i32,
     _padding: i32,
 }
@@ -127,7 +127,7 @@ fn notes(process: Pid, processes: &Processes, mappings: &[Mapping<'_>]) -> io::R
     let mut notes = Vec::new();
     for thread in processes.threads_of(process) {
         let Some(registers) = Registers::read(thread.tid) else { continue };
-        let status = StatusNote { pid: thread.own_tid.into(), registers, ..Plain::zeroed() };
+        let status = StatusNote { pid: thread.own_tid.into(), registers: registers.general(), ..Plain::zeroed() };
         append_note(&mut notes, NT_PRSTATUS, status.as_bytes());
     }
     append_note(&mut notes, NT_AUXV, &std::fs::read(format!("/proc/{process}/auxv"))?);

@@ -16,7 +16,7 @@ use fault::Hold;
 use super::code_patches::{BreakpointSite, WritableCode};
 use super::holds::{ActiveHolds, FunctionId, HoldPoint, LOCK, WAKE, call_group};
 use super::symbols::Module;
-use crate::arch::{Registers, breakpoint, nr};
+use crate::arch::{Registers, breakpoint, emulate_step, nr};
 use crate::data::{FirstCall, HoldStats, ModuleCoverage};
 use crate::ids::{NodeIndex, PerThread, Pid, ThreadId, Tid};
 use crate::kernel::procfs::{Mapping, MemoryMaps};
@@ -381,6 +381,9 @@ impl CodeMapping {
 }
 
 fn single_step(tid: Tid) -> Result<(), Stop> {
+    if emulate_step(tid) {
+        return Ok(());
+    }
     loop {
         ptrace::single_step(tid);
         match ptrace::wait(tid) {

@@ -83,14 +83,20 @@ fn unwind(tid: Tid, modules: &mut Modules) -> Vec<String> {
     {
         let is_innermost = names.is_empty();
         // A return address is behind its call.
-        let at = if is_innermost { frame.instruction_pointer } else { frame.instruction_pointer.wrapping_sub(1) };
+        let at = if is_innermost {
+            frame.instruction_pointer
+        } else {
+            frames::code_address(frame.instruction_pointer).wrapping_sub(1)
+        };
         if let Some(mapping) = code.iter().find(|mapping| mapping.addresses.contains(&at)) {
             let module = modules.entry(mapping.path.into()).or_insert_with(|| DebugInfo::read(tid, mapping.path));
             let offset = mapping.offset_of(at);
             names.extend(frame_names(module.as_ref(), mapping.path, offset));
             let by_rules = module.as_ref().and_then(|module| module.caller(offset, frame, memory));
-            let caller = by_rules.unwrap_or_else(|| frames::caller_by_frame_pointer(frame, memory));
-            next = caller.filter(|caller| caller.stack_pointer > frame.stack_pointer);
+            let caller = by_rules.unwrap_or_else(|| caller_by_frame_pointer(frame, memory));
+            // A function whose return address is in a register may use no stack.
+            let min_frame_bytes = u64::from(frame.link_register.is_none());
+            next = caller.filter(|caller| caller.stack_pointer >= frame.stack_pointer.saturating_add(min_frame_bytes));
         } else if is_innermost && let Some(caller) = frames::caller_at_entry(frame, memory) {
             // It has called a bad pointer.
             names.push(format!("{at:#x}"));
@@ -98,6 +104,14 @@ fn unwind(tid: Tid, modules: &mut Modules) -> Vec<String> {
         }
     }
     names.iter().enumerate().map(|(number, name)| format!("#{number} {name}")).collect()
+}
+
+/// The caller of a function that keeps a frame pointer.
+fn caller_by_frame_pointer(frame: StackFrame, memory: Memory) -> Option<StackFrame> {
+    let record: [u64; 2] = memory.read(frame.frame_pointer).ok()?;
+    let [frame_pointer, return_address] = record;
+    let stack_pointer = frame.frame_pointer + size_of_val(&record) as u64;
+    Some(StackFrame { instruction_pointer: return_address, stack_pointer, frame_pointer, link_register: None })
 }
 
 /// The functions at an offset in a file, or else `FILE+0xADDRESS`.
@@ -153,7 +167,8 @@ impl DebugInfo {
     /// `None` if the module has no rules for the offset, and `Some(None)` at the end of the stack.
     fn caller(&self, offset: u64, frame: StackFrame, memory: Memory) -> Option<Option<StackFrame>> {
         let address = self.address(offset)?;
-        let rules = EhFrame::new(&self.eh_frame, LittleEndian);
+        let mut rules = EhFrame::new(&self.eh_frame, LittleEndian);
+        rules.set_vendor(frames::VENDOR);
         let bases = BaseAddresses::default().set_eh_frame(self.eh_frame_address);
         let mut context = UnwindContext::new();
         let row = rules.unwind_info_for_address(&bases, &mut context, address, EhFrame::cie_from_offset).ok()?;
@@ -167,8 +182,10 @@ impl DebugInfo {
             RegisterRule::Offset(offset) => memory.read(stack_pointer.wrapping_add_signed(offset)).ok(),
             _ => None,
         };
-        let Some(instruction_pointer) = saved(frames::RETURN_ADDRESS) else { return Some(None) };
+        let Some(instruction_pointer) = saved(frames::RETURN_ADDRESS).or(frame.link_register) else {
+            return Some(None);
+        };
         let frame_pointer = saved(frames::FRAME_POINTER).unwrap_or(frame.frame_pointer);
-        Some(Some(StackFrame { instruction_pointer, stack_pointer, frame_pointer }))
+        Some(Some(StackFrame { instruction_pointer, stack_pointer, frame_pointer, link_register: None }))
     }
 }

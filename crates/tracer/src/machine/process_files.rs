@@ -4,7 +4,6 @@ use std::path::Path;
 
 use super::text::replace_fields;
 use super::{Machine, RESIDENT_KIB, VIRTUAL_KIB};
-use crate::arch::PAGE_BYTES;
 use crate::data::Container;
 use crate::data::HOME;
 use crate::identity::Identities;
@@ -12,8 +11,6 @@ use crate::ids::{OwnTid, ThreadId};
 use crate::process::{Processes, Thread};
 use crate::scheduler::{Scheduler, ThreadState};
 use crate::time::TICK;
-
-const PAGE_KIB: i64 = PAGE_BYTES as i64 >> 10;
 
 /// What these files are made from.
 #[derive(Clone, Copy)]
@@ -59,7 +56,7 @@ impl<'a> ProcessFolder<'a> {
             "cmdline" if is_init => "/sbin/docker-init\0".into(),
             "comm" if is_init => "docker-init\n".into(),
             "environ" if is_init => String::new(),
-            "statm" => format!("{} {} 0 0 0 {1} 0\n", VIRTUAL_KIB / PAGE_KIB, RESIDENT_KIB / PAGE_KIB),
+            "statm" => format!("{} {} 0 0 0 {1} 0\n", pages(VIRTUAL_KIB), pages(RESIDENT_KIB)),
             "mounts" => self.stable_mounts(name)?,
             "mountinfo" => renumber_mounts(&self.stable_mounts(name)?),
             "io" => "rchar wchar syscr syscw read_bytes write_bytes cancelled_write_bytes ".replace(' ', ": 0\n"),
@@ -127,7 +124,7 @@ impl<'a> ProcessFolder<'a> {
             18 => "20".into(), // the priority
             22 => (started / TICK).to_string(),
             23 => (VIRTUAL_KIB << 10).to_string(),
-            24 => (RESIDENT_KIB / PAGE_KIB).to_string(),
+            24 => pages(RESIDENT_KIB).to_string(),
             7 | 10..=19 | 35 | 39 | 42..=44 | 52 => "0".into(),
             _ => real.into(),
         };
@@ -169,6 +166,10 @@ fn is_shown_mount(point: &Path, working: &Path) -> bool {
     let is_of_system = ["/proc", "/sys", "/dev", "/etc", HOME].iter().any(|folder| point.starts_with(folder));
     let is_top_level = point.components().count() <= 2;
     (is_of_system || is_top_level || working.starts_with(point)) && !point.starts_with("/sys/fs/cgroup")
+}
+
+fn pages(kib: i64) -> i64 {
+    (kib << 10) / rustix::param::page_size() as i64
 }
 
 #[cfg(test)]

@@ -4,10 +4,9 @@
 //! its registers go through a cycle, it spins, and every pass through the loop is the same. It is
 //! then preempted at a fixed point of that cycle, and the run stays repeatable.
 
-use crate::arch::{LoopState, Registers};
+use crate::arch::{LoopState, Registers, emulate_step};
 use crate::ids::Tid;
 use crate::kernel::ptrace::{self, Stop};
-use crate::kernel::results::was_interrupted;
 use crate::kernel::{Memory, signals};
 
 /// What single-stepping has found.
@@ -55,15 +54,18 @@ fn step_through_loop(tid: Tid, steps: u64, choice: u32) -> Result<Busy, Stop> {
 /// breakpoint.
 fn single_step(tid: Tid) -> Result<Option<LoopState>, Stop> {
     let before = Registers::read(tid).ok_or(Stop::Exited(None))?;
-    let restarts = before.is_in_call() && was_interrupted(before.result());
-    if restarts || !before.can_step(Memory::of(tid)) {
+    let memory = Memory::of(tid);
+    if before.is_in_interrupted_call(memory) || !before.can_step(memory) {
         return Ok(None);
     }
-    ptrace::single_step(tid);
-    match ptrace::wait(tid) {
-        Stop::Signal(libc::SIGTRAP) => LoopState::read(tid).map(Some).ok_or(Stop::Exited(None)),
-        stop => Err(stop),
+    if !emulate_step(tid) {
+        ptrace::single_step(tid);
+        let stop = ptrace::wait(tid);
+        if stop != Stop::Signal(libc::SIGTRAP) {
+            return Err(stop);
+        }
     }
+    LoopState::read(tid).map(Some).ok_or(Stop::Exited(None))
 }
 
 /// The shortest period of the registers, if they repeat at least three times.

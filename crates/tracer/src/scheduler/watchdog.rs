@@ -9,7 +9,6 @@ use crate::arch::Registers;
 use crate::data::{Nondeterminism, name};
 use crate::ids::{NodeIndex, Pid, Tid};
 use crate::kernel::ptrace::{self, Stop};
-use crate::kernel::results::was_interrupted;
 use crate::kernel::{procfs, signals};
 use crate::process::Thread;
 
@@ -97,7 +96,7 @@ impl Watchdog {
                 Halt::Interrupted { was_asleep } => was_asleep,
             };
             let registers = Registers::read(thread.tid).ok_or(Interruption::Killed)?;
-            if was_asleep && registers.is_in_call() && was_interrupted(registers.result()) {
+            if was_asleep && registers.is_in_interrupted_call(thread.memory()) {
                 log::debug!("{thread}: sleeps in `{}`, which is not intercepted", registers.request().name());
                 return Err(Interruption::Asleep(Box::new(registers)));
             }

@@ -11,7 +11,6 @@ use super::c_string;
 use super::host::restore_descriptor_limit;
 use super::mount_calls::MountCall;
 use super::terminal;
-use crate::arch::trap_counter_reads;
 use crate::identity::{CAP_DAC_OVERRIDE, CAP_NET_BIND_SERVICE, CAP_SYS_CHROOT};
 use crate::kernel::{CapabilityData, CapabilityHeader, PidFd, Plain};
 use crate::process::ResourceLimits;
@@ -251,9 +250,10 @@ fn reset_process() {
         // `kill 0` must reach neither assize nor other nodes.
         libc::setsid();
         libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+        // Reads of the processor's clock then fault, and are emulated.
+        libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV, 0, 0, 0);
     }
     restore_descriptor_limit();
-    trap_counter_reads();
     reset_signal_actions();
 }
 

@@ -4,6 +4,8 @@ use std::mem::offset_of;
 
 use libc::{seccomp_data, sock_filter};
 
+use crate::arch::nr;
+
 /// When a call stops the program.
 #[derive(Clone, Copy)]
 pub(crate) enum Condition {
@@ -34,7 +36,7 @@ pub(crate) fn compile<'a>(rows: impl Iterator<Item = (&'a [i64], Condition)>) ->
     for (calls, condition) in rows {
         let body = condition.compile();
         let length = u8::try_from(body.len()).expect("one jump skips a condition");
-        for call in calls {
+        for call in calls.iter().filter(|call| nr::exists(**call)) {
             filter.push(instruction(EQUAL, *call as u32, 0, length));
             filter.extend(&body);
         }

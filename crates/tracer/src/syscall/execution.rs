@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use super::call::Syscall;
-use crate::arch::{RED_ZONE_BYTES, Registers, Request};
+use crate::arch::{RED_ZONE_BYTES, RESTARTS_BEFORE_SIGNAL_STOP, Registers, Request};
 use crate::kernel::ptrace::{self, Stop};
 use crate::kernel::results::{restart_code, was_interrupted};
 
@@ -59,6 +59,10 @@ impl Syscall {
     /// Lets the kernel restart the original call, or fail it with `EINTR`, as the signal handlers demand.
     pub fn restart(&mut self, result: i64) {
         self.registers.with_result(restart_code(result)).write(self.tid);
+        if RESTARTS_BEFORE_SIGNAL_STOP {
+            // The stop at the exit of the call has used up any earlier interrupt.
+            self.interrupt();
+        }
         self.effects.pending.get_or_insert_default();
     }
 
@@ -83,7 +87,11 @@ impl Syscall {
     pub(super) fn run_interrupted(&mut self, registers: &Registers) -> Option<i64> {
         registers.write(self.tid);
         ptrace::interrupt(self.tid);
-        ptrace::resume(self.tid, None);
+        if RESTARTS_BEFORE_SIGNAL_STOP {
+            ptrace::finish_call(self.tid);
+        } else {
+            ptrace::resume(self.tid, None);
+        }
         self.wait_for_result()
     }
 

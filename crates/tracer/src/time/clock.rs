@@ -15,7 +15,7 @@ use super::deadline::Deadline;
 use super::timed_loops::read_cost;
 use super::values::{MONOTONIC_START, NEVER, since_start};
 use crate::arch::{
-    CLOCK_CODE_OFFSET, ClockPage, PAGE_BYTES, RepeatCounter, Request, SKEW_PAGE_OFFSET, SkewPage, nr, vdso,
+    CLOCK_CODE_OFFSET, ClockPage, MAX_PAGE_BYTES, RepeatCounter, Request, SKEW_PAGE_OFFSET, SkewPage, nr, vdso,
 };
 use crate::ids::{NodeIndex, PerNode};
 
@@ -44,7 +44,7 @@ pub(crate) struct Clock {
 
 impl Clock {
     pub fn new(nodes: usize) -> io::Result<Clock> {
-        let size = SKEW_PAGE_OFFSET as usize + nodes * PAGE_BYTES as usize;
+        let size = SKEW_PAGE_OFFSET as usize + nodes * MAX_PAGE_BYTES as usize;
         let file = rustix::fs::memfd_create("clock", rustix::fs::MemfdFlags::CLOEXEC)?;
         rustix::fs::ftruncate(&file, size as u64)?;
         let access = libc::PROT_READ | libc::PROT_WRITE;
@@ -57,7 +57,7 @@ impl Clock {
         let rules = PerNode::from_fn(nodes, |_| MachineRule::CLEAR);
         let mut clock = Clock { memory: memory.cast(), size, file, epoch: WALL_CLOCK_START, rules };
         let code = vdso::clock_code();
-        assert!(code.len() as u64 <= PAGE_BYTES, "the clock's code fits its page");
+        assert!(code.len() as u64 <= MAX_PAGE_BYTES, "the clock's code fits its page");
         // SAFETY: the page is ours and large enough; no program runs yet.
         unsafe { clock.memory.add(CLOCK_CODE_OFFSET as usize).copy_from_nonoverlapping(code.as_ptr(), code.len()) };
         // SAFETY: as above.
@@ -80,8 +80,8 @@ impl Clock {
         let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
         let map = |at, length, offset| Request::new(nr::SYS_mmap, [at, length, access, flags, fd as u64, offset]);
         [
-            map(vdso::CLOCK_ADDRESS, SKEW_PAGE_OFFSET, 0),
-            map(vdso::CLOCK_ADDRESS + SKEW_PAGE_OFFSET, PAGE_BYTES, skew_offset(node) as u64),
+            map(vdso::clock_address(), SKEW_PAGE_OFFSET, 0),
+            map(vdso::clock_address() + SKEW_PAGE_OFFSET, MAX_PAGE_BYTES, skew_offset(node) as u64),
         ]
     }
 
@@ -265,5 +265,5 @@ impl Drop for Clock {
 
 /// Where a node's page is in the shared memory.
 fn skew_offset(node: NodeIndex) -> usize {
-    SKEW_PAGE_OFFSET as usize + usize::from(node) * PAGE_BYTES as usize
+    SKEW_PAGE_OFFSET as usize + usize::from(node) * MAX_PAGE_BYTES as usize
 }

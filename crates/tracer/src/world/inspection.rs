@@ -42,6 +42,11 @@ impl World {
         self.processor.shows_hardware_randomness()
     }
 
+    /// Whether programs can read real time from the processor, as on ARM64 before Linux 6.12.
+    pub fn shows_real_counter(&self) -> bool {
+        self.processor.shows_real_counter()
+    }
+
     /// The features that programs have used and the tracer does not model, each with a node.
     pub fn unmodelled(&self) -> Vec<(String, usize)> {
         self.inspection.unmodelled.iter().map(|(feature, node)| (feature.clone(), usize::from(*node))).collect()

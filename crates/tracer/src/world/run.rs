@@ -12,7 +12,6 @@ use crate::data::{Event, Nondeterminism, ProgramId};
 use crate::ids::ThreadId;
 use crate::inspect::FunctionHit;
 use crate::kernel::ptrace::{self, Stop};
-use crate::kernel::results::restart_code;
 use crate::process::{ProcessEvent, SYSCALL_COST_NS, Thread};
 use crate::scheduler::{CallProgress, Interruption};
 use crate::time::{MONOTONIC_START, NEVER};
@@ -171,7 +170,7 @@ impl World {
             }
             Interruption::Asleep(registers) => {
                 // The call is restarted later, when it may no longer have to wait.
-                registers.with_result(restart_code(registers.result())).write(tid);
+                registers.with_restart().write(tid);
                 self.processes.enter_call(thread, *registers);
                 self.scheduler[thread].set_pending_call(None);
                 self.inspection.stats.native += 1;

@@ -32,7 +32,7 @@ pub(super) const UNKNOWN: AttributeRow = row(Refused, "", "this release of assiz
 
 #[rustfmt::skip]
 pub(super) const SERVICES: &[AttributeRow] = &[
-    row(Modelled, "image build platform", "the engine or an archive supplies the image, which must be for `amd64`"),
+    row(Modelled, "image build platform", "the engine or an archive supplies the image, which must fit the processor"),
     row(Modelled, "extends env_file profiles", "Compose resolves them"),
     row(Modelled, "scale deploy.replicas", "each replica is a service of its own"),
     row(Modelled, "entrypoint command environment working_dir init stop_signal", "as under Docker"),

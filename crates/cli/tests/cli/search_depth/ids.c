@@ -17,7 +17,11 @@ static int is_locked;
 static int is(const char *name) { return !strcmp(mode, name); }
 
 // Its first instruction is one that virtual time emulates.
+#ifdef __aarch64__
+void read_cycles(void) { __asm__ volatile("mrs x0, cntvct_el0" ::: "x0"); }
+#else
 __attribute__((naked)) void read_cycles(void) { __asm__("rdtsc; ret"); }
+#endif
 
 void lock(void) {
     while (__atomic_exchange_n(&is_locked, 1, __ATOMIC_ACQUIRE)) usleep(1000);

@@ -18,8 +18,11 @@ pub(crate) struct Processor {
 }
 
 impl Processor {
-    /// The call that each new program must make, because `exec` undoes it.
-    pub const AFTER_EXEC: Request = Request { number: libc::SYS_arch_prctl, args: [ARCH_SET_CPUID, 0, 0, 0, 0, 0] };
+    /// The calls that each new program must make, because `exec` undoes them.
+    pub const AFTER_EXEC: &[Request] = &[Request::new(libc::SYS_arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0])];
+
+    /// The features that are taken out of a program's `AT_HWCAP2`.
+    pub const HIDDEN_FEATURES: u64 = 0;
 
     pub fn new() -> Processor {
         // This fills the cache of CPU features, so that no crate executes `cpuid` while it faults.
@@ -39,6 +42,10 @@ impl Processor {
 
     pub fn shows_hardware_randomness(&self) -> bool {
         self.cpuid.shows_rdrand()
+    }
+
+    pub fn shows_real_counter(&self) -> bool {
+        false
     }
 
     /// Emulates the instruction at which a thread has faulted; `None` if the fault is its own.
@@ -70,8 +77,7 @@ impl Processor {
     }
 }
 
-/// Makes reads of the processor's clock fault in this process and its descendants. Allocates nothing.
-pub(crate) fn trap_counter_reads() {
-    // SAFETY: takes numbers only.
-    unsafe { libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV, 0, 0, 0) };
+/// Executes a thread's next instruction for it, if a single step could not. Here it always can.
+pub(crate) fn emulate_step(_: Tid) -> bool {
+    false
 }

@@ -5,9 +5,11 @@
 
 pub(crate) use libc::*;
 
+pub(crate) use crate::arch::recent_calls::*;
+
 pub(crate) const SYS_io_pgetevents: i64 = 333;
-pub(crate) const SYS_futex_wake: i64 = 454;
-pub(crate) const SYS_futex_wait: i64 = 455;
-pub(crate) const SYS_futex_requeue: i64 = 456;
-pub(crate) const SYS_setxattrat: i64 = 463;
-pub(crate) const SYS_removexattrat: i64 = 466;
+
+/// Whether this processor has a call that is named here.
+pub(crate) fn exists(_number: i64) -> bool {
+    true
+}

@@ -5,6 +5,7 @@ use libc::user_regs_struct;
 use super::{INT3, SYSCALL};
 use crate::arch::{Request, StackFrame};
 use crate::ids::Tid;
+use crate::kernel::results::{restart_code, was_interrupted};
 use crate::kernel::{Memory, Plain};
 
 /// In `orig_rax`: the thread is in no system call, or the kernel is to skip it.
@@ -14,6 +15,8 @@ const NO_CALL: u64 = u64::MAX;
 const ARITHMETIC_FLAGS: u64 = 0x8d5;
 
 /// The general registers, laid out as in a core file.
+pub(crate) type GeneralRegisters = user_regs_struct;
+
 #[derive(Clone, Copy)]
 #[repr(transparent)]
 pub(crate) struct Registers(pub(super) user_regs_struct);
@@ -35,8 +38,18 @@ impl Registers {
         unsafe { libc::ptrace(libc::PTRACE_SETREGS, i32::from(tid), 0, &raw const self.0) };
     }
 
-    pub fn is_in_call(&self) -> bool {
-        self.0.orig_rax as i64 >= 0
+    pub fn general(&self) -> GeneralRegisters {
+        self.0
+    }
+
+    /// Whether the interrupt at which the thread has stopped has cut a call short.
+    pub fn is_in_interrupted_call(&self, _: Memory) -> bool {
+        self.0.orig_rax as i64 >= 0 && was_interrupted(self.result())
+    }
+
+    /// With these, that call is restarted.
+    pub fn with_restart(&self) -> Registers {
+        self.with_result(restart_code(self.result()))
     }
 
     /// The call at whose entry the thread is.
@@ -70,7 +83,12 @@ impl Registers {
     }
 
     pub fn frame(&self) -> StackFrame {
-        StackFrame { instruction_pointer: self.0.rip, stack_pointer: self.0.rsp, frame_pointer: self.0.rbp }
+        StackFrame {
+            instruction_pointer: self.0.rip,
+            stack_pointer: self.0.rsp,
+            frame_pointer: self.0.rbp,
+            link_register: None,
+        }
     }
 
     pub fn instruction_pointer(&self) -> u64 {

@@ -6,8 +6,7 @@ use std::mem::offset_of;
 use super::{INT3, SYSCALL};
 use crate::arch::{CLOCK_CODE_OFFSET, ClockPage, ReadCost, SKEW_PAGE_OFFSET, SkewPage};
 
-/// The address of the [`ClockPage`] in every program.
-pub(crate) const CLOCK_ADDRESS: u64 = 0x6ff0_0000_0000;
+const CLOCK_ADDRESS: u64 = 0x6ff0_0000_0000;
 /// How the names of the vDSO's functions begin.
 pub(crate) const SYMBOL_PREFIX: &str = "__vdso_";
 
@@ -214,6 +213,11 @@ pub(crate) fn patch(function: &str) -> Vec<u8> {
 /// Code that makes a system call and then raises `SIGTRAP`.
 pub(crate) fn call_and_trap(number: i64) -> Vec<u8> {
     [system_call(number), vec![INT3]].concat()
+}
+
+/// The address of the [`ClockPage`] in every program.
+pub(crate) fn clock_address() -> u64 {
+    CLOCK_ADDRESS
 }
 
 fn system_call(number: i64) -> Vec<u8> {

@@ -82,6 +82,8 @@ pub(crate) fn msync(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv
 /// The files in the range of addresses that the first two arguments of the call give.
 fn mapped_files(call: &Syscall) -> Vec<MappedFile> {
     let [address, length, ..] = call.args;
+    // The kernel's pages may be larger than those of the disk model.
+    let length = length.checked_next_multiple_of(rustix::param::page_size() as u64).unwrap_or(u64::MAX);
     let addresses = address..address.saturating_add(length);
     MemoryMaps::read(call.tid).iter().filter_map(|mapping| MappedFile::open(call.tid, &mapping, &addresses)).collect()
 }
