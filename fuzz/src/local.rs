@@ -41,6 +41,7 @@ fn frames(input: &[u8]) {
     packet::to_reset(input);
     packet::segments(input);
     packet::fragments(input);
+    packet::udp_reply(input, |query| fault::DnsAnswer::Fail.response(query));
     packet::set_checksums(&mut input.to_vec());
 }
 

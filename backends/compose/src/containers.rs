@@ -11,8 +11,10 @@ use std::time::{Duration, Instant, SystemTime};
 use base::NodeId;
 use base::thread::{in_parallel, lock};
 use compose_system::{ComposeProject, ComposeSystem};
-use fault::{FaultAction, Flow, Injection, Requirement};
-use local_backend::{DelayedLogs, FlowControl, HealthChecks, LinkTraffic, LocalNodes, ResourceMeter, Services};
+use fault::{DnsAnswer, FaultAction, Flow, Injection, Requirement};
+use local_backend::{
+    DelayedLogs, DnsControl, FlowControl, HealthChecks, LinkTraffic, LocalNodes, ResourceMeter, Services,
+};
 use runner::folder::short_path;
 use runner::startup::{NotReady, start_cluster};
 use runner::{FaultEvidence, Folder, RunPlan, Stop, Traffic, Unsupported};
@@ -90,6 +92,7 @@ impl<'a> ComposeNodes<'a> {
         let services: Vec<_> = system.selection.nodes.iter().map(|node| services_of(node, system, project)).collect();
         let tracked = Mutex::new(services.iter().map(|_| TrackedNode::default()).collect());
         let site = Site { layout, folder: folder.path().to_path_buf(), prefix, seed: plan.seed };
+        let has_dns_faults = plan.faults.iter().any(|it| it.spec().kind.name == fault::DNS.name);
         let has_link_faults = plan.faults.iter().any(|it| it.spec().kind.needs.contains(&Requirement::LinkRules));
         let resets_on_heal = |it: &Injection| it.link_faults(services.len()).messages.reset_on_heal;
         let needs_helper = plan.faults.iter().any(|it| it.spec().flows().is_some() || resets_on_heal(it));
@@ -104,8 +107,8 @@ impl<'a> ComposeNodes<'a> {
             tag,
             compose_file,
             services,
-            has_link_faults,
-            needs_helper,
+            has_link_faults: has_link_faults || has_dns_faults,
+            needs_helper: needs_helper || has_dns_faults,
             has_requested_links: AtomicBool::new(false),
             no_filter: OnceLock::new(),
             gateways,
@@ -397,6 +400,10 @@ impl LocalNodes for ComposeNodes<'_> {
         Some(self)
     }
 
+    fn as_dns_control(&self) -> Option<&dyn DnsControl> {
+        Some(self)
+    }
+
     fn as_delayed_logs(&self) -> Option<&dyn DelayedLogs> {
         Some(self)
     }
@@ -436,6 +443,16 @@ impl FlowControl for ComposeNodes<'_> {
 
     fn end_flow(&self, fault: u32, flow: &Flow) -> Result<u64, String> {
         self.change_filter(flow.to, |filter| filter.end_flow(fault))?
+    }
+}
+
+impl DnsControl for ComposeNodes<'_> {
+    fn begin_dns_fault(&self, fault: u32, node: NodeId, answer: DnsAnswer) -> Result<(), String> {
+        self.change_filter(node, |filter| filter.begin_dns_fault(fault, answer))
+    }
+
+    fn end_dns_fault(&self, fault: u32, node: NodeId) -> Result<u64, String> {
+        self.change_filter(node, |filter| filter.end_dns_fault(fault))
     }
 }
 

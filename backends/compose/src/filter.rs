@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use base::NodeId;
-use fault::{Flow, FlowEffect, HttpFilter, LinkRule};
+use fault::{DnsAnswer, Flow, FlowEffect, HttpFilter, LinkRule};
 use runner::Unsupported;
 use sut::LinkCounters;
 use testbed::flows::replace_http_filter;
@@ -33,6 +33,8 @@ pub(crate) struct NodeFilter {
     flows: BTreeMap<u32, (Flow, Vec<IpAddr>)>,
     /// By fault. The helper has copies, which do the counting.
     http_filters: BTreeMap<u32, HttpFilter>,
+    /// By fault.
+    dns_faults: BTreeMap<u32, DnsAnswer>,
     /// Counted in the namespaces of earlier starts, and by the helper.
     earlier: BTreeMap<String, LinkCounters>,
     /// Counted in the current namespace, at the last reading.
@@ -86,13 +88,29 @@ impl NodeFilter {
         Some(current.ok().flatten().unwrap_or(initial))
     }
 
+    /// Adds a `dns` fault for the next [`install`](Self::install).
+    pub fn begin_dns_fault(&mut self, fault: u32, answer: DnsAnswer) {
+        self.dns_faults.insert(fault, answer);
+    }
+
+    /// Removes it again, and returns how many queries it has hit.
+    pub fn end_dns_fault(&mut self, fault: u32) -> u64 {
+        let counted = self.counters().remove(&flows::counter(fault)).unwrap_or_default();
+        self.dns_faults.remove(&fault);
+        counted.dropped
+    }
+
     /// Whether its rules have the addresses of one of these nodes.
     pub fn drops_from(&self, nodes: &[NodeId]) -> bool {
         self.rules.keys().any(|from| nodes.contains(from))
     }
 
     pub fn has_rules(&self) -> bool {
-        !self.rules.is_empty() || !self.flows.is_empty()
+        !self.rules.is_empty() || self.needs_helper()
+    }
+
+    fn needs_helper(&self) -> bool {
+        !self.flows.is_empty() || !self.dns_faults.is_empty()
     }
 
     /// Whether the container has started again since its namespace was entered.
@@ -128,12 +146,13 @@ impl NodeFilter {
     /// Replaces all rules in the namespace in one transaction. `addresses` are by node.
     pub fn install(&mut self, addresses: &[Vec<IpAddr>]) -> Result<(), String> {
         let mut ruleset = ruleset(&self.rules, addresses);
-        if !self.flows.is_empty() && self.helper.is_none() {
+        if self.needs_helper() && self.helper.is_none() {
             return Err("the helper in its network has not started".into());
         }
         for (fault, (flow, peers)) in &self.flows {
             peers.iter().for_each(|peer| flows::add_rules(&mut ruleset, *fault, flow, *peer));
         }
+        crate::lookups::add_rules(&mut ruleset, &self.dns_faults);
         self.shell.as_mut().ok_or(NOT_ENTERED)?.nft(&ruleset.to_string())?;
         self.is_stale = true;
         Ok(())

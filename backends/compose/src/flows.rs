@@ -148,6 +148,7 @@ impl FlowDirection {
     }
 }
 
-fn log(prefix: &str) -> String {
+/// The statement that hands a copy of a packet to the helper.
+pub(crate) fn log(prefix: &str) -> String {
     format!("log group {LOG_GROUP} prefix \"{prefix}\"")
 }

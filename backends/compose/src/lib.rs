@@ -22,6 +22,7 @@ mod filter;
 mod flows;
 mod launcher;
 mod listener;
+mod lookups;
 mod mounts;
 mod networks;
 mod restarts;
@@ -32,12 +33,16 @@ mod tools;
 use containers::ComposeNodes;
 use tools::HostTools;
 
+/// The kinds of faults that only a mechanism can inject.
+const MECHANISM_FAULTS: &[&fault::FaultKind] =
+    &[&fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR, &fault::DNS];
+
 /// The registry entry of `testbed = "compose"`.
 pub const BACKEND: BackendKind = {
     let about =
         "Docker containers, for systems of the kind `compose`; kill, pause, partition, loss, and faults on one link";
     let mut kind = BackendKind::new("compose", about, |_, _| Box::new(ComposeBackend));
-    (kind.transports, kind.faults) = (&[Transport::Containers], local_backend::FLOW_AND_MECHANISM_FAULTS);
+    (kind.transports, kind.faults) = (&[Transport::Containers], MECHANISM_FAULTS);
     kind.default_for = Some(Transport::Containers);
     kind
 };
@@ -90,7 +95,7 @@ fn unsupported(
     if let Some(need) = needs.find(|need| !matches!(need, Requirement::ProcessControl | Requirement::LinkRules)) {
         return Some(Unsupported::new(&format!("it needs {need}, which Docker does not give"), hint));
     }
-    if injection.spec().flows().is_some() {
+    if injection.spec().flows().is_some() || injection.spec().kind.name == fault::DNS.name {
         return no_filter();
     }
     let hint = "for `delay`, `flaky` and `bandwidth`, name the link with `from` or `port`";

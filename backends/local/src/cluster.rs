@@ -20,6 +20,7 @@ use sut::System;
 use crate::actions::Actions;
 use crate::command_faults::CommandFaults;
 use crate::commands::ChildCommands;
+use crate::dns::DnsFaults;
 use crate::nodes::LocalNodes;
 use crate::processes::failed;
 use crate::readiness::PendingReadiness;
@@ -48,6 +49,7 @@ pub(crate) fn mechanisms<'a>() -> FaultMechanisms<LocalCluster<'a>> {
     FaultMechanisms::new(vec![
         Box::new(Actions::default()),
         Box::new(FlowFaults::default()),
+        Box::new(DnsFaults),
         Box::new(CommandFaults::default()),
         Box::new(ByzantineFaults::default()),
     ])

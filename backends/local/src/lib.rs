@@ -21,6 +21,7 @@ mod command_faults;
 mod commands;
 mod compat;
 mod deploy;
+mod dns;
 mod launcher;
 mod load_agents;
 mod nodes;
@@ -38,8 +39,8 @@ pub use compat::*;
 pub use launcher::{exit_hint, not_ready};
 pub use load_agents::{AGENT_KIND, serve_as_agent};
 pub use nodes::{
-    ClientPlacement, DelayedLogs, FlowControl, HealthChecks, HostProcesses, LinkTraffic, LocalNodes, ResourceMeter,
-    Services,
+    ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, LocalNodes,
+    ResourceMeter, Services,
 };
 pub use pending_heals::{HealCommand, PendingHeal};
 pub use run::run_nodes;

@@ -11,7 +11,8 @@ use sut::{RunError, Site, System};
 use testbed::{ClientNamespace, Footprint, RunTag};
 
 pub use self::capabilities::{
-    ClientPlacement, DelayedLogs, FlowControl, HealthChecks, HostProcesses, LinkTraffic, ResourceMeter, Services,
+    ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, ResourceMeter,
+    Services,
 };
 
 mod capabilities;
@@ -79,6 +80,11 @@ pub trait LocalNodes: Sync {
 
     /// See [`FlowControl`].
     fn as_flow_control(&self) -> Option<&dyn FlowControl> {
+        None
+    }
+
+    /// See [`DnsControl`].
+    fn as_dns_control(&self) -> Option<&dyn DnsControl> {
         None
     }
 

@@ -23,6 +23,8 @@ pub struct Activity {
     pub modules: BTreeMap<String, ReachedFunctions>,
     /// The system calls that ran with them, as a hold names them.
     pub holdable_calls: BTreeSet<String>,
+    /// Who has looked up a name of whom.
+    pub lookups: BTreeSet<(String, String)>,
     /// Who has connected to whom.
     pub links: BTreeSet<(String, String)>,
     /// Those of them that have carried plain HTTP/1.x.
@@ -74,6 +76,7 @@ impl Activity {
             calls: node_calls(world),
             threads: nodes.map(|node| threads.iter().filter(|thread| thread.node == node).count()).max().unwrap_or(0),
             modules: world.function_coverage().into_iter().map(module).collect(),
+            lookups: world.lookups().into_iter().map(|(from, to)| (name(from), name(to))).collect(),
             holdable_calls: world.call_coverage().into_iter().map(String::from).collect(),
             links: world.used_links().into_iter().map(|(from, to)| (name(from), name(to))).collect(),
             http_links: world.http_links().into_iter().map(|(from, to)| (name(from), name(to))).collect(),

@@ -35,10 +35,12 @@ use crate::transport::{AdminTransport, Dialer};
 mod action;
 mod commands;
 mod damaged_file;
+mod dns;
 mod failing_disk;
 mod flows;
 mod hold;
 mod kill_process;
+mod new_address;
 mod power_cut;
 mod programs;
 
@@ -145,6 +147,8 @@ impl<'a> VirtualCluster<'a> {
                 Box::new(kill_process::ProcessKills),
                 Box::new(runner::FlowFaults::default()),
                 Box::new(failing_disk::FailingDisks::default()),
+                Box::new(dns::DnsFaults),
+                Box::new(new_address::NewAddresses),
                 Box::new(power_cut::PowerCuts),
                 Box::new(damaged_file::DamagedFiles),
             ]),

@@ -4,6 +4,7 @@
 //! - `engine`: finds, builds and pulls the images.
 //! - `service`: what a service's image and settings say about its program and its `privileges`.
 //! - `networks`: the addresses and names of the machines, which `name_files` writes into `/etc`.
+//! - `addresses`: changes them during a run.
 //! - `files`: the roots, volumes and other mounts, in the folders of the machines.
 //! - `disk`: fills those folders, from an `overlay` of the image and a `saved_disk`, and from `host_paths`.
 //! - `source_files`: makes the mounted files look the same in every checkout.
@@ -25,6 +26,7 @@ use serde_json::Value;
 use sut::{Layout, NodeAddress, RunError};
 use tracer::{ContainerMount, World};
 
+pub use self::addresses::movable_nodes;
 use self::disk::{InitialFile, MachineDisk};
 pub use self::engine::clean_images;
 use self::networks::VirtualNetworks;
@@ -34,6 +36,7 @@ use self::source_files::SourceFiles;
 pub(crate) use self::supervisor::Supervisor;
 use crate::versions::{self, RunVersions};
 
+mod addresses;
 mod disk;
 mod engine;
 mod files;

@@ -25,8 +25,8 @@ use tracer::{DiskModel, Program};
 
 use self::activity::Activity;
 use self::cluster::VirtualCluster;
-pub use self::compose::clean_images;
 use self::compose::{ProjectImages, VirtualProject};
+pub use self::compose::{clean_images, movable_nodes};
 use self::connections::{ConnectionOwner, SharedState};
 use self::cost::{CostPart, RunCost, Stopwatch};
 use self::early_end::EarlyEnd;
@@ -74,8 +74,16 @@ pub const NAME: &str = "virtual";
 const WALL_CLOCK_TESTBED: &str = "loopback";
 
 /// The kinds of faults that only a mechanism can inject.
-const MECHANISM_FAULTS: &[&fault::FaultKind] =
-    &[&fault::HOLD, &fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR, &fault::KILL_PROCESS];
+const MECHANISM_FAULTS: &[&fault::FaultKind] = &[
+    &fault::HOLD,
+    &fault::ACTION,
+    &fault::RESET,
+    &fault::LOST_REPLY,
+    &fault::HTTP_ERROR,
+    &fault::KILL_PROCESS,
+    &fault::DNS,
+    &fault::NEW_ADDRESS,
+];
 
 /// The registry entry of `testbed = "virtual"`.
 pub const BACKEND: BackendKind = {

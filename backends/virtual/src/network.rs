@@ -11,6 +11,11 @@ pub(crate) fn unsupported(injection: &Injection, system: &System) -> Option<Unsu
     if !injection.spec().effect.lies().is_empty() {
         return Some(Unsupported::new("traced programs cannot be made Byzantine", "choose `simulated` or `loopback`"));
     }
+    let needs_name_server = [fault::DNS.name, fault::NEW_ADDRESS.name].contains(&injection.spec().kind.name);
+    if needs_name_server && system.transport() != Transport::Containers {
+        let hint = "describe the system by a Compose file, or take the fault out";
+        return Some(Unsupported::new("only the services of a Compose project have a name server", hint));
+    }
     let rule = injection.link_faults(system.nodes()).packets;
     if system.transport() == Transport::Stdio && (!rule.is_clear() || injection.spec().flows().is_some()) {
         let hint = "use `delay`, `loss` or `partition`, without `from` and `port`";

@@ -50,6 +50,8 @@ examples! {
         "kv.proto" "right.toml" "scenario.toml" "store.py" "websocket.toml" "wrong.toml";
     "hosts", "a script that makes hosts for `--hosts` on this machine":
         "with-hosts";
+    "nginx", "nginx in front of an application in Compose; the wrong one keeps a stale address":
+        "app.conf" "compose.yaml" "make-image.sh" "plan.toml" "right.conf" "wrong.conf";
     "payments", "a shop that retries after a 503, and pays twice without an idempotency key":
         "app.py" "plan.toml";
     "postgres", "PostgreSQL through a client program, at two isolation levels":

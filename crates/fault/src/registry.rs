@@ -38,6 +38,8 @@ pub static FAULTS: &[&FaultKind] = &[
     &crate::HOLD,
     &crate::ACTION,
     &crate::KILL_PROCESS,
+    &crate::DNS,
+    &crate::NEW_ADDRESS,
 ];
 
 /// A kind of fault: its documentation, and how to read its options from a plan.

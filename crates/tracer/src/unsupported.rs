@@ -57,6 +57,10 @@ methods! {
     host_files(&Self) -> &std::collections::BTreeMap<std::path::PathBuf, crate::HostFileUse>;
     limit_polling(&mut Self, ProgramId);
     set_networks(&mut Self, usize, crate::NodeNetworks) -> io::Result<()>;
+    publish_addresses(&mut Self, usize);
+    begin_dns_fault(&mut Self, u32, usize, fault::DnsAnswer);
+    end_dns_fault(&mut Self, u32, usize) -> u64;
+    lookups(&Self) -> Vec<(usize, usize)>;
     share_files(&mut Self, usize, usize);
     set_peers(&mut Self, usize, std::collections::BTreeMap<String, Vec<usize>>) -> io::Result<()>;
     start_container(&mut Self, usize, &crate::Container, &Program) -> io::Result<ProgramId>;

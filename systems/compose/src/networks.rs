@@ -70,12 +70,17 @@ impl AddressPool {
             }
             addresses.insert(name.clone(), fixed);
         }
-        let mut free = self.range.filter(|address| self.is_host(*address) && !taken.contains(address));
+        let mut free = self.dynamic_addresses().filter(|address| !taken.contains(address));
         for name in unassigned {
             let address = free.next().ok_or_else(|| format!("has no IPv4 address left for `{name}`"))?;
             addresses.insert(name.clone(), address);
         }
         Ok(addresses)
+    }
+
+    /// The addresses that a service without a fixed one can get, in order.
+    pub fn dynamic_addresses(&self) -> impl Iterator<Item = Ipv4Addr> {
+        self.range.filter(|ip| self.is_host(*ip) && *ip != self.gateway && !self.reserved.contains(ip))
     }
 
     /// The gateway is the first host in the range, not in the subnet.

@@ -14,6 +14,7 @@ use virtual_backend::versions::{self, RunVersions};
 use workload::Profile;
 
 use crate::case::{Case, DrawnFault};
+use crate::lookups;
 
 /// The faults that every replicated system should survive: on any testbed, and in virtual time.
 const DEFAULT_FAULTS: [&str; 5] = ["kill", "pause", "rolling-restart", "partition", "action"];
@@ -75,6 +76,10 @@ pub(crate) struct BasePlan {
     /// Whether its system is a Compose project, whose first start is no part of the test.
     pub has_containers: bool,
     pub has_tests: bool,
+    /// The services in which test commands run.
+    pub test_services: Vec<String>,
+    /// The nodes whose addresses can change.
+    pub movable_nodes: Vec<String>,
     pub may_take_shortcuts: bool,
     /// Why the search cannot choose `virtual.saved_start`, if it cannot.
     pub saved_start_obstacle: Option<&'static str>,
@@ -181,6 +186,8 @@ impl BasePlan {
             ranges: space.settings.clone(),
             has_containers: plan.system.transport() == sut::Transport::Containers,
             has_tests: plan.settings.has("tests"),
+            test_services: plan.test_services().into_iter().map(String::from).collect(),
+            movable_nodes: virtual_backend::movable_nodes(&plan).iter().map(NodeId::to_string).collect(),
             saved_start_obstacle: match plan.settings.has("virtual.saved_start") {
                 true => Some("the plan sets `virtual.saved_start`"),
                 false => virtual_backend::saved_start::obstacle(&plan),
@@ -200,6 +207,7 @@ impl BasePlan {
         };
         if space.faults.is_none() {
             base.add_link_faults();
+            base.add_lookup_faults();
         }
         base.check_ranges()?;
         crate::known::check_kinds(&base.known_failures)?;
@@ -212,6 +220,20 @@ impl BasePlan {
             let kinds = DEFAULT_LINK_FAULTS.into_iter().chain(PROTOCOL_FAULTS);
             self.only_between_services = kinds.filter(|kind| !self.kinds.contains(kind)).collect();
             self.kinds.extend(&self.only_between_services);
+        }
+    }
+
+    fn add_lookup_faults(&mut self) {
+        if !self.is_traced || !self.has_containers || self.roles.len() < 2 {
+            return;
+        }
+        // A test command in a service may have been given a node's address, and would not find it again.
+        let kinds: &[&str] = if self.test_services.is_empty() { &lookups::KINDS } else { &["dns"] };
+        for kind in kinds {
+            if !self.kinds.contains(kind) {
+                self.kinds.push(kind);
+                self.only_between_services.push(kind);
+            }
         }
     }
 
@@ -311,7 +333,8 @@ impl BasePlan {
         let earlier =
             self.kinds.iter().filter(|kind| **kind != "kill-process" && !self.only_between_services.contains(kind));
         let earliest = earlier.clone().filter(|kind| !LATER_FAULTS.contains(kind));
-        let previous = self.kinds.iter().filter(|kind| !PROTOCOL_FAULTS.contains(kind));
+        let previous =
+            self.kinds.iter().filter(|kind| !PROTOCOL_FAULTS.contains(kind) && !lookups::KINDS.contains(kind));
         let current =
             [self.kinds.iter().collect(), previous.collect(), earlier.collect(), earliest.collect()].map(describe);
         // Earlier versions had no `workload.padding`, and their products no `client.padded`.
@@ -401,7 +424,7 @@ fn failure_model(plan: &RunPlan, space: &SearchSpace, scheduled: &[String], is_t
     let kinds = space.faults.clone().unwrap_or_else(|| FAULTS.iter().copied().filter(is_default).collect());
     let has_effect = |kind: &&FaultKind| match kind.name {
         "action" => !plan.system.actions().is_empty(),
-        "hold" | "kill-process" => is_traced,
+        "hold" | "kill-process" | "new-address" => is_traced,
         "reset" | "lost-reply" => true,
         _ => plan.system.nodes() > 1 || !kind.needs.contains(&Requirement::LinkRules),
     };

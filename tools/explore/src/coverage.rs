@@ -13,7 +13,7 @@ use crate::holds::HoldPlaces;
 use crate::services::ServiceGraph;
 use crate::strategy::{Strategy, StrategyShares};
 use crate::trial::{Outcome, Trial};
-use crate::value_size;
+use crate::{lookups, value_size};
 
 /// A setting is given up after this many runs without a verdict, if no run with it had one.
 const MAX_UNDECIDED_RUNS: u32 = 3;
@@ -141,6 +141,7 @@ impl Coverage {
         let is_possible = |kind: &&str| match *kind {
             "action" => !plan.actions.is_empty(),
             "http-error" => !self.services.links_for(kind, plan).is_empty(),
+            _ if lookups::KINDS.contains(kind) => !lookups::targets(kind, plan, &self.services).is_empty(),
             "hold" => self.functions.can_hold(),
             "kill-process" => !self.services.with_workers(plan).is_empty(),
             _ => !plan.only_between_services.contains(kind) || !self.services.links_to_break(plan).is_empty(),

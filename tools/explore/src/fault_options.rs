@@ -12,6 +12,7 @@ pub(crate) fn draw(plan: &BasePlan, kind: &str, rng: &mut Rng) -> BTreeMap<Strin
     let mut number = |range, unit: &str| format!("\"{}{unit}\"", rng.within(range));
     let options = match kind {
         "delay" => vec![("delay", number(10..=400, "ms")), ("jitter", number(0..=10, "ms"))],
+        "dns" => vec![("answer", format!("\"{}\"", rng.pick(fault::DnsAnswer::ALL).name()))],
         "loss" => vec![("loss", number(5..=50, "%"))],
         "flaky" => vec![("loss", number(5..=40, "%")), ("delay", number(10..=200, "ms"))],
         "clock" => {

@@ -32,6 +32,7 @@ mod first_run;
 mod holds;
 mod http_errors;
 mod known;
+mod lookups;
 mod minimize;
 mod page;
 mod search;

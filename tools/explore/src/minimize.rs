@@ -208,10 +208,10 @@ fn without_some_faults(case: &Case) -> Vec<Case> {
     chunks.map(|chunk| filter_faults(case, |index, _| !chunk.contains(&index))).collect()
 }
 
-/// Shows whether the failure needs the disk to lose anything.
+/// Shows whether the failure needs the disk to lose anything, or an address to change.
 fn with_kills(case: &Case) -> Vec<Case> {
     let mut milder = case.clone();
-    for cut in milder.faults.iter_mut().filter(|fault| fault.kind == "power-cut") {
+    for cut in milder.faults.iter_mut().filter(|fault| ["power-cut", "new-address"].contains(&&*fault.kind)) {
         cut.kind = "kill".into();
         cut.options.remove("seed");
     }

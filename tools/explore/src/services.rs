@@ -23,7 +23,9 @@ pub(crate) struct FaultPlacement {
 
 #[derive(Default)]
 pub(crate) struct ServiceGraph {
-    links: BTreeSet<Link>,
+    pub links: BTreeSet<Link>,
+    /// Who has looked up whom.
+    pub lookups: BTreeSet<Link>,
     http_links: BTreeSet<Link>,
     with_workers: BTreeSet<String>,
     /// How often sweeps have drawn each.
@@ -46,6 +48,7 @@ impl ServiceGraph {
     pub(crate) fn add(&mut self, trial: &mut Trial) -> bool {
         trial.links.retain(|link| self.links.insert(link.clone()));
         trial.http_links.retain(|link| self.http_links.insert(link.clone()));
+        trial.lookups.retain(|lookup| self.lookups.insert(lookup.clone()));
         let at_work = trial.points.iter().filter(|point| point.is_steady).flat_map(|point| &point.samples);
         self.with_workers.extend(at_work.filter(|it| it.is_in_worker && it.at_ms.is_some()).map(|it| it.node.clone()));
         let known = self.effective.len();
@@ -67,7 +70,13 @@ impl ServiceGraph {
         if case.strategy != Strategy::Sweep {
             return;
         }
+        let mut free_from_ms = 0;
         for fault in &case.faults {
+            // A fault inside another only supports that one.
+            if fault.at_ms < free_from_ms {
+                continue;
+            }
+            free_from_ms = fault.at_ms + fault.lasts_ms;
             let from = fault.name_in("from").map(String::from);
             let node = fault.name_in("target").unwrap_or_default().into();
             *self.swept.entry(FaultPlacement { kind: fault.kind.clone(), from, node }).or_default() += 1;
@@ -86,8 +95,7 @@ impl ServiceGraph {
     /// The links from one service to another. Those between replicas get the faults of whole nodes.
     pub(crate) fn links_to_break(&self, plan: &BasePlan) -> Vec<Link> {
         let is_between_services = |(from, to): &&Link| {
-            let has_application = plan.applications.contains(from) || plan.applications.contains(to);
-            let are_peers = !has_application && self.links.contains(&(to.clone(), from.clone()));
+            let are_peers = self.are_peers(from, to, plan);
             let have_own_roles = plan.roles.get(from).zip(plan.roles.get(to)).is_some_and(|(a, b)| a != b);
             have_own_roles && !are_peers && (plan.targets.contains(from) || plan.targets.contains(to))
         };
@@ -107,6 +115,12 @@ impl ServiceGraph {
             links.retain(|link| self.http_links.contains(link));
         }
         links
+    }
+
+    /// Whether the target of a link also connects to its source, as the members of a cluster do.
+    pub(crate) fn are_peers(&self, from: &String, to: &String, plan: &BasePlan) -> bool {
+        let has_application = plan.applications.contains(from) || plan.applications.contains(to);
+        !has_application && self.links.contains(&(to.clone(), from.clone()))
     }
 
     /// All nodes and other services, then all links.

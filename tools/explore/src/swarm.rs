@@ -14,7 +14,7 @@ use virtual_backend::saved_start::DESTRUCTIVE_FAULTS;
 use crate::base_plan::{BasePlan, EXCLUSIVE_FAULTS};
 use crate::case::{CRASHES, Case, DrawnFault, Failpoint};
 use crate::coverage::Coverage;
-use crate::{aim, fault_options};
+use crate::{aim, fault_options, lookups};
 
 /// How long faults last, in milliseconds: from a restart within one election to a long outage.
 const LENGTHS: [RangeInclusive<u64>; 4] = [10..=200, 200..=1_000, 1_000..=3_000, 4_000..=10_000];
@@ -61,6 +61,7 @@ impl<'a> Swarm<'a> {
             self.add_round(&mut case, round * self.plan.load_ms);
         }
         self.plan.min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
+        lookups::force_lookups(&mut case, self.plan, &self.coverage.services);
         if rounds > 1 {
             case.set_load_ms(rounds * self.plan.load_ms);
         }
@@ -229,6 +230,9 @@ impl<'a> Swarm<'a> {
         let has_no_limits = self.plan.may_hit_all() && self.plan.min_gap_ms.is_none();
         match &series.target {
             _ if DESTRUCTIVE_FAULTS.contains(&kind) => self.victim.clone(),
+            _ if lookups::KINDS.contains(&kind) => {
+                self.rng.pick(&lookups::targets(kind, self.plan, &self.coverage.services)).clone()
+            }
             _ if kind == "kill-process" => {
                 // Only one node, because `faults.max_down` does not count it.
                 let nodes = self.coverage.services.with_workers(self.plan);

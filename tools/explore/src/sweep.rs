@@ -4,22 +4,23 @@
 use std::ops::RangeInclusive;
 
 use base::Rng;
-use fault::FlowFault;
+use fault::{DnsAnswer, FlowFault};
 use plan::FromValue;
 use virtual_backend::saved_start::DESTRUCTIVE_FAULTS;
 
 use crate::base_plan::BasePlan;
 use crate::case::{Case, DrawnFault};
 use crate::coverage::Coverage;
-use crate::fault_options;
 use crate::services::FaultPlacement;
+use crate::{fault_options, lookups};
 
 const SHORT_GAP_MS: RangeInclusive<u64> = 200..=600;
 /// Long enough for a run to notice that the system has not recovered.
 const CHECK_GAP_MS: u64 = 2_000;
 const FAULTS_PER_CHECK: usize = 5;
 /// A restart may repair what an earlier fault has broken, and takes time.
-const RESTARTS: [&str; 6] = ["kill", "power-cut", "kill-process", "rolling-restart", "full-disk", "failing-disk"];
+const RESTARTS: [&str; 7] =
+    ["kill", "new-address", "power-cut", "kill-process", "rolling-restart", "full-disk", "failing-disk"];
 
 /// A case without settings; `None` unless the system has services that use each other.
 pub(crate) fn draw(plan: &BasePlan, coverage: &Coverage, rounds: u64, rng: &mut Rng) -> Option<Case> {
@@ -49,6 +50,7 @@ pub(crate) fn draw(plan: &BasePlan, coverage: &Coverage, rounds: u64, rng: &mut 
         }
         case.faults.push(fault);
     }
+    lookups::force_lookups(&mut case, plan, &coverage.services);
     if rounds > 1 {
         case.set_load_ms(rounds * plan.load_ms);
     }
@@ -66,6 +68,9 @@ fn placements(plan: &BasePlan, coverage: &Coverage) -> Vec<FaultPlacement> {
                 let links = coverage.services.links_for(kind, plan);
                 all.extend(links.into_iter().map(|(from, to)| FaultPlacement { from: Some(from), ..on_node(to) }));
             }
+            "dns" | "new-address" => {
+                all.extend(lookups::targets(kind, plan, &coverage.services).into_iter().map(on_node))
+            }
             "action" => all.extend(plan.actions.keys().cloned().map(on_node)),
             "kill-process" => all.extend(coverage.services.with_workers(plan).into_iter().map(on_node)),
             _ => all.extend(plan.targets.iter().cloned().map(on_node)),
@@ -80,7 +85,7 @@ fn interval(kind: &str) -> u32 {
         "lost-reply" | "http-error" | "reset" => 2,
         "partition" => 3,
         "kill" | "power-cut" | "kill-process" => 5,
-        "pause" | "delay" | "action" => 8,
+        "pause" | "delay" | "action" | "dns" | "new-address" => 8,
         _ => 12,
     }
 }
@@ -90,7 +95,7 @@ fn fault(plan: &BasePlan, placement: &FaultPlacement, earlier_draws: u32, rng: &
     // The first outage outlasts the usual timeouts, and so does every third after it.
     let length_ms = match kind.as_str() {
         "reset" | "kill-process" => 50..=100,
-        "partition" | "pause" if earlier_draws.is_multiple_of(3) => 5_000..=7_000,
+        "partition" | "pause" | "dns" if earlier_draws.is_multiple_of(3) => 5_000..=7_000,
         "rolling-restart" => 4_000..=6_000,
         "lost-reply" => 1_000..=2_500,
         _ => 300..=1_500,
@@ -102,6 +107,11 @@ fn fault(plan: &BasePlan, placement: &FaultPlacement, earlier_draws: u32, rng: &
         Some(from) => fault.put_on_link(from, node),
         None if kind == "action" => fault.options = fault_options::of_action(plan, node, earlier_draws.into(), rng),
         None => _ = fault.options.insert("target".into(), node.literal()),
+    }
+    if kind == "dns" {
+        // The answers come in turn, and the long fault is the one that hangs.
+        let answer = [DnsAnswer::Hang, DnsAnswer::Fail, DnsAnswer::NotFound][earlier_draws as usize % 3];
+        fault.options.insert("answer".into(), answer.name().to_string().literal());
     }
     fault
 }

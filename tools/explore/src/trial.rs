@@ -61,6 +61,9 @@ pub(crate) struct Trial {
     pub links: BTreeSet<Link>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub http_links: BTreeSet<Link>,
+    /// Who has looked up whom, if that is new to the search.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub lookups: BTreeSet<Link>,
     /// The name and the error of each action that has failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_actions: Vec<(String, String)>,
@@ -306,6 +309,7 @@ impl TrialRunner<'_> {
             assertions: Vec::new(),
             hits: Some(Vec::new()),
             modules: BTreeMap::new(),
+            lookups: BTreeSet::new(),
             holdable_calls: BTreeSet::new(),
             links: BTreeSet::new(),
             http_links: BTreeSet::new(),
@@ -417,6 +421,7 @@ fn read_run(trial: &mut Trial, folder: &Folder) {
     trial.calls = activity.calls;
     trial.threads = activity.threads;
     trial.modules = activity.modules;
+    trial.lookups = activity.lookups;
     trial.holdable_calls = activity.holdable_calls;
     trial.links = activity.links;
     trial.http_links = activity.http_links;

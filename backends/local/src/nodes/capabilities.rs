@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use base::NodeId;
-use fault::Flow;
+use fault::{DnsAnswer, Flow};
 use runner::startup::NotReady;
 use runner::{HostCommand, PacketTraffic, Traffic};
 use testbed::{ClientNamespace, Footprint};
@@ -52,6 +52,21 @@ pub trait FlowControl {
     /// # Errors
     /// Why the fault could not be ended.
     fn end_flow(&self, fault: u32, flow: &Flow) -> Result<u64, String>;
+}
+
+/// Nodes whose lookups of names can be made to fail.
+pub trait DnsControl {
+    /// Gives all queries of a node this answer, unless it has a fault with a higher id.
+    ///
+    /// # Errors
+    /// Why the fault could not be applied.
+    fn begin_dns_fault(&self, fault: u32, node: NodeId, answer: DnsAnswer) -> Result<(), String>;
+
+    /// Ends that, and returns how many queries it has hit.
+    ///
+    /// # Errors
+    /// Why the fault could not be ended.
+    fn end_dns_fault(&self, fault: u32, node: NodeId) -> Result<u64, String>;
 }
 
 /// Nodes whose logs are not written straight into the run folder.

@@ -27,6 +27,15 @@ pub(super) fn hosts(spec: &Value, hostname: &str, networks: &NodeNetworks) -> St
     text
 }
 
+/// Replaces the container's own addresses in the text of its `/etc/hosts`.
+pub(super) fn with_new_addresses(hosts: &str, old: &NodeNetworks, new: &NodeNetworks) -> String {
+    let mut text = hosts.to_string();
+    for (old, new) in old.interfaces.iter().zip(&new.interfaces) {
+        text = text.replace(&format!("\n{}\t", old.address.addr()), &format!("\n{}\t", new.address.addr()));
+    }
+    text
+}
+
 pub(super) fn resolv_conf(spec: &Value) -> String {
     let domains = Vec::from_iter(texts(&spec["dns_search"]).filter(|domain| *domain != "."));
     let search = if domains.is_empty() { String::new() } else { format!("search {}\n", domains.join(" ")) };

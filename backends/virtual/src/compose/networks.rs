@@ -2,7 +2,7 @@
 //! address of each gateway.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
 
@@ -16,9 +16,17 @@ use super::{container_id, texts};
 /// Stands for the project's name where a service learns it. The real one is that of the caller's folder.
 const PORTABLE_PROJECT: &str = "project";
 
+/// In each network. A run that moves services more often uses them again.
+const MAX_SPARE_ADDRESSES: usize = 256;
+
+#[derive(Clone)]
 pub(super) struct VirtualNetworks {
     pub machines: Vec<NodeNetworks>,
     clients: NodeNetworks,
+    /// The addresses that the Compose file sets.
+    fixed: BTreeSet<Ipv4Addr>,
+    /// The addresses of all networks with which no service begins. The one that was taken last is last.
+    spare: Vec<Ipv4Addr>,
 }
 
 /// One network of the project.
@@ -42,7 +50,30 @@ impl VirtualNetworks {
             bridges.push(Bridge { key, pool, is_internal, addresses });
         }
         let machines = machines.iter().map(|machine| attach(project, project.network_owner(machine), &bridges));
-        Ok(VirtualNetworks { machines: machines.collect::<Result<_, _>>()?, clients })
+        Ok(VirtualNetworks {
+            machines: machines.collect::<Result<_, _>>()?,
+            clients,
+            fixed: bridges.iter().flat_map(|bridge| fixed_addresses(project, bridge.key)).collect(),
+            spare: bridges.iter().flat_map(Bridge::spare_addresses).collect(),
+        })
+    }
+
+    /// Replaces the addresses of a machine that are not fixed. Returns each old one with its successor.
+    pub fn renumber(&mut self, machine: usize) -> Vec<[Ipv4Addr; 2]> {
+        let interfaces = self.machines.iter().flat_map(|networks| &networks.interfaces);
+        let taken = BTreeSet::from_iter(interfaces.map(|interface| interface.address.addr()));
+        let mut changes = Vec::new();
+        for NetworkInterface { address, .. } in &mut self.machines[machine].interfaces {
+            if !self.fixed.contains(&address.addr())
+                && let Some(index) = self.spare.iter().position(|ip| address.contains(ip) && !taken.contains(ip))
+            {
+                let new = self.spare.remove(index);
+                self.spare.push(new);
+                changes.push([address.addr(), new]);
+                *address = Ipv4Net::new_assert(new, address.prefix_len());
+            }
+        }
+        changes
     }
 
     /// Where clients connect to a machine. Without a network that is an address which nobody has.
@@ -51,8 +82,18 @@ impl VirtualNetworks {
     }
 
     pub fn install(&self, world: &mut World) -> io::Result<()> {
-        let mut nodes = self.machines.iter().chain([&self.clients]).enumerate();
-        nodes.try_for_each(|(node, networks)| world.set_networks(node, networks.clone()))
+        for (node, networks) in self.machines.iter().chain([&self.clients]).enumerate() {
+            world.set_networks(node, networks.clone())?;
+            world.publish_addresses(node);
+        }
+        Ok(())
+    }
+}
+
+impl Bridge<'_> {
+    fn spare_addresses(&self) -> impl Iterator<Item = Ipv4Addr> {
+        let is_free = |ip: &Ipv4Addr| self.addresses.values().all(|taken| taken != ip);
+        self.pool.dynamic_addresses().filter(is_free).take(MAX_SPARE_ADDRESSES)
     }
 }
 
@@ -82,11 +123,15 @@ fn address_pools(project: &ComposeProject) -> Result<BTreeMap<&str, AddressPool>
 /// A subnet with all the fixed addresses of a network. The file has none for an `external` one.
 fn implied_subnet(project: &ComposeProject, key: &str) -> Option<Ipv4Net> {
     const USUAL_PREFIX: u8 = 24;
-    let settings = project.services.values().map(|service| &service.spec["networks"][key]["ipv4_address"]);
-    let fixed: Vec<Ipv4Addr> = settings.filter_map(|setting| setting.as_str()?.parse().ok()).collect();
+    let fixed = fixed_addresses(project, key);
     let smallest = Ipv4Net::new_assert(*fixed.first()?, USUAL_PREFIX);
     let mut subnets = std::iter::successors(Some(smallest), Ipv4Net::supernet);
     subnets.find(|subnet| fixed.iter().all(|address| subnet.contains(address)))
+}
+
+fn fixed_addresses(project: &ComposeProject, key: &str) -> Vec<Ipv4Addr> {
+    let settings = project.services.values().map(|service| &service.spec["networks"][key]["ipv4_address"]);
+    settings.filter_map(|setting| setting.as_str()?.parse().ok()).collect()
 }
 
 fn overlapping<'a>(pools: &BTreeMap<&'a str, AddressPool>, subnet: Ipv4Net) -> Option<&'a str> {

@@ -15,6 +15,7 @@ use sut::RunError;
 use tracer::{Exit, ProgramId, World};
 
 use super::VirtualProject;
+use super::addresses::AddressChanges;
 use super::service::ServiceSpec;
 use crate::cluster::describe_exit;
 
@@ -33,6 +34,7 @@ pub(crate) struct Supervisor {
     pub is_ready: bool,
     /// The restarts that are not yet on the timeline.
     pub new_restarts: Vec<OutputLine>,
+    pub addresses: AddressChanges,
 }
 
 #[derive(Default)]
@@ -76,7 +78,15 @@ impl Supervisor {
             ServiceState { phase, ..ServiceState::default() }
         };
         let states = project.services.iter().map(state).collect();
-        Supervisor { project, states, logs: run_folder.join("clients"), is_ready: false, new_restarts: Vec::new() }
+        let addresses = AddressChanges::new(Rc::clone(&project));
+        Supervisor {
+            project,
+            states,
+            logs: run_folder.join("clients"),
+            is_ready: false,
+            new_restarts: Vec::new(),
+            addresses,
+        }
     }
 
     /// Does what is due. `is_held`: a fault has stopped or paused this machine.
@@ -104,6 +114,7 @@ impl Supervisor {
 
     /// Starts the services of a node again. As after `docker start`, their policies count from 0.
     pub fn restart(&mut self, node: NodeId, world: &mut World) -> Result<(), RunError> {
+        self.addresses.before_start(node.index(), world)?;
         for index in Vec::from_iter(self.services_of(node).map(|(index, _)| index)) {
             self.states[index].restarts = 0;
             self.states[index].delay = Duration::ZERO;

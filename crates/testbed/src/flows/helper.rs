@@ -4,6 +4,8 @@
 //! the helper sends it again later, and with the prefix `reset` it sends a reset in its place. For
 //! each line `PORT PEER...` of its input it resets connections, and prints their number. Port 0
 //! means all. Lines and prefixes that start with `http` are for [`HttpFaults`].
+//!
+//! A DNS query whose prefix is a [`DnsAnswer`], such as `dns fail`, gets that answer.
 
 use std::io::{self, BufRead, Write};
 use std::net::{IpAddr, SocketAddrV4};
@@ -14,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use base::thread::lock;
 use base::{Seed, Time};
+use fault::DnsAnswer;
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SendFlags, SocketType, ipproto};
 
@@ -115,6 +118,7 @@ fn relay(logged: &Receiver<LoggedPacket>, raw: &OwnedFd, http_faults: &Mutex<Htt
     let mut rng = Seed(0).rng();
     loop {
         match logged.recv_timeout(queues.next_due().map_or(Duration::MAX, |due| due.since(now()))) {
+            Ok(query) if query.prefix.starts_with("dns ") => answer_query(&query, raw),
             Ok(LoggedPacket { prefix, bytes }) if prefix == "reset" => {
                 packet::to_reset(&bytes).iter().for_each(|reset| send(raw, 0, reset));
             }
@@ -130,6 +134,13 @@ fn relay(logged: &Receiver<LoggedPacket>, raw: &OwnedFd, http_faults: &Mutex<Htt
             packet::set_checksums(&mut bytes);
             send(raw, mark, &bytes);
         }
+    }
+}
+
+fn answer_query(query: &LoggedPacket, raw: &OwnedFd) {
+    let answer = DnsAnswer::ALL.iter().find(|answer| answer.to_string() == query.prefix);
+    if let Some(reply) = packet::udp_reply(&query.bytes, |message| answer?.response(message)) {
+        send(raw, 0, &reply);
     }
 }
 

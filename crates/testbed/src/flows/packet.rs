@@ -68,6 +68,21 @@ pub(crate) fn reset_for_sender(packet: &[u8]) -> Option<Vec<u8>> {
     Some(reset)
 }
 
+/// The datagram that answers one of UDP. `respond` gets the data of the request.
+pub(crate) fn udp_reply(packet: &[u8], respond: impl Fn(&[u8]) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
+    let (UDP, start) = transport(packet)? else { return None };
+    let (headers, data) = packet.split_at(start + 8);
+    let mut reply = [headers, &respond(data)?].concat();
+    let length = u16::try_from(reply.len()).ok()?;
+    reply[2..4].copy_from_slice(&length.to_be_bytes());
+    reply[start + 4..start + 6].copy_from_slice(&(length - start as u16).to_be_bytes());
+    // Swaps the addresses and the ports.
+    reply[12..20].rotate_left(4);
+    reply[start..start + 4].rotate_left(2);
+    set_checksums(&mut reply);
+    Some(reply)
+}
+
 /// Splits a TCP packet as a network card does: inside the kernel it can have 64 KB. Other packets
 /// stay whole. The caller sets the checksums.
 pub(crate) fn segments(packet: &[u8]) -> Vec<Vec<u8>> {

@@ -37,9 +37,17 @@ impl Network {
     pub(super) fn answer_queries(&mut self, env: &mut NetworkEnv, node: NodeIndex) {
         while let Some((message, sender)) = self.hosts[node].name_server.as_mut().and_then(NameServer::next_query) {
             let Some(query) = DnsQuery::parse(&message) else { continue };
+            if let Some(answer) = self.lookups.apply_fault(node) {
+                debug!("a query of {node} meets the fault `{answer}`");
+                if let Some(response) = answer.response(&message) {
+                    self.respond(env, node, &response, sender);
+                }
+                continue;
+            }
             let is_visible = |peer| env.processes.runs_container(peer);
             let resolver = NameResolver { topology: &self.topology, node, is_visible: &is_visible };
             let records = query.look_up(&resolver, env.rng);
+            self.lookups.record(&resolver, &query.name);
             // Any other name is the program's data, and may hold a secret.
             let name = if records.is_some() { query.name.as_str() } else { "an unknown name" };
             debug!("{node} looks up {name}, type {}: {} records", query.kind, records.iter().flatten().count());
@@ -49,9 +57,15 @@ impl Network {
                 let id = server.note_forwarded(sender, query.id);
                 self.send_udp(env, upstream, &with_id(&message, id));
             } else {
-                let _ = server.socket.send_to(&query.response(records), sender);
-                env.activity.note(node);
+                self.respond(env, node, &query.response(records), sender);
             }
+        }
+    }
+
+    fn respond(&self, env: &mut NetworkEnv, node: NodeIndex, response: &[u8], receiver: SocketAddr) {
+        if let Some(server) = &self.hosts[node].name_server {
+            let _ = server.socket.send_to(response, receiver);
+            env.activity.note(node);
         }
     }
 

@@ -11,6 +11,7 @@
 //! - [`sockets`]: what the tracer knows about the programs' sockets.
 //! - [`host`], [`listeners`], [`dns`]: the ports and the name server of each node.
 //! - [`http`]: the faults that answer HTTP requests.
+//! - [`lookups`]: who has looked up whom, and the faults of the name servers.
 //! - [`clients`]: assize's own connections, which have buffers instead of sockets.
 //!
 //! Its methods are grouped by the kind of traffic:
@@ -35,6 +36,7 @@ mod host;
 mod http;
 mod link;
 mod listeners;
+mod lookups;
 mod loopback;
 mod names;
 mod namespace;
@@ -60,6 +62,7 @@ use self::endpoints::{Endpoint, EndpointId, Packet};
 use self::host::Host;
 use self::http::HttpFaults;
 use self::link::Links;
+use self::lookups::Lookups;
 use self::poller::{Poller, Watched};
 use self::sockets::{SocketId, Sockets};
 use self::topology::{Peers, Topology};
@@ -85,6 +88,7 @@ pub(crate) struct Network {
     /// The active and the passive end of each connection so far.
     pub used_links: BTreeSet<(NodeIndex, NodeIndex)>,
     pub http_faults: HttpFaults,
+    pub lookups: Lookups,
     clients: Clients,
     sockets: Sockets,
     /// The node that has bound each Unix socket.
@@ -135,6 +139,7 @@ impl Network {
             connections_opened: 0,
             used_links: BTreeSet::new(),
             http_faults: HttpFaults::default(),
+            lookups: Lookups::default(),
             clients: Clients::default(),
             sockets: Sockets::new(host_count),
             unix_sockets: BTreeMap::new(),
@@ -170,6 +175,11 @@ impl Network {
         self.topology.nodes[node] = networks;
         self.topology.peers.remove(&node);
         Ok(())
+    }
+
+    /// Lets the clients go on using the present addresses of a node, when it gets others.
+    pub fn publish_addresses(&mut self, node: NodeIndex) {
+        self.topology.publish(node);
     }
 
     pub fn first_address(&self, node: NodeIndex) -> Option<Ipv4Addr> {

@@ -71,6 +71,7 @@ impl Network {
         local: SocketAddr,
         remote: SocketAddrV4,
     ) -> Option<Addresses> {
+        let remote = if node == self.client_node { self.topology.forwarded(remote) } else { remote };
         let interface = self.topology.interface_towards(node, *remote.ip())?;
         let peer = self.topology.node_with(*remote.ip()).filter(|peer| *peer != node)?;
         if peer != self.client_node && !self.topology.has_peer(node, peer) {

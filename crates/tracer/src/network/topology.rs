@@ -2,7 +2,7 @@
 //! packets remember their nodes.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use ipnet::Ipv4Net;
 
@@ -18,6 +18,8 @@ pub(crate) struct Topology {
     pub nodes: PerNode<NodeNetworks>,
     /// The nodes that know and reach only some peers in their network.
     pub peers: BTreeMap<NodeIndex, Peers>,
+    /// The addresses at which the clients reach a node, whichever it has now.
+    published: BTreeMap<Ipv4Addr, NodeIndex>,
 }
 
 impl Topology {
@@ -28,7 +30,7 @@ impl Topology {
             let interface = NetworkInterface::new(0, Ipv4Net::new_assert(ip, DEFAULT_PREFIX));
             NodeNetworks { interfaces: vec![interface], ..NodeNetworks::default() }
         };
-        Topology { nodes: PerNode::from_fn(count, attach), peers: BTreeMap::new() }
+        Topology { nodes: PerNode::from_fn(count, attach), peers: BTreeMap::new(), published: BTreeMap::new() }
     }
 
     pub fn interfaces(&self, node: NodeIndex) -> &[NetworkInterface] {
@@ -50,6 +52,16 @@ impl Topology {
     /// A node's interface in the subnet of an address.
     pub fn interface_towards(&self, node: NodeIndex, ip: Ipv4Addr) -> Option<&NetworkInterface> {
         self.interfaces(node).iter().find(|interface| interface.address.contains(&ip))
+    }
+
+    pub fn publish(&mut self, node: NodeIndex) {
+        self.published.extend(self.nodes[node].interfaces.iter().map(|interface| (interface.address.addr(), node)));
+    }
+
+    /// Where the clients' packets for an address go.
+    pub fn forwarded(&self, to: SocketAddrV4) -> SocketAddrV4 {
+        let interface = self.published.get(to.ip()).and_then(|node| self.interface_towards(*node, *to.ip()));
+        interface.map_or(to, |interface| SocketAddrV4::new(interface.address.addr(), to.port()))
     }
 
     pub fn has_default_route(&self, node: NodeIndex) -> bool {

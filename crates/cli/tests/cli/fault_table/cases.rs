@@ -140,7 +140,7 @@ impl Case {
     fn is_offered(&self) -> bool {
         match self.has_link() {
             true => self.row.takes_link() && self.testbed.has_flows(),
-            false => matches!(self.support(), Support::AnyProgram | Support::Netem),
+            false => matches!(self.support(), Support::AnyProgram | Support::Services | Support::Netem),
         }
     }
 

@@ -5,6 +5,7 @@
 
 Hosts are numbered: the nodes, then the client. Port 0 is `peer`, and port 1 is `other`. A datagram
 goes from one of them to the opposite one, and carries all addresses, so that nodes learn them.
+If the variable NAMES lists the nodes, they keep looking each other up instead.
 """
 
 import errno
@@ -94,6 +95,7 @@ class Probe:
         self.hosts = []
         self.index = None
         self.starts = {}
+        self.resolved: dict[int, str] = {}
         self.udp = [socket.socket(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for _ in ports]
         for udp, port in zip(self.udp, ports, strict=True):
             # Datagrams for a stopped container wait in this buffer for ARP.
@@ -102,7 +104,7 @@ class Probe:
             self.watch(udp, self.on_datagram)
 
     def address(self, host, port):
-        return self.hosts[host][0], int(self.hosts[host][1 + port])
+        return self.resolved.get(host, self.hosts[host][0]), int(self.hosts[host][1 + port])
 
     def watch(self, file, handler, events=select.POLLIN):
         self.handlers[file.fileno()] = lambda: handler(file)
@@ -235,6 +237,28 @@ def watch_worker():
         note("worker killed")
 
 
+def watch_name(probe: Probe, host: int, name: str) -> None:
+    errors = {socket.EAI_AGAIN: "lookup failed", socket.EAI_NONAME: "name not found"}
+    while True:
+        began = time.monotonic()
+        try:
+            probe.resolved[host] = socket.gethostbyname(f"{name}.")
+        except socket.gaierror as error:
+            # Another node may have no name because it is down.
+            if host == probe.index:
+                has_waited = time.monotonic() - began > TIMEOUT
+                note("lookup timed out" if has_waited else errors.get(error.args[0], str(error)))
+        time.sleep(TICK)
+
+
+def inspect_address() -> None:
+    """Compares its address in /etc/hosts with those of earlier starts."""
+    address = socket.gethostbyname(socket.gethostname())
+    if not os.path.exists(address):
+        note("new address")
+        write(address, b"", sync=False)
+
+
 def terminate(*_):
     note("SIGTERM")
     flush()
@@ -250,6 +274,10 @@ def node(ip, client_port, peer_port, other_port, folder=None):
         threading.Thread(target=watch_machine, daemon=True).start()
         threading.Thread(target=watch_worker, daemon=True).start()
     probe = Probe(ip, [int(peer_port), int(other_port)])
+    if names := os.environ.get("NAMES"):
+        inspect_address()
+        for host, name in enumerate(names.split()):
+            threading.Thread(target=watch_name, args=(probe, host, name), daemon=True).start()
     for port in (peer_port, other_port, client_port):
         probe.watch(socket.create_server((ip, int(port)), backlog=1024), probe.on_connect)
     probe.run()

@@ -47,6 +47,10 @@ pub const ROWS: &[Row] = &[
     row("truncate-file", "file='kept'", &[Virtual]).down(Tcp::Refusal).notes(&["start", "truncated"]),
     row("hold", "functions=['access'], span='200ms..200ms', share='100%'", &[Virtual]).notes(&["held"]),
     row("kill-process", "", &[Virtual]).notes(&["worker killed"]),
+    row("dns", "answer='fail'", &[Compose, Virtual]).notes(&["lookup failed"]),
+    row("dns", "answer='not-found'", &[Compose, Virtual]).notes(&["name not found"]),
+    row("dns", "answer='hang'", &[Compose, Virtual]).notes(&["lookup timed out"]),
+    row("new-address", "", &[Virtual]).down(Tcp::Refusal).notes(&["start", "new address"]),
     row("lie", "how=['answer']", &[]).built_in(&[Loopback, Namespaces, Ssh, Simulated], Store::Invalid),
     row("action", "", PROGRAMS).notes(&["action"]),
     row("command", "", &[Loopback, Namespaces, Ssh, Compose]).notes(&["command"]),
@@ -148,6 +152,8 @@ pub enum Scope {
 pub enum Support {
     AnyProgram,
     OneLink,
+    /// Only for those of a Compose project.
+    Services,
     Netem,
     BuiltIn,
     No,
@@ -191,6 +197,7 @@ impl Row {
     pub fn support(&self, testbed: Testbed) -> Support {
         match self.testbeds.contains(&testbed) {
             true if testbed == Ssh && matches!(self.udp, Udp::Delay | Udp::LossAndDelay) => Support::Netem,
+            true if ["dns", "new-address"].contains(&self.kind) => Support::Services,
             true => Support::AnyProgram,
             false if self.built_in_testbeds.contains(&testbed) => Support::BuiltIn,
             false if self.takes_link() && testbed.has_flows() => Support::OneLink,

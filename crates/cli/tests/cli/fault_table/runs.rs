@@ -63,7 +63,8 @@ pub fn check_batch(batch: Vec<Case>) -> Vec<String> {
 pub fn check_refusals(testbed: Testbed) {
     let systems: &[Support] = match testbed {
         Testbed::Simulated => &[Support::BuiltIn],
-        Testbed::Compose | Testbed::Ssh => &[Support::AnyProgram],
+        Testbed::Compose => &[Support::Services],
+        Testbed::Ssh => &[Support::AnyProgram],
         _ => &[Support::AnyProgram, Support::BuiltIn],
     };
     for &system in systems {
@@ -119,6 +120,9 @@ impl Timing {
 fn inject(cases: &[Case], slowdown: f64) -> Vec<Vec<String>> {
     let testbed = cases[0].testbed;
     let support = cases[0].support();
+    if support == Support::Services && !testkit::docker_available("fault_table with services") {
+        return Vec::new();
+    }
     let mut entries = Vec::new();
     let mut at = 0.2 * slowdown;
     for case in cases {
@@ -127,7 +131,8 @@ fn inject(cases: &[Case], slowdown: f64) -> Vec<Vec<String>> {
         at += total;
     }
     let bench = Bench::new();
-    let output = Setup { testbed, support, tick: tick(&cases[0]) }.run(&bench, &entries, at + 0.4);
+    let setup = Setup { testbed, support, tick: tick(&cases[0]) };
+    let output = setup.run(&bench, &entries, at + 0.4);
     if support == Support::Netem && output.code == 69 && output.err.contains("sch_netem") {
         cases.iter().for_each(|case| println!("SKIPPED {case}: needs netem"));
         return Vec::new();
@@ -149,11 +154,12 @@ fn inject(cases: &[Case], slowdown: f64) -> Vec<Vec<String>> {
     // Each id is a reading of the probes' clock, taken before its operation was complete.
     let ids = history.iter().filter(|event| event["type"] == "ok");
     let offset = ids.map(|id| seconds(&id["value"]) - seconds(&id["time"])).fold(f64::MIN, f64::max);
-    let observations = read_logs(&bench, testbed);
+    let observations = read_logs(&bench, setup.node_names());
     cases.iter().enumerate().map(|(index, case)| observations.differences(case, &periods(index, offset))).collect()
 }
 
 /// The system of a run.
+#[derive(Clone, Copy)]
 struct Setup {
     testbed: Testbed,
     support: Support,
@@ -163,12 +169,12 @@ struct Setup {
 impl Setup {
     fn run(self, bench: &Bench, faults: &[String], load: f64) -> CommandOutput {
         let Setup { testbed, support, tick } = self;
-        let image = (testbed == Testbed::Compose).then(|| write_compose_file(bench, tick));
+        let image = self.has_containers().then(|| write_compose_file(bench, self));
         let system = match support {
             Support::BuiltIn => format!("{STORE}faults.commands.command = {{ inject = ':', prove = ':', heal = ':' }}"),
-            _ => format!("extends = 'probe.toml'\n{}", probe_system(testbed)),
+            _ => format!("extends = 'probe.toml'\n{}", probe_system(self)),
         };
-        let [first, second, _] = node_names(testbed);
+        let [first, second, _] = self.node_names();
         let faults = faults.join(",\n").replace("'n1'", &format!("'{first}'")).replace("'n2'", &format!("'{second}'"));
         // With two hosts, `n2` has its own and the others share one.
         let hosts = if support == Support::Netem { &["h1", "h2", "h3"][..] } else { &["h1", "h2"] };
@@ -187,27 +193,39 @@ impl Setup {
         drop(image);
         CommandOutput::of(output)
     }
+
+    fn has_containers(self) -> bool {
+        self.testbed == Testbed::Compose || self.support == Support::Services
+    }
+
+    fn node_names(self) -> [&'static str; 3] {
+        if self.has_containers() { ["app", "db-1", "db-2"] } else { ["n1", "n2", "n3"] }
+    }
 }
 
-fn probe_system(testbed: Testbed) -> String {
-    if testbed == Testbed::Compose {
+fn probe_system(setup: Setup) -> String {
+    if setup.has_containers() {
         return "system = { kind = 'compose', file = 'compose.yaml', endpoints = ['app:7000'] }".into();
     }
-    let folder = if testbed == Testbed::Virtual { "{dir}" } else { "" };
+    let folder = if setup.testbed == Testbed::Virtual { "{dir}" } else { "" };
     let start = format!("{NODE} {{ip}} {{port}} {{port.peer}} {{port.other}} {folder}");
     format!(
         "[system]\nkind = 'command'\nstart = '{start}'\nroles.app = {{}}\nroles.db = {{ nodes = 2, clients = false }}"
     )
 }
 
-fn write_compose_file(bench: &Bench, tick: &str) -> TestImage {
+fn write_compose_file(bench: &Bench, setup: Setup) -> TestImage {
     static IMAGES: AtomicUsize = AtomicUsize::new(0);
     let name = format!("fault_table_{}", IMAGES.fetch_add(1, Ordering::Relaxed));
     let image = TestImage::with(&name, &["sh"]).expect("Docker");
     let folders = ["/usr", "/lib", "/lib64"].into_iter().filter(|folder| std::path::Path::new(folder).exists());
     let volumes = Vec::from_iter(folders.map(|it| format!("{it}:{it}:ro")).chain(["./probe.py:/probe.py:ro".into()]));
-    let command = format!("{NODE} 0.0.0.0 7000 7001 7002").replace("TICK", tick);
-    let app = json!({ "image": image.name(), "dns": "127.0.0.1", "volumes": volumes, "command": command });
+    let command = format!("{NODE} 0.0.0.0 7000 7001 7002").replace("TICK", setup.tick);
+    let mut app = json!({ "image": image.name(), "dns": "127.0.0.1", "volumes": volumes, "command": command });
+    if setup.support == Support::Services {
+        app["environment"] = json!({ "NAMES": setup.node_names().join(" ") });
+        app["dns_opt"] = json!(["timeout:1", "attempts:1"]);
+    }
     let mut db = app.clone();
     db["deploy"] = json!({ "replicas": 2 });
     bench.write("compose.yaml", &json!({ "services": { "app": app, "db": db } }).to_string());
@@ -221,12 +239,7 @@ fn beside_hosts(bench: &Bench, count: usize, assize: &Command) -> Command {
     command
 }
 
-fn node_names(testbed: Testbed) -> [&'static str; 3] {
-    if testbed == Testbed::Compose { ["app", "db-1", "db-2"] } else { ["n1", "n2", "n3"] }
-}
-
-fn read_logs(bench: &Bench, testbed: Testbed) -> Observations {
-    let names = node_names(testbed);
+fn read_logs(bench: &Bench, names: [&str; 3]) -> Observations {
     let files = names.iter().map(|name| format!("nodes/{name}/log")).chain([format!("clients/p0-{}.log", names[0])]);
     let read = |file: String| {
         let log = std::fs::read_to_string(bench.path("runs/latest").join(&file)).expect(&file);
