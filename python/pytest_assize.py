@@ -233,6 +233,16 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(RunPlugin(), RunPlugin.NAME)
 
 
+# Not a method, because pytest warns of those that last for a session.
+@pytest.fixture(scope="session", autouse=True)
+def _assize_run(pytestconfig: pytest.Config) -> Iterator[None]:
+    plugin = pytestconfig.pluginmanager.get_plugin(RunPlugin.NAME)
+    if isinstance(plugin, RunPlugin):
+        yield from plugin.session_run(pytestconfig)
+    else:
+        yield
+
+
 class RunPlugin:
     """The hooks of a session that has a run."""
 
@@ -246,14 +256,6 @@ class RunPlugin:
         self.outcomes: dict[str, str] = {}
         self.is_interrupted = False
         self.summary = ""
-
-    @staticmethod
-    @pytest.fixture(scope="session", autouse=True)
-    def _assize_run(pytestconfig: pytest.Config) -> Iterator[None]:
-        # pytest warns of a session's fixture that is an instance method.
-        plugin = pytestconfig.pluginmanager.get_plugin(RunPlugin.NAME)
-        assert isinstance(plugin, RunPlugin)
-        yield from plugin.session_run(pytestconfig)
 
     def session_run(self, pytestconfig: pytest.Config) -> Iterator[None]:
         """Starts a run, unless pytest is a test command of one."""
