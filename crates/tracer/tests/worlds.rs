@@ -28,8 +28,8 @@ const TESTS: &[(&str, fn())] = &[
 ];
 
 fn main() {
-    if cfg!(not(target_arch = "x86_64")) {
-        return println!("not run: virtual time needs an x86-64 processor");
+    if cfg!(not(can_trace)) {
+        return println!("not run: virtual time needs an x86-64 or ARM64 processor");
     }
     let chosen: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
     if let Ok(test) = std::env::var("ASSIZE_WORLD") {

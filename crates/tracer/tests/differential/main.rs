@@ -14,8 +14,8 @@ use tracer::{HOME, Options, Program, World};
 const REAL_ATTEMPTS: usize = 3;
 
 fn main() {
-    if cfg!(not(target_arch = "x86_64")) {
-        return println!("not run: virtual time needs an x86-64 processor");
+    if cfg!(not(can_trace)) {
+        return println!("not run: virtual time needs an x86-64 or ARM64 processor");
     }
     let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
     // A `World` takes over its process, so this test runs itself for each.

@@ -1,12 +1,14 @@
 // `probes NAME` runs one function and prints what it observes; `probes list` names them all.
 // Only lower bounds of durations are printed, because a real machine may be late.
 #include "common.h"
+#include "processor.h"
 
 #define PROBE(name) \
   static void name(void); \
   __attribute__((constructor)) static void add_##name(void) { probes[count++] = (struct probe){#name, name}; } \
   static void name(void)
 #define CHILD(...) ({ pid_t pid = fork(); if (!pid) { __VA_ARGS__; _exit(0); } pid; })
+#define PAGE getpagesize()
 #define FUTEX(word, op, value, timeout, word2, value3) syscall(SYS_futex, word, op, value, timeout, word2, value3)
 
 static struct probe { const char *name; void (*run)(void); } probes[100];
@@ -150,7 +152,7 @@ PROBE(time_that_is_left) {
   alarms(count_signal, 0);
   SHOW(nanosleep(&left, &left));
   SHOW(left.tv_sec);
-  SHOW(syscall(SYS_select, 0, 0, 0, 0, &micros));
+  SHOW(sleep_in_select(&micros));
   SHOW(micros.tv_sec);
   SHOW(syscall(SYS_ppoll, 0, 0, &left, 0, 8));
   SHOW(left.tv_sec);
@@ -349,10 +351,10 @@ PROBE(futex_operations) {
 }
 PROBE(shared_futexes) {
   int fd = open("semaphore", O_RDWR | O_CREAT, 0600);
-  ftruncate(fd, 8192);
-  sem_t *semaphore = mmap(0, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 4096);
+  ftruncate(fd, 2 * PAGE);
+  sem_t *semaphore = mmap(0, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, PAGE);
   sem_init(semaphore, 1, 0);
-  CHILD(usleep(10000); sem_post(mmap(0, 8192, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0) + 4096); sleep(1));
+  CHILD(usleep(10000); sem_post(mmap(0, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0) + PAGE); sleep(1));
   long start = millis();
   SHOW(sem_timedwait(semaphore, in(CLOCK_REALTIME, 900)) + (millis() - start) / 800);
   CHILD(FUTEX(&word, FUTEX_WAIT, 0, SPAN(100), 0, 0)), usleep(10000);
@@ -430,7 +432,7 @@ PROBE(clocks_agree) {
   long seconds = in(CLOCK_REALTIME, 0)->tv_sec;
   gettimeofday(&day, 0), adjtimex(&state);
   SHOW((labs(time(0) - seconds) + labs(day.tv_sec - seconds) + labs(state.time.tv_sec - seconds)) / 5);
-  SHOW(labs(syscall(SYS_time, 0) - seconds) / 5 + labs(in(CLOCK_TAI, 0)->tv_sec - seconds) / 60);
+  SHOW(labs(seconds_from_kernel() - seconds) / 5 + labs(in(CLOCK_TAI, 0)->tv_sec - seconds) / 60);
   SHOW(clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) + cpu.tv_sec);
   SHOW(clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, SPAN(1), 0));
 }
@@ -441,9 +443,23 @@ PROBE(spinning_lets_others_run) {
     caught = 0, pthread_create(&thread, 0, set_flag, 0);
     while (!caught)
       how == 0 ? millis() : how == 1 ? sched_yield() : how == 2 ? poll(0, 0, 0) : how == 3 ? read(ends[0], buffer, 1)
-        : how == 4 ? __builtin_ia32_rdtsc() : 0;
+        : how == 4 ? read_counter() : 0;
     SHOW(pthread_join(thread, 0));
   }
+}
+PROBE(spinning_on_an_atomic_lets_others_run) {
+  pthread_create(&thread, 0, set_flag, 0);
+  while (!exchange(&caught, 0));
+  SHOW(pthread_join(thread, 0));
+  SHOW(caught);
+}
+PROBE(calls_keep_the_registers_of_their_arguments) {
+  pipe(ends);
+  CHILD(usleep(20000), write(ends[1], "x", 1));
+  SHOW(changes_arguments(SYS_read, ends[0], (long)buffer, 1));
+  SHOW(changes_arguments(SYS_ppoll, (long)&(struct pollfd){ends[0], POLLIN}, 1, (long)SPAN(5)));
+  SHOW(changes_arguments(SYS_openat, AT_FDCWD, (long)"/proc/uptime", O_RDONLY));
+  SHOW(changes_arguments(SYS_openat, AT_FDCWD, (long)"file", O_RDWR | O_CREAT | O_DSYNC));
 }
 static long nanos(void) {
   struct timespec now;
@@ -501,8 +517,8 @@ PROBE(native_aio) {
   SHOW(submit((struct iocb){.aio_fildes = 99})), SHOW(submit((struct iocb){.aio_lio_opcode = 99, .aio_fildes = fd}));
   SHOW(submit((struct iocb){.aio_lio_opcode = IOCB_CMD_PWRITE, .aio_fildes = open("file", O_RDONLY)}));
   signal(SIGALRM, (void *)getpid), sigprocmask(SIG_BLOCK, only(SIGALRM), 0), ualarm(20000, 0);
-  SHOW(syscall(333, context, 1, 4, events, SPAN(5), (long[]){(long)only(SIGALRM), 8}));
-  SHOW(syscall(333, context, 1, 4, events, SPAN(5000), (long[]){(long)only(0), 8}));
+  SHOW(syscall(SYS_io_pgetevents, context, 1, 4, events, SPAN(5), (long[]){(long)only(SIGALRM), 8}));
+  SHOW(syscall(SYS_io_pgetevents, context, 1, 4, events, SPAN(5000), (long[]){(long)only(0), 8}));
   SHOW(syscall(SYS_io_destroy, context)), SHOW(reap(0, 0));
 }
 PROBE(copies_wait_for_pipes_and_sockets) {
@@ -524,9 +540,9 @@ PROBE(syncs_check_their_arguments) {
   SHOW(fcntl(dup(fd), F_GETFL)), SHOW(fcntl(open("file", O_WRONLY | O_SYNC), F_GETFL)), SHOW(write(fd, "x", 1));
   pipe(ends), SHOW(fsync(ends[0])), SHOW(fsync(99)), SHOW(fdatasync(open("file", O_PATH))), SHOW(syncfs(99));
   SHOW(sync_file_range(fd, 0, 0, 7)), SHOW(sync_file_range(fd, -1, 0, 7)), SHOW(sync_file_range(ends[0], 0, 0, 7));
-  char *map = mmap(0, 8192, PROT_WRITE, MAP_SHARED, fd, 0);
+  char *map = mmap(0, 2 * PAGE, PROT_WRITE, MAP_SHARED, fd, 0);
   SHOW(msync(map, 1, MS_SYNC)), SHOW(msync(map + 1, 1, MS_SYNC)), SHOW(msync(map, 1, MS_SYNC | MS_ASYNC));
-  munmap(map + 4096, 4096), SHOW(msync(map, 8192, MS_SYNC));
+  munmap(map + PAGE, PAGE), SHOW(msync(map, 2 * PAGE, MS_SYNC));
 }
 PROBE(files_have_times_links_and_numbers) {
   struct stat before, after;

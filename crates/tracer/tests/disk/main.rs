@@ -34,8 +34,8 @@ const CASES: &[(DiskModel, &str, &[&str])] = &[
     (Ext4, "aio 0 new", &["a=old", "a=new"]),
     (Ext4, "aio-dsync 0 new", &["a=new"]),
     (Ext4, "punch 0 1", &["a=old", "a=_ld"]),
-    // Mappings
-    (Ext4, "truncate 5000; map; store 0 new; store 4096 end; msync 4096", &["a=old_end_", "a=new_end_"]),
+    // Mappings. A page of memory has up to 64 KiB.
+    (Ext4, "truncate 70000; map; store 0 new; store 65536 end; msync 65536", &["a=old_end_", "a=new_end_"]),
     (Ext4, "map; store 0 one; fsync; store 0 two", &["a=one", "a=two"]),
     (Ext4, "allocate 200000; map; store 0 one; fsync; store 99999 two", &["a=one_", "a=one_two_"]),
     (Ext4, "map; store 0 new; sleep 35", &["a=new"]),
@@ -76,8 +76,8 @@ const TESTS: &[(&str, Test)] = &[
 ];
 
 fn main() {
-    if cfg!(not(target_arch = "x86_64")) {
-        return println!("not run: virtual time needs an x86-64 processor");
+    if cfg!(not(can_trace)) {
+        return println!("not run: virtual time needs an x86-64 or ARM64 processor");
     }
     let folder = tempfile::tempdir().expect("a folder");
     let mut bench = Bench::new(folder.path());

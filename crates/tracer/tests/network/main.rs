@@ -39,8 +39,8 @@ const SCENARIOS: &[(&str, &[(u64, Fault)])] = &[
 ];
 
 fn main() {
-    if cfg!(not(target_arch = "x86_64")) {
-        return println!("not run: virtual time needs an x86-64 processor");
+    if cfg!(not(can_trace)) {
+        return println!("not run: virtual time needs an x86-64 or ARM64 processor");
     }
     if let Ok(chosen) = std::env::var("ASSIZE_SCENARIO") {
         let (scenario, faults) = SCENARIOS.iter().find(|(scenario, _)| *scenario == chosen).expect("it is listed");
