@@ -18,6 +18,7 @@ use crate::{error_at, output, read_json, root, step};
 
 mod agents;
 mod api;
+mod arm64;
 mod choice;
 mod drivers;
 mod files;
@@ -173,6 +174,12 @@ const STEPS: &[Step] = &[
         run: python::spark,
     },
     Step {
+        name: "arm64",
+        promise: "in an emulated ARM64 machine the tracer's tests pass, a search finds its bug, and runs repeat, within 30 minutes",
+        runs: 1,
+        run: arm64::run,
+    },
+    Step {
         name: "choice",
         promise: "the same plan over etcd, Raft, Paxos and PBFT: each keeps what it promises under each fault",
         runs: 1,
@@ -197,7 +204,8 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         names.iter().filter_map(|name| Some(name.strip_prefix(step)?.strip_prefix('/')?.into())).collect()
     };
     let needs_binary =
-        names.iter().any(|name| !["api", "outside", "fixes", "checkers"].contains(&step_of(name))) || names.is_empty();
+        names.iter().any(|name| !["api", "arm64", "outside", "fixes", "checkers"].contains(&step_of(name)))
+            || names.is_empty();
     if needs_binary && std::env::var_os(BINARY_VARIABLE).is_none() {
         step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])?;
     }

@@ -56,7 +56,8 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         [option, triple] if option == "--target" => Target::from_triple(triple)?,
         _ => return Err("usage: cargo xtask dist [--target TRIPLE]".into()),
     };
-    require_cross_tools(target)?;
+    // The emulator runs the binary for its version and its completions.
+    target.require_cross_tools(&[target.tool("gcc"), target.tool("strip"), target.emulator()])?;
     let release = Release::build(target)?;
     let files = [release.archive()?, deb::build(&release)?, wheel::build(&release)?];
     release.sum(&files)?;
@@ -67,29 +68,16 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// Fails before the long build. The emulator runs the binary for its version and its completions.
-fn require_cross_tools(target: Target) -> Result<(), String> {
-    let tools = [target.tool("gcc"), target.tool("strip"), target.emulator()];
-    match tools.iter().find(|tool| !testkit::on_path(tool)) {
-        Some(missing) if !target.is_host() => Err(format!(
-            "`{missing}` is missing; `apt install crossbuild-essential-{} qemu-user`, and `rustup target add {}`",
-            target.debian_architecture, target.triple
-        )),
-        _ => Ok(()),
-    }
-}
-
 impl Release {
     /// Builds the binary, and puts it into the emptied output folder.
     fn build(target: Target) -> Result<Release, String> {
         let licenses = licenses::collect(target)?;
-        let built = target.build(&["build", "--release", "--locked", "--package", "assize"])?;
-        let built = built.first().ok_or("cargo has reported no binary")?;
+        let built = target.build_assize()?;
         let folder = root().join("target/dist");
         let _ = fs::remove_dir_all(&folder);
         make_folder(&folder)?;
         let binary = folder.join("assize");
-        step(&target.tool("strip"), &["-o", &text(&binary), &text(built)], &[])?;
+        step(&target.tool("strip"), &["-o", &text(&binary), &text(&built)], &[])?;
         let version_line = target.output(&binary, &["--version"])?;
         let version = version_line.split_whitespace().nth(1).ok_or("the binary names no version")?.to_string();
         let time = output("git", &["log", "-1", "--format=%ct"], &root())?.trim().to_string();
@@ -144,7 +132,7 @@ impl Release {
 }
 
 /// Copies the files of a folder that git tracks.
-fn copy_tree(folder: &str, to: &Path) -> Result<(), String> {
+pub fn copy_tree(folder: &str, to: &Path) -> Result<(), String> {
     for file in output("git", &["ls-files", folder], &root())?.lines() {
         let target = to.join(Path::new(file).strip_prefix(folder).unwrap_or(Path::new(file)));
         make_folder(target.parent().unwrap_or(to))?;

@@ -44,6 +44,17 @@ impl Target {
         format!("qemu-{}", self.architecture)
     }
 
+    /// Fails before a long build if it is not the host, and one of these programs is missing.
+    pub fn require_cross_tools(self, tools: &[String]) -> Result<(), String> {
+        match tools.iter().find(|tool| !testkit::on_path(tool)) {
+            Some(missing) if !self.is_host() => Err(format!(
+                "`{missing}` is missing; `apt install crossbuild-essential-{} qemu-user`, and `rustup target add {}`",
+                self.debian_architecture, self.triple
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// The variables with which cargo builds for it. A linker that the user has chosen stays.
     pub fn cargo_environment(self) -> Vec<(String, String)> {
         if self.is_host() {
@@ -68,6 +79,12 @@ impl Target {
         let messages = String::from_utf8_lossy(&result.stdout);
         let messages = messages.lines().filter_map(|message| serde_json::from_str::<Value>(message).ok());
         Ok(messages.filter_map(|message| message["executable"].as_str().map(PathBuf::from)).collect())
+    }
+
+    /// Builds the release binary, and returns its path.
+    pub fn build_assize(self) -> Result<PathBuf, String> {
+        let mut built = self.build(&["build", "--release", "--locked", "--package", "assize"])?;
+        built.pop().ok_or_else(|| "cargo has reported no binary".into())
     }
 
     /// Runs one of its binaries, emulated if necessary, and returns the standard output.
