@@ -15,7 +15,7 @@ initial_files=$project/initial-files
 export XDG_RUNTIME_DIR=$project
 
 main() {
-    [ "$(stat --format=%m .)" != / ] ||
+    [ "$(findmnt --noheadings --output TARGET --target .)" != / ] ||
         fail "the project is not mounted; add \`--volume \"\$PWD:\$PWD\" --workdir \"\$PWD\"\`"
     [ -w . ] || fail "the user $UID cannot write to \`$PWD\`; add \`--user \"\$(id -u):\$(id -g)\"\`"
     # Without namespaces, assize names the missing option.

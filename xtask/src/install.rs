@@ -37,6 +37,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("/usr/bin/tsc", "node-typescript"),
     ("gdb", "gdb"),
     ("qemu-x86_64", "qemu-user"),
+    ("rsync", "rsync"),
     ("clamscan", "clamav"),
     ("curl", "curl"),
 ];

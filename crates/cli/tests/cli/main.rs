@@ -22,6 +22,7 @@ mod compare;
 mod compose;
 mod compose_network;
 mod compose_virtual;
+mod container;
 mod endings;
 mod exhaustive;
 mod explore;
