@@ -98,7 +98,8 @@ impl ExploreSummary {
             passed: trials.iter().filter(|trial| trial.outcome == Outcome::Passed).count(),
             failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
             undecided,
-            run_seconds: trials.iter().map(|trial| trial.seconds).sum(),
+            // An empty `sum` would be printed as -0.0.
+            run_seconds: trials.iter().fold(0.0, |sum, trial| sum + trial.seconds),
             seconds_by_part: coverage.costs.seconds_by_part(),
             calls_by_node: coverage.costs.calls_by_node(),
             hints: coverage.costs.hints(plan),
