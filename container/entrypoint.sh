@@ -11,8 +11,6 @@ project=$HOME/projects/$(pwd | sha256sum | head --bytes=16)
 copy=$project/runs
 # The files that the copy had before assize started. It exists until the results are copied back.
 initial_files=$project/initial-files
-# Lets the next container clean up after a killed one.
-export XDG_RUNTIME_DIR=$project
 
 main() {
     [ "$(findmnt --noheadings --output TARGET --target .)" != / ] ||
@@ -27,6 +25,7 @@ main() {
     mkdir --parents runs
     if [ -e "$initial_files" ]; then
         echo "copying the results of a container that was killed to \`runs\`" >&2
+        remove_secrets
         copy_back
     fi
     copy_files --delete runs/ "$copy"
@@ -51,6 +50,13 @@ run_assize() {
 
 in_mount_namespace() {
     unshare --map-current-user --keep-caps --mount "$@"
+}
+
+# A run that ends removes the secrets of its Compose services. assize does not do that for another
+# container's runs, because it cannot tell whether they are still going on.
+remove_secrets() {
+    chmod --recursive u+rX "$copy"
+    find "$copy" -regex '.*/nodes/[^/]*/data/generated' -newer "$initial_files" -prune -exec rm -rf {} +
 }
 
 # Removes only what assize has removed, and keeps what the user has added or edited meanwhile.

@@ -25,6 +25,7 @@ fn entrypoint(bench: &Bench, arguments: &str) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--map-root-user", "--mount", "sh", "-c", &script]).arg(root().join("container/entrypoint.sh"));
     command.env("HOME", bench.path("state")).env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
+    command.env("XDG_RUNTIME_DIR", bench.path("state"));
     command.current_dir(bench.path(".")).stdin(Stdio::null());
     command
 }
