@@ -27,6 +27,7 @@ const TEXTS: &[&str] = &[
     "LICENSE-MIT",
     "crates/sim/tests/exhaust/two_phase.rs",
     "python/assize_client.py",
+    "python/pytest_assize.py",
     "xtask/src/accept/fixes.txt",
 ];
 
