@@ -107,7 +107,10 @@ fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
         }
         ExploreEvent::Progress(ExploreSummary { runs, passed, failed, reached, runs_since_new, .. }) => {
             line.show(|| {
-                let events = format!("; {reached} events reached, none new for {runs_since_new} runs");
+                let events = match runs_since_new {
+                    0 | 1 => format!("; {reached} events reached"),
+                    _ => format!("; {reached} events reached, none new for {runs_since_new} runs"),
+                };
                 let noun = if *runs == 1 { "run" } else { "runs" };
                 format!(
                     "{clock}  {runs} {noun}, {passed} passed, {failed} failed{}",

@@ -4,6 +4,7 @@
 use base::units::{show_count, show_duration};
 use console::{Term, style};
 use runner::{Event, Tick};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// Shows events as they come.
@@ -28,6 +29,7 @@ pub struct LiveView {
     title: String,
     seconds: f64,
     tick: Tick,
+    recent: RecentTicks,
     phase: String,
     active_faults: Vec<(u32, String)>,
     drawn_lines: usize,
@@ -41,6 +43,7 @@ impl LiveView {
             title: String::new(),
             seconds: 0.0,
             tick: Tick::default(),
+            recent: RecentTicks::default(),
             phase: "deploy".into(),
             active_faults: Vec::new(),
             drawn_lines: 0,
@@ -92,7 +95,7 @@ impl View for LiveView {
                 self.title = plan.clone();
                 self.seconds = *seconds;
             }
-            Event::Tick(tick) => self.tick = tick.clone(),
+            Event::Tick(tick) => self.tick = self.recent.smooth(tick),
             Event::Phase { phase, .. } => self.phase = phase.clone(),
             Event::FaultBegan { id, fault, .. } => self.active_faults.push((*id, fault.clone())),
             Event::FaultEnded { id, .. } => self.active_faults.retain(|(known, _)| known != id),
@@ -116,6 +119,7 @@ impl Drop for LiveView {
 /// For pipes and files: a line for each event, and a status line every few seconds.
 pub struct PlainView {
     next_tick: f64,
+    recent: RecentTicks,
 }
 
 /// Seconds between two status lines.
@@ -124,21 +128,50 @@ const PLAIN_PERIOD: f64 = 5.0;
 impl PlainView {
     /// A view on standard output.
     pub fn new() -> PlainView {
-        PlainView { next_tick: 0.0 }
+        PlainView { next_tick: 0.0, recent: RecentTicks::default() }
     }
 }
 
 impl View for PlainView {
     fn show(&mut self, event: &Event) {
         if let Event::Tick(tick) = event {
-            if tick.at < self.next_tick {
-                return;
+            let tick = self.recent.smooth(tick);
+            if tick.at >= self.next_tick {
+                self.next_tick = tick.at + PLAIN_PERIOD;
+                print_line(&Event::Tick(tick));
             }
-            self.next_tick = tick.at + PLAIN_PERIOD;
+        } else {
+            print_line(event);
         }
-        if let Some(line) = line(event) {
-            println!("{line}");
+    }
+}
+
+/// The latest ticks of the current phase. One tick covers a quarter of a second, so by itself it
+/// would show a steady 5/s as 4/s or 8/s.
+#[derive(Default)]
+struct RecentTicks(VecDeque<Tick>);
+
+const TICKS_PER_SECOND: usize = 4;
+
+impl RecentTicks {
+    /// Adds a tick, and returns it with the mean rates of the last second.
+    fn smooth(&mut self, tick: &Tick) -> Tick {
+        self.0.retain(|earlier| earlier.phase == tick.phase);
+        if self.0.len() == TICKS_PER_SECOND {
+            self.0.pop_front();
         }
+        self.0.push_back(tick.clone());
+        let mean = |rate: fn(&Tick) -> f64| self.0.iter().map(rate).sum::<f64>() / self.0.len() as f64;
+        let mut smoothed = tick.clone();
+        smoothed.asked = mean(|tick| tick.asked);
+        smoothed.achieved = mean(|tick| tick.achieved);
+        smoothed
+    }
+}
+
+fn print_line(event: &Event) {
+    if let Some(line) = line(event) {
+        println!("{line}");
     }
 }
 
@@ -207,4 +240,20 @@ fn latency(micros: Option<f64>) -> String {
 pub fn width() -> usize {
     let out = Term::stdout();
     if out.is_term() { usize::from(out.size().1) } else { 100 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_the_mean_of_the_last_second() {
+        let mut recent = RecentTicks::default();
+        let mut tick = Tick::default();
+        let shown = [8.0, 4.0, 4.0, 4.0, 8.0, 0.0].map(|rate| {
+            tick.achieved = rate;
+            recent.smooth(&tick).achieved
+        });
+        assert_eq!(shown[3..], [5.0, 5.0, 4.0]);
+    }
 }

@@ -156,7 +156,9 @@ impl CommandSystem {
         let has_address =
             |command: &&String| ["{addr", "{port", "{peers}"].iter().any(|placeholder| command.contains(placeholder));
         let can_listen = kind.as_deref() == Some("stdio") || self.has_config() || commands.iter().any(has_address);
-        if let Some((suggestion, word)) = unknown.find_map(|word| Some((plan::nearest(word, KNOWN)?, word))) {
+        // By its spelling, `{host}` is nearest to `{port}`.
+        let suggest = |word: &str| if word == "{host}" { Some("{ip}") } else { plan::nearest(word, KNOWN) };
+        if let Some((suggestion, word)) = unknown.find_map(|word| Some((suggest(word)?, word))) {
             let message = format!("`{word}` is not a placeholder, so the shell gets it as it is");
             system.warning("start", message, format!("did you mean `{suggestion}`?"));
         } else if !can_listen && !commands.is_empty() {

@@ -6,6 +6,7 @@ use plan::FromValue;
 use serde::{Deserialize, Serialize};
 use virtual_backend::events::path_in_context;
 
+use crate::services::part_name;
 use crate::strategy::Strategy;
 
 pub(crate) const CRASHES: [&str; 2] = ["kill", "power-cut"];
@@ -148,6 +149,11 @@ impl DrawnFault {
             }
             Some((point, _)) => format!("{} {} {} `{}`", self.kind, point.timing(), point.event, point.matching),
         }
+    }
+
+    /// The nodes or links that it has hit, like `db` or `app → db`.
+    pub(crate) fn targets(&self) -> impl Iterator<Item = String> {
+        self.nodes.iter().map(|node| part_name(self.name_in("from"), node))
     }
 
     /// When it has ended in the case's run, or would have.

@@ -13,7 +13,7 @@ use crate::base_plan::BasePlan;
 use crate::bug_report;
 use crate::case::{Case, DrawnFault};
 use crate::minimize::FailureGroup;
-use crate::summary::tally;
+use crate::summary::{listed, tally};
 use crate::trial::{Trial, TrialRunner};
 
 /// Failed runs that probably show one bug.
@@ -36,6 +36,8 @@ pub struct Failure {
     pub runs: usize,
     /// The faults of the smallest run, by kind and crash point, each with its count.
     pub faults: BTreeMap<String, usize>,
+    /// The nodes and links that those faults have hit.
+    pub(crate) targets: BTreeSet<String>,
     /// The settings that this run adds to the plan.
     pub settings: BTreeMap<String, String>,
     /// Its seed.
@@ -129,6 +131,7 @@ impl Failure {
             evidence: smallest.evidence.clone(),
             runs: BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| &it.trials)).len(),
             faults: tally(smallest.case.effective_faults().map(DrawnFault::class)),
+            targets: smallest.case.effective_faults().flat_map(DrawnFault::targets).collect(),
             settings: smallest.case.settings.clone(),
             seed: smallest.case.seed,
             plan: String::new(),
@@ -146,12 +149,13 @@ impl Failure {
         let faults: Vec<String> = self.faults.iter().map(|(class, count)| format!("{count} × {class}")).collect();
         let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let mut lines = vec![format!("faults: {}", if faults.is_empty() { "none".into() } else { faults.join(", ") })];
+        lines.extend(listed("targets", self.targets.iter().cloned()));
         lines.extend((!settings.is_empty()).then(|| format!("settings: {}", settings.join(" "))));
         if self.is_in_first_start {
             lines.push("when: during the first start, before any client has written".into());
         }
         lines.extend(self.disk.as_deref().map(|disk| match disk {
-            "nothing" => "disk: the crash loses no write, synced or not".into(),
+            "nothing" => "disk: no power cut is needed; the files keep all that was written to them".into(),
             "ext4" => "disk: the power cut loses unsynced changes, as ext4 may with its default options".into(),
             _ => "disk: the power cut loses unsynced changes in any order that POSIX allows; ext4 is stricter".into(),
         }));

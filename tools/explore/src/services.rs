@@ -154,11 +154,16 @@ impl ServiceGraph {
 
 impl TestedPart {
     pub(crate) fn name(&self) -> String {
-        self.from.as_ref().map_or(self.node.clone(), |from| format!("{from} → {}", self.node))
+        part_name(self.from.as_deref(), &self.node)
     }
 
     /// A search breaks neither the clients nor their links.
     pub(crate) fn is_of_clients(&self) -> bool {
         self.from.as_ref().unwrap_or(&self.node) == "clients"
     }
+}
+
+/// The name of a node, or of a link to it.
+pub(crate) fn part_name(from: Option<&str>, node: &str) -> String {
+    from.map_or(node.into(), |from| format!("{from} → {node}"))
 }

@@ -37,6 +37,9 @@ pub struct ExploreSummary {
     pub failed: usize,
     /// How many runs had no verdict, by reason.
     pub undecided: BTreeMap<String, usize>,
+    /// The folder of the run that is kept for each of those reasons.
+    #[serde(skip)]
+    undecided_examples: BTreeMap<String, String>,
     /// The sum of the runs' times. A run in virtual time uses one core.
     pub run_seconds: f64,
     /// Where that time went, as far as the runs have recorded it.
@@ -98,6 +101,7 @@ impl ExploreSummary {
             passed: trials.iter().filter(|trial| trial.outcome == Outcome::Passed).count(),
             failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
             undecided,
+            undecided_examples: undecided_examples(trials),
             // An empty `sum` would be printed as -0.0.
             run_seconds: trials.iter().fold(0.0, |sum, trial| sum + trial.seconds),
             seconds_by_part: coverage.costs.seconds_by_part(),
@@ -163,7 +167,7 @@ impl ExploreSummary {
         let mut lines = vec![format!("{faults} with an effect, in {minutes:.1} minutes of runs")];
         lines.extend(listed("by kind", self.faults_by_kind.iter().map(|(kind, count)| format!("{kind} {count}"))));
         let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
-        lines.extend(listed("without any fault", untested.map(TestedPart::name)));
+        lines.extend(listed("not yet targeted", untested.map(TestedPart::name)));
         lines.extend(self.failed_actions.iter().map(|error| format!("an action is hardly tested: {error}")));
         lines.extend(self.excused.iter().map(|(reason, runs)| format!("{} with {reason}", counted(*runs, "run"))));
         lines.extend(listed("runs", self.runs_by_strategy.iter().map(|(strategy, runs)| format!("{strategy} {runs}"))));
@@ -189,11 +193,10 @@ impl ExploreSummary {
             ));
         }
         lines.extend(self.unreached_assertions.iter().map(|it| format!("never reached or never true: {it}")));
-        lines.extend(
-            self.undecided
-                .iter()
-                .map(|(reason, runs)| format!("{} without a verdict: {reason}", counted(*runs, "run"))),
-        );
+        for (reason, runs) in &self.undecided {
+            let example = self.undecided_examples.get(reason).map(|run| format!("; see {}/runs/{run}", self.folder));
+            lines.push(format!("{} without a verdict: {reason}{}", counted(*runs, "run"), example.unwrap_or_default()));
+        }
         lines.extend(listed("time", percentages(self.seconds_by_part.iter().map(|(part, seconds)| (part, *seconds)))));
         if self.calls_by_node.values().filter(|calls| **calls > 0).count() > 1 {
             let calls = self.calls_by_node.iter().map(|(node, calls)| (node, *calls as f64));
@@ -235,6 +238,10 @@ pub(crate) fn reason_signature(outcome: &Outcome) -> Option<String> {
     Some(run_index::message_signature(reason))
 }
 
+fn undecided_examples(trials: &[Trial]) -> BTreeMap<String, String> {
+    trials.iter().filter_map(|trial| reason_signature(&trial.outcome).zip(trial.run.clone())).collect()
+}
+
 /// Each name with its share, like `boot 12 %`, the largest first. Those below 1 % are left out.
 fn percentages<'a>(amounts: impl Iterator<Item = (&'a String, f64)>) -> impl Iterator<Item = String> {
     let mut amounts = Vec::from_iter(amounts);
@@ -245,7 +252,7 @@ fn percentages<'a>(amounts: impl Iterator<Item = (&'a String, f64)>) -> impl Ite
 }
 
 /// `title: a, b`; `None` without any items.
-fn listed(title: &str, items: impl Iterator<Item = String>) -> Option<String> {
+pub(crate) fn listed(title: &str, items: impl Iterator<Item = String>) -> Option<String> {
     items.reduce(|all, next| format!("{all}, {next}")).map(|items| format!("{title}: {items}"))
 }
 

@@ -363,7 +363,9 @@ fn tls(config: &LoadConfig<'_>, extras: &LoadExtras, targets: &[&LoadTarget]) ->
 
 fn unavailable(target: &LoadTarget, error: std::io::Error) -> RunError {
     let hint = "`--ca FILE` trusts the certificate in that file, `--insecure` any";
-    connect_error(&format!("{} ({})", target.host, target.address), &error, hint)
+    let address = target.address.to_string();
+    let server = if target.host == address { address } else { format!("{} ({address})", target.host) };
+    connect_error(&server, &error, hint)
 }
 
 fn generator(config: &LoadConfig<'_>) -> Box<dyn Generator> {

@@ -31,8 +31,9 @@ pub(super) const ADVICE: &[Advice] = &[
     },
     Advice {
         kinds: &[LoadEndsInFailures],
-        causes: "The last fault ended shortly before the load did, or the system has not recovered.",
-        next: "Make `phases.load` longer, so that requests are sent well after the last fault.",
+        causes: "The last fault ended shortly before the load did, the system has not recovered, or it is overloaded.",
+        next: "Make `phases.load` longer, so that requests are sent well after the last fault. \
+               If steps of scenarios were `abandoned`, set `load.graceful_stop`, so that the run waits for their answers.",
     },
     Advice {
         kinds: &[FinalReadsFailed],
