@@ -58,7 +58,10 @@ impl HttpInterceptor {
         let segment = TcpSegment::parse(packet)?;
         let addresses = by_end(sender, [segment.source, segment.destination]);
         if segment.has(SYN) {
-            self.connections.remove(&addresses);
+            // A SYN-ACK may be sent again after the first request.
+            if !segment.has(ACK) {
+                self.connections.remove(&addresses);
+            }
             return None;
         }
         let positions = by_end(sender, [segment.sequence, segment.ack]);

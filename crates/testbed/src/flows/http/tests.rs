@@ -16,7 +16,8 @@ fn check(options: &str, steps: &[(usize, u32, u32, &str, &str)]) {
     let mut interceptor = HttpInterceptor::new(HttpFilter::from_flow(&flow).unwrap());
     for &(sender, sequence, ack, data, expected) in steps {
         let [source, destination] = by_end(sender, ["10.0.0.1:9", "10.0.0.2:80"]).map(|it| it.parse().unwrap());
-        let packet = TcpSegment { source, destination, sequence, ack, flags: ACK, data: data.as_bytes() }.to_packet();
+        let (flags, data) = if data == "SYN-ACK" { (SYN | ACK, "") } else { (ACK, data) };
+        let packet = TcpSegment { source, destination, sequence, ack, flags, data: data.as_bytes() }.to_packet();
         let seen = match interceptor.intercept(sender, &packet, &mut Seed(1).rng()) {
             Some(packets) => Vec::from_iter(packets.iter().map(describe)).join("; "),
             None => "passes".into(),
@@ -49,6 +50,7 @@ fn a_lost_response_is_sent_again() {
         "when = 'after'",
         &[
             (CLIENT, u32::MAX, 500, REQUEST, "passes"),
+            (SERVER, 499, u32::MAX, "SYN-ACK", "passes"),
             (SERVER, 500, 15, RESPONSE, "client gets 500..591 ack 15; server gets 15..16 ack 500"),
             (SERVER, 500, 16, RESPONSE, "client gets 500..591 ack 15"),
             (CLIENT, 15, 591, "", "server gets 16..16 ack 516"),
