@@ -24,6 +24,7 @@ pub struct CapacityPlan {
     plan: PlanText,
     /// `constant` or `poisson`.
     profile: &'static str,
+    graceful_stop: Duration,
     /// The first rate.
     pub start_rate: f64,
     /// No higher rate is tried.
@@ -52,7 +53,15 @@ impl CapacityPlan {
         let missing = if limits_errors { &DEFAULT_OBJECTIVES[..1] } else { &DEFAULT_OBJECTIVES[..] };
         let plan = plan.with(missing.iter().copied().filter(|_| has_default_objectives));
         let (start_rate, objectives) = (rate.unwrap_or(DEFAULT_START_RATE), plan.read(1)?.objectives);
-        Ok(CapacityPlan { plan, profile, start_rate, max_rate: f64::INFINITY, objectives, has_default_objectives })
+        Ok(CapacityPlan {
+            plan,
+            profile,
+            graceful_stop: parsed.shape.graceful_stop,
+            start_rate,
+            max_rate: f64::INFINITY,
+            objectives,
+            has_default_objectives,
+        })
     }
 
     /// Runs the rates that the search chooses, until it is over or a run ends with an error.
@@ -63,7 +72,7 @@ impl CapacityPlan {
     ) -> (CapacitySearch, Result<(), RunError>) {
         let mut search = CapacitySearch::new(self.start_rate).up_to(self.max_rate);
         while let Some(rate) = search.next_rate() {
-            let load = format!("{{ profile = \"{}\", rate = \"{rate}/s\" }}", self.profile);
+            let load = self.load_section(rate);
             let results = match series.run(&self.plan.with([("load", load.as_str())]), search.attempts().len() as u64) {
                 Ok(results) => results,
                 Err(error) => return (search, Err(error)),
@@ -73,6 +82,12 @@ impl CapacityPlan {
             search.tell(attempt);
         }
         (search, Ok(()))
+    }
+
+    /// What replaces the plan's `[load]`.
+    fn load_section(&self, rate: f64) -> String {
+        let graceful_stop = self.graceful_stop.as_micros();
+        format!(r#"{{ profile = "{}", rate = "{rate}/s", graceful_stop = "{graceful_stop}us" }}"#, self.profile)
     }
 
     /// The plan's rate objective, if any.

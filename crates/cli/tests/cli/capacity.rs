@@ -31,6 +31,24 @@ fn the_limit_of_a_server_lies_in_the_bracket() {
 }
 
 #[test]
+fn a_graceful_stop_waits_for_slow_answers() {
+    let (bench, server) = (Bench::new(), slow_store(Duration::from_secs(3)));
+    let plan = format!(
+        "system.endpoints = ['{}']
+         client.timeout = '20s'
+         workload.kind = 'scenario'
+         workload.scenario = [{{ name = 'visit', step = [{{ request = 'PUT /1', body = '1' }}] }}]
+         load = {{ rate = '1/s', graceful_stop = '20s' }}
+         phases = {{ warmup = '0s', settle = '0s' }}
+         objectives.p50 = '15s'",
+        server.address
+    );
+    bench.write("plan.toml", &plan);
+    let ended = bench.assize(&["capacity", "plan.toml", "--each", "900ms", "--to", "1/s"]);
+    assert!(ended.out.contains("1/s  passed") && !ended.out.contains("never"), "{}{}", ended.out, ended.err);
+}
+
+#[test]
 fn plans_without_a_rate_or_in_virtual_time_are_refused_with_a_hint() {
     let bench = Bench::new();
     bench.assize(&["capacity", "bench/raft-kv"]).refuses(69, &["closed loop", "load={rate="]);
