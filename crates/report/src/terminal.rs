@@ -186,7 +186,16 @@ fn faults(page: &mut Page, results: &RunResults) {
         table.row(std::array::from_fn::<_, 8, _>(|column| if is_shown(column) { cells[column] } else { ("", "") }));
     }
     page.table(table);
+    // What was observed instead often says why.
+    for fault in results.faults.iter().filter(|fault| !fault.proven).take(MAX_PROBLEMS) {
+        for line in fault.evidence.iter().rev().take(MAX_EVIDENCE_LINES).rev() {
+            page.wrapped(2, &format!("#{}: {line}", fault.id));
+        }
+    }
 }
+
+/// Of a fault without an effect. The last lines are those of its heal.
+const MAX_EVIDENCE_LINES: usize = 3;
 
 /// The number of problems that are shown in full.
 const MAX_PROBLEMS: usize = 3;

@@ -138,6 +138,7 @@ fn an_unknown_run_in_the_terminal() {
                                      from   until  answered   recovered  longest gap
           #1  kill leader (n1)      8.0 s  11.0 s   69.93 %      1.90 s       1.90 s
           #2  partition node (n5)  41.6 s  41.9 s     100 %  load ended      2.29 ms  no evidence
+          #2: n5 → n1: cut ended: no traffic
 
         usual causes
           The run ended early, or lacks something that the check needs.
