@@ -23,7 +23,7 @@ pub(crate) fn draw(plan: &BasePlan, kind: &str, rng: &mut Rng) -> BTreeMap<Strin
             vec![("pause", number(0..=500, "ms")), ("grace", number(500..=3_000, "ms")), ("optional", "true".into())]
         }
         "lost-reply" => vec![("share", number(5..=40, "%"))],
-        "http-error" => crate::http_errors::options(rng),
+        "http-error" => crate::http_errors::options(rng.next_u64()).into(),
         "slow-disk" => vec![("times", rng.pick(&["10", "100"]).to_string())],
         "partition" => {
             let shapes =

@@ -97,7 +97,7 @@ fn fault(plan: &BasePlan, placement: &FaultPlacement, earlier_draws: u32, rng: &
         "reset" | "kill-process" => 50..=100,
         "partition" | "pause" | "dns" if earlier_draws.is_multiple_of(3) => 5_000..=7_000,
         "rolling-restart" => 4_000..=6_000,
-        "lost-reply" => 1_000..=2_500,
+        "lost-reply" | "http-error" => 1_000..=2_500,
         _ => 300..=1_500,
     };
     let options = fault_options::draw(plan, kind, rng);
@@ -107,6 +107,10 @@ fn fault(plan: &BasePlan, placement: &FaultPlacement, earlier_draws: u32, rng: &
         Some(from) => fault.put_on_link(from, node),
         None if kind == "action" => fault.options = fault_options::of_action(plan, node, earlier_draws.into(), rng),
         None => _ = fault.options.insert("target".into(), node.literal()),
+    }
+    if kind == "http-error" {
+        let in_turn = crate::http_errors::options(earlier_draws.into());
+        fault.options.extend(in_turn.map(|(key, value)| (key.to_string(), value)));
     }
     if kind == "dns" {
         // The answers come in turn, and the long fault is the one that hangs.

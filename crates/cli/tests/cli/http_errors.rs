@@ -36,7 +36,7 @@ fn chosen_requests_fail_in_virtual_time_and_tls_is_named() {
 fn the_search_finds_an_order_that_is_paid_twice() {
     testkit::require!(PROGRAMS);
     let bench = with_example();
-    let summary = explore(&bench, &["--times=40", "--minimize-for=0s"], &["system.vars.shop=wrong"]);
+    let summary = explore(&bench, &["--times=10", "--minimize-for=0s"], &["system.vars.shop=wrong"]);
     assert_eq!(summary["verdict"], "invalid");
     let parts = summary["services"].as_array().unwrap().iter();
     let hit = Vec::from_iter(parts.filter(|part| part["faults"]["http-error"].is_u64()));
