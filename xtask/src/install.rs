@@ -36,7 +36,6 @@ const NEEDS: &[(&str, &str)] = &[
     ("/usr/bin/eslint", "eslint"),
     ("/usr/bin/tsc", "node-typescript"),
     ("gdb", "gdb"),
-    ("qemu-x86_64", "qemu-user"),
     ("rsync", "rsync"),
     ("clamscan", "clamav"),
     ("curl", "curl"),

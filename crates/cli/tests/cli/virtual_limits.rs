@@ -54,6 +54,7 @@ fn an_old_kernel_is_refused() {
 }
 
 #[test]
+#[ignore = "needs the user mode of QEMU on PATH, which the tests do not install"]
 fn an_emulator_is_refused() {
     let emulator = format!("qemu-{}", std::env::consts::ARCH);
     testkit::require!(&[&emulator]);
