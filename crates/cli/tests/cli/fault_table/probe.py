@@ -29,7 +29,7 @@ CONTENT = b"x" * 32768
 OUTCOMES = {b"HTTP/1.1 200": "reply", b"HTTP/1.1 503": "503", b"": "closed"}
 STARTED = time.monotonic()
 
-lines = []
+lines: list[str] = []
 
 
 def log(event, **fields):
@@ -95,7 +95,7 @@ class Probe:
         self.hosts = []
         self.index = None
         self.starts = {}
-        self.resolved: dict[int, str] = {}
+        self.resolved = {}
         self.udp = [socket.socket(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for _ in ports]
         for udp, port in zip(self.udp, ports, strict=True):
             # Datagrams for a stopped container wait in this buffer for ARP.
