@@ -17,7 +17,7 @@ const GUEST: &str = "target/arm64-guest";
 /// For everything after the build.
 const TIME_LIMIT: Duration = Duration::from_secs(30 * 60);
 
-/// What one boot of the guest tests.
+/// What one guest tests. The guests run side by side, each on one core.
 struct GuestTest {
     name: &'static str,
     /// Returns the programs, which the guest gets in `/usr/local/bin`.
@@ -57,10 +57,15 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     }
     let began = Instant::now();
     step("bash", &[&format!("{SCRIPTS}/prepare.sh"), GUEST], &[])?;
-    for (programs, test) in built {
-        let shared = acceptance.folder(test.name)?;
-        acceptance.misses.extend(test.run(&programs, &shared).err());
-    }
+    let failures = std::thread::scope(|scope| {
+        let guests = built.iter().map(|(programs, test)| {
+            let shared = acceptance.folder(test.name);
+            scope.spawn(move || test.run(programs, &shared?))
+        });
+        let guests = Vec::from_iter(guests);
+        Vec::from_iter(guests.into_iter().filter_map(|guest| guest.join().expect("it does not panic").err()))
+    });
+    acceptance.misses.extend(failures);
     let elapsed = began.elapsed();
     acceptance.expect(elapsed <= TIME_LIMIT, || format!("it took {} s after the build", elapsed.as_secs()));
     Ok(())

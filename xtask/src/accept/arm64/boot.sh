@@ -22,7 +22,9 @@ options=(
     -drive "file=$folder/disk/root.ext4,format=raw,if=virtio,snapshot=on"
     -virtfs "local,path=$shared,mount_tag=shared,security_model=none"
 )
+# sed passes whole lines on, so that several guests can share a terminal.
 LD_LIBRARY_PATH=$folder/tools/lib/$(uname -m)-linux-gnu \
-    timeout --foreground 1h "$folder/tools/bin/qemu-system-aarch64" "${options[@]}" </dev/null
+    timeout --foreground 1h "$folder/tools/bin/qemu-system-aarch64" "${options[@]}" </dev/null |
+    sed --unbuffered 's/\r$//'
 code=$(cat "$shared/exit-code")
 exit "$code"
