@@ -20,6 +20,8 @@ const TESTS: &[(&str, fn())] = &[
     ("whatever_a_program_started_ends_with_it", nothing_is_left),
     ("each_node_has_a_tmp_of_its_own_with_the_folders_that_its_program_needs", own_tmp),
     ("a_program_ends_by_its_own_signals_as_anywhere", ends_by_signals),
+    ("a_trap_in_a_child_is_a_crash_with_a_stack", trap_is_a_crash),
+    ("thread_sanitizer_reports_a_race", sanitizer_reports_a_race),
     ("children_inherit_the_environment_and_have_two_processors_and_ids_of_their_own", children),
     ("a_program_that_cannot_begin_says_at_which_step", a_step_fails),
     ("the_machine_and_spinning_threads_are_the_same_in_every_run", machine_repeats),
@@ -419,6 +421,38 @@ fn ends_by_signals() {
     assert_eq!(world.exit(repeats), None, "it faults for ever, and time passes all the same");
     assert_eq!(read_log(folder.path(), 1, 3), "");
     assert_eq!(read_log(folder.path(), 2, 3), "caught\n");
+}
+
+/// Compiles C into the folder, which a world shows as `/srv`.
+fn compile(folder: &Path, source: &str, option: &str) {
+    std::fs::write(folder.join("program.c"), source).expect("the folder is writable");
+    let status = Command::new("cc").args([option, "program.c", "-o", "program"]).current_dir(folder).status();
+    assert!(status.expect("cc runs").success());
+}
+
+fn trap_is_a_crash() {
+    let folder = tempfile::tempdir().expect("a folder");
+    compile(folder.path(), "void fail(void) { __builtin_trap(); } int main(void) { fail(); }", "-O0");
+    let mut world = world(folder.path(), 1, 1);
+    shell(&mut world, folder.path(), 1, 0, "/srv/program; sh -c 'kill -TRAP $$'; true");
+    pass(&mut world, at(1));
+    let [trap, signal] = world.crashes() else { panic!("{}", read_log(folder.path(), 0, 1)) };
+    assert_eq!(trap.stack[..2], ["#0 fail", "#1 main"]);
+    assert_eq!(signal.cause, "a trap instruction");
+}
+
+fn sanitizer_reports_a_race() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let source = "#include <pthread.h>
+        int count;
+        void *add(void *unused) { count++; return unused; }
+        int main(void) { pthread_t other; pthread_create(&other, 0, add, 0); add(0); pthread_join(other, 0); }";
+    compile(folder.path(), source, "-fsanitize=thread");
+    let mut world = world(folder.path(), 1, 1);
+    shell(&mut world, folder.path(), 1, 0, "TSAN_OPTIONS=symbolize=0 /srv/program");
+    pass(&mut world, at(5));
+    let log = read_log(folder.path(), 0, 1);
+    assert!(log.contains("WARNING: ThreadSanitizer: data race"), "{log}");
 }
 
 fn a_step_fails() {

@@ -22,7 +22,7 @@ const NOT_FATAL: [i32; 8] = [
 ];
 
 /// The signals that end even process 1 of a container.
-const CRASHES: [i32; 5] = [libc::SIGSEGV, libc::SIGILL, libc::SIGFPE, libc::SIGABRT, libc::SIGBUS];
+const CRASHES: [i32; 6] = [libc::SIGSEGV, libc::SIGILL, libc::SIGTRAP, libc::SIGFPE, libc::SIGABRT, libc::SIGBUS];
 
 /// A signal for one thread is pending, or will be before another thread runs.
 pub(crate) fn signal_thread(processes: &mut Processes, scheduler: &mut Scheduler, thread: ThreadId, signal: i32) {

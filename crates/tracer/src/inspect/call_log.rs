@@ -83,7 +83,7 @@ pub(crate) fn busiest<'a>(threads: impl Iterator<Item = &'a Thread>) -> Vec<Busy
 
 /// The descriptors, paths and data among the arguments.
 fn arguments(call: &Syscall) -> String {
-    let [first, second, _, fourth, ..] = call.args;
+    let [first, second, third, fourth, ..] = call.args;
     let quoted = |bytes: Result<Vec<u8>, _>| format!("\"{}\"", bytes.unwrap_or_default().escape_ascii());
     let path = |address| quoted(call.memory().read_text(address));
     let descriptor = || {
@@ -131,6 +131,7 @@ fn arguments(call: &Syscall) -> String {
         | nr::SYS_execve => path(first),
         nr::SYS_openat | nr::SYS_unlinkat | nr::SYS_mkdirat | nr::SYS_newfstatat | nr::SYS_statx => path(second),
         nr::SYS_rename | nr::SYS_link | nr::SYS_symlink => format!("{}, {}", path(first), path(second)),
+        nr::SYS_symlinkat => format!("{}, {}", path(first), path(third)),
         nr::SYS_renameat | nr::SYS_renameat2 | nr::SYS_linkat => format!("{}, {}", path(second), path(fourth)),
         _ => String::new(),
     }

@@ -31,6 +31,8 @@ impl Crashes {
         let cause = match signal {
             libc::SIGSEGV => "a segmentation fault",
             libc::SIGILL => "an illegal instruction",
+            // On ARM64, `__builtin_trap` raises this.
+            libc::SIGTRAP => "a trap instruction",
             libc::SIGFPE => "an arithmetic error",
             // These need not be bugs: a full disk can cause either.
             libc::SIGABRT | libc::SIGBUS => return self.note_abort(thread, signal, processor),

@@ -77,6 +77,7 @@ fn unwind(tid: Tid, modules: &mut Modules) -> Vec<String> {
     let maps = MemoryMaps::read(tid);
     let code: Vec<Mapping<'_>> = maps.iter().filter(|mapping| mapping.permissions.contains('x')).collect();
     let mut names = Vec::new();
+    let mut knows_stack_pointer = true;
     let mut next = Registers::read(tid).map(|registers| registers.frame());
     while let Some(frame) = next.take()
         && names.len() < MAX_FRAMES
@@ -92,7 +93,11 @@ fn unwind(tid: Tid, modules: &mut Modules) -> Vec<String> {
             let module = modules.entry(mapping.path.into()).or_insert_with(|| DebugInfo::read(tid, mapping.path));
             let offset = mapping.offset_of(at);
             names.extend(frame_names(module.as_ref(), mapping.path, offset));
-            let by_rules = module.as_ref().and_then(|module| module.caller(offset, frame, memory));
+            let by_rules = match module {
+                Some(module) if knows_stack_pointer => module.caller(offset, frame, memory),
+                _ => None,
+            };
+            knows_stack_pointer = by_rules.is_some() || frames::FRAME_POINTER_GIVES_STACK_POINTER;
             let caller = by_rules.unwrap_or_else(|| caller_by_frame_pointer(frame, memory));
             // A function whose return address is in a register may use no stack.
             let min_frame_bytes = u64::from(frame.link_register.is_none());

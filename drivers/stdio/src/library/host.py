@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 GRACE_SECONDS = 5
 MAX_ERROR_CHARACTERS = 400
 CHUNK_BYTES = 1 << 16
-CRASH_SIGNALS = (_signal.SIGABRT, _signal.SIGBUS, _signal.SIGFPE, _signal.SIGILL)
+CRASH_SIGNALS = (_signal.SIGABRT, _signal.SIGBUS, _signal.SIGFPE, _signal.SIGILL, _signal.SIGTRAP)
 
 ALIASES = {"read": "get", "write": "put"}
 # What other functions return is ignored.

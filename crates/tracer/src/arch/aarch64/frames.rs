@@ -11,6 +11,8 @@ pub(crate) const FRAME_POINTER: Register = AArch64::X29;
 pub(crate) const RETURN_ADDRESS: Register = AArch64::X30;
 /// Its rules also say where the return address is signed.
 pub(crate) const VENDOR: Vendor = Vendor::AArch64;
+/// Whether the caller's stack pointer follows from a frame pointer. GCC puts the locals between them.
+pub(crate) const FRAME_POINTER_GIVES_STACK_POINTER: bool = false;
 
 /// The caller of a function that has executed nothing yet.
 pub(crate) fn caller_at_entry(frame: StackFrame, _: Memory) -> Option<StackFrame> {

@@ -10,6 +10,11 @@ use crate::kernel::Plain;
 /// How the names of the vDSO's functions begin.
 pub(crate) const SYMBOL_PREFIX: &str = "__kernel_";
 
+/// The room between the executable and the clock.
+const MIN_HEAP_BYTES: u64 = 12 << 30;
+/// A patch has room only for the upper bits of the clock's address.
+const JUMP_ALIGNMENT: u64 = 1 << 32;
+
 /// Machine code. Each `mov` takes an operand of 16 bits.
 const MOV_X8: u32 = 0xd280_0008;
 const MOV_X0_INVERTED: u32 = 0x9280_0000;
@@ -201,12 +206,16 @@ pub(crate) fn clock_address() -> u64 {
     clock_code_address() - CLOCK_CODE_OFFSET
 }
 
-/// Seven eighths up the address space, between the heap and the libraries. That space has 39 to 48
-/// bits, depending on the kernel, which puts the first stack with `AT_RANDOM` at its top.
+/// Some gigabytes above the executable, in one of the few ranges in which ThreadSanitizer accepts a
+/// mapping. If the heap grows that far, `malloc` goes on with `mmap`.
+///
+/// The address space has 39 to 48 bits, depending on the kernel. That loads the executable at two thirds
+/// of it, and puts the first stack with `AT_RANDOM` at its top.
 fn clock_code_address() -> u64 {
     // SAFETY: takes a number.
     let on_stack = unsafe { libc::getauxval(libc::AT_RANDOM) };
-    on_stack.next_power_of_two() / 8 * 7
+    let executable = on_stack.next_power_of_two() / 3 * 2;
+    (executable + MIN_HEAP_BYTES).next_multiple_of(JUMP_ALIGNMENT)
 }
 
 /// A jump to a label of the clock code, inside a program.

@@ -10,6 +10,8 @@ pub(crate) const STACK_POINTER: Register = X86_64::RSP;
 pub(crate) const FRAME_POINTER: Register = X86_64::RBP;
 pub(crate) const RETURN_ADDRESS: Register = X86_64::RA;
 pub(crate) const VENDOR: Vendor = Vendor::Default;
+/// Whether the caller's stack pointer follows from a frame pointer.
+pub(crate) const FRAME_POINTER_GIVES_STACK_POINTER: bool = true;
 
 /// The caller of a function that has executed nothing yet: the return address is on top.
 pub(crate) fn caller_at_entry(frame: StackFrame, memory: Memory) -> Option<StackFrame> {

@@ -6,7 +6,8 @@ use std::mem::offset_of;
 use super::{INT3, SYSCALL};
 use crate::arch::{CLOCK_CODE_OFFSET, ClockPage, ReadCost, SKEW_PAGE_OFFSET, SkewPage};
 
-const CLOCK_ADDRESS: u64 = 0x6ff0_0000_0000;
+/// Below the executable, in one of the few ranges in which ThreadSanitizer accepts a mapping.
+const CLOCK_ADDRESS: u64 = 0x5500_0000_0000;
 /// How the names of the vDSO's functions begin.
 pub(crate) const SYMBOL_PREFIX: &str = "__vdso_";
 
