@@ -18,5 +18,6 @@ echo '<configuration><packageSources><clear /></packageSources></configuration>'
 
 cp -RL "$sdk/dotnet" "$sdk/host" "$sdk/shared" "$work/root/dotnet"
 ldd "$sdk/dotnet" "$sdk"/shared/*/*/*.so | awk '$3 ~ /^\// { print $3 }' | sort -u | xargs -I{} cp -fL {} "$work/root/lib"
-cp -L /lib64/ld-linux-x86-64.so.2 "$work/root/lib64"
+loader=$(ldd "$sdk/dotnet" | awk '$1 ~ /^\// { print $1 }')
+cp -fL "$loader" "$work/root$loader"
 tar -C "$work/root" --owner=0 --group=0 -c . | docker import - bench-dotnet

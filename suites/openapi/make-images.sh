@@ -3,6 +3,7 @@
 # PostgreSQL's image comes from examples/checkout/make-images.sh.
 set -eu
 import=$(dirname "$0")/../../examples/compose/import-image.sh
+libraries=/lib/$(uname -m)-linux-gnu
 programs=$(mktemp -d)
 trap 'rm -rf "$programs"' EXIT
 micromamba create --quiet --yes --no-deps --prefix "$programs/gitea" --channel conda-forge gitea=1.25.5
@@ -10,16 +11,16 @@ export PATH="/usr/bin:/bin:$PATH"
 python3 -m pip install --quiet --target "$programs/python" fastapi==0.170.1 uvicorn==0.58.0 psycopg2-binary==2.9.13
 
 "$import" bench-fastapi python3 /bin/sh "$(python3 -c 'import os; print(os.path.dirname(os.__file__))')" \
-    /lib/x86_64-linux-gnu/libgcc_s.so.1 /lib/x86_64-linux-gnu/librt.so.1 \
-    /lib/x86_64-linux-gnu/libpthread.so.0 /lib/x86_64-linux-gnu/libdl.so.2
+    "$libraries/libgcc_s.so.1" "$libraries/librt.so.1" \
+    "$libraries/libpthread.so.0" "$libraries/libdl.so.2"
 docker build --quiet --tag bench-fastapi --file - "$programs/python" <<EOF
 FROM bench-fastapi
 COPY . /packages
 ENV PYTHONPATH=/packages:/app OTEL_SDK_DISABLED=true
 EOF
 
-"$import" bench-gitea git bash cp mkdir /bin/sh /lib/x86_64-linux-gnu/libresolv.so.2 \
-    /lib/x86_64-linux-gnu/libpthread.so.0 /lib/x86_64-linux-gnu/libdl.so.2
+"$import" bench-gitea git bash cp mkdir /bin/sh "$libraries/libresolv.so.2" \
+    "$libraries/libpthread.so.0" "$libraries/libdl.so.2"
 docker build --quiet --tag bench-gitea --file - "$programs/gitea/bin" <<EOF
 FROM bench-gitea
 COPY gitea /usr/bin/

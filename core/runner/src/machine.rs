@@ -8,7 +8,7 @@ pub fn describe() -> Vec<(String, String)> {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let facts = [
         ("cores", cores.to_string()),
-        ("processor", line_of("/proc/cpuinfo", "model name")),
+        ("processor", processor()),
         ("memory", memory()),
         ("kernel", fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default().trim().to_string()),
         ("system", line_of("/etc/os-release", "PRETTY_NAME").trim_matches('"').to_string()),
@@ -20,6 +20,12 @@ fn line_of(file: &str, name: &str) -> String {
     let text = fs::read_to_string(file).unwrap_or_default();
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.split_once([':', '=']));
     value.map(|(_, value)| value.trim().to_string()).unwrap_or_default()
+}
+
+/// On ARM64, Linux has no name for it, but the numbers of its maker and its model.
+fn processor() -> String {
+    let [name, maker, model] = ["model name", "CPU implementer", "CPU part"].map(|it| line_of("/proc/cpuinfo", it));
+    if name.is_empty() && !maker.is_empty() { format!("ARM, implementer {maker}, part {model}") } else { name }
 }
 
 fn memory() -> String {
