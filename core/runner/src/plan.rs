@@ -57,7 +57,7 @@ pub struct RunPlan {
     /// The load profile: when operations are due.
     pub profile: Profile,
     /// False if the plan has only test commands.
-    pub(crate) has_load: bool,
+    pub has_load: bool,
     /// Whether `phases.final_reads` is off only because there is no load, or no way to read.
     pub(crate) has_nothing_to_read: bool,
     /// The run folder, once the run has begun.

@@ -52,6 +52,8 @@ pub(crate) struct BasePlan {
     pub node_count: usize,
     /// The spared nodes: applications or proxies in front of the others.
     pub applications: Vec<String>,
+    /// The nodes that get the requests of the workload, without the spared ones.
+    pub load_targets: Vec<String>,
     /// The role or service of each node.
     pub roles: BTreeMap<String, String>,
     /// The nodes that faults may hit.
@@ -171,6 +173,7 @@ impl BasePlan {
             is_traced,
             node_count: plan.system.nodes() - spared.len(),
             applications: spared.iter().map(NodeId::to_string).collect(),
+            load_targets: load_targets(&plan),
             targets: targets.iter().map(NodeId::to_string).collect(),
             min_gap_ms: space.min_gap.map(millis),
             has_leader: plan.system.info().reports_leader,
@@ -308,6 +311,10 @@ impl BasePlan {
         self.ranges.iter().any(|(setting, range)| runner::snapshot::depends_on(setting) && varies(range))
     }
 
+    pub(crate) fn runs_tests(&self, node: &str) -> bool {
+        self.test_services.iter().any(|service| service == node || self.roles.get(node) == Some(service))
+    }
+
     /// Whether faults may hit any node.
     pub(crate) fn may_hit_all(&self) -> bool {
         self.targets.iter().filter(|node| !self.applications.contains(node)).count() >= self.node_count
@@ -381,6 +388,12 @@ fn read_without_schedule(source: &PlanSource<'_>) -> Result<(RunPlan, Vec<String
     };
     let plan = REGISTRY.read_plan_with(source, &without_schedule, &[])?;
     Ok((plan, scheduled.into_inner()))
+}
+
+fn load_targets(plan: &RunPlan) -> Vec<String> {
+    let info = plan.system.info();
+    let serving = NodeId::all(if plan.has_load { info.serving_nodes() } else { 0 });
+    serving.filter(|node| !info.spared_nodes.contains(node)).map(|node| node.to_string()).collect()
 }
 
 fn roles(plan: &RunPlan) -> BTreeMap<String, String> {

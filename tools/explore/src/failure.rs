@@ -97,7 +97,7 @@ fn has_same_cause(group: &FailureGroup, other: &FailureGroup) -> bool {
 fn save_plan(plan: &BasePlan, failure: &Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
     let case = &trial.case;
     let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
-    let title = format!("Found by `assize explore`: {}", failure.headline);
+    let title = format!("Found by `assize explore` {}: {}", base::release::description(), failure.headline);
     let header: String = [title].iter().chain(&failure.cause()).map(comment).collect();
     let max_calls = if failure.kind == FindingKind::Livelock { case.max_calls } else { None };
     let text = header + &plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?;

@@ -51,18 +51,14 @@ fn named_links(plan: &BasePlan, services: &ServiceGraph) -> Vec<Link> {
 fn may_lose_lookups(node: &String, plan: &BasePlan, services: &ServiceGraph) -> bool {
     let mut peers = services.lookups.iter().filter(|(from, to)| from == node && to != node).map(|(_, to)| to);
     let may_break = |peer: &String| {
-        !are_replicas(node, peer, plan, services) && (plan.targets.contains(node) || plan.targets.contains(peer))
+        !services.are_replicas(node, peer, plan) && (plan.targets.contains(node) || plan.targets.contains(peer))
     };
-    !plan.test_services.contains(node) && peers.all(may_break)
+    !plan.runs_tests(node) && peers.all(may_break)
 }
 
 /// Only the clients find a moved node without its name.
 fn may_move(node: &String, plan: &BasePlan, services: &ServiceGraph) -> bool {
     let mut users = services.links.iter().filter(|(from, to)| to == node && from != "clients");
-    let can_follow = |link: &Link| services.lookups.contains(link) && !are_replicas(&link.0, node, plan, services);
+    let can_follow = |link: &Link| services.lookups.contains(link) && !services.are_replicas(&link.0, node, plan);
     plan.targets.contains(node) && plan.movable_nodes.contains(node) && users.all(can_follow)
-}
-
-fn are_replicas(a: &String, b: &String, plan: &BasePlan, services: &ServiceGraph) -> bool {
-    plan.roles.get(a) == plan.roles.get(b) || services.are_peers(a, b, plan)
 }

@@ -23,7 +23,7 @@ static STYLE: LazyLock<String> = LazyLock::new(|| {
 /// `runs` has the folders of the runs that are kept.
 pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial], runs: &Path) -> String {
     let class = ["good", "bad", "warning"][usize::from(summary.exit_code())];
-    let facts = [summary.name.as_str(), &summary.fault_kinds.join(", ")];
+    let facts = [summary.name.as_str(), &summary.fault_kinds.join(", "), &format!("assize {}", summary.version)];
     let figures = [
         ("Runs", summary.runs),
         ("Passed", summary.passed),

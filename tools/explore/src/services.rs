@@ -105,20 +105,28 @@ impl ServiceGraph {
         }
         // No link is seen in real time, or with UDP.
         let all = plan.applications.iter().flat_map(|from| plan.targets.iter().map(|to| (from.clone(), to.clone())));
-        all.filter(|(from, to)| from != to).collect()
+        all.filter(|(from, to)| plan.roles.get(from) != plan.roles.get(to)).collect()
     }
 
     /// Those of them on which this kind of fault can apply. In real time their protocols are unknown.
     pub(crate) fn links_for(&self, kind: &str, plan: &BasePlan) -> Vec<Link> {
         let mut links = self.links_to_break(plan);
-        if kind == "http-error" && plan.is_traced {
-            links.retain(|link| self.http_links.contains(link));
+        if kind == "http-error" {
+            let is_client = |node: &String| plan.runs_tests(node) && !plan.applications.contains(node);
+            links.retain(|(from, to)| !is_client(from) && !self.are_replicas(from, to, plan));
+            links.retain(|link| !plan.is_traced || self.http_links.contains(link));
         }
         links
     }
 
+    /// Whether two nodes are members of one cluster, by their roles or by what they do.
+    pub(crate) fn are_replicas(&self, a: &String, b: &String, plan: &BasePlan) -> bool {
+        let share_the_load = plan.load_targets.contains(a) && plan.load_targets.contains(b);
+        plan.roles.get(a) == plan.roles.get(b) || share_the_load || self.are_peers(a, b, plan)
+    }
+
     /// Whether the target of a link also connects to its source, as the members of a cluster do.
-    pub(crate) fn are_peers(&self, from: &String, to: &String, plan: &BasePlan) -> bool {
+    fn are_peers(&self, from: &String, to: &String, plan: &BasePlan) -> bool {
         let has_application = plan.applications.contains(from) || plan.applications.contains(to);
         !has_application && self.links.contains(&(to.clone(), from.clone()))
     }

@@ -25,6 +25,8 @@ pub struct ExploreSummary {
     pub verdict: String,
     /// The plan's name.
     pub name: String,
+    /// The release of assize, with its commit.
+    pub(crate) version: String,
     /// The search's folder.
     pub folder: String,
     /// The failure model.
@@ -95,6 +97,7 @@ impl ExploreSummary {
             format: 1,
             verdict: String::new(),
             name: plan.name.clone(),
+            version: base::release::description().into(),
             folder: short_path(folder),
             fault_kinds: plan.kinds.iter().map(|kind| kind.to_string()).collect(),
             runs: trials.len(),

@@ -42,3 +42,13 @@ fn the_search_finds_an_order_that_is_paid_twice() {
     let hit = Vec::from_iter(parts.filter(|part| part["faults"]["http-error"].is_u64()));
     assert!(matches!(hit[..], [link] if link["from"] == "n1" && link["node"] == "n2"), "{summary}");
 }
+
+#[test]
+fn the_search_spares_the_link_between_two_nodes_that_share_the_load() {
+    testkit::require!(PROGRAMS);
+    let settings = ["system.roles.provider.clients=true", "explore.faults=['http-error', 'delay']"];
+    let summary = explore(&with_example(), &["--times=4"], &settings);
+    assert_eq!(summary["verdict"], "valid", "{summary}");
+    assert_eq!(summary["faults_by_kind"]["http-error"], 0);
+    assert!(summary["version"].as_str().unwrap().starts_with(base::release::VERSION));
+}
