@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use base::{NodeId, Seed};
-use fault::{FileDamage, Flow, LinkRule, PacketCounters, PacketRule};
+use fault::{DnsAnswer, FileDamage, Flow, LinkRule, PacketCounters, PacketRule};
 
 use super::World;
 use crate::data::{ConnectionId, DiskModel, FileOwner, FileState, LinkStats, PowerCutReport, PowerCutStats};
@@ -212,6 +212,30 @@ impl World {
 
     fn with_network<T>(&mut self, act: impl FnOnce(&mut Network, &mut NetworkEnv) -> T) -> T {
         act(&mut self.network, &mut network_env!(self))
+    }
+}
+
+/// Faults of names and addresses.
+impl World {
+    /// Gives all DNS queries of a node this answer, unless it has a fault with a higher id.
+    pub fn begin_dns_fault(&mut self, fault: u32, node: usize, answer: DnsAnswer) {
+        self.network.lookups.begin_fault(fault, NodeIndex(node), answer);
+    }
+
+    /// Ends that, and returns how many queries it has hit.
+    pub fn end_dns_fault(&mut self, fault: u32, node: usize) -> u64 {
+        self.network.lookups.end_fault(fault, NodeIndex(node))
+    }
+
+    /// Who has looked up a name of whom.
+    pub fn lookups(&self) -> Vec<(usize, usize)> {
+        self.network.lookups.found.iter().map(|&(from, to)| (from.into(), to.into())).collect()
+    }
+
+    /// Lets the clients' node go on using the present addresses of a node, like published ports, when
+    /// [`set_networks`](World::set_networks) gives it others in the same subnets.
+    pub fn publish_addresses(&mut self, node: usize) {
+        self.network.publish_addresses(NodeIndex(node));
     }
 }
 

@@ -2,11 +2,10 @@
 //!
 //! - [`run`]: the loop that runs threads and advances time.
 //! - [`syscalls`]: the table of intercepted calls, and their dispatch.
-//! - [`programs`], [`io`], [`names`], [`inspection`]: the other public methods.
+//! - [`programs`], [`io`], [`inspection`]: the other public methods.
 
 mod inspection;
 mod io;
-mod names;
 mod programs;
 mod run;
 mod syscalls;
