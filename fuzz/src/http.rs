@@ -34,12 +34,17 @@ pub const ERROR_FAULT: Target = (error_fault, || {
     texts(&["PUT http://a/b HTTP/1.1\r\n\r\n|HTTP/1.1 100 Continue\r\n\r\n|42|HTTP/1.1 200 OK\r\n\r\n"])
 });
 
-/// The client and the server take turns at each `|`.
-fn error_fault(bytes: &[u8]) {
+/// It replaces the responses for the path `/b`.
+pub fn error_filter() -> HttpFilter {
     let options = plan::Document::parse("plan.toml", "when = 'after'\npath = '/b'").unwrap();
     let effect = (HTTP_ERROR.read)(&options.root()).unwrap();
     let flows: &FlowFault = effect.mechanism().unwrap().downcast_ref().unwrap();
-    let mut filter = HttpFilter::from_flow(&flows.flow(base::NodeId(0), 2, |_| None).unwrap()).unwrap();
+    HttpFilter::from_flow(&flows.flow(base::NodeId(0), 2, |_| None).unwrap()).unwrap()
+}
+
+/// The client and the server take turns at each `|`.
+fn error_fault(bytes: &[u8]) {
+    let mut filter = error_filter();
     let mut exchange = HttpExchange::default();
     let mut rng = base::Seed(1).rng();
     for (turn, data) in bytes.split(|byte| *byte == b'|').enumerate() {

@@ -8,14 +8,13 @@ use std::io::Read;
 use base::{Seed, Time};
 use run_index::RunsFolder;
 
+use crate::flows::packet;
 use crate::input::{Target, parts, scratch, scratch_file, texts, with_text};
 
 #[path = "../../crates/testbed/src/namespaces/forwarder.rs"]
 mod forwarder;
 #[path = "../../crates/testbed/src/namespaces/host.rs"]
 mod host;
-#[path = "../../crates/testbed/src/flows/packet.rs"]
-pub mod packet;
 #[path = "../../drivers/job/src/records.rs"]
 mod records;
 #[path = "../../drivers/files/src/shared.rs"]

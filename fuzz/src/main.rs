@@ -11,6 +11,7 @@ use std::sync::LazyLock;
 mod audit;
 mod clients;
 mod copied;
+mod flows;
 mod histories;
 mod http;
 mod images;
@@ -29,8 +30,6 @@ mod tools;
 // The included audit modules import these as `crate::bytes` and `crate::outcome`.
 use self::audit::{bytes, outcome};
 use input::Target;
-// The switch finds `packet` there.
-use local as flows;
 
 const TARGETS: &[(&str, Target)] = &[
     ("import", histories::IMPORT),
@@ -83,6 +82,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("image-layer", images::LAYER),
     ("packet", copied::PACKET),
     ("frame", local::FRAME),
+    ("tcp-segment", flows::TCP_SEGMENT),
     ("output", local::OUTPUT),
     ("site-path", local::SITE_PATH),
     ("proc", copied::PROC),
