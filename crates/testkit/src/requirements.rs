@@ -25,8 +25,15 @@ pub fn docker_available(test: &str) -> bool {
     report_missing(test, &Vec::from_iter(missing.iter().filter(|(has, _)| !has).map(|(_, what)| what.to_string())))
 }
 
+/// As [`available`], for a test that needs at least this major and minor version of Linux.
+pub fn kernel_available(test: &str, [major, minor]: [u32; 2]) -> bool {
+    let release = rustix::system::uname().release().to_string_lossy().into_owned();
+    let numbers = release.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());
+    numbers.ge([major, minor]) || report_missing(test, &[format!("Linux {major}.{minor}")])
+}
+
 /// Records a skip if anything is missing. Returns whether the test can run.
-fn report_missing(test: &str, missing: &[String]) -> bool {
+pub fn report_missing(test: &str, missing: &[String]) -> bool {
     if missing.is_empty() {
         return true;
     }

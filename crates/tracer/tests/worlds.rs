@@ -423,16 +423,16 @@ fn ends_by_signals() {
     assert_eq!(read_log(folder.path(), 2, 3), "caught\n");
 }
 
-/// Compiles C into the folder, which a world shows as `/srv`.
-fn compile(folder: &Path, source: &str, option: &str) {
+/// Compiles C into the folder, which a world shows as `/srv`. Returns whether that has worked.
+fn compile(folder: &Path, source: &str, option: &str) -> bool {
     std::fs::write(folder.join("program.c"), source).expect("the folder is writable");
     let status = Command::new("cc").args([option, "program.c", "-o", "program"]).current_dir(folder).status();
-    assert!(status.expect("cc runs").success());
+    status.expect("cc runs").success()
 }
 
 fn trap_is_a_crash() {
     let folder = tempfile::tempdir().expect("a folder");
-    compile(folder.path(), "void fail(void) { __builtin_trap(); } int main(void) { fail(); }", "-O0");
+    assert!(compile(folder.path(), "void fail(void) { __builtin_trap(); } int main(void) { fail(); }", "-O0"));
     let mut world = world(folder.path(), 1, 1);
     shell(&mut world, folder.path(), 1, 0, "/srv/program; sh -c 'kill -TRAP $$'; true");
     pass(&mut world, at(1));
@@ -447,7 +447,11 @@ fn sanitizer_reports_a_race() {
         int count;
         void *add(void *unused) { count++; return unused; }
         int main(void) { pthread_t other; pthread_create(&other, 0, add, 0); add(0); pthread_join(other, 0); }";
-    compile(folder.path(), source, "-fsanitize=thread");
+    // It may lack its library, and ARM64 with larger pages has an address space that it may not know.
+    if rustix::param::page_size() != 4096 || !compile(folder.path(), source, "-fsanitize=thread") {
+        testkit::report_missing("thread_sanitizer_reports_a_race", &["libtsan and pages of 4 KiB".into()]);
+        return;
+    }
     let mut world = world(folder.path(), 1, 1);
     shell(&mut world, folder.path(), 1, 0, "TSAN_OPTIONS=symbolize=0 /srv/program");
     pass(&mut world, at(5));

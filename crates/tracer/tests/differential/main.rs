@@ -31,7 +31,8 @@ fn main() {
     let mut failed = 0;
     for (program, argument) in cases {
         let name = format!("{}_{argument}", program.file_name().expect("a name").display());
-        if words.is_empty() || words.iter().any(|word| name.contains(word)) {
+        let is_chosen = words.is_empty() || words.iter().any(|word| name.contains(word));
+        if is_chosen && kernel_allows(&name) {
             let difference = [1, 2].into_iter().find_map(|seed| compare(program, &argument, seed));
             failed += i32::from(difference.is_some());
             println!("test {name} ... {}", difference.map_or("ok".into(), |text| format!("FAILED\n{text}")));
@@ -39,6 +40,15 @@ fn main() {
     }
     drop(folder);
     std::process::exit(failed.min(1));
+}
+
+/// On older kernels, these probes get a note that the run may not repeat.
+fn kernel_allows(test: &str) -> bool {
+    match test {
+        "probes_main_thread_exits_first" => testkit::kernel_available(test, [6, 9]),
+        "probes_spinning_lets_others_run" if cfg!(target_arch = "aarch64") => testkit::kernel_available(test, [6, 12]),
+        _ => true,
+    }
 }
 
 fn compile(name: &str, folder: &Path) -> PathBuf {
