@@ -387,7 +387,7 @@ impl Links {
             true => draws.between(max, nanos(net.tail.1).max(max)),
             false => draws.between(min, max),
         };
-        let at = Time(at.0 + latency);
+        let at = Time(at.0.saturating_add(latency));
         if net.regions.is_some() || net.fifo { self.apply_regions_and_fifo(net, from, to, at) } else { at }
     }
 
@@ -401,7 +401,7 @@ impl Links {
             return at;
         }
         let last = self.last_arrival.at(from, to);
-        *last = at.max(Time(last.0 + 1));
+        *last = at.max(Time(last.0.saturating_add(1)));
         *last
     }
 
