@@ -26,6 +26,8 @@ TIMEOUT = 0.7
 DATAGRAM_BYTES = 1000
 LEADER = 2
 CONTENT = b"x" * 32768
+# A power cut may spare nine pages in ten, so it takes many to be sure of a loss.
+UNSYNCED = CONTENT * 16
 OUTCOMES = {b"HTTP/1.1 200": "reply", b"HTTP/1.1 503": "503", b"": "closed"}
 STARTED = time.monotonic()
 
@@ -203,13 +205,13 @@ def inspect_files():
             content = kept.read()
             if content != CONTENT:
                 note("truncated" if len(content) < len(CONTENT) else "corrupt")
-            if cached.read() != CONTENT:
+            if cached.read() != UNSYNCED:
                 note("unsynced data lost")
     except FileNotFoundError:
         note("no files")
     write("kept", CONTENT, sync=True)
-    write("cached", CONTENT.upper(), sync=True)
-    write("cached", CONTENT, sync=False)
+    write("cached", UNSYNCED.upper(), sync=True)
+    write("cached", UNSYNCED, sync=False)
 
 
 def watch_machine():
