@@ -1,19 +1,15 @@
 //! Fuzzes Compose files, suites, command-line arguments and program output.
 
+use test_output::{junit, summary};
+
 use crate::input::{Target, files, scratch_file, texts, with_text};
 
 #[allow(dead_code)]
 #[path = "../../tools/suite/src/condition.rs"]
 mod condition;
 #[allow(dead_code)]
-#[path = "../../core/runner/src/test_formats/junit.rs"]
-mod junit;
-#[allow(dead_code)]
 #[path = "../../crates/cli/src/over.rs"]
 mod over;
-#[allow(dead_code)]
-#[path = "../../core/runner/src/test_formats/summary.rs"]
-mod summary;
 
 /// An OpenAPI or Swagger file, from which a workload is drafted.
 pub const OPENAPI: Target =

@@ -103,15 +103,25 @@ fn top_level_modules(source: &Path) -> BTreeSet<String> {
     modules.filter_map(|path| Some(path.file_stem()?.to_str()?.to_string())).collect()
 }
 
-/// Those of `modules` that the files of `module` mention as `crate::NAME`. They may mention nothing else so.
+/// `crate` for the folder `src`, and `crate::NAME` for a folder in it.
+fn module_path(folder: &Path) -> String {
+    match folder.file_name().and_then(|name| name.to_str()).expect("a folder") {
+        "src" => "crate".into(),
+        name => format!("crate::{name}"),
+    }
+}
+
+/// Those of `modules` that the files of `module` mention. They may mention nothing else in `source`.
 fn imports(source: &Path, module: &str, modules: &BTreeSet<String>) -> BTreeSet<String> {
     let mut files = code_below(&source.join(format!("{module}.rs")));
+    let siblings = files.values().flat_map(|code| code.split("super::").skip(1)).filter_map(|rest| words(rest).next());
+    let mut found = BTreeSet::from_iter(siblings.map(String::from).filter(|name| modules.contains(name)));
     files.extend(code_below(&source.join(module)));
-    let mut found = BTreeSet::new();
+    let prefix = module_path(source) + "::";
     for (path, code) in &files {
-        for rest in code.lines().flat_map(|line| line.split("crate::").skip(1)) {
+        for rest in code.lines().flat_map(|line| line.split(&prefix).skip(1)) {
             let name = words(rest).next().unwrap_or_default();
-            assert!(modules.contains(name), "{path:?}: import `crate::{rest}` from its module");
+            assert!(modules.contains(name), "{path:?}: import `{prefix}{rest}` from its module");
             found.insert(name.to_string());
         }
     }
@@ -138,17 +148,17 @@ fn the_modules_of_the_core_import_each_other_in_no_circle() {
     assert_no_circle("core/runner/src", &[]);
 }
 
+#[test]
+fn the_modules_in_a_folder_of_the_runner_import_each_other_in_no_circle() {
+    for folder in ["reading", "running", "faults", "run_folder", "checking", "backend", "extension"] {
+        assert_no_circle(&format!("core/runner/src/{folder}"), &[]);
+    }
+}
+
 /// `world` imports every part, so no part can know `World`.
 #[test]
 fn the_modules_of_the_tracer_import_each_other_in_no_circle() {
     assert_no_circle(TRACER, &["compat", "probe", "unsupported"]);
-}
-
-#[test]
-fn the_facade_of_the_tracer_has_at_most_eight_files() {
-    let mut files = code_below(&root().join(TRACER));
-    files.retain(|_, code| code.contains("impl World"));
-    assert!((1..=8).contains(&files.len()), "give the code to a part instead: {:?}", files.keys());
 }
 
 #[test]

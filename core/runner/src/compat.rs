@@ -4,11 +4,11 @@ pub use fault::{SearchSpace as ExploreSettings, SettingRange};
 use plan::{Diagnostics, Document, EffectivePlan, Table};
 use sut::{DriverKind, SystemKind};
 
-use crate::extension::{Extension, ExtensionInput, TextKind};
+use crate::extension::interface::{Extension, ExtensionInput, TextKind};
 use crate::plan::RunPlan;
-use crate::reader::PlanSource;
-use crate::record::AdminRecord;
+use crate::reading::reader::PlanSource;
 use crate::registry::{BackendKind, LoadPlan, Registry};
+use crate::run_folder::record::AdminRecord;
 
 /// The sections that every registry had before a registry listed its extensions. Frozen.
 const RELEASED_EXTENSIONS: &[Extension] = &[

@@ -1,116 +1,81 @@
 //! Runs a plan on any backend, and turns the run folder into a verdict. It knows no concrete
 //! system, driver or backend: they come from a [`Registry`].
 //!
-//! - [`Registry::read_plan`] gives a [`RunPlan`]; [`execute`] runs it and emits [`Event`]s.
-//! - [`Backend`]: where the nodes run. A backend lets the [`PhaseRunner`] drive its [`Stages`] and
-//!   the [`FaultScheduler`] its [`Cluster`], and writes to the [`Journal`].
-//! - [`Extension`]: the plan section and the results of a tool or a backend; with a [`RunHook`] it
-//!   also acts during the run.
-//! - [`FaultMechanism`]: how a backend injects a fault that needs more than actions.
-//! - [`Folder`]: the run folder; [`record`]: what a run writes about itself.
-//! - [`analysis`]: from a run folder to results, the same now and later.
-//! - [`export`]: a run's measurements in the formats of other tools; [`prune`]: removes old runs.
-//! - [`oracles`]: log patterns, assertions inside the nodes, and a command that checks their data.
-//! - [`CommandHost`]: where the plan's own test commands run; [`TestServer`]: answers their requests.
-//! - [`FaultControl`]: how hooks and those servers start and heal faults.
-//! - [`snapshot`], [`SnapshotCache`]: the disks after the first start, from which later runs begin.
-//! - [`seeds`]: one job for many seeds, in parallel.
-//! - [`fixture`], [`leader`], [`logs`], [`online`], [`tls`], [`secrets`], [`threads`], [`machine`]:
-//!   parts for backends.
+//! The flow, one folder for each step:
+//!
+//! 1. `reading`: [`Registry::read_plan`] gives a [`RunPlan`], which `plan` defines.
+//! 2. `running`: [`execute`] runs it, and the [`PhaseRunner`] takes it through its phases. Also
+//!    [`trial`], [`snapshot`] and [`seeds`].
+//! 3. `faults`: the [`FaultScheduler`] starts and heals them, some with a [`FaultMechanism`].
+//! 4. `run_folder`: the [`Folder`] holds each [`record`] and [`Event`], and no [`secrets`]. Also
+//!    [`prune`].
+//! 5. `checking`: the [`oracles`] look at what the nodes have left, and [`analysis`] turns the folder
+//!    into results, the same now and later. Also [`export`].
+//!
+//! What plugs into the flow, through the `registry`:
+//!
+//! - `backend`: a [`Backend`] runs the nodes. It offers its [`Stages`] to the phases and its
+//!   [`Cluster`] to the faults, and writes to the [`Journal`]. Backends share parts such as
+//!   [`startup`] and [`logs`].
+//! - `extension`: an [`Extension`] adds a section to plans and results to reports. With a [`RunHook`]
+//!   or a [`TestServer`] it acts during the run, on a [`CommandHost`] and with [`FaultControl`].
+//! - `test_commands`: the extension that every registry has.
+//!
+//! The folders are private, so a public path does not change when a file moves.
 
 #![deny(unsafe_code)]
 
-pub mod analysis;
 mod backend;
-mod byzantine;
-mod command_host;
-mod commit;
+mod checking;
 mod compat;
-mod coverage;
-mod end_record;
-mod event;
-mod evidence;
-mod execute;
-pub mod export;
 mod extension;
-mod fault_control;
-mod fault_settings;
-mod fault_support;
 mod faults;
-mod final_reads;
-pub mod fixture;
-mod flows;
-pub mod folder;
-mod history_check;
-mod hook;
-mod interim_check;
-mod journal;
-pub mod leader;
-pub mod logs;
-pub mod machine;
-mod mechanism;
-pub mod online;
-mod operation_tally;
-pub mod oracles;
-mod output_line;
-mod phases;
 mod plan;
-pub mod prune;
-mod reader;
-pub mod record;
+mod reading;
 mod registry;
-mod run_files;
-pub mod secrets;
-pub mod seeds;
-mod sessions;
-pub mod snapshot;
-mod snapshot_cache;
-pub mod startup;
-mod stop;
-mod tap;
-mod tasks;
+mod run_folder;
+mod running;
 mod test_commands;
-mod test_formats;
-mod test_server;
-pub mod threads;
-mod timeline;
-pub mod tls;
-pub mod trial;
 
 pub use self::plan::{AdminStep, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan};
-pub use backend::{
+pub use backend::fault_support::{Unsupported, leave_out};
+pub use backend::interface::{
     Backend, Cluster, EventSource, FaultEvidence, HealResult, PacketTraffic, ResolvedFault, Restartable, Stages,
     Traffic, describe_byzantine,
 };
-pub use byzantine::{ByzantineFaults, ByzantineNodes};
-pub use command_host::{CommandHost, HostCommand};
-pub use commit::GitCommit;
+pub use backend::journal::{Journal, tick_event};
+pub use backend::leader::LeaderTracker;
+pub use backend::log_follower::LogFollower;
+pub use backend::snapshot_cache::{CachedSnapshot, SnapshotCache};
+pub use backend::stop::Stop;
+pub use backend::{fixture, leader, logs, machine, online, startup, tls};
+pub use checking::evidence::load::TOO_FEW_CLIENTS;
+pub use checking::history_check::HistoryChecker;
+pub use checking::interim_check::InterimCheck;
+pub use checking::{analysis, export, oracles};
 #[doc(hidden)]
 pub use compat::*;
-pub use end_record::EndRecord;
-pub use event::{Event, Tick};
-pub use evidence::load::TOO_FEW_CLIENTS;
-pub use execute::{RunRequest, execute, execute_on};
-pub use extension::{Extension, ExtensionInput, ExtensionSettings, HookInput, TextKind};
-pub use fault_control::{FaultControl, FaultState, FaultStatus};
-pub use fault_settings::FaultRequest;
-pub use fault_support::{Unsupported, leave_out};
-pub use faults::{FaultScheduler, POLL_INTERVAL};
-pub use flows::{FlowFaults, FlowNetwork};
-pub use folder::Folder;
-pub use history_check::HistoryChecker;
-pub use hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
-pub use interim_check::InterimCheck;
-pub use journal::{Journal, tick_event};
-pub use leader::LeaderTracker;
-pub use mechanism::{FaultMechanism, FaultMechanisms};
-pub use output_line::OutputLine;
-pub use phases::PhaseRunner;
-pub use reader::{NAME_FIELD, PlanSource, PortablePlan};
+pub use extension::command_host::{CommandHost, HostCommand};
+pub use extension::fault_control::{FaultControl, FaultState, FaultStatus};
+pub use extension::fault_settings::FaultRequest;
+pub use extension::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
+pub use extension::interface::{Extension, ExtensionInput, ExtensionSettings, HookInput, TextKind};
+pub use extension::test_server::{TestContext, TestServer, TestStart};
+pub use faults::byzantine::{ByzantineFaults, ByzantineNodes};
+pub use faults::flows::{FlowFaults, FlowNetwork};
+pub use faults::mechanism::{FaultMechanism, FaultMechanisms};
+pub use faults::scheduler::{FaultScheduler, POLL_INTERVAL};
+pub use reading::reader::{NAME_FIELD, PlanSource, PortablePlan};
+pub use reading::sessions::further_endpoints;
+pub use reading::threads;
 pub use registry::{BackendKind, Registry};
-pub use sessions::further_endpoints;
-pub use snapshot_cache::{CachedSnapshot, SnapshotCache};
-pub use stop::Stop;
+pub use run_folder::commit::GitCommit;
+pub use run_folder::end_record::EndRecord;
+pub use run_folder::event::{Event, Tick};
+pub use run_folder::folder::Folder;
+pub use run_folder::output_line::OutputLine;
+pub use run_folder::{folder, prune, record, secrets};
+pub use running::execute::{RunRequest, execute, execute_on};
+pub use running::phases::PhaseRunner;
+pub use running::{seeds, snapshot, trial};
 pub use test_commands::SdkMount;
-pub use test_server::{TestContext, TestServer, TestStart};
-pub use timeline::LogFollower;

@@ -13,14 +13,15 @@ use workload::{Generator, LoadShape, Profile, Workload};
 
 use self::tasks::TaskSettings;
 use self::test_commands::PlannedTest;
-use crate::extension::{ExtensionSettings, HookInput};
-use crate::fault_settings::FaultCatalog;
-use crate::folder::Folder;
-use crate::hook::RunHooks;
-use crate::tap::Tap;
+use crate::extension::fault_settings::FaultCatalog;
+use crate::extension::hook::RunHooks;
+use crate::extension::interface::{ExtensionSettings, HookInput};
+use crate::plan::tap::Tap;
+use crate::run_folder::folder::Folder;
 
 mod admin;
 pub(crate) mod recovery;
+pub(crate) mod tap;
 pub(crate) mod tasks;
 pub(crate) mod test_commands;
 
@@ -158,7 +159,7 @@ pub(crate) struct FixtureSettings {
     pub snapshots: Option<std::path::PathBuf>,
     /// Set while a snapshot is made: the run ends after the setup.
     pub stops_after_setup: bool,
-    pub coverage: Option<crate::coverage::CoverageSettings>,
+    pub coverage: Option<coverage::CoverageSettings>,
 }
 
 impl RunPlan {

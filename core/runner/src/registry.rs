@@ -6,8 +6,8 @@ use plan::Table;
 use plan::reference::Section;
 use sut::{DriverKind, RunError, SystemKind, Transport};
 
-use crate::backend::Backend;
-use crate::extension::Extension;
+use crate::backend::interface::Backend;
+use crate::extension::interface::Extension;
 use crate::plan::RunPlan;
 
 /// Loads a file that a plan refers to. Takes the plan's name and the path as written, and returns

@@ -22,15 +22,15 @@ use self::outcome::{CommandEnd, CommandReport};
 use self::running::RunningTest;
 pub use self::sdk::SdkMount;
 use self::sdk::SdkOutput;
-use crate::command_host::{CommandHost, HostCommand, in_shell};
-use crate::extension::{Extension, HookInput, TextKind};
-use crate::fault_control::FaultControl;
-use crate::folder::Folder;
-use crate::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
-use crate::oracles::test_cases;
-use crate::oracles::test_runs::{TestOutcome, TestRecord, TestRun};
+use crate::extension::command_host::{CommandHost, HostCommand, in_shell};
+use crate::extension::fault_control::FaultControl;
+use crate::extension::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
+use crate::extension::interface::{Extension, HookInput, TextKind};
+use crate::extension::test_server::{TestContext, TestServer, TestStart};
 use crate::plan::test_commands::{PlannedTest, SECTION, TestSource};
-use crate::test_server::{TestContext, TestServer, TestStart};
+use crate::run_folder::folder::Folder;
+use crate::run_folder::test_cases;
+use crate::run_folder::test_runs::{TestOutcome, TestRecord, TestRun};
 
 mod junit_file;
 mod lanes;
@@ -314,7 +314,7 @@ impl TestScheduler {
         let (sdk, own_folder) = SdkOutput::for_command(context.folder, site, command, self.started)?;
         let words = match &command.program {
             TestProgram::Shell(line) => {
-                let line = crate::fixture::command(line, system, site);
+                let line = crate::backend::fixture::command(line, system, site);
                 match &planned.junit {
                     Some(source) => in_shell(junit_file::wrap_command(&line, source, &own_folder)),
                     None => in_shell(line),

@@ -8,8 +8,8 @@ use plan::reference::{Section, field};
 use regex_lite::Regex;
 use sut::{NodeTemplates, System, Transport};
 
-use crate::extension::ExtensionInput;
-use crate::hook::HookStage;
+use crate::extension::hook::HookStage;
+use crate::extension::interface::ExtensionInput;
 
 pub(crate) const SECTION: Section = Section {
     when: None,

@@ -6,14 +6,14 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use sut::RunError;
+use test_output::junit::{self, JunitCase};
 
 use super::sdk::SdkOutput;
-use crate::event::Event;
-use crate::folder::shell_word;
+use crate::backend::stop::Stop;
 use crate::plan::RunPlan;
 use crate::plan::test_commands::{JUNIT_PLACEHOLDER, JunitSource, PlannedTest};
-use crate::stop::Stop;
-use crate::test_formats::junit::{self, JunitCase};
+use crate::run_folder::event::Event;
+use crate::run_folder::folder::shell_word;
 
 const LOCK_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(10);
 

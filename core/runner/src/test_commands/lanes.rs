@@ -17,10 +17,10 @@ use base::{NodeId, Rng, Seed, Time};
 use sut::RunError;
 
 use super::outcome::Omissions;
-use crate::command_host::CommandHost;
-use crate::folder::Folder;
-use crate::hook::HookStage;
+use crate::extension::command_host::CommandHost;
+use crate::extension::hook::HookStage;
 use crate::plan::test_commands::{PlannedTest, TestSource};
+use crate::run_folder::folder::Folder;
 
 const TEMPLATES: &str = "/opt/antithesis/test/v1";
 

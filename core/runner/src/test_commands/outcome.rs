@@ -3,12 +3,13 @@
 use std::io;
 use std::path::Path;
 
+use test_output::junit::{CaseOutcome, JunitCase};
+use test_output::summary::TestSummary;
+
 use super::log::plain_lines;
-use crate::oracles::excerpt;
-use crate::oracles::test_runs::{TestOutcome, TestRun};
 use crate::plan::test_commands::PlannedTest;
-use crate::test_formats::junit::{CaseOutcome, JunitCase};
-use crate::test_formats::summary::{FailedCase, TestSummary};
+use crate::run_folder::node_text::excerpt;
+use crate::run_folder::test_runs::{TestOutcome, TestRun};
 
 /// The exit codes of pytest and unittest if they find no test.
 const NO_TESTS_CODES: [i32; 2] = [4, 5];
@@ -90,8 +91,11 @@ impl CommandReport {
             run.output.clear();
         }
         if outcome == TestOutcome::Failed {
-            let stored = |case: &FailedCase| FailedCase { name: excerpt(&case.name), message: excerpt(&case.message) };
-            run.failures = self.summary.failures.iter().map(stored).collect();
+            run.failures.clone_from(&self.summary.failures);
+            for case in &mut run.failures {
+                case.name = excerpt(&case.name);
+                case.message = excerpt(&case.message);
+            }
             run.message = match end {
                 CommandEnd::TimedOut(_) => "it took too long".into(),
                 CommandEnd::Exited(code) if *code != 0 => error_line(&run.output).unwrap_or(&run.reason).clone(),

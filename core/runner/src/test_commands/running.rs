@@ -8,7 +8,7 @@ use base::units::show_duration;
 
 use super::outcome::CommandEnd;
 use super::sdk::SdkOutput;
-use crate::command_host::CommandHost;
+use crate::extension::command_host::CommandHost;
 
 /// How often a command is killed again if it does not end, and when it is given up.
 const KILL_INTERVAL: Duration = Duration::from_secs(3);

@@ -12,8 +12,8 @@ use rustix::fs::{Mode, OFlags};
 use sut::Site;
 
 use super::lanes::TestCommand;
-use crate::folder::Folder;
-use crate::oracles::{ASSERTION_FOLDER, ASSERTION_VARIABLE, CPP_SDK_MODE, MISSING_ASSERTIONS};
+use crate::run_folder::assertion_files::{ASSERTION_FOLDER, ASSERTION_VARIABLE, CPP_SDK_MODE, MISSING_ASSERTIONS};
+use crate::run_folder::folder::Folder;
 
 pub(super) const FOLDER: &str = "sdk";
 /// The file of the SDKs, and the one that the fallback SDK names for scripts.

@@ -1,0 +1,344 @@
+//! The [`Backend`] interface: where programs run, with their files, network, clock and faults.
+//!
+//! A backend starts the nodes and then lets the runner drive it through two further traits. The
+//! [`FaultScheduler`](crate::FaultScheduler) applies faults to its [`Cluster`], and the
+//! [`PhaseRunner`](crate::PhaseRunner) sends the load through its [`Stages`]. It may use threads
+//! for them, or do one after another in virtual time.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base::{ByzantineModes, NodeId, Time};
+use fault::{FaultAction, FaultSpec, Injection, PacketCounters, Trigger, TriggerHit};
+use history::{AdminAction, AdminOperation, Answer};
+use load::Stage;
+use sut::{LinkCounters, RunError};
+
+use crate::backend::fault_support::Unsupported;
+use crate::backend::journal::Journal;
+use crate::backend::snapshot_cache::CachedSnapshot;
+use crate::backend::startup::NotReady;
+use crate::backend::stop::Stop;
+use crate::extension::command_host::CommandHost;
+use crate::plan::RunPlan;
+use crate::run_folder::end_record::EndRecord;
+use crate::run_folder::event::Event;
+use crate::run_folder::record::LeaderRecord;
+
+mod compat;
+
+/// Runs the nodes of a system. The runner assumes nothing about where they are.
+pub trait Backend {
+    /// Runs a plan from the start of its nodes to the final reads, and stops the nodes however it
+    /// ends. The backend
+    ///
+    /// - takes the faults that it cannot inject out of the plan ([`leave_out`](crate::leave_out));
+    /// - announces the run with [`Journal::started`];
+    /// - records the operations in `history/` of the journal's folder;
+    /// - keeps or copies each node's log in `nodes/NAME/log` there.
+    ///
+    /// # Errors
+    /// If the nodes do not come up, the load engine fails, or the user stops the run.
+    fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError>;
+
+    /// The disks after a first start, if the run is to begin with those. It then finds their path in
+    /// [`Fixture::restore`](sut::Fixture::restore).
+    ///
+    /// # Errors
+    /// If they must be made, and the first start fails.
+    fn saved_start(
+        &self,
+        _plan: &mut RunPlan,
+        _stop: &Stop,
+        _emit: &mut dyn FnMut(&Event),
+    ) -> Result<Option<CachedSnapshot>, RunError> {
+        Ok(None)
+    }
+}
+
+/// An observation that shows whether a fault action took effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FaultEvidence {
+    /// The observation in words.
+    pub text: String,
+    /// Whether it confirms the action.
+    pub holds: bool,
+}
+
+impl FaultEvidence {
+    /// An observation, and whether it confirms the action.
+    pub fn new(holds: bool, text: impl Into<String>) -> FaultEvidence {
+        FaultEvidence { text: text.into(), holds }
+    }
+
+    /// The evidence of a SIGTERM to this many processes of a node.
+    pub fn terminated(node: NodeId, processes: usize) -> FaultEvidence {
+        let what = if processes > 0 { "got SIGTERM" } else { "was not running" };
+        FaultEvidence::new(processes > 0, format!("{node} {what}"))
+    }
+
+    /// The evidence that a node's disk has failed this many system calls.
+    pub fn disk_errors(node: NodeId, count: u64) -> FaultEvidence {
+        let calls = if count == 1 { "1 call".into() } else { format!("{count} calls") };
+        FaultEvidence::new(count > 0, format!("{node}: {calls} failed with an I/O error"))
+    }
+
+    /// The evidence of an operator's action, from its result.
+    pub fn action(node: NodeId, name: &str, result: Result<String, String>) -> FaultEvidence {
+        match result {
+            Ok(_) => FaultEvidence::new(true, format!("{node} has carried out `{name}`")),
+            Err(why) => FaultEvidence::new(
+                false,
+                format!("`{name}` failed on {node}: {}", crate::run_folder::node_text::excerpt(&why)),
+            ),
+        }
+    }
+
+    /// The evidence of a kill that finds one of a node's programs dead. The restart must not hide
+    /// that.
+    pub fn program_had_ended(node: NodeId, program: &str, exit: &str) -> FaultEvidence {
+        FaultEvidence::new(false, format!("the program `{program}` of {node} had already ended with {exit}"))
+    }
+}
+
+/// A fault whose target has been resolved to nodes.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ResolvedFault {
+    /// Its number in the schedule.
+    pub id: u32,
+    /// Its kind and options.
+    pub spec: FaultSpec,
+    /// Its actions.
+    pub actions: Vec<FaultAction>,
+}
+
+impl ResolvedFault {
+    /// The nodes that it names without acting on them, which `Resume` stands for.
+    pub fn named(&self) -> Vec<NodeId> {
+        self.nodes(|action| matches!(action, FaultAction::Resume(_)))
+    }
+
+    /// The name of its action, if it is an operator's action that the system has.
+    pub fn operator_action(&self, system: &sut::System) -> Option<String> {
+        self.spec.effect.mechanism()?.downcast_ref::<fault::OperatorAction>()?.choose(system.actions(), self.id)
+    }
+
+    /// The nodes whose disks it fails.
+    pub fn failing_disks(&self) -> Vec<NodeId> {
+        self.nodes(|action| self.spec.effect.fails_disks() && matches!(action, FaultAction::Machine { .. }))
+    }
+
+    /// The nodes that it kills.
+    pub fn killed(&self) -> Vec<NodeId> {
+        self.nodes(|action| matches!(action, FaultAction::Kill(_)))
+    }
+
+    /// The nodes of the actions that satisfy a condition.
+    pub fn nodes(&self, condition: impl Fn(&FaultAction) -> bool) -> Vec<NodeId> {
+        self.actions.iter().filter(|action| condition(action)).filter_map(FaultAction::node).collect()
+    }
+}
+
+/// The evidence of a healed fault; `None` while it is still being healed.
+pub type HealResult = Result<Option<Vec<FaultEvidence>>, RunError>;
+
+/// The evidence text for a node's current Byzantine behaviour.
+pub fn describe_byzantine(node: NodeId, modes: ByzantineModes) -> String {
+    if modes.is_empty() { format!("{node} is honest again") } else { format!("{node} lies: {modes}") }
+}
+
+/// The traffic on each directed link since the start.
+pub type Traffic = BTreeMap<(NodeId, NodeId), LinkCounters>;
+
+/// What packet rules have done on each directed link since the start.
+pub type PacketTraffic = BTreeMap<(NodeId, NodeId), PacketCounters>;
+
+/// The running nodes, as the fault scheduler controls and observes them. The first five methods are
+/// required.
+pub trait Cluster {
+    /// The run's clock.
+    fn now(&self) -> Time;
+
+    /// How many nodes the system has.
+    fn nodes(&self) -> usize;
+
+    /// Applies the actions, and returns evidence for each action on a process or a machine. The
+    /// evidence for links comes from [`traffic`](Cluster::traffic).
+    fn apply(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence>;
+
+    /// Starts an admin operation, which may be abandoned at `deadline`. Only one is pending at a
+    /// time.
+    fn administer(&mut self, action: AdminAction, deadline: Time);
+
+    /// Takes the result of the pending admin operation, once it is complete.
+    fn take_admin_result(&mut self) -> Option<AdminOperation>;
+
+    // Links: the evidence for network faults.
+
+    /// The traffic on the links so far.
+    fn traffic(&mut self) -> Traffic {
+        Traffic::new()
+    }
+
+    /// The packets that were duplicated, reordered or limited in bandwidth so far.
+    fn packet_traffic(&mut self) -> PacketTraffic {
+        PacketTraffic::new()
+    }
+
+    /// Whether the backend routes every message. A link fault then counts as effective even if the
+    /// link had no traffic.
+    fn routes_messages(&self) -> bool {
+        false
+    }
+
+    // The leader, for faults that aim at it.
+
+    /// The current leader. A node that a fault has killed or paused does not count.
+    fn leader(&mut self) -> Option<NodeId> {
+        None
+    }
+
+    /// Whether it is worth waiting for a leader when there is none.
+    fn expects_leader(&self) -> bool {
+        true
+    }
+
+    /// Takes the changes of leader since the last call.
+    fn leader_changes(&mut self) -> Vec<LeaderRecord> {
+        Vec::new()
+    }
+
+    // Capabilities.
+
+    /// Gets ready for a fault that the plan does not list, or returns why it cannot be injected.
+    fn prepare_fault(&mut self, _injection: &Injection) -> Option<Unsupported> {
+        Some(Unsupported::new("this testbed injects only the faults of the plan", "choose another `testbed`"))
+    }
+
+    /// Injects a fault that needs more than its actions, after those were applied. `None` if the
+    /// backend has no mechanism for it. See [`FaultMechanisms`](crate::FaultMechanisms).
+    fn inject_fault(&mut self, _fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
+        None
+    }
+
+    /// As [`FaultMechanism::is_in_force`](crate::FaultMechanism::is_in_force).
+    fn is_in_force(&self, _fault: &ResolvedFault) -> Option<bool> {
+        Some(true)
+    }
+
+    /// Heals what [`inject_fault`](Cluster::inject_fault) did.
+    ///
+    /// # Errors
+    /// As [`FaultMechanism::heal`](crate::FaultMechanism::heal).
+    fn heal_fault(&mut self, _fault: &ResolvedFault) -> HealResult {
+        Ok(Some(Vec::new()))
+    }
+
+    /// Without this capability a rolling restart kills its nodes, and a node is ready as soon as it
+    /// has started.
+    fn as_restartable(&mut self) -> Option<&mut dyn Restartable> {
+        None
+    }
+
+    /// Without this capability faults can only wait for a change of leader or for a log line.
+    fn as_event_source(&mut self) -> Option<&mut dyn EventSource> {
+        None
+    }
+
+    /// Without this capability the plan can have no tests, and no command after a restart.
+    fn as_command_host(&mut self) -> Option<&mut dyn CommandHost> {
+        None
+    }
+
+    compat::released_cluster_methods!();
+}
+
+/// A [`Cluster`] whose nodes can be stopped gracefully, upgraded, and probed for readiness.
+pub trait Restartable {
+    /// Begins to stop a node gracefully.
+    fn begin_stop(&mut self, node: NodeId) -> Vec<FaultEvidence>;
+
+    /// Whether a node that is being stopped still has a process.
+    fn has_process(&mut self, node: NodeId) -> bool;
+
+    /// Starts a node that was stopped, with this binary from now on. Kills what is left of it first.
+    fn start_again(&mut self, node: NodeId, bin: Option<&str>) -> Vec<FaultEvidence>;
+
+    /// Advances a readiness probe of a node without blocking. `None` while it is pending; the next
+    /// call after a result sends a new one.
+    fn poll_readiness(&mut self, node: NodeId) -> Option<Result<(), NotReady>>;
+}
+
+/// A [`Cluster`] that sees events inside its nodes, at which faults can begin.
+pub trait EventSource {
+    /// Starts to watch for the event of a fault. Returns false if the backend cannot see it; the
+    /// scheduler then watches the leader and the logs itself.
+    fn watch(&mut self, id: u32, trigger: &Trigger) -> bool;
+
+    /// Stops watching for the event of a fault.
+    fn unwatch(&mut self, id: u32);
+
+    /// Takes an event that a fault was waiting for. The nodes stay suspended until it is taken.
+    fn take_event(&mut self) -> Option<TriggerHit>;
+}
+
+/// Sends the load and advances time, as the phases of a run require.
+pub trait Stages {
+    /// Begins a phase other than the load phase.
+    fn enter(&mut self, phase: &'static str) -> Result<(), RunError>;
+
+    /// Begins the measured load, and the fault schedule with it.
+    fn begin_load(&mut self) -> Result<(), RunError>;
+
+    /// Passes the values of a workload's setup to the load agents, if there are any. They have not
+    /// started yet.
+    fn share_setup(&mut self, _values: &history::Datum) {}
+
+    /// Marks the start and the end of `workload.preload`, which belongs to the start of the nodes.
+    fn set_preloading(&mut self, _is_on: bool) {}
+
+    /// Runs a stage to its end. If the stage is a list of operations, returns the answer to each.
+    fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError>;
+
+    /// The run's clock.
+    fn now(&self) -> Time;
+
+    /// The index of the workload's next operation.
+    fn next_index(&self) -> u64;
+
+    /// Leaves the operations of later stages out of the history.
+    fn stop_recording(&mut self);
+
+    /// Pauses or resumes the recording. Returns false if the backend cannot, and then the final reads
+    /// wait for no late write.
+    fn set_recording(&mut self, _is_on: bool) -> bool {
+        false
+    }
+
+    /// Sends a node's readiness probe once, and waits for it at most this long. A failed probe is the
+    /// inner `Err`. By default a node is ready as soon as it has started.
+    fn probe_readiness(&mut self, _node: NodeId, _limit: Duration) -> Result<Result<(), NotReady>, RunError> {
+        Ok(Ok(()))
+    }
+
+    /// Waits until every fault is healed and every admin operation is complete.
+    fn wait_healed(&mut self) -> Result<(), RunError>;
+
+    /// Lets time pass without load.
+    fn idle(&mut self, span: Duration) -> Result<(), RunError>;
+
+    /// Makes the call that lists a node's own copy of the data. `None` if the node is no replica.
+    fn read_replica(&mut self, _node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        Ok(None)
+    }
+
+    /// Stores the outcome of the final reads and the probes.
+    fn ended(&mut self, record: EndRecord) -> Result<(), RunError>;
+
+    /// Whether the run was stopped early.
+    fn is_stopped(&self) -> bool {
+        false
+    }
+}

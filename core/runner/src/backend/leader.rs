@@ -1,0 +1,110 @@
+//! Tracks which node is the leader by probing every node from outside, as a client could.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use base::thread::lock;
+use base::{NodeId, Time};
+use sut::{NodeStatus, Site, System};
+
+use crate::run_folder::record::LeaderRecord;
+
+/// How often every node is probed. Commands cost more than requests.
+pub fn period(system: &System, site: &Site) -> Duration {
+    let probe = NodeId::all(system.nodes()).find_map(|node| system.deployment.leader_probe(node, site));
+    Duration::from_millis(if matches!(probe, Some(sut::LeaderProbe::Command(_))) { 500 } else { 100 })
+}
+
+/// The last known leader, shared between the probing thread and the fault scheduler.
+#[derive(Debug, Default)]
+pub struct LeaderTracker {
+    state: Mutex<LeaderState>,
+}
+
+#[derive(Debug, Default)]
+struct LeaderState {
+    leader: Option<(NodeId, u64)>,
+    /// The last leader says that it no longer leads, or several nodes claim to and no epoch
+    /// decides.
+    is_uncertain: bool,
+    /// Changes of leader that are not yet reported.
+    leader_changes: Vec<LeaderRecord>,
+    /// Nodes that a fault has killed or paused. Probing them would only cost time.
+    down: BTreeSet<NodeId>,
+    gauges: BTreeMap<String, BTreeMap<String, u64>>,
+}
+
+impl LeaderTracker {
+    /// The leader at the last probe, unless it is known to be down or to have resigned.
+    pub fn leader(&self) -> Option<NodeId> {
+        let state = lock(&self.state);
+        state.leader.map(|(node, _)| node).filter(|node| !state.is_uncertain && !state.down.contains(node))
+    }
+
+    /// Records that a node was killed or paused, or is back.
+    pub fn set_down(&self, node: NodeId, down: bool) {
+        let mut state = lock(&self.state);
+        if down {
+            state.down.insert(node);
+        } else {
+            state.down.remove(&node);
+        }
+    }
+
+    /// Whether a fault has killed or paused the node.
+    pub fn is_down(&self, node: NodeId) -> bool {
+        lock(&self.state).down.contains(&node)
+    }
+
+    /// Takes the changes of leader since the last call, in order.
+    pub fn take_changes(&self) -> Vec<LeaderRecord> {
+        std::mem::take(&mut lock(&self.state).leader_changes)
+    }
+
+    /// The latest gauges of each node.
+    pub fn gauges(&self) -> BTreeMap<String, BTreeMap<String, u64>> {
+        lock(&self.state).gauges.clone()
+    }
+
+    /// Probes every node once.
+    fn poll(&self, system: &System, site: &Site, epoch: Instant) {
+        let down = lock(&self.state).down.clone();
+        let up = NodeId::all(system.nodes()).filter(|node| !down.contains(node));
+        let statuses = up.filter_map(|node| Some((node, system.deployment.poll_status(node, site)?))).collect();
+        self.record_round(Time(epoch.elapsed().as_nanos() as u64), statuses);
+    }
+
+    /// Records one round of probe results.
+    pub fn record_round(&self, at: Time, statuses: Vec<(NodeId, NodeStatus)>) {
+        let claims = statuses.iter().filter(|(_, status)| status.leads).map(|(node, status)| (*node, status.epoch));
+        let newest = claims.clone().map(|(_, epoch)| epoch).max();
+        let claims: Vec<(NodeId, u64)> = claims.filter(|(_, epoch)| Some(*epoch) == newest).collect();
+        let mut state = lock(&self.state);
+        let last = state.leader.map(|(node, _)| node);
+        let resigned = statuses.iter().any(|(node, status)| Some(*node) == last && !status.leads);
+        state
+            .gauges
+            .extend(statuses.into_iter().map(|(node, status)| (node.to_string(), status.gauges.into_iter().collect())));
+        let [(node, term)] = claims[..] else {
+            state.is_uncertain |= resigned || !claims.is_empty();
+            return;
+        };
+        state.is_uncertain = resigned && state.leader.is_some_and(|(_, epoch)| epoch > term);
+        // A deposed leader that is partitioned still claims to lead, in an older epoch.
+        if state.leader.is_some_and(|(leader, epoch)| (leader, epoch) == (node, term) || epoch > term) {
+            return;
+        }
+        state.leader = Some((node, term));
+        state.leader_changes.push(LeaderRecord { at_ns: at.nanos(), node: node.to_string(), epoch: term });
+    }
+
+    /// Probes periodically until `should_stop` returns true.
+    pub fn watch(&self, system: &System, site: &Site, epoch: Instant, should_stop: &dyn Fn() -> bool) {
+        while !should_stop() {
+            let start = Instant::now();
+            self.poll(system, site, epoch);
+            std::thread::sleep(period(system, site).saturating_sub(start.elapsed()));
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Scans the logs of a node for the reason why it did not start, and for panics.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use base::NodeId;
+use report::{EvidenceLine, Finding, FindingKind};
+use sut::RunError;
+use sut::log_scan::{self, Finding as LogMatch, FindingKind as LogMatchKind};
+
+pub use self::compat::{problem, problem_in_logs};
+use crate::run_folder::folder::{log_tail, node_logs, short_path};
+
+mod compat;
+
+/// The file of a run folder that says where the threads of a system were that did not recover.
+pub const STACKS_FILE: &str = "stacks.txt";
+
+/// How many lines of each log are shown.
+const TAIL_LINES: usize = 8;
+
+/// The last lines of each of a node's logs.
+pub fn tails(node: &str, log: &Path) -> Vec<EvidenceLine> {
+    let mut lines = Vec::new();
+    for file in node_logs(log) {
+        for text in log_tail(&file, 0, TAIL_LINES) {
+            let mut line = EvidenceLine::log(node, text);
+            if file != log {
+                line.program = file.file_stem().unwrap_or_default().display().to_string();
+            }
+            lines.push(line);
+        }
+    }
+    lines
+}
+
+fn is_disk_full(log: &Path) -> bool {
+    node_logs(log).iter().any(|file| log_scan::tells_of_full_disk(file))
+}
+
+/// The error for a node that does not come up, with the end of its logs.
+pub fn start_error(node: NodeId, what: &str, log: &Path) -> RunError {
+    RunError::Unavailable(format!("{node} {what}{}", log_ending(log)))
+}
+
+/// A suffix for an error message, with the last lines of a node's logs.
+pub fn log_ending(log: &Path) -> String {
+    let why =
+        if is_disk_full(log) { " because the disk was full: make room, or choose another with `--runs`" } else { "" };
+    let tail: String = tails("", log).iter().map(|line| format!("\n  {}", line.to_string().trim_start())).collect();
+    if tail.is_empty() { format!("{why} (its log is empty)") } else { format!("{why}; the end of its log:{tail}") }
+}
+
+/// The finding of a node at the end of a run: an exit that no fault caused (`exit` describes it), or
+/// a panic in a line of a log that no fault excuses.
+pub fn node_finding(
+    node: NodeId,
+    log: &Path,
+    exit: Option<String>,
+    excused: impl Fn(&Path, u64) -> bool,
+) -> Option<Finding> {
+    let mut findings = Vec::new();
+    for file in node_logs(log) {
+        let mut found = log_scan::scan_log(&file).unwrap_or_default();
+        found.retain(|finding| is_memory_error(finding) || !excused(&file, finding.line));
+        append_messages(&file, &mut found);
+        findings.extend(found.into_iter().map(|finding| (short_path(&file), finding)));
+    }
+    let has_memory_error = findings.iter().any(|(_, finding)| is_memory_error(finding));
+    let survived = findings.iter().all(|(_, finding)| finding.kind == LogMatchKind::Exception);
+    let evidence = quote_distinct(node, findings);
+    if let Some(exit) = exit {
+        let is_segfault = exit.contains("signal 11") || exit.contains("SIGSEGV");
+        let starved = !has_memory_error && !is_segfault && is_disk_full(log);
+        let mut finding = Finding::new(if starved { FindingKind::DiskFull } else { FindingKind::NodeExit });
+        finding.severity = report::Severity::Critical;
+        let finding = finding.with("node", node).with("exit", exit);
+        return Some(finding.with_evidence(evidence).with_evidence(tails(&node.to_string(), log)));
+    }
+    let kind = if survived { FindingKind::Exception } else { FindingKind::Panic };
+    (!evidence.is_empty()).then(|| Finding::new(kind).with("node", node).with_evidence(evidence))
+}
+
+/// Rust and Python write the message of a panic or an exception in the next line that is not indented.
+fn append_messages(log: &Path, findings: &mut [LogMatch]) {
+    let mut lines = (1..).zip(crate::run_folder::node_text::lines(log).into_iter().flatten());
+    for finding in findings.iter_mut().filter(|finding| finding.text.ends_with(':')) {
+        let below = lines.by_ref().skip_while(|(number, _)| *number <= finding.line);
+        if let Some((_, message)) = below.take(200).find(|(_, line)| !line.starts_with(' ')) {
+            finding.text += &format!(" {}", base::text::shortened(&message, 300));
+        }
+    }
+}
+
+/// Quotes the findings that differ in more than numbers, each with its file. Crashes come before exceptions.
+fn quote_distinct(node: NodeId, mut findings: Vec<(String, LogMatch)>) -> Vec<EvidenceLine> {
+    findings.sort_by_key(|(_, finding)| finding.kind == LogMatchKind::Exception);
+    let mut seen = BTreeSet::new();
+    let distinct = findings.iter().filter(|(_, it)| seen.insert(report::signature::without_numbers(&it.text)));
+    let mut quotes =
+        Vec::from_iter(distinct.take(TAIL_LINES).map(|(file, it)| {
+            EvidenceLine::log(node, console::strip_ansi_codes(&it.text)).with_location(file, it.line)
+        }));
+    let others = findings.len() - quotes.len();
+    quotes.extend((others > 0).then(|| format!("and at least {others} more").into()));
+    quotes
+}
+
+/// A program may give up when its disk is full or fails, but must not corrupt its memory.
+fn is_memory_error(finding: &LogMatch) -> bool {
+    let is_segfault = |line: &String| line.contains("SIGSEGV") || line.contains("Segmentation fault");
+    finding.kind == LogMatchKind::Sanitizer || std::iter::once(&finding.text).chain(&finding.context).any(is_segfault)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_exception_is_quoted_once() {
+        let traceback = |message: String| format!("Traceback (most recent call last):\n  a\n  b\n{message}\n");
+        let messages = (0..20).map(|key| format!("KeyError: {key}")).chain(["OSError".into()]);
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        std::fs::write(&log, String::from_iter(messages.map(traceback)) + "panic: torn\n").unwrap();
+        let evidence = problem(NodeId(0), &log, None, |_| false).unwrap().evidence;
+        let quotes = Vec::from_iter(evidence.iter().filter_map(|line| line.rsplit("log:").next()));
+        let expected = [
+            "85: panic: torn",
+            "1: Traceback (most recent call last): KeyError: 0",
+            "81: Traceback (most recent call last): OSError",
+            "and at least 19 more",
+        ];
+        assert_eq!(quotes, expected);
+    }
+}

@@ -1,0 +1,743 @@
+//! Analyzes a run: checks its history, measures it, and writes the reports. [`results`] alone decides
+//! the verdict of a run. It reads nothing but the run folder, so it gives the same results when it
+//! is repeated later.
+
+use std::cell::OnceCell;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use base::{NodeNames, Time};
+use check::{Model, Options};
+use history::event::Events;
+use history::{ErrorKind, History, OpenError, Phase, agent_times};
+use measure::{ClientStats, FaultSpan, LoopMode, Measurement, ObjectiveInputs, ResourceSample, Span, Trust};
+use report::{AgentsReport, Command, Fact, Finding, FindingKind, RunResults, Verdict};
+use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
+
+use self::lost_writes::LostWrites;
+use self::steps::StepStats;
+use crate::checking::evidence::{self, Evidence};
+use crate::checking::history_check::HistoryChecker;
+use crate::checking::oracles::OracleFindings;
+use crate::plan::RunPlan;
+use crate::registry::Registry;
+use crate::run_folder::end_record::{self, EndRecord};
+use crate::run_folder::folder::{Folder, shell_word, short_path};
+use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderRecord, Metrics, RunRecord, Usage};
+
+mod context;
+mod cut_short;
+mod findings;
+mod lost_writes;
+mod mentions;
+mod servers;
+mod steps;
+mod timeline;
+
+/// Analyzes a run folder and writes `results.json`, `report.html` and `junit.xml` into it.
+///
+/// # Errors
+/// If the history cannot be read or a file cannot be written.
+pub fn write_reports(registry: &Registry, folder: &Folder) -> Result<RunResults, RunError> {
+    let results = results(registry, folder)?;
+    folder.write("results.json", results.to_json().as_bytes())?;
+    // A search removes the runs that pass.
+    if results.exit_code == 0 && sut::memo::is_run_of_search() {
+        return Ok(results);
+    }
+    folder.write("report.html", results.to_html().as_bytes())?;
+    folder.write("junit.xml", results.to_junit().as_bytes())?;
+    Ok(results)
+}
+
+/// Analyzes a run folder without writing to it.
+///
+/// # Errors
+/// If the history or the plan cannot be read.
+pub fn results(registry: &Registry, folder: &Folder) -> Result<RunResults, RunError> {
+    StoredRun::open(registry, folder)?.results(None)
+}
+
+/// Like [`results`], but reuses the caller's report for one of the plan's models.
+///
+/// # Errors
+/// As [`results`].
+pub fn results_with(registry: &Registry, folder: &Folder, checked: &check::Report) -> Result<RunResults, RunError> {
+    StoredRun::open(registry, folder)?.results(Some(checked))
+}
+
+/// A page with the timeline of a run, in full detail around this second.
+///
+/// # Errors
+/// If the history or the plan cannot be read.
+pub fn timeline_page(registry: &Registry, folder: &Folder, at: f64) -> Result<String, RunError> {
+    let run = StoredRun::open(registry, folder)?;
+    let mut results = run.base_results();
+    run.add_timeline(&mut results, &[], Some(at));
+    Ok(results.to_timeline_html())
+}
+
+/// Measures a run without checking its history.
+///
+/// # Errors
+/// If the history or the plan cannot be read.
+pub fn measurement(registry: &Registry, folder: &Folder) -> Result<Measurement, RunError> {
+    Ok(StoredRun::open(registry, folder)?.measure())
+}
+
+/// Why a run cannot be `valid`, whatever its history satisfies: it was cut short, a node has ended,
+/// the system did not recover, a fault had no effect. `None` if nothing is missing, or `path` is no
+/// run folder.
+pub fn missing_evidence(registry: &Registry, path: &Path) -> Option<String> {
+    let run = match StoredRun::open(registry, &Folder::open(path).ok()?) {
+        Ok(run) => run,
+        Err(error) => return Some(error.to_string()),
+    };
+    let mut results = run.base_results();
+    run.conclude(&mut results, run.evidence().checks);
+    (results.verdict != Verdict::Valid).then(|| results.reasons.join("; "))
+}
+
+/// The result of checking one model.
+struct CheckedModel {
+    /// The model's name in the plan.
+    model: String,
+    report: check::Report,
+    seconds: f64,
+}
+
+/// The contents of a run folder.
+struct StoredRun {
+    folder: Folder,
+    record: RunRecord,
+    /// Whether it ran in virtual time.
+    repeats_exactly: bool,
+    plan_text: String,
+    plan: RunPlan,
+    checker: HistoryChecker,
+    /// The steps of scenarios, if the plan has any.
+    steps: Vec<workload::StepName>,
+    /// For the checkers. The intervals of load agents are widened.
+    history: History,
+    /// With load agents: the same operations with the times that were measured.
+    as_measured: Option<History>,
+    /// Where `history` ends, if an agent's operations are missing from then on.
+    horizon: Option<Time>,
+    agents: AgentsReport,
+    faults: Vec<FaultRecord>,
+    /// The ids of the optional faults that had no effect. They are not among `faults`.
+    dropped_faults: Vec<u32>,
+    admin: Vec<AdminRecord>,
+    /// Missing if the run was killed.
+    metrics: Option<Metrics>,
+    end: Option<EndRecord>,
+    /// Empty for simulated runs and those of older versions.
+    clients: ClientStats,
+    /// Resource samples of the nodes; empty for runs in virtual time and those of older versions.
+    footprints: Vec<ResourceSample>,
+    /// The system's own review of the run; empty for most systems.
+    review: report::Review,
+    /// The history as events, read on first use.
+    events: OnceCell<Events>,
+    /// Keeps the system's own node names in effect.
+    _names: NodeNames,
+}
+
+impl StoredRun {
+    fn open(registry: &Registry, folder: &Folder) -> Result<StoredRun, RunError> {
+        let damaged = || RunError::History(format!("`{}` is damaged", folder.file("run.json").display()));
+        let record: RunRecord = folder.read_json("run.json").ok_or_else(damaged)?;
+        let plan = folder.file("plan.toml");
+        let plan_text = std::fs::read_to_string(&plan).map_err(|error| base::io_error::at(&plan, error))?;
+        let mut plan = registry.read_stored_plan(&plan_text)?;
+        plan.optional_faults = folder.read_lines(crate::run_folder::record::OPTIONAL_FAULTS_FILE);
+        let checker = HistoryChecker::from_plan(&plan).for_run(folder.path());
+        let steps = plan.generator.steps();
+        let names = plan.system.use_node_names();
+        let history = match record.complete || folder.has_history() {
+            true => History::open(folder.path()).map_err(history_error)?,
+            false => History::default(),
+        };
+        let faults = folder.read_lines("faults.jsonl").into_iter();
+        let (dropped, faults): (Vec<_>, _) =
+            faults.partition(|fault| was_idle(fault) && plan.is_optional_fault(fault.id));
+        let admin = folder.read_lines("admin.jsonl");
+        let metrics = folder.read_json("metrics.json");
+        let end = folder.read_json(end_record::FILE);
+        let footprints = folder.read_lines("footprints.jsonl");
+        let review = folder.read_json(report::Review::FILE).unwrap_or_default();
+        let mut run = StoredRun {
+            folder: folder.clone(),
+            repeats_exactly: registry.backends.iter().any(|kind| kind.name == record.testbed && kind.virtual_time),
+            record,
+            plan_text,
+            plan,
+            checker,
+            steps,
+            history,
+            as_measured: agent_times::open_as_measured(folder.path()).map_err(history_error)?,
+            horizon: agent_times::horizon(folder.path()),
+            agents: folder.read_json(AgentsReport::FILE).unwrap_or_default(),
+            faults,
+            dropped_faults: dropped.iter().map(|fault| fault.id).collect(),
+            admin,
+            metrics,
+            end,
+            clients: folder.read_json(ClientStats::FILE).unwrap_or_default(),
+            footprints,
+            review,
+            events: OnceCell::new(),
+            _names: names,
+        };
+        if !run.record.complete {
+            run.excuse_early_end();
+        }
+        Ok(run)
+    }
+
+    fn results(&self, cached_report: Option<&check::Report>) -> Result<RunResults, RunError> {
+        let mut results = self.base_results();
+        if !self.plan.has_load || (!self.record.complete && self.history.is_empty()) {
+            let evidence = self.evidence();
+            let has_failed = !evidence.findings.is_empty() || self.nodes_check().verdict == Verdict::Invalid;
+            if self.record.complete || !self.plan.has_load || has_failed {
+                results.notes.extend(evidence.notes);
+                (results.tables, results.trusted) = (self.review.tables.clone(), true);
+                results.nodes_over_time = report::growth::node_series(&self.footprints);
+                self.add_findings(&mut results, &self.find_lost_writes(), evidence.findings);
+            }
+            self.conclude(&mut results, evidence.checks);
+            self.add_timeline(&mut results, &[], None);
+            drop_untested_faults(&mut results, &evidence.untested_faults);
+            return Ok(results);
+        }
+        let checked = self.check_models(cached_report)?;
+        // The counterexamples are those of the first model that is violated.
+        let violated = checked.iter().find(|checked| checked.report.verdict == check::Verdict::Invalid);
+        let check = &violated.unwrap_or(&checked[0]).report;
+        let (measured, trust) = (self.measure(), self.trust());
+        let steps = self.add_measurements(&mut results, &measured, &trust)?;
+        results.checks = checked.iter().map(|checked| model_check(&checked.report, checked.seconds)).collect();
+        let mut evidence = self.evidence();
+        results.notes.extend(self.review.notes.iter().cloned().chain(evidence.notes));
+        (results.tasks, results.tables) = (self.review.tasks.clone(), self.review.tables.clone());
+        results.add_client_stats(&self.clients, &measured);
+        if !self.steps.is_empty() {
+            results.add_request_times(&self.clients);
+        }
+        self.add_anomalies(&mut results, check)?;
+        let lost_tasks = evidence.findings.extract_if(.., |it| it.kind == FindingKind::LostTasks).next();
+        let lost = LostWrites { lost_tasks, ..self.find_lost_writes() };
+        let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), is_valid(&it.report.verdict))).collect();
+        let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
+        results.objectives = self.objectives(&steps, &inputs);
+        self.add_findings(&mut results, &lost, evidence.findings);
+        results.findings.extend(checked.iter().flat_map(|model| self.undecided_model(model)));
+        if let Some(finding) = self.unexplained_stop(check) {
+            findings::add_reason(&mut results, finding);
+        }
+        self.conclude(&mut results, evidence.checks);
+        results.reasons.extend(self.allowed_losses(check, &lost));
+        // Lost writes of other objects than registers are anomalies too.
+        let anomalies = check.anomalies.iter().map(|anomaly| anomaly.indices.clone());
+        let of_object =
+            || Some(check.anomalies.iter().find(|anomaly| anomaly.anomaly_type().is_loss())?.indices.clone());
+        let first_loss = lost.register_writes.first().map(|lost| vec![lost.write, lost.read]).or_else(of_object);
+        let witnesses =
+            Vec::from_iter(lost.finding().map(|_| first_loss.unwrap_or_default()).into_iter().chain(anomalies));
+        self.add_timeline(&mut results, &witnesses, None);
+        drop_untested_faults(&mut results, &evidence.untested_faults);
+        Ok(results)
+    }
+
+    /// Adds the measurements of the load, and returns those of its steps.
+    fn add_measurements(
+        &self,
+        results: &mut RunResults,
+        measured: &Measurement,
+        trust: &Trust,
+    ) -> Result<StepStats<'_>, RunError> {
+        let lateness = self.metrics.as_ref().map(|metrics| metrics.lateness.clone()).unwrap_or_default();
+        results.measured(measured, &lateness, trust);
+        let mut steps = StepStats::measure(self.timed_history(), self.span(), &self.steps);
+        let sessions = self.plan.generator.sessions();
+        if let Some(sessions) = sessions.filter(|it| (0..self.steps.len()).any(|step| it.marks_iterations(step))) {
+            steps.count_marked(&self.history, self.events()?, sessions);
+        }
+        steps.add_to(results);
+        results.servers = servers::results(&self.plan.system, self.timed_history(), self.span());
+        if self.has_reasons(results) {
+            results.error_messages = steps::reasons(self.events()?);
+            results.notes.extend(results.error_messages.iter().map(|report::ErrorCount { kind, count }| {
+                if *count == 1 { kind.clone() } else { format!("{count} times: {kind}") }
+            }));
+        }
+        results.stress = report::Stress::new(measured, &self.plan.objectives);
+        results.nodes_over_time = report::growth::node_series(&self.footprints);
+        results.resources =
+            self.metrics.as_ref().and_then(|metrics| metrics.usage.as_ref()).map(|usage| resources(usage, measured));
+        results.load_agents = self.agents.clone();
+        Ok(steps)
+    }
+
+    /// Adds the counterexamples with their context, and the messages around the first.
+    fn add_anomalies(&self, results: &mut RunResults, check: &check::Report) -> Result<(), RunError> {
+        results.anomalies = check.anomalies.iter().map(|violation| anomaly(check, violation)).collect();
+        for (anomaly, around) in results.anomalies.iter_mut().zip(self.anomaly_contexts(check)?) {
+            anomaly.story.extend(around);
+        }
+        let trace = self.message_trace(&self.counterexample_operations(check)?);
+        results.messages = trace.messages.into_iter().map(message).collect();
+        if let Some(first) = results.anomalies.first_mut() {
+            first.story.extend(trace.explanation);
+        }
+        let mut mentions = check.anomalies.first().map(|first| self.log_mentions(first)).unwrap_or_default();
+        for (found, shown) in check.anomalies.iter().zip(&results.anomalies) {
+            results.findings.push(Finding::from_anomaly(found.anomaly_type(), shown).with_evidence(mentions.drain(..)));
+        }
+        Ok(())
+    }
+
+    /// The objectives of the plan, then those of its steps.
+    fn objectives(&self, steps: &StepStats<'_>, inputs: &ObjectiveInputs) -> Vec<report::Objective> {
+        let plan_results = self.plan.objectives.iter().map(|objective| self.evaluate(objective, inputs));
+        let step_results = steps.evaluate(inputs, self.clients.error_bar.as_ref(), self.timed_history());
+        let step_results = step_results.into_iter().map(|it| self.unless_cut_short(it));
+        plan_results.chain(step_results).map(report::Objective::from).collect()
+    }
+
+    /// A reason, if the online checker stopped the run and the offline checker disagrees.
+    fn unexplained_stop(&self, check: &check::Report) -> Option<Finding> {
+        let explained = check.verdict == check::Verdict::Invalid || self.checker.hides_values(&self.history);
+        let reason = "a violation ended the run that the check of the whole history does not find (a bug in assize)";
+        (self.was_stopped_by_checker() && !explained).then(|| Finding::new(FindingKind::CheckerBug).with_detail(reason))
+    }
+
+    /// Otherwise a run is stopped only by the failure of a node.
+    fn was_stopped_by_checker(&self) -> bool {
+        self.record.stopped_ns.is_some() && (self.plan.check.stop || self.nodes_check().verdict == Verdict::Valid)
+    }
+
+    /// A remark on lost writes that neither the model nor an objective forbids.
+    fn allowed_losses(&self, check: &check::Report, lost: &LostWrites) -> Option<String> {
+        let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, measure::Objective::LostWrites(_)));
+        let title = lost.finding()?.title();
+        let is_allowed = check.verdict == check::Verdict::Valid && !is_bounded;
+        is_allowed.then(|| {
+            format!("{title}, which the checked model allows; to fail on that, set `objectives.lost_writes = 0`")
+        })
+    }
+
+    /// Adds all checks other than the model checks, and derives the verdict.
+    fn conclude(&self, results: &mut RunResults, evidence_checks: Vec<report::Check>) {
+        if self.record.complete {
+            results.checks.push(self.nodes_check());
+            results.checks.extend(self.oracles_check());
+            results.checks.extend(self.agents_check());
+            results.checks.extend(self.review.checks.iter().cloned().chain(evidence_checks));
+        } else {
+            results.checks.push(self.unfinished_check(&mut results.findings));
+            let of_nodes = [self.nodes_check()].into_iter().chain(self.oracles_check());
+            results.checks.extend(of_nodes.filter(|check| check.verdict == Verdict::Invalid).chain(evidence_checks));
+            results.checks.extend(self.agents_check());
+        }
+        if self.was_stopped_by_checker() && results.anomalies.is_empty() && results.reasons.is_empty() {
+            findings::add_reason(results, Finding::new(FindingKind::StoppedEarly));
+        }
+        for done in self.admin.iter().filter(|done| done.outcome != "ok") {
+            findings::add_reason(results, Finding::new(FindingKind::AdminFailed).with("operation", done.describe()));
+        }
+        results.conclude();
+    }
+
+    /// Only failures for a run that was cut short or stopped at its first violation, since it cannot
+    /// pass anyway.
+    fn evidence(&self) -> Evidence {
+        let Some(metrics) = self.metrics.as_ref().filter(|_| self.record.complete && self.record.stopped_ns.is_none())
+        else {
+            return self.proven_failures();
+        };
+        let mut evidence = Evidence::collect(&evidence::EvidenceSource {
+            plan: &self.plan,
+            folder: &self.folder,
+            history: self.timed_history(),
+            events: &|| self.events().ok(),
+            span: self.span(),
+            faults: &self.faults,
+            metrics,
+            clients: &self.clients,
+            end: self.end.as_ref(),
+        });
+        let oracles: OracleFindings = self.folder.read_json(OracleFindings::FILE).unwrap_or_default();
+        evidence.checks.extend(oracles.checks);
+        if oracles.findings.is_empty() {
+            evidence.findings.extend(oracles.problems.iter().map(Finding::from_problem));
+        }
+        evidence.findings.extend(oracles.findings);
+        evidence.notes.extend(oracles.notes);
+        evidence
+    }
+
+    /// The history for measurements.
+    fn timed_history(&self) -> &History {
+        self.as_measured.as_ref().unwrap_or(&self.history)
+    }
+
+    fn agents_check(&self) -> Option<report::Check> {
+        self.agents.check(self.horizon.map(Time::seconds))
+    }
+
+    fn events(&self) -> Result<&Events, RunError> {
+        if self.events.get().is_none() {
+            let events = history::recorded::events(self.folder.path()).map_err(history_error)?;
+            let _ = self.events.set(events);
+        }
+        self.events.get().ok_or_else(|| RunError::History("it has no events".into()))
+    }
+
+    /// Whether clients have recorded error texts for operations that did not end as the plan
+    /// expects.
+    fn has_reasons(&self, results: &RunResults) -> bool {
+        let unexpected = |error: &ErrorKind| {
+            matches!(
+                error,
+                ErrorKind::Other
+                    | ErrorKind::Malformed
+                    | ErrorKind::ForeignValue
+                    | ErrorKind::Unavailable
+                    | ErrorKind::Overloaded
+            )
+        };
+        match self.steps.is_empty() {
+            true if !self.plan.system.driver_properties().keeps_error_texts => {
+                self.checker.described && self.history.operations.error.iter().any(unexpected)
+            }
+            _ => results.operations.total() > results.operations.answered,
+        }
+    }
+
+    /// The context of each counterexample: the servers' responses, the faults in force and, unless the explanation names
+    /// them already, the nodes that got its operations.
+    fn anomaly_contexts(&self, check: &check::Report) -> Result<Vec<Vec<String>>, RunError> {
+        if check.anomalies.is_empty() {
+            return Ok(Vec::new());
+        }
+        if self.uses_registers() {
+            let interval =
+                |it: &history::Operation| [it.sent.0, if it.done == Time::MAX { it.sent.0 } else { it.done.0 }];
+            let times = |anomaly: &check::Anomaly| anomaly.operations.iter().flat_map(interval).collect::<Vec<u64>>();
+            let describe = |anomaly: &check::Anomaly| {
+                let sent = anomaly.operations.iter().map(|it| (it.sent, it.process.0.to_string()));
+                context::responses(&self.folder, sent)
+                    .into_iter()
+                    .chain(context::faults(&self.faults, times(anomaly)))
+                    .collect()
+            };
+            return Ok(check.anomalies.iter().map(describe).collect());
+        }
+        let events = self.events()?;
+        let operations = events.operations().map_err(|error| RunError::History(error.message))?;
+        let describe = |anomaly: &check::Anomaly| {
+            let indices =
+                || anomaly.indices.iter().map(|index| *index as usize).filter(|index| *index < operations.len());
+            let invocations = || indices().map(|index| operations.get(index).invoke);
+            let times: Vec<u64> = invocations().filter_map(|invoke| invoke.time()).collect();
+            let sent = invocations().filter_map(|invoke| Some((Time(invoke.time()?), invoke.process()?.to_string())));
+            let responses = context::responses(&self.folder, sent);
+            context::nodes(invocations())
+                .into_iter()
+                .chain(responses)
+                .chain(context::faults(&self.faults, times))
+                .collect()
+        };
+        Ok(check.anomalies.iter().map(describe).collect())
+    }
+
+    /// The messages around these operations, if the run has kept its messages.
+    fn message_trace(&self, operations: &[SentOperation]) -> MessageTrace {
+        let Some(protocol) = self.plan.system.driver.stdio_protocol() else { return MessageTrace::default() };
+        let mut log: Vec<MessageRecord> = self.folder.read_lines(MessageRecord::FILE);
+        log.sort_by_key(|message| message.sent_ns);
+        protocol.trace(&log, operations, self.load_start())
+    }
+
+    /// The operations of the first counterexample, if messages were kept.
+    fn counterexample_operations(&self, check: &check::Report) -> Result<Vec<SentOperation>, RunError> {
+        let Some(anomaly) = check.anomalies.first().filter(|_| self.folder.file(MessageRecord::FILE).exists()) else {
+            return Ok(Vec::new());
+        };
+        let register_operation = |it: &history::Operation| (it.sent, it.node.to_string());
+        if !anomaly.operations.is_empty() {
+            return Ok(anomaly.operations.iter().map(register_operation).collect());
+        }
+        let events = self.events()?;
+        let operations = events.operations().map_err(|error| RunError::History(error.message))?;
+        let object_operation = |(_, it): (usize, history::event::EventPair<'_>)| {
+            let node = it.invoke.extra().get("node").and_then(|node| node.word().map(str::to_string));
+            Some((Time(it.invoke.time()?), node?))
+        };
+        let witness = operations.iter().enumerate().filter(|(index, _)| anomaly.indices.contains(&(*index as u32)));
+        Ok(witness.filter_map(object_operation).collect())
+    }
+
+    /// Checks the history against each model of the plan, which has at least one.
+    fn check_models(&self, cached_report: Option<&check::Report>) -> Result<Vec<CheckedModel>, RunError> {
+        let models = self.plan.objectives.iter().filter_map(|objective| match objective {
+            measure::Objective::Model(model) => Some(model),
+            _ => None,
+        });
+        let check = |model: &String| match cached_report.filter(|report| report.model == model) {
+            Some(report) => Ok(CheckedModel { model: model.clone(), report: report.clone(), seconds: 0.0 }),
+            None => self.check(model),
+        };
+        models.map(check).collect()
+    }
+
+    fn check(&self, model: &str) -> Result<CheckedModel, RunError> {
+        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        let options = Options { threads, recheck: true, ..Options::default() };
+        let start = Instant::now();
+        let report = if self.uses_registers() {
+            self.checker.check(&self.history, Model::find(model).unwrap_or(&check::LINEARIZABLE), &options)
+        } else {
+            self.check_object(model, options)?
+        };
+        Ok(CheckedModel { model: model.into(), report, seconds: start.elapsed().as_secs_f64() })
+    }
+
+    fn uses_registers(&self) -> bool {
+        self.checker.workload.is_none()
+    }
+
+    fn check_object(&self, model: &str, options: Options) -> Result<check::Report, RunError> {
+        let events = self.events()?;
+        let options = Options { own_run: true, ..options };
+        let request = check::CheckRequest { model: Some(model.into()), options, ..check::CheckRequest::default() };
+        self.checker.check_events(events, &request).map_err(|refusal| match refusal {
+            check::CheckError::Malformed(error) => RunError::History(error.message),
+            check::CheckError::Unsupported(message) => RunError::History(message),
+        })
+    }
+
+    /// Evaluates an objective. A performance objective that is missed while a node's disk was full
+    /// is `unknown`. A full disk does not excuse anomalies or lost writes.
+    fn evaluate(&self, objective: &measure::Objective, inputs: &ObjectiveInputs) -> measure::ObjectiveResult {
+        let span = self.span();
+        let all = self.timed_history().iter().chain(self.timed_history().never_sent.iter());
+        let measured = all.filter(|operation| operation.phase != Phase::Final && span.contains(operation.due));
+        let result = evidence::load::evaluate(objective, inputs, self.clients.error_bar.as_ref(), measured);
+        let is_safety = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
+        let disk_was_full = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
+        let result = if is_safety { result } else { self.unless_cut_short(result) };
+        if is_safety || !disk_was_full || result.standing != measure::ObjectiveStatus::Missed {
+            return result;
+        }
+        let reason = "the disk of a node was full".to_string();
+        measure::ObjectiveResult { standing: measure::ObjectiveStatus::Unknown, reason, ..result }
+    }
+
+    /// For a simulated run, checks that no invariant of the protocol was violated at any step.
+    fn oracles_check(&self) -> Option<report::Check> {
+        let reason = self.metrics.as_ref()?.oracles.clone()?;
+        let verdict = if reason.is_empty() { Verdict::Valid } else { Verdict::Invalid };
+        Some(report::Check { model: "invariants of the protocol".into(), verdict, reason, ..report::Check::default() })
+    }
+
+    /// The load phase; a run that was killed before it has an empty one.
+    fn span(&self) -> Span {
+        let start = self.load_start();
+        let length = if self.record.load_start_ns.is_some() { self.record.load_length_ns } else { 0 };
+        Span { start, end: start + Duration::from_nanos(length) }
+    }
+
+    fn load_start(&self) -> Time {
+        Time(self.record.load_start_ns.unwrap_or(0))
+    }
+
+    fn measure(&self) -> Measurement {
+        let disturbance =
+            |fault: &FaultRecord| FaultSpan { id: fault.id, start: Time(fault.start_ns), end: Time(fault.end_ns) };
+        let faults: Vec<FaultSpan> = self.faults.iter().map(disturbance).collect();
+        let mode = if self.record.closed_loop { LoopMode::Closed } else { LoopMode::Open };
+        let mut measured = Measurement::from_history(self.timed_history(), self.span(), &faults, mode);
+        measured.growths.extend(measure::growth::node_trends(&self.footprints, self.span()));
+        measured
+    }
+
+    fn trust(&self) -> Trust {
+        if self.agents.agents.iter().any(|agent| agent.lost.is_some()) {
+            return Trust::Untrusted("a part of the load is missing, because an agent was lost".into());
+        }
+        match self.metrics.as_ref().filter(|_| self.record.complete) {
+            // The generator was late or sent nothing; neither meets a latency or rate objective.
+            Some(Metrics { untrusted: Some(reason), .. }) => Trust::Late(reason.clone()),
+            Some(_) => Trust::Trusted,
+            None => Trust::Untrusted("the run did not finish, so the generator's lateness is not known".into()),
+        }
+    }
+
+    fn base_results(&self) -> RunResults {
+        let record = &self.record;
+        let fact = |(name, value): &(String, String)| Fact::new(name, value);
+        let folder = short_path(self.folder.path());
+        let metrics = self.metrics.clone().unwrap_or_default();
+        let repeats = match (self.repeats_exactly, &metrics.may_differ) {
+            (true, None) => "repeat it exactly".to_string(),
+            (true, Some(why)) => format!("repeat it (may differ: {why})"),
+            (false, _) => "repeat the schedule (not the interleaving)".to_string(),
+        };
+        let quoted = shell_word(&folder);
+        let repeat = vec![
+            Command::new(&repeats, format!("assize run {quoted}/plan.toml")),
+            Command::new("check it again", format!("assize check {quoted}")),
+            Command::new("look at the history", format!("assize export {quoted} --format edn")),
+        ];
+        let mut notes = record.notes.clone();
+        notes.extend(self.admin.iter().map(|done| format!("admin operation {}", done.describe())));
+        if !self.dropped_faults.is_empty() {
+            notes.push(format!("optional faults that were skipped or had no effect: {}", self.dropped_faults.len()));
+        }
+        let missed = self.faults.iter().filter(|fault| !fault.has_begun());
+        notes.extend(missed.map(|fault| format!("fault #{}: {}", fault.id, fault.evidence.join("; "))));
+        let (sent, answered) = metrics.final_reads;
+        if answered < sent && self.end.is_none() {
+            notes.push(format!("{} of {sent} final reads got no answer", sent - answered));
+        }
+        let mut results = RunResults::default();
+        (results.name, results.seed) = (record.plan.clone(), record.seed);
+        (results.run, results.folder) = (record.run.clone(), folder);
+        (results.system, results.testbed) = (record.system.clone(), record.testbed.clone());
+        results.nodes = base::NodeId::all(record.nodes).map(|node| node.to_string()).collect();
+        (results.started, results.seconds) = (crate::run_folder::folder::rfc3339(record.started_unix), record.seconds);
+        results.elections = self.elections(&metrics);
+        results.faults = self.faults.iter().map(StoredRun::fault).collect();
+        (results.left_out, results.dropped_faults) = (record.left_out.clone(), self.dropped_faults.clone());
+        results.tests = self.review.tests.clone();
+        results.cut_short = !record.complete;
+        results.leaders = metrics.leaders.iter().map(StoredRun::leader).collect();
+        (results.notes, results.repeat) = (notes, repeat);
+        results.versions = record.versions.iter().map(fact).collect();
+        results.machine = record.machine.iter().map(fact).collect();
+        (results.plan, results.cause) = (self.plan_text.clone(), self.folder.read_json(report::FailureCause::FILE));
+        results
+    }
+
+    /// Counts the changes of leader in the load phase, without the first leader that was seen.
+    fn elections(&self, metrics: &Metrics) -> u64 {
+        let later = metrics.leaders.iter().skip(1);
+        later.filter(|leader| leader.at_ns >= self.load_start().nanos()).count() as u64
+    }
+
+    fn leader(leader: &LeaderRecord) -> report::Leader {
+        report::Leader { at: Time(leader.at_ns).seconds(), node: leader.node.clone(), term: leader.epoch }
+    }
+
+    fn fault(fault: &FaultRecord) -> report::Fault {
+        report::Fault {
+            id: fault.id,
+            kind: fault.kind.clone(),
+            target: fault.target.clone(),
+            nodes: fault.nodes.clone(),
+            start: Time(fault.start_ns).seconds(),
+            end: Time(fault.end_ns).seconds(),
+            evidence: fault.evidence.clone(),
+            proven: fault.proven,
+            ..report::Fault::default()
+        }
+    }
+}
+
+/// A pass does not claim the optional faults that no work has met. A failure keeps them, because they
+/// may be its cause.
+fn drop_untested_faults(results: &mut RunResults, untested: &[u32]) {
+    if results.verdict == Verdict::Valid && !untested.is_empty() {
+        results.faults.retain(|fault| !untested.contains(&fault.id));
+        results.dropped_faults.extend(untested);
+        results.notes.push(format!("optional faults that met no work: {}", untested.len()));
+    }
+}
+
+/// Whether a fault never began or had nothing to affect. A kill or a pause without evidence does
+/// not count: its node may have been dead already.
+fn was_idle(fault: &FaultRecord) -> bool {
+    let kind = fault::FAULTS.iter().find(|kind| kind.name == fault.kind);
+    let spares_processes = kind.is_some_and(|kind| !kind.needs.contains(&fault::Requirement::ProcessControl));
+    !fault.proven && (fault.nodes.is_empty() || spares_processes)
+}
+
+fn message((message, text): (MessageRecord, String)) -> report::Message {
+    let MessageRecord { sent_ns, came_ns, from, to, lost, .. } = message;
+    let seconds = |nanos| Time(nanos).seconds();
+    report::Message { sent: seconds(sent_ns), came: came_ns.map(seconds), from, to, text, lost }
+}
+
+/// The resources that the load phase used, per operation.
+fn resources(usage: &Usage, measured: &Measurement) -> report::Resources {
+    let nodes = usage.nodes.iter().map(|(node, usage)| report::NodeResources {
+        node: node.clone(),
+        cpu_seconds: usage.cpu_ns.map(|nanos| nanos as f64 / 1e9),
+        syncs: usage.syncs,
+    });
+    let writes = measured.functions.iter().filter(|(function, _)| function.is_mutation());
+    let written = writes.map(|(_, metrics)| metrics.outcomes.ok).sum();
+    let (generator, bench) = (usage.generator_cpu_ns as f64 / 1e9, usage.bench_cpu_ns as f64 / 1e9);
+    let ok = measured.outcomes.ok;
+    let messages_per_ok = usage.messages.filter(|_| ok > 0).map(|messages| messages as f64 / ok as f64);
+    let resources = report::Resources::new(nodes.collect(), generator, bench, ok, written);
+    report::Resources { messages_per_ok, ..resources }
+}
+
+fn model_check(check: &check::Report, seconds: f64) -> report::Check {
+    let reason = match &check.verdict {
+        check::Verdict::Unknown { reason } => reason.clone(),
+        check::Verdict::Invalid => match check.anomalies.first() {
+            Some(first) if check.broken > 1 => {
+                // `broken` counts keys for registers, and kinds of anomaly for other objects.
+                let counts_keys = check.isolation.is_none() && !matches!(first.kind, check::AnomalyKind::Object(_));
+                let what = if counts_keys { [" key", " keys"][usize::from(check.broken > 2)] } else { "" };
+                format!("{}, and {}{what} more", first.title, check.broken - 1)
+            }
+            Some(first) => first.title.clone(),
+            None => String::new(),
+        },
+        check::Verdict::Valid => String::new(),
+    };
+    let verdict = match &check.verdict {
+        check::Verdict::Valid => Verdict::Valid,
+        check::Verdict::Unknown { .. } => Verdict::Unknown,
+        check::Verdict::Invalid => Verdict::Invalid,
+    };
+    report::Check { model: check.model.to_string(), verdict, reason, operations: check.operations as u64, seconds }
+}
+
+fn anomaly(check: &check::Report, violation: &check::Anomaly) -> report::Anomaly {
+    report::Anomaly {
+        model: check.model.to_string(),
+        title: violation.title.clone(),
+        story: violation.story.clone(),
+        svg: violation.svg(),
+    }
+}
+
+fn is_valid(verdict: &check::Verdict) -> Option<bool> {
+    match verdict {
+        check::Verdict::Valid => Some(true),
+        check::Verdict::Invalid => Some(false),
+        check::Verdict::Unknown { .. } => None,
+    }
+}
+
+fn history_error(error: OpenError) -> RunError {
+    if error.is_missing() { RunError::NotFound(error.to_string()) } else { RunError::History(error.to_string()) }
+}
+
+/// The names of a run's scenario steps, indexed by key, like `buy: pay`; empty without scenarios.
+pub fn step_names(registry: &Registry, folder: &Path) -> Vec<String> {
+    let plan =
+        std::fs::read_to_string(folder.join("plan.toml")).ok().and_then(|text| registry.read_stored_plan(&text).ok());
+    let name = |name: workload::StepName| match name.scenario.is_empty() {
+        true => name.step,
+        false => format!("{}: {}", name.scenario, name.step),
+    };
+    plan.map_or(Vec::new(), |plan| plan.generator.steps().into_iter().map(name).collect())
+}

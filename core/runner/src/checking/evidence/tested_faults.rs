@@ -1,0 +1,94 @@
+//! Checks that each fault was tested: work overlapped it, or later work looked for what was written
+//! before it. Work is the operations of the history and the runs of test commands.
+
+use std::time::Duration;
+
+use base::Time;
+use history::{Function, Outcome, Phase};
+use report::checks::TESTED_FAULTS;
+use report::{Finding, FindingKind};
+
+use super::{Evidence, EvidenceSource};
+use crate::run_folder::record::FaultRecord;
+use crate::run_folder::test_runs::TestRun;
+
+/// Operations that are at most this far apart are one period of work. So a short fault between two
+/// requests of a steady load counts.
+const MAX_GAP: Duration = Duration::from_secs(1);
+
+pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
+    // A run at rate 0 watches what the nodes do by themselves.
+    if run.faults.is_empty() || (run.history.is_empty() && run.plan.tests().is_empty()) {
+        return;
+    }
+    let work = WorkTimes::from_run(run);
+    let mut findings = Vec::new();
+    for fault in run.faults.iter().filter(|fault| fault.proven && !work.tests(fault)) {
+        if run.plan.is_optional_fault(fault.id) {
+            evidence.untested_faults.push(fault.id);
+            continue;
+        }
+        let start = Time(fault.start_ns).seconds();
+        let hint = format!("nothing was sent at {start:.1} s; let it begin earlier, or the work last longer");
+        let finding = Finding::new(FindingKind::UntestedFault).with("id", fault.id).with("fault", &fault.kind);
+        findings.push(finding.with_time(start).with_detail(hint));
+    }
+    if !findings.is_empty() {
+        evidence.report(TESTED_FAULTS, findings);
+    }
+}
+
+struct WorkTimes {
+    /// The start and the end of each period of work, in order. The first is the start of the nodes.
+    periods: Vec<(Time, Time)>,
+    /// When the first acknowledged write was sent.
+    first_write: Time,
+    /// When the last operation was sent whose answer depends on earlier writes.
+    last_read: Time,
+    /// When the last run of a test command ended. What it looks for is its own business.
+    last_test: Time,
+}
+
+impl WorkTimes {
+    fn from_run(run: &EvidenceSource<'_>) -> WorkTimes {
+        let tests: Vec<TestRun> = run.folder.read_lines(TestRun::FILE);
+        let test_ends = tests.iter().filter(|test| test.outcome.has_tested()).map(|test| Time(test.end_ns));
+        let compares_data = run.plan.oracles.command.is_some() || run.end.is_some_and(|end| end.replicas.is_some());
+        let mut work = WorkTimes {
+            periods: vec![(Time::ZERO, run.span.start)],
+            first_write: if tests.is_empty() { Time::MAX } else { Time::ZERO },
+            last_read: if compares_data { Time::MAX } else { Time::ZERO },
+            last_test: test_ends.max().unwrap_or(Time::ZERO),
+        };
+        for operation in run.history.iter() {
+            let function = operation.request.function;
+            if function.is_mutation() && operation.completion.outcome == Outcome::Ok {
+                work.first_write = work.first_write.min(operation.sent);
+            }
+            if operation.phase == Phase::Final || function != Function::Submit {
+                work.last_read = work.last_read.max(operation.sent);
+            }
+            if operation.phase != Phase::Final {
+                let has_end = operation.done != Time::MAX;
+                let end = if has_end { operation.done } else { operation.sent + run.plan.client.timeout };
+                work.add_period(operation.sent, end);
+            }
+        }
+        work
+    }
+
+    fn add_period(&mut self, start: Time, end: Time) {
+        match self.periods.last_mut() {
+            Some((_, last_end)) if start <= *last_end + MAX_GAP => *last_end = end.max(*last_end),
+            _ => self.periods.push((start, end)),
+        }
+    }
+
+    fn tests(&self, fault: &FaultRecord) -> bool {
+        let start = Time(fault.start_ns);
+        let next = self.periods.partition_point(|(_, end)| *end < start);
+        let overlaps = self.periods.get(next).is_some_and(|(start, _)| *start <= Time(fault.end_ns));
+        let was_read_back = self.first_write <= start && start <= self.last_read;
+        overlaps || was_read_back || start <= self.last_test
+    }
+}

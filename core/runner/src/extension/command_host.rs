@@ -1,0 +1,104 @@
+//! The [`CommandHost`] capability: runs the plan's own commands while the run goes on.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+
+use base::NodeId;
+use sut::{Site, System};
+
+use crate::run_folder::output_line::OutputLine;
+
+/// Starts commands beside the clients or inside a service, without waiting for them. Those that
+/// still run are killed with the nodes.
+pub trait CommandHost {
+    /// The system and its addresses, for the templates of commands.
+    fn deployed(&self) -> (&System, &Site);
+
+    /// Starts a command, and returns its id.
+    ///
+    /// # Errors
+    /// Why it cannot be started.
+    fn start_command(&mut self, command: &HostCommand) -> Result<usize, String>;
+
+    /// The exit code of a command that has ended. After a signal it is 128 and the signal's number.
+    fn exit_code(&mut self, id: usize) -> Option<i32>;
+
+    /// Begins to kill a command with all its processes.
+    fn kill_command(&mut self, id: usize);
+
+    /// A number that grows whenever a node is started again.
+    fn restarts(&mut self, node: NodeId) -> u64;
+
+    /// The node that a service is, or is a part of.
+    fn node_of(&self, service: &str) -> Option<NodeId> {
+        service.parse().ok()
+    }
+
+    /// Copies a folder of a service to the new folder `to`. Returns whether the service has it.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    fn copy_from_service(&mut self, _service: &str, _folder: &str, _to: &Path) -> Result<bool, String> {
+        Err("this testbed has no services".into())
+    }
+
+    /// Identifies the network of a service, or of the clients. Services may share one, and a restart
+    /// may replace it. `None` if the service is not running.
+    fn network_of(&mut self, _service: Option<&str>) -> Option<u64> {
+        Some(0)
+    }
+
+    /// Listens on 127.0.0.1 in that network, where no fault affects the traffic. Port 0 means any.
+    ///
+    /// # Errors
+    /// Why that is not possible.
+    fn listen(&mut self, _service: Option<&str>, _port: u16) -> Result<TcpListener, String> {
+        Err("this testbed cannot listen for commands".into())
+    }
+
+    /// Call after writing to a connection of such a listener, or closing it. In virtual time the
+    /// program at its other end would not notice otherwise.
+    fn wake(&mut self, _service: Option<&str>) {}
+
+    /// The port that a node listens on under this name. Clients may know a published one instead.
+    fn own_port(&self, node: NodeId, name: &str) -> Option<u16> {
+        Some(self.deployed().1.layout.address(node, name)?.port())
+    }
+
+    /// The log lines so far, if they reach the run folder only at the end.
+    fn delayed_logs(&mut self) -> Vec<OutputLine> {
+        Vec::new()
+    }
+}
+
+/// One start of a command.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct HostCommand {
+    /// The service in which it runs; `None` beside the clients.
+    pub service: Option<String>,
+    /// The program and its arguments.
+    pub words: Vec<String>,
+    /// Further environment variables, which may be secret.
+    pub env: Vec<(String, String)>,
+    /// An existing file of this machine, to which its standard output and error are appended.
+    pub output: PathBuf,
+}
+
+impl HostCommand {
+    /// A command beside the clients. Creates its output file, which only the owner can read.
+    ///
+    /// # Errors
+    /// If that file cannot be created.
+    pub fn new(words: Vec<String>, output: PathBuf) -> std::io::Result<HostCommand> {
+        use std::os::unix::fs::OpenOptionsExt as _;
+        output.parent().map(std::fs::create_dir_all).transpose()?;
+        std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&output)?;
+        Ok(HostCommand { service: None, env: crate::run_folder::secrets::required_variables(&words), words, output })
+    }
+}
+
+/// The words that run a line in the shell.
+pub(crate) fn in_shell(line: String) -> Vec<String> {
+    vec!["/bin/sh".into(), "-c".into(), line]
+}

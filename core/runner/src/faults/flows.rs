@@ -1,0 +1,58 @@
+//! The mechanism of faults on one link, `reset` and `lost-reply`, for every backend that has it.
+
+use std::collections::BTreeMap;
+
+use base::NodeId;
+use fault::Flow;
+
+use crate::backend::interface::{Cluster, FaultEvidence, HealResult, ResolvedFault};
+use crate::faults::mechanism::FaultMechanism;
+
+/// The cluster operations that [`FlowFaults`] needs.
+pub trait FlowNetwork {
+    /// The port that a node listens on under this name.
+    fn port(&self, node: NodeId, name: &str) -> Option<u16>;
+
+    /// Applies the effect of a fault to a flow.
+    ///
+    /// # Errors
+    /// Why it could not be applied.
+    fn begin_flow(&mut self, fault: u32, flow: &Flow) -> Result<(), String>;
+
+    /// Ends that, and returns the count for [`Flow::evidence`].
+    ///
+    /// # Errors
+    /// Why it could not be ended, or did not apply to the traffic.
+    fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64, String>;
+}
+
+/// The flows of the faults in force, by their ids.
+#[derive(Default)]
+pub struct FlowFaults(BTreeMap<u32, Vec<Flow>>);
+
+impl<C: Cluster + FlowNetwork> FaultMechanism<C> for FlowFaults {
+    fn inject(&mut self, cluster: &mut C, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
+        let options = fault.spec.flows()?;
+        let begin = |node: NodeId| {
+            let flow = options.flow(node, cluster.nodes(), |name| cluster.port(node, name));
+            let begun = flow.ok_or("it has no such port".into()).and_then(|flow| {
+                self.0.entry(fault.id).or_default().push(flow.clone());
+                cluster.begin_flow(fault.id, &flow)
+            });
+            Some(FaultEvidence::new(false, format!("{node}: {}", begun.err()?)))
+        };
+        Some(fault.named().into_iter().filter_map(begin).collect())
+    }
+
+    /// One flow with traffic is evidence for all, since only a leader may get any.
+    fn heal(&mut self, cluster: &mut C, fault: &ResolvedFault) -> HealResult {
+        let flows = self.0.remove(&fault.id).unwrap_or_default();
+        let counts = Vec::from_iter(flows.iter().map(|flow| cluster.end_flow(fault.id, flow)));
+        let had_effect = counts.iter().any(|count| matches!(count, Ok(1..)));
+        let evidence = |(flow, count): (&Flow, Result<u64, String>)| match count {
+            Ok(count) => FaultEvidence::new(had_effect, flow.evidence(count)),
+            Err(why) => FaultEvidence::new(false, format!("{}: {why}", flow.to)),
+        };
+        Ok(Some(flows.iter().zip(counts).map(evidence).collect()))
+    }
+}

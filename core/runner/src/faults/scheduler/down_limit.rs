@@ -1,0 +1,49 @@
+//! Applies `faults.max_down`. A node that was restarted counts as down until it is ready: killing
+//! one node after another faster than they recover takes down all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use base::{NodeId, Time};
+
+use crate::backend::interface::{Cluster, Restartable};
+
+/// The pause after a failed readiness probe, which may be a command.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct DownLimit {
+    max: Option<usize>,
+    /// The nodes that are not ready yet, and when each is probed next.
+    recovering: BTreeMap<NodeId, Time>,
+}
+
+impl DownLimit {
+    pub(super) fn new(max: Option<usize>) -> DownLimit {
+        DownLimit { max, recovering: BTreeMap::new() }
+    }
+
+    /// Whether `down` plus the recovering nodes exceeds the limit.
+    pub(super) fn is_exceeded_by(&self, mut down: BTreeSet<NodeId>) -> bool {
+        down.extend(self.recovering.keys());
+        self.max.is_some_and(|max| down.len() > max)
+    }
+
+    pub(super) fn restarted(&mut self, nodes: Vec<NodeId>, now: Time) {
+        if self.max.is_some() {
+            self.recovering.extend(nodes.into_iter().map(|node| (node, now)));
+        }
+    }
+
+    /// Advances the probes of the recovering nodes that no fault holds down.
+    pub(super) fn poll(&mut self, down: &BTreeSet<NodeId>, cluster: &mut dyn Cluster) {
+        let now = cluster.now();
+        self.recovering.retain(|node, next_probe| {
+            let result = (now >= *next_probe && !down.contains(node)).then(|| cluster.poll_readiness(*node)).flatten();
+            if result.is_some() {
+                *next_probe = now + PROBE_INTERVAL;
+            }
+            !matches!(result, Some(Ok(())))
+        });
+    }
+}

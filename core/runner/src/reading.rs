@@ -1,0 +1,8 @@
+//! Reading a plan: from its text to a [`RunPlan`](crate::RunPlan).
+//!
+//! - [`reader`]: lets each part read its section, and reports all errors at once.
+//! - [`sessions`], [`threads`]: what scenarios and load threads require of the other sections.
+
+pub(crate) mod reader;
+pub(crate) mod sessions;
+pub mod threads;

@@ -1,0 +1,49 @@
+//! Secrets that become known only during a run. A server may log a token before the client has the
+//! response with it, and no later process knows the token at all.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, BufWriter, Write};
+use std::path::Path;
+
+use plan::secret::redact_file;
+
+use crate::run_folder::folder::Folder;
+
+/// Whether a run of this stored plan may get secrets from its system.
+pub fn may_learn_secrets(plan: &str) -> bool {
+    plan.contains("scenario") || plan.contains("{init.")
+}
+
+/// Redacts our files again, now that all secrets are known, whichever code has written them. They
+/// are replaced, so an open one must be opened again.
+pub(crate) fn redact_folder(folder: &Folder) -> io::Result<()> {
+    let folders = [folder.path().to_path_buf(), folder.file("tests")];
+    let entries = Vec::from_iter(folders.iter().flat_map(fs::read_dir).flatten().flatten());
+    for entry in entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file())) {
+        let file = entry.path();
+        let delimiter = match file.extension().and_then(|extension| extension.to_str()) {
+            Some("jsonl" | "log" | "txt") => b'\n',
+            // JSON has no zero byte, so it is read whole.
+            Some("json") => 0,
+            _ => continue,
+        };
+        let new = folder.file(".redacted.new");
+        if let Err(error) = copy_redacted(&file, &new, delimiter).and_then(|()| fs::rename(&new, &file)) {
+            let _ = fs::remove_file(&new);
+            return Err(base::io_error::at(&file, error));
+        }
+    }
+    Ok(())
+}
+
+fn copy_redacted(file: &Path, copy: &Path, delimiter: u8) -> io::Result<()> {
+    let mut reader = BufReader::new(File::open(file)?);
+    let mut out = BufWriter::new(File::create(copy)?);
+    fs::set_permissions(copy, file.metadata()?.permissions())?;
+    let mut piece = Vec::new();
+    while reader.read_until(delimiter, &mut piece)? > 0 {
+        out.write_all(&redact_file(file, &piece))?;
+        piece.clear();
+    }
+    out.flush()
+}

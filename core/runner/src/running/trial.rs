@@ -1,0 +1,50 @@
+//! A trial (`assize try`): starts the system, sends each kind of operation once, and returns the
+//! bytes that were exchanged and how the driver understood them. It has no load, faults or checks.
+
+use std::path::PathBuf;
+
+use sut::RunError;
+
+use crate::plan::tap::Tap;
+pub use crate::plan::tap::{Exchange, Transfer};
+use crate::registry::Registry;
+use crate::run_folder::event::Event;
+use crate::run_folder::record::NodeProblem;
+use crate::run_folder::secrets::as_stored;
+use crate::running::execute::{RunRequest, run_backend};
+
+/// The result of a trial.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Trial {
+    /// One entry for each kind of operation, in the order in which they were sent.
+    pub exchanges: Vec<Exchange>,
+    /// The nodes that ended by themselves or logged a panic.
+    pub problems: Vec<NodeProblem>,
+    /// The run folder, which has the logs.
+    pub folder: PathBuf,
+}
+
+/// Runs the trial of a plan. Everything that was started is stopped when this returns.
+///
+/// # Errors
+/// If the system does not come up.
+pub fn execute(
+    registry: &Registry,
+    mut request: RunRequest<'_>,
+    emit: &mut dyn FnMut(&Event),
+) -> Result<Trial, RunError> {
+    let (plan, tap) = (&mut request.plan, Tap::default());
+    (plan.faults, plan.admin, plan.tap) = (Vec::new(), Vec::new(), Some(tap.clone()));
+    (plan.client.processes, plan.client.threads, plan.check.online, plan.check.stop) = (1, 1, false, false);
+    let _names = plan.system.use_node_names();
+    let (journal, result) = run_backend(&*request.take_backend(registry)?, request, emit)?;
+    journal.folder().close();
+    result?;
+    let problems = as_stored(journal.metrics.problems.clone());
+    let trial = Trial { exchanges: tap.take_exchanges(), problems, folder: journal.folder().path().into() };
+    if trial.problems.is_empty() && trial.exchanges.iter().all(Exchange::is_success) {
+        journal.folder().remove_data();
+    }
+    Ok(trial)
+}
