@@ -16,6 +16,7 @@ use local_backend::{
     DelayedLogs, DnsControl, FlowControl, HealthChecks, LinkTraffic, LocalNodes, ResourceMeter, Services,
 };
 use runner::folder::short_path;
+use runner::logs::NodeExit;
 use runner::startup::{NotReady, start_cluster};
 use runner::{FaultEvidence, Folder, RunPlan, Stop, Traffic, Unsupported};
 use sut::{CLIENT_PORT, RunError, Site, System};
@@ -390,6 +391,11 @@ impl LocalNodes for ComposeNodes<'_> {
             true => state.exit(),
             false => Some(format!("{} of its service `{service}`", state.exit()?)),
         })
+    }
+
+    fn node_exit(&self, node: NodeId) -> Option<NodeExit> {
+        // The engine reports only exit codes.
+        Some(NodeExit::new(self.unexpected_exit(node)?, None))
     }
 
     fn as_link_traffic(&self) -> Option<&dyn LinkTraffic> {

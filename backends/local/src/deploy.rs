@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use base::NodeId;
 use report::SkippedFault;
+use runner::logs::NodeExit;
 use runner::startup::StartHistory;
 use runner::{Folder, RunPlan, leave_out};
 use sut::{Launch, Layout, PortSpec, RunError, Site, System};
-use testbed::{ClientNamespace, Framing, Guard, Loopback, LoopbackOptions, Namespaces, RunTag, Testbed, User};
+use testbed::{ClientNamespace, Exit, Framing, Guard, Loopback, LoopbackOptions, Namespaces, RunTag, Testbed, User};
 
 use crate::assertion_terminals::AssertionTerminals;
 use crate::support::{unsupported, unsupported_when_attached};
@@ -134,11 +135,18 @@ impl DeployedSystem {
         base::thread::lock(&self.starts)
     }
 
-    /// Describes how a node, or one of its programs, has ended without a fault.
-    pub(crate) fn unexpected_exit(&self, node: NodeId) -> Option<String> {
+    /// How a node, or one of its programs, has ended without a fault.
+    pub(crate) fn unexpected_exit(&self, node: NodeId) -> Option<NodeExit> {
         let mut testbed = self.testbed()?;
-        let program = testbed.nodes().ended_program(node).map(|(name, exit)| format!("{exit} of its program `{name}`"));
-        program.or_else(|| testbed.exit_status(node).filter(|_| !testbed.is_running(node)).map(|exit| exit.to_string()))
+        let (program, exit) = match testbed.nodes().ended_program(node) {
+            Some((name, exit)) => (Some(name), exit),
+            None => (None, testbed.exit_status(node).filter(|_| !testbed.is_running(node))?),
+        };
+        let signal = match exit {
+            Exit::Signal(signal) => Some(signal),
+            Exit::Code(_) => None,
+        };
+        Some(NodeExit::new(exit.to_string(), signal).with_program(program.as_deref()))
     }
 
     /// Heals all links and resumes every paused node.

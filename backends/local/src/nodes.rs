@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use base::NodeId;
 use fault::{FaultAction, Flow, Injection};
+use runner::logs::NodeExit;
 use runner::startup::NotReady;
 use runner::{FaultEvidence, PacketTraffic, Stop, Traffic, Unsupported};
 use sut::{RunError, Site, System};
@@ -57,6 +58,11 @@ pub trait LocalNodes: Sync {
 
     /// Describes how a node has ended without a fault. It is called after [`finish`](Self::finish).
     fn unexpected_exit(&self, node: NodeId) -> Option<String>;
+
+    /// That exit as data. The default has only its description to go by.
+    fn node_exit(&self, node: NodeId) -> Option<NodeExit> {
+        self.unexpected_exit(node).map(NodeExit::from_description)
+    }
 
     // Capabilities.
 

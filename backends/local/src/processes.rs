@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use base::NodeId;
 use fault::{FaultAction, Flow, Injection};
+use runner::logs::NodeExit;
 use runner::startup::start_cluster;
 use runner::{FaultEvidence, PacketTraffic, Stop, Traffic, Unsupported};
 use sut::{RunError, Site, System};
@@ -77,6 +78,10 @@ impl LocalNodes for DeployedSystem {
     }
 
     fn unexpected_exit(&self, node: NodeId) -> Option<String> {
+        self.node_exit(node).map(|exit| exit.description)
+    }
+
+    fn node_exit(&self, node: NodeId) -> Option<NodeExit> {
         DeployedSystem::unexpected_exit(self, node)
     }
 

@@ -460,7 +460,7 @@ impl LocalRun<'_> {
     fn findings(&self) -> Vec<report::Finding> {
         let finding = |node: NodeId| {
             let log = self.deployed.site().node_folder(node).join("log");
-            runner::logs::node_finding(node, &log, self.deployed.unexpected_exit(node), |_, _| false)
+            runner::logs::check_node(node, &log, self.deployed.node_exit(node), |_, _| false)
         };
         NodeId::all(self.system.nodes()).filter_map(finding).collect()
     }

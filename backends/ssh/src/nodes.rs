@@ -10,6 +10,7 @@ use base::NodeId;
 use base::thread::{in_parallel, lock};
 use fault::FaultAction;
 use local_backend::{DelayedLogs, LinkTraffic, LocalNodes, ResourceMeter};
+use runner::logs::NodeExit;
 use runner::startup::{NotReady, StartHistory, start_cluster};
 use runner::{FaultEvidence, RunPlan, Stop, Traffic};
 use serde::de::DeserializeOwned;
@@ -197,9 +198,20 @@ impl LocalNodes for RemoteNodes {
     }
 
     fn unexpected_exit(&self, node: NodeId) -> Option<String> {
+        self.node_exit(node).map(|exit| exit.description)
+    }
+
+    fn node_exit(&self, node: NodeId) -> Option<NodeExit> {
         let state = self.inspect(node).ok()?;
-        let program = state.ended_program.map(|(name, exit)| format!("{exit} of its program `{name}`"));
-        program.or_else(|| state.exit.filter(|_| !state.is_running).map(|exit| exit.to_string()))
+        let (program, exit) = match state.ended_program {
+            Some((name, exit)) => (Some(name), exit),
+            None => (None, state.exit.filter(|_| !state.is_running)?),
+        };
+        let signal = match exit {
+            Exit::Signal(signal) => Some(signal),
+            Exit::Code(_) => None,
+        };
+        Some(NodeExit::new(exit.to_string(), signal).with_program(program.as_deref()))
     }
 
     fn as_link_traffic(&self) -> Option<&dyn LinkTraffic> {

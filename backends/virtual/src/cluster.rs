@@ -15,6 +15,7 @@ use load::AdminClient;
 use proto::{Target, Token};
 use report::{EvidenceLine, Finding, FindingKind};
 use runner::leader::{self, LeaderTracker};
+use runner::logs::NodeExit;
 use runner::record::LeaderRecord;
 use runner::startup::{NotReady, StartHistory};
 use runner::{
@@ -279,13 +280,10 @@ impl<'a> VirtualCluster<'a> {
     }
 
     fn finding(&self, node: NodeId) -> Option<Finding> {
-        let exit = self.unexpected_exit(node).map(|(name, exit)| match name {
-            Some(name) => format!("{} of its program `{name}`", describe_exit(exit)),
-            None => describe_exit(exit),
-        });
+        let exit = self.unexpected_exit(node).map(|(name, exit)| node_exit(exit).with_program(name.as_deref()));
         let excused =
             |log: &Path, line| self.disk_fault_lines.iter().any(|(other, lines)| other == log && lines.contains(&line));
-        let mut finding = runner::logs::node_finding(node, &self.log(node), exit, excused)?;
+        let mut finding = runner::logs::check_node(node, &self.log(node), exit, excused)?;
         if let Some(world) = self.shared.borrow().world.world() {
             let programs = self.running[node.index()].programs.iter();
             finding
@@ -621,6 +619,14 @@ impl EventSource for VirtualCluster<'_> {
 
 fn processes(count: usize) -> String {
     if count == 1 { "1 process".into() } else { format!("{count} processes") }
+}
+
+fn node_exit(exit: Exit) -> NodeExit {
+    let signal = match exit {
+        Exit::Signal(signal) => Some(signal),
+        Exit::Code(_) => None,
+    };
+    NodeExit::new(describe_exit(exit), signal)
 }
 
 /// Describes an exit status.

@@ -24,8 +24,6 @@ use crate::file_copy::{FileCopier, sorted_names};
 const FOLDER: &str = "saved";
 const DESCRIPTION: &str = "start.json";
 
-/// Each run has other values for these.
-const PLACEHOLDERS_OF_ONE_RUN: [&str; 3] = ["{secret.", "{tls.", "{seed"];
 /// The faults that destroy synced data. They need a disk that a first start has written in the same run.
 pub const DESTRUCTIVE_FAULTS: [&str; 3] = ["wipe", "flip-bit", "truncate-file"];
 
@@ -50,8 +48,9 @@ struct InputFile {
 
 /// Why a plan's runs cannot start from saved disks, if they cannot.
 pub fn obstacle(plan: &RunPlan) -> Option<&'static str> {
-    let inputs = inputs(plan);
-    let has_own_values = PLACEHOLDERS_OF_ONE_RUN.iter().any(|placeholder| inputs.contains(placeholder));
+    let has_preload = plan.system.fixture.preloaded_keys > 0;
+    let is_input = |path: &str| runner::snapshot::depends_on(path) || (has_preload && affects_preload(path));
+    let has_own_values = plan.settings.texts().iter().any(|(path, text)| is_input(path) && differs_in_each_run(text));
     if plan.system.transport() == Transport::Stdio {
         Some("nodes without sockets have no disks")
     } else if has_own_values || !plan.system.info().init_output.values().is_empty() {
@@ -63,6 +62,15 @@ pub fn obstacle(plan: &RunPlan) -> Option<&'static str> {
     } else {
         None
     }
+}
+
+fn differs_in_each_run(text: &str) -> bool {
+    let mut names = plan::template::placeholders(text).map(|placeholder| placeholder.name());
+    names.any(|name| name == "seed" || matches!(name.split_once('.'), Some(("secret" | "tls", _))))
+}
+
+fn affects_preload(setting: &str) -> bool {
+    setting.starts_with("client.") && !DRAWN_CLIENT_SETTINGS.contains(&setting)
 }
 
 /// The key of a plan's first start in the cache. `project` is the fingerprint of a Compose project.
@@ -93,7 +101,7 @@ fn inputs(plan: &RunPlan) -> String {
         return of_nodes;
     }
     let mut client = plan.settings.values();
-    client.retain(|path, _| path.starts_with("client.") && !DRAWN_CLIENT_SETTINGS.contains(&path.as_str()));
+    client.retain(|path, _| affects_preload(path));
     let preload = (keys, plan.workload.name, plan.system.padding.filler, plan.initial, Vec::from_iter(client));
     format!("{of_nodes}{preload:?}")
 }
@@ -220,5 +228,20 @@ impl InputFile {
             false => Fingerprint::of(&(file.len(), file.ino(), file.ctime(), file.ctime_nsec())),
         });
         InputFile { was_opened, version }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::differs_in_each_run;
+
+    #[test]
+    fn a_seed_node_is_not_the_seed_of_the_run() {
+        for text in ["serve --seed {seed}", "{secret.root}", "--key={tls.key}"] {
+            assert!(differs_in_each_run(text), "{text}");
+        }
+        for text in ["serve --join {seed.addr}", "serve --peers {seeds}"] {
+            assert!(!differs_in_each_run(text), "{text}");
+        }
     }
 }

@@ -9,7 +9,10 @@ use std::path::Path;
 use plan::reference::{Field, Section, field, sentence};
 use serde_json::{Map, Value, json};
 
+use self::types::{JsonType, choices, json_types};
 use crate::exit::{CliError, write_file};
+
+mod types;
 
 /// The kinds of files that have a schema.
 #[derive(Clone, Copy)]
@@ -57,11 +60,14 @@ impl SchemaKind {
 
     /// Writes the schema into a folder, over that of another release.
     pub(crate) fn write(self, folder: &Path) -> Result<(), CliError> {
-        let sections = match self {
+        write_file(&folder.join(self.file_name()), format!("{:#}\n", schema(&self.sections())))
+    }
+
+    fn sections(self) -> Vec<Section> {
+        match self {
             SchemaKind::Plan => crate::reference::plan_sections(),
             SchemaKind::Suite => suite::SECTIONS.to_vec(),
-        };
-        write_file(&folder.join(self.file_name()), format!("{:#}\n", schema(&sections)))
+        }
     }
 }
 
@@ -118,7 +124,7 @@ fn table(path: &str, tables: &Tables) -> Value {
     let mut schema = json!({ "additionalProperties": false, "properties": {} });
     for (&key, setting) in &tables[path] {
         let own = join(path, key);
-        let is_request = path == "client" && setting.fields.iter().any(|(_, field)| field.kind == "a section");
+        let is_request = path == "client" && setting.fields.iter().any(|(_, field)| field.kind == types::SECTION);
         let alias = ALIASES.iter().find(|(alias, _)| *alias == own).map(|(_, declared)| *declared);
         let own = tables.contains_key(&own).then_some(own.as_str());
         let mut value = setting.schema(own.or(alias).or(is_request.then_some("client.get")));
@@ -140,19 +146,19 @@ fn table(path: &str, tables: &Tables) -> Value {
 impl Setting {
     /// `table` is the definition of the tables that the key takes, if their keys are declared.
     fn schema(&self, table: Option<&str>) -> Value {
-        let mut types: BTreeSet<&str> = self.fields.iter().flat_map(|(_, field)| types(field)).collect();
+        let mut types: BTreeSet<JsonType> = self.fields.iter().flat_map(|(_, field)| field_types(field)).collect();
         let mut schema = json!({ "description": self.description() });
         if let Some(table) = table {
             // With `anyOf`, editors would mark the whole table for one misspelt key.
             let table = json!({ "$ref": format!("#/definitions/{table}") });
-            types.insert("object");
-            types.extend(self.is_list_of_tables.then_some("array"));
-            if types.contains("array") {
+            types.insert(JsonType::Object);
+            types.extend(self.is_list_of_tables.then_some(JsonType::Array));
+            if types.contains(&JsonType::Array) {
                 schema["items"] = table.clone();
             }
             schema["allOf"] = json!([table]);
             schema["type"] = json!(types);
-        } else if let Some(choices) = self.choices().filter(|_| !types.contains("array")) {
+        } else if let Some(choices) = self.choices().filter(|_| !types.contains(&JsonType::Array)) {
             schema["enum"] = json!(choices);
         } else {
             schema["type"] = json!(types);
@@ -169,7 +175,7 @@ impl Setting {
                 None => {}
             }
         }
-        Some(all).filter(|all| !all.contains("true"))
+        Some(all)
     }
 
     /// The hover help: each distinct declaration, with the kinds that have it.
@@ -187,34 +193,10 @@ impl Setting {
     }
 }
 
-/// The words of a declared type like `` `a`, `b` or `c` ``; `None` if it says anything else.
-fn choices(kind: &'static str) -> Option<impl Iterator<Item = &'static str>> {
-    let is_plain = kind.split('`').step_by(2).all(|between| ["", ", ", " or "].contains(&between));
-    let words = kind.split('`').skip(1).step_by(2);
-    // The others are examples of a syntax: `volatile:20ms`.
-    (is_plain && words.clone().all(|word| !word.contains([' ', ':']))).then_some(words)
-}
-
-/// The JSON types of a declared type like `text, or a list`.
-fn types(field: &Field) -> Vec<&'static str> {
-    let kind = field.kind.replace('`', "");
-    let (head, _) = kind.split_once(" of ").or(kind.split_once(" like ")).unwrap_or((&kind, ""));
-    let alternatives = head.split(" or ").flat_map(|part| part.split(", "));
-    let of = |alternative: &str| -> &'static [&'static str] {
-        let has = |words: &[&str]| alternative.split([' ', ',']).any(|word| words.contains(&word));
-        match () {
-            () if has(&["true", "false"]) => &["boolean"],
-            () if has(&["list"]) => &["array"],
-            () if has(&["table", "section", "sections", "{"]) => &["object"],
-            () if has(&["whole", "odd", "status", "0", "1"]) && !has(&["between"]) => &["integer"],
-            () if has(&["number"]) => &["number"],
-            () if has(&["share", "size", "growth"]) => &["number", "string"],
-            () if has(&["value"]) => &["boolean", "number", "string"],
-            () => &["string"],
-        }
-    };
-    let percentile = (field.key.starts_with('p') && field.key[1..].parse::<u32>().is_ok()).then_some(&"object");
-    alternatives.flat_map(of).chain(percentile).copied().collect()
+fn field_types(field: &Field) -> impl Iterator<Item = JsonType> {
+    // TOML reads `p99.9` as a table.
+    let is_percentile = field.key.strip_prefix('p').is_some_and(|digits| digits.parse::<u32>().is_ok());
+    json_types(field.kind).iter().copied().chain(is_percentile.then_some(JsonType::Object))
 }
 
 fn join(path: &str, key: &str) -> String {

@@ -11,12 +11,12 @@ use runner::folder::Folder;
 
 use crate::file_copy::sorted_names;
 
-/// Each run has other values for these, and a server may derive its answers from them.
-const THROWAWAY_VALUES: [&str; 2] = ["{secret.", "{tls."];
+/// Each run has other values for these placeholders, and a server may derive its answers from them.
+const THROWAWAY_VALUES: [&str; 2] = ["secret", "tls"];
 
 /// `received` is the hash of all bytes that the load's clients have read.
 pub(super) fn hash(plan: &RunPlan, received: Fingerprint, folder: &Folder) -> io::Result<u64> {
-    let has_throwaway_values = THROWAWAY_VALUES.iter().any(|placeholder| plan.effective.contains(placeholder));
+    let has_throwaway_values = runner::secrets::has_placeholder(&plan.settings, &THROWAWAY_VALUES);
     let kind_of = |section: &str| plan.settings.values().remove(&format!("{section}.kind")).unwrap_or_default();
     let mut hash = Fingerprint::new();
     // Only scenarios record tokens and their pseudonyms.

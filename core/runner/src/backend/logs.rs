@@ -5,10 +5,11 @@ use std::path::Path;
 
 use base::NodeId;
 use report::{EvidenceLine, Finding, FindingKind};
+use signal_hook::consts::SIGSEGV;
 use sut::RunError;
 use sut::log_scan::{self, Finding as LogMatch, FindingKind as LogMatchKind};
 
-pub use self::compat::{problem, problem_in_logs};
+pub use self::compat::{node_finding, problem, problem_in_logs};
 use crate::run_folder::folder::{log_tail, node_logs, short_path};
 
 mod compat;
@@ -51,12 +52,38 @@ pub fn log_ending(log: &Path) -> String {
     if tail.is_empty() { format!("{why} (its log is empty)") } else { format!("{why}; the end of its log:{tail}") }
 }
 
-/// The finding of a node at the end of a run: an exit that no fault caused (`exit` describes it), or
-/// a panic in a line of a log that no fault excuses.
-pub fn node_finding(
+/// How a node has ended without a fault.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NodeExit {
+    /// For the report: `` exit code 1 of its program `db` ``.
+    pub description: String,
+    /// The signal that has killed it, if that is known.
+    pub signal: Option<i32>,
+}
+
+impl NodeExit {
+    /// An exit with its description and signal.
+    pub fn new(description: String, signal: Option<i32>) -> NodeExit {
+        NodeExit { description, signal }
+    }
+
+    /// Names the program that has ended, if the node has several.
+    #[must_use]
+    pub fn with_program(mut self, name: Option<&str>) -> NodeExit {
+        if let Some(name) = name {
+            self.description += &format!(" of its program `{name}`");
+        }
+        self
+    }
+}
+
+/// The finding of a node at the end of a run: an exit that no fault caused, or a panic in a line of
+/// a log that no fault excuses.
+pub fn check_node(
     node: NodeId,
     log: &Path,
-    exit: Option<String>,
+    exit: Option<NodeExit>,
     excused: impl Fn(&Path, u64) -> bool,
 ) -> Option<Finding> {
     let mut findings = Vec::new();
@@ -70,11 +97,11 @@ pub fn node_finding(
     let survived = findings.iter().all(|(_, finding)| finding.kind == LogMatchKind::Exception);
     let evidence = quote_distinct(node, findings);
     if let Some(exit) = exit {
-        let is_segfault = exit.contains("signal 11") || exit.contains("SIGSEGV");
+        let is_segfault = exit.signal == Some(SIGSEGV);
         let starved = !has_memory_error && !is_segfault && is_disk_full(log);
         let mut finding = Finding::new(if starved { FindingKind::DiskFull } else { FindingKind::NodeExit });
         finding.severity = report::Severity::Critical;
-        let finding = finding.with("node", node).with("exit", exit);
+        let finding = finding.with("node", node).with("exit", exit.description);
         return Some(finding.with_evidence(evidence).with_evidence(tails(&node.to_string(), log)));
     }
     let kind = if survived { FindingKind::Exception } else { FindingKind::Panic };
@@ -115,6 +142,21 @@ fn is_memory_error(finding: &LogMatch) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_full_disk_excuses_an_exit_unless_its_signal_is_a_segfault() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        std::fs::write(&log, "write: No space left on device\n").unwrap();
+        let kind = |exit| check_node(NodeId(0), &log, Some(exit), |_, _| false).unwrap().kind;
+        assert_eq!(kind(NodeExit::new("a crash".into(), Some(SIGSEGV))), FindingKind::NodeExit);
+        let exit = NodeExit::new("exit code 1".into(), None).with_program(Some("SIGSEGV-watcher"));
+        assert_eq!(kind(exit), FindingKind::DiskFull);
+
+        let released = |exit: &str| node_finding(NodeId(0), &log, Some(exit.into()), |_, _| false).unwrap().kind;
+        assert_eq!(released("signal 11"), FindingKind::NodeExit);
+        assert_eq!(released("exit code 1"), FindingKind::DiskFull);
+    }
 
     #[test]
     fn a_repeated_exception_is_quoted_once() {

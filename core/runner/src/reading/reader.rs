@@ -24,7 +24,7 @@ use crate::plan::{
     model, online_checker_for,
 };
 use crate::registry::{BackendKind, Registry};
-use crate::run_folder::secrets::Redact;
+use crate::run_folder::secrets::{self, Redact};
 
 mod agent;
 mod files;
@@ -88,9 +88,7 @@ impl Registry {
 
     /// Redacts the literal values of the settings of kind [`TextKind::Password`].
     pub fn redact_passwords(&self, document: &mut Document) {
-        crate::run_folder::secrets::redact_passwords(document, &|it| {
-            paths::kind_of(it, self) == Some(TextKind::Password)
-        });
+        secrets::redact_passwords(document, &|it| paths::kind_of(it, self) == Some(TextKind::Password));
     }
 
     /// Reads a plan with the files and the environment of this machine.
@@ -102,9 +100,7 @@ impl Registry {
     ) -> Result<RunPlan, Diagnostics> {
         let attach = |document: &mut Document, name: &str| {
             edit(document)?;
-            crate::run_folder::secrets::read_environment(document, &self.sections_with_secrets(), &|name| {
-                std::env::var(name).ok()
-            });
+            secrets::read_environment(document, &self.sections_with_secrets(), &|name| std::env::var(name).ok());
             paths::resolve(document, name, self);
             if let Some(kind) = self.named_system(&document.root()) {
                 (kind.attach)(document);
@@ -112,7 +108,7 @@ impl Registry {
             files::attach(document, name)
         };
         let plan = self.read_with(source, &attach, read_extension).map_err(Redact::redacted)?;
-        if plan::variables(&plan.effective).next().is_some() {
+        if secrets::has_placeholder(&plan.settings, &["env"]) {
             // The run is checked by its stored plan, in which variables have no values.
             self.read_stored_plan(&plan.effective)?;
         }
@@ -199,7 +195,7 @@ impl Registry {
         TaskSettings::add_defaults(&mut document)?;
         let with_secrets = generated::fill(&mut document, &self.sections_with_secrets());
         let plan = self.read_run_sections(&document, read_extension);
-        crate::run_folder::secrets::register(&mut document);
+        secrets::register(&mut document);
         generated::restore(&mut document, with_secrets);
         document
             .finish()

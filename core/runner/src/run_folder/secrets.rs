@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{LazyLock, OnceLock};
 
 use plan::secret::redact;
-use plan::{Diagnostics, Document};
+use plan::{Diagnostics, Document, EffectivePlan};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -16,6 +16,8 @@ use sut::{MessageRecord, RunError};
 
 mod compat;
 mod late;
+#[cfg(test)]
+mod tests;
 
 #[doc(hidden)]
 pub use compat::redact_identity_passwords;
@@ -67,9 +69,26 @@ pub fn is_private(text: &str) -> bool {
 
 /// Whether the nodes of a stored plan get secrets or keys, which their logs and data may then hold.
 /// A template that is not built in counts, because the plan has only its path.
+/// So does a plan that cannot be parsed.
 pub fn has_secrets(plan: &str) -> bool {
-    ["{env.", "{secret.", "{tls.", "{init.", "template = \"/"].iter().any(|origin| plan.contains(origin))
-        || compat::has_identities(plan)
+    let Some(settings) = stored_settings(plan) else { return true };
+    let is_own_template = |(setting, path): &(String, String)| setting.ends_with(".template") && path.starts_with('/');
+    has_placeholder(&settings, &["env", "secret", "tls", "init"])
+        || settings.texts().iter().any(is_own_template)
+        || compat::has_identities(&settings)
+}
+
+fn stored_settings(plan: &str) -> Option<EffectivePlan> {
+    Some(Document::parse("plan.toml", plan).ok()?.effective_plan())
+}
+
+/// Whether a setting has a placeholder `{ORIGIN.NAME}` with one of these origins.
+pub fn has_placeholder(settings: &EffectivePlan, origins: &[&str]) -> bool {
+    // A key can be a template too, such as the name of a form's field.
+    let values = settings.values();
+    let texts = values.iter().flat_map(|(setting, value)| [setting, value]);
+    let mut names = texts.flat_map(|text| plan::template::placeholders(text)).map(|placeholder| placeholder.name());
+    names.any(|name| name.split_once('.').is_some_and(|(origin, _)| origins.contains(&origin)))
 }
 
 /// Redacts the literal values of the settings that are passwords.

@@ -1,5 +1,6 @@
 //! `assize run --times` in virtual time: runs seeds in parallel, and shrinks the first run that fails.
 
+use plan::Document;
 use run::search::{FinishedRun, ShrinkStep, VirtualSearch};
 
 use super::{Counts, Series, worse};
@@ -14,7 +15,7 @@ impl Series<'_> {
     pub(super) fn search(&self) -> Exit {
         let mut set = self.set.to_vec();
         // Random thread schedules find more bugs, unless the user has chosen.
-        if !set.iter().any(|(key, _)| key == THREADS) && !self.text.contains("threads") {
+        if !chooses_threads(self.name, self.text, self.set) {
             set.push((THREADS.into(), "drawn".into()));
         }
         let (plan, options) = (self.plan, self.options);
@@ -83,5 +84,42 @@ impl Series<'_> {
             Err(error) => println!("it could not be run again: {error}"),
         }
         exit_of(smallest.results.exit_code)
+    }
+}
+
+/// Whether a valid plan, a plan that it extends or an override sets [`THREADS`]. The effective plan
+/// cannot say, because it also has the defaults.
+fn chooses_threads(name: &str, text: &str, set: &[(String, String)]) -> bool {
+    let Ok(mut document) = Document::parse_with(name, text, &registry::plans::load) else { return false };
+    for (key, value) in set {
+        let _ = document.set(key, value);
+    }
+    document.has(THREADS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::chooses_threads;
+
+    #[test]
+    fn the_word_threads_chooses_no_schedule() {
+        for text in ["# threads", "name = 'threads'", "client.threads = 1", "system.start = 'serve --threads 4'"] {
+            assert!(!chooses_threads("plan.toml", text, &[]), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_plan_its_base_or_an_override_chooses_the_schedule() {
+        let chosen = "virtual.threads = 'in-turn'";
+        assert!(chooses_threads("plan.toml", chosen, &[]));
+        for (key, value) in [("virtual.threads", "in-turn"), ("virtual", "{ threads = 'in-turn' }")] {
+            assert!(chooses_threads("plan.toml", "", &[(key.into(), value.into())]), "{key}");
+        }
+
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("base.toml"), chosen).unwrap();
+        let name = folder.path().join("plan.toml").display().to_string();
+        assert!(chooses_threads(&name, "extends = 'base.toml'", &[]));
+        assert!(!chooses_threads(&name, "extends = 'base.toml'\nremove = ['virtual.threads']", &[]));
     }
 }

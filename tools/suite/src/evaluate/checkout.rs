@@ -68,7 +68,8 @@ impl Checkout {
     /// Refuses a plan that would run the user's unpatched files, and so miss every patch.
     pub fn check_isolated(&self, job: &Job) -> Result<(), SuiteError> {
         let original = format!("{}/", self.original.display());
-        if !job.effective.replace(&*self.copy.to_string_lossy(), "").contains(&original) || original == "//" {
+        let names_original = |text: &str| text.replace(&*self.copy.to_string_lossy(), "").contains(&original);
+        if !job.plan.texts().iter().any(|(_, text)| names_original(text)) || original == "//" {
             return Ok(());
         }
         let help = "write paths relative to the plan, and keep the suite and its plans out of `.gitignore`";

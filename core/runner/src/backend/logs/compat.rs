@@ -1,10 +1,12 @@
-//! Converts between findings and the released [`NodeProblem`], which is only text.
+//! The released forms of exits and findings, which are only text.
 
 use std::path::Path;
 
 use base::NodeId;
 use report::{Finding, FindingKind, Problem, Severity};
+use signal_hook::consts::SIGSEGV;
 
+use super::{NodeExit, check_node};
 use crate::run_folder::record::NodeProblem;
 
 /// Like [`problem_in_logs`], but only lines of the main log can be excused.
@@ -12,14 +14,33 @@ pub fn problem(node: NodeId, log: &Path, exit: Option<String>, excused: impl Fn(
     problem_in_logs(node, log, exit, |file, line| file == log && excused(line))
 }
 
-/// [`node_finding`](super::node_finding) as text.
+/// [`node_finding`] as text.
 pub fn problem_in_logs(
     node: NodeId,
     log: &Path,
     exit: Option<String>,
     excused: impl Fn(&Path, u64) -> bool,
 ) -> Option<NodeProblem> {
-    super::node_finding(node, log, exit, excused).as_ref().map(NodeProblem::from_finding)
+    node_finding(node, log, exit, excused).as_ref().map(NodeProblem::from_finding)
+}
+
+/// [`check_node`] for an exit of which only the description is known.
+pub fn node_finding(
+    node: NodeId,
+    log: &Path,
+    exit: Option<String>,
+    excused: impl Fn(&Path, u64) -> bool,
+) -> Option<Finding> {
+    check_node(node, log, exit.map(NodeExit::from_description), excused)
+}
+
+impl NodeExit {
+    /// For released backends, which report an exit only as text.
+    #[doc(hidden)]
+    pub fn from_description(description: String) -> NodeExit {
+        let is_segfault = description.contains("signal 11") || description.contains("SIGSEGV");
+        NodeExit::new(description, is_segfault.then_some(SIGSEGV))
+    }
 }
 
 impl NodeProblem {

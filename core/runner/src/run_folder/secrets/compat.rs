@@ -1,14 +1,14 @@
 //! The released functions that know the section `[security]` without a registry.
 
-use plan::Document;
+use plan::{Document, EffectivePlan};
 
 use super::{Redact, redact_all};
 use crate::run_folder::end_record::EndRecord;
 use crate::run_folder::record::{Metrics, RunRecord};
 
 /// Whether an audit creates identities, whose passwords are not in the stored plan.
-pub(super) fn has_identities(plan: &str) -> bool {
-    plan.contains("[security.access")
+pub(super) fn has_identities(settings: &EffectivePlan) -> bool {
+    settings.has("security.access")
 }
 
 #[doc(hidden)]

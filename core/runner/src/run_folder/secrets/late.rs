@@ -7,11 +7,14 @@ use std::path::Path;
 
 use plan::secret::redact_file;
 
+use super::{has_placeholder, stored_settings};
 use crate::run_folder::folder::Folder;
 
-/// Whether a run of this stored plan may get secrets from its system.
+/// Whether a run of this stored plan may get secrets from its system. One that cannot be parsed may.
 pub fn may_learn_secrets(plan: &str) -> bool {
-    plan.contains("scenario") || plan.contains("{init.")
+    let Some(settings) = stored_settings(plan) else { return true };
+    let has_scenarios = settings.values().get("workload.kind").is_some_and(|kind| kind == workload::scenario::OBJECT);
+    has_scenarios || settings.has("workload.scenario") || has_placeholder(&settings, &["init"])
 }
 
 /// Redacts our files again, now that all secrets are known, whichever code has written them. They
