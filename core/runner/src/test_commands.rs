@@ -22,6 +22,7 @@ use self::outcome::{CommandEnd, CommandReport};
 use self::running::RunningTest;
 pub use self::sdk::SdkMount;
 use self::sdk::SdkOutput;
+use crate::backend::fixture;
 use crate::extension::command_host::{CommandHost, HostCommand, in_shell};
 use crate::extension::fault_control::FaultControl;
 use crate::extension::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
@@ -314,7 +315,7 @@ impl TestScheduler {
         let (sdk, own_folder) = SdkOutput::for_command(context.folder, site, command, self.started)?;
         let words = match &command.program {
             TestProgram::Shell(line) => {
-                let line = crate::backend::fixture::command(line, system, site);
+                let line = fixture::command(line, system, site);
                 match &planned.junit {
                     Some(source) => in_shell(junit_file::wrap_command(&line, source, &own_folder)),
                     None => in_shell(line),

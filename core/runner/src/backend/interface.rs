@@ -23,6 +23,7 @@ use crate::extension::command_host::CommandHost;
 use crate::plan::RunPlan;
 use crate::run_folder::end_record::EndRecord;
 use crate::run_folder::event::Event;
+use crate::run_folder::node_text::excerpt;
 use crate::run_folder::record::LeaderRecord;
 
 mod compat;
@@ -88,10 +89,7 @@ impl FaultEvidence {
     pub fn action(node: NodeId, name: &str, result: Result<String, String>) -> FaultEvidence {
         match result {
             Ok(_) => FaultEvidence::new(true, format!("{node} has carried out `{name}`")),
-            Err(why) => FaultEvidence::new(
-                false,
-                format!("`{name}` failed on {node}: {}", crate::run_folder::node_text::excerpt(&why)),
-            ),
+            Err(why) => FaultEvidence::new(false, format!("`{name}` failed on {node}: {}", excerpt(&why))),
         }
     }
 

@@ -9,13 +9,15 @@ use measure::{ClientStats, Latency};
 use report::{Finding, SkippedFault};
 use sut::RunError;
 
+use crate::backend::machine;
 use crate::backend::online::Violation;
 use crate::plan::RunPlan;
 use crate::run_folder::end_record::{self, EndRecord};
 use crate::run_folder::event::{Event, Tick};
-use crate::run_folder::folder::{Folder, JsonLinesFile};
+use crate::run_folder::folder::{Folder, JsonLinesFile, log_tail, short_path};
 use crate::run_folder::record::{
-    AdminRecord, CAUSE_FILE, FORMAT, FaultRecord, LeaderRecord, Metrics, NODE_FINDINGS_FILE, NodeProblem, RunRecord,
+    AdminRecord, CAUSE_FILE, FORMAT, FaultRecord, LeaderRecord, Metrics, NODE_FINDINGS_FILE, NodeProblem,
+    OPTIONAL_FAULTS_FILE, RunRecord,
 };
 use crate::run_folder::secrets::{as_stored, redact_folder};
 
@@ -63,7 +65,7 @@ impl<'a> Journal<'a> {
             nodes: plan.system.nodes(),
             command: command.iter().map(|word| plan::secret::redact(word)).collect(),
             versions,
-            machine: crate::backend::machine::describe(),
+            machine: machine::describe(),
             started_unix: unix.as_secs(),
             closed_loop: matches!(plan.profile, workload::Profile::Closed { .. }),
             load_length_ns: plan.phases.load.as_nanos() as u64,
@@ -125,7 +127,7 @@ impl<'a> Journal<'a> {
         self.save_record()?;
         self.emit(Event::Started {
             run: self.folder.id(),
-            folder: crate::run_folder::folder::short_path(self.folder.path()),
+            folder: short_path(self.folder.path()),
             plan: plan.name.clone(),
             seed: plan.seed.0,
             system: plan.system.info().name.to_string(),
@@ -210,9 +212,7 @@ impl<'a> Journal<'a> {
     pub fn ended(&mut self, mut end: EndRecord) -> Result<(), RunError> {
         self.metrics.final_reads = (end.final_reads.sent, end.final_reads.complete);
         if end.has_failures() {
-            let tail = |node: NodeId| {
-                crate::run_folder::folder::log_tail(&self.folder.file(&format!("nodes/{node}/log")), 0, 5)
-            };
+            let tail = |node: NodeId| log_tail(&self.folder.file(&format!("nodes/{node}/log")), 0, 5);
             end.logs = NodeId::all(self.record.nodes).map(|node| (node.to_string(), tail(node))).collect();
         }
         Ok(self.folder.write_json(end_record::FILE, &end)?)
@@ -310,7 +310,7 @@ impl<'a> Journal<'a> {
 
     /// Records that a fault is dropped if it has no effect, although the plan does not say so.
     pub(crate) fn make_optional(&mut self, id: u32) -> Result<(), RunError> {
-        Ok(self.folder.append(crate::run_folder::record::OPTIONAL_FAULTS_FILE)?.push(&id)?)
+        Ok(self.folder.append(OPTIONAL_FAULTS_FILE)?.push(&id)?)
     }
 
     /// Records the outcome of an admin operation.

@@ -12,6 +12,7 @@ use base::{NodeId, Time};
 use crate::run_folder::assertion_files::ASSERTION_FOLDER;
 use crate::run_folder::folder::{Folder, JsonLinesFile, node_logs};
 use crate::run_folder::output_line::OutputLine;
+use crate::run_folder::secrets;
 
 /// How much of each file is recorded.
 const MAX_BYTES: u64 = 16 << 20;
@@ -48,7 +49,7 @@ impl LogFollower {
     pub fn new(folder: &Folder) -> io::Result<LogFollower> {
         let lines = folder.append(OutputLine::FILE)?;
         let plan = fs::read_to_string(folder.file("plan.toml")).unwrap_or_default();
-        let hold_time = if crate::run_folder::secrets::may_learn_secrets(&plan) { TOKEN_DELAY } else { Duration::ZERO };
+        let hold_time = if secrets::may_learn_secrets(&plan) { TOKEN_DELAY } else { Duration::ZERO };
         Ok(LogFollower {
             folder: folder.clone(),
             lines,

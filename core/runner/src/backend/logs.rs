@@ -11,6 +11,7 @@ use sut::log_scan::{self, Finding as LogMatch, FindingKind as LogMatchKind};
 
 pub use self::compat::{node_finding, problem, problem_in_logs};
 use crate::run_folder::folder::{log_tail, node_logs, short_path};
+use crate::run_folder::node_text;
 
 mod compat;
 
@@ -110,7 +111,7 @@ pub fn check_node(
 
 /// Rust and Python write the message of a panic or an exception in the next line that is not indented.
 fn append_messages(log: &Path, findings: &mut [LogMatch]) {
-    let mut lines = (1..).zip(crate::run_folder::node_text::lines(log).into_iter().flatten());
+    let mut lines = (1..).zip(node_text::lines(log).into_iter().flatten());
     for finding in findings.iter_mut().filter(|finding| finding.text.ends_with(':')) {
         let below = lines.by_ref().skip_while(|(number, _)| *number <= finding.line);
         if let Some((_, message)) = below.take(200).find(|(_, line)| !line.starts_with(' ')) {

@@ -10,6 +10,9 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use sut::{CLIENT_PORT, InitOutput, NodeCall, Probe, ReadinessProbe, RunError, Site, StartContext, System};
 
+use crate::backend::fixture;
+use crate::run_folder::secrets;
+
 /// The pause between two probes. They back off, because each may start a program.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -53,7 +56,7 @@ pub trait NodeLauncher {
     /// # Errors
     /// If the run cannot go on. A failed command is the inner `Err`, with the end of its output.
     fn run_command(&mut self, line: &str, limit: Duration) -> Result<Result<(), String>, RunError> {
-        let result = crate::backend::fixture::run_until(line, limit, &mut || self.sleep(Duration::ZERO).is_err());
+        let result = fixture::run_until(line, limit, &mut || self.sleep(Duration::ZERO).is_err());
         self.sleep(Duration::ZERO).map(|()| result)
     }
 
@@ -138,7 +141,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
         startup.deadline = startup.launcher.now() + info.start_timeout;
         startup.run(NodeId(0), command, "the setup of the clients", &|code| code == TRY_AGAIN)?;
     }
-    crate::backend::fixture::set_up(system, site, |line, limit| startup.launcher.run_command(line, limit))?;
+    fixture::set_up(system, site, |line, limit| startup.launcher.run_command(line, limit))?;
     let has_setup = nodes.iter().any(|node| system.node_setup(*node, site).command.is_some());
     let has_setup = has_setup || !system.fixture.setup.is_empty();
     if has_setup || init.is_some() || client_setup.is_some() { startup.launcher.sync_disks() } else { Ok(()) }
@@ -259,7 +262,7 @@ pub fn write_files(folder: &Path, files: &[(PathBuf, String)]) -> io::Result<Vec
         let write = || {
             std::fs::create_dir_all(file.parent().unwrap_or(folder))?;
             // The mode is set at the creation, so that nobody can open the file before it is filled.
-            let mode = if crate::run_folder::secrets::is_private(text) { 0o600 } else { 0o666 };
+            let mode = if secrets::is_private(text) { 0o600 } else { 0o666 };
             let mut out = std::fs::File::options().write(true).create(true).truncate(true).mode(mode).open(&file)?;
             io::Write::write_all(&mut out, text.as_bytes())
         };

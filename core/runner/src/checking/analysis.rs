@@ -22,8 +22,10 @@ use crate::checking::oracles::OracleFindings;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
 use crate::run_folder::end_record::{self, EndRecord};
-use crate::run_folder::folder::{Folder, shell_word, short_path};
-use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderRecord, Metrics, RunRecord, Usage};
+use crate::run_folder::folder::{Folder, rfc3339, shell_word, short_path};
+use crate::run_folder::record::{
+    AdminRecord, FaultRecord, LeaderRecord, Metrics, OPTIONAL_FAULTS_FILE, RunRecord, Usage,
+};
 
 mod context;
 mod cut_short;
@@ -150,7 +152,7 @@ impl StoredRun {
         let plan = folder.file("plan.toml");
         let plan_text = std::fs::read_to_string(&plan).map_err(|error| base::io_error::at(&plan, error))?;
         let mut plan = registry.read_stored_plan(&plan_text)?;
-        plan.optional_faults = folder.read_lines(crate::run_folder::record::OPTIONAL_FAULTS_FILE);
+        plan.optional_faults = folder.read_lines(OPTIONAL_FAULTS_FILE);
         let checker = HistoryChecker::from_plan(&plan).for_run(folder.path());
         let steps = plan.generator.steps();
         let names = plan.system.use_node_names();
@@ -608,7 +610,7 @@ impl StoredRun {
         (results.run, results.folder) = (record.run.clone(), folder);
         (results.system, results.testbed) = (record.system.clone(), record.testbed.clone());
         results.nodes = base::NodeId::all(record.nodes).map(|node| node.to_string()).collect();
-        (results.started, results.seconds) = (crate::run_folder::folder::rfc3339(record.started_unix), record.seconds);
+        (results.started, results.seconds) = (rfc3339(record.started_unix), record.seconds);
         results.elections = self.elections(&metrics);
         results.faults = self.faults.iter().map(StoredRun::fault).collect();
         (results.left_out, results.dropped_faults) = (record.left_out.clone(), self.dropped_faults.clone());

@@ -25,6 +25,7 @@ use report::{Check, EvidenceLine, Finding};
 
 use crate::plan::RunPlan;
 use crate::run_folder::end_record::EndRecord;
+use crate::run_folder::folder::Folder;
 use crate::run_folder::record::{FaultRecord, Metrics};
 
 pub mod answers;
@@ -44,7 +45,7 @@ mod unreadable_keys;
 /// The parts of a finished run that evidence is drawn from.
 pub(crate) struct EvidenceSource<'a> {
     pub plan: &'a RunPlan,
-    pub folder: &'a crate::run_folder::folder::Folder,
+    pub folder: &'a Folder,
     pub history: &'a History,
     /// The same operations with their values and error texts. Reads the history again.
     pub events: &'a dyn Fn() -> Option<&'a Events>,

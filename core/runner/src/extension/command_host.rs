@@ -7,6 +7,7 @@ use base::NodeId;
 use sut::{Site, System};
 
 use crate::run_folder::output_line::OutputLine;
+use crate::run_folder::secrets;
 
 /// Starts commands beside the clients or inside a service, without waiting for them. Those that
 /// still run are killed with the nodes.
@@ -94,7 +95,7 @@ impl HostCommand {
         use std::os::unix::fs::OpenOptionsExt as _;
         output.parent().map(std::fs::create_dir_all).transpose()?;
         std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&output)?;
-        Ok(HostCommand { service: None, env: crate::run_folder::secrets::required_variables(&words), words, output })
+        Ok(HostCommand { service: None, env: secrets::required_variables(&words), words, output })
     }
 }
 

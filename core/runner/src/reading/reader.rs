@@ -23,6 +23,8 @@ use crate::plan::{
     AdminStep, FaultPolicy, FixtureSettings, OnlineCheck, OracleSettings, PhaseSettings, RecoverySettings, RunPlan,
     model, online_checker_for,
 };
+use crate::reading::sessions;
+use crate::reading::threads;
 use crate::registry::{BackendKind, Registry};
 use crate::run_folder::secrets::{self, Redact};
 
@@ -384,7 +386,7 @@ impl PlanSections {
             traces_programs: backend.traces_programs,
             mechanisms: backend.faults,
             system,
-            generator: crate::reading::threads::generator(generator, client.threads, make_generator),
+            generator: threads::generator(generator, client.threads, make_generator),
             client,
             initial: load.initial,
             workload,
@@ -452,7 +454,7 @@ struct LoadSections {
 impl LoadSections {
     fn read(root: &Table<'_>, seed: Seed, system: Option<&mut System>, backend: &BackendKind) -> LoadSections {
         let shape = root.table("load").map(|load| LoadShape::from_plan(&load)).unwrap_or_default();
-        let has_own_loads = crate::reading::sessions::has_own_loads(root);
+        let has_own_loads = sessions::has_own_loads(root);
         let read_phases = |length| PhaseSettings::from_plan(&root.section("phases"), system.as_deref(), length);
         let early_phases = (!has_own_loads).then(|| read_phases(shape.default_length()));
         let has_tests = root.table("tests").is_some_and(|tests| !tests.keys().is_empty());
@@ -465,13 +467,13 @@ impl LoadSections {
         let sessions = workload.as_ref().and_then(|(_, generator)| generator.sessions());
         let own_loads = sessions.map_or(&[][..], |sessions| sessions.loads());
         let mut phases = early_phases.unwrap_or_else(|| {
-            let ends = crate::reading::sessions::ends(own_loads, default_of(PHASES.fields, "load"));
+            let ends = sessions::ends(own_loads, default_of(PHASES.fields, "load"));
             read_phases(ends.into_iter().chain(shape.default_length()).max())
         });
         let initial = initial(&root.section("workload"), system.as_deref());
         let profile = match workload.as_ref().and_then(|(_, generator)| generator.arrivals()) {
             None if has_own_loads && sessions.is_some_and(|sessions| !sessions.has_shared_load()) => {
-                crate::reading::sessions::representative_profile(root, own_loads, agent::has_profile(root))
+                sessions::representative_profile(root, own_loads, agent::has_profile(root))
             }
             Some(arrivals) => files::profile(root, arrivals, phases.warmup),
             None if is_sent => default_profile(root, system.as_deref())
@@ -485,14 +487,14 @@ impl LoadSections {
         let mut client = client(&root.section("client"), profile.as_ref(), system.as_deref());
         if let (Some((_, generator)), Some(client)) = (&workload, &mut client) {
             check_users(root, &**generator, client, profile.as_ref());
-            crate::reading::sessions::check(root, &**generator, profile.as_ref(), system, backend);
+            sessions::check(root, &**generator, profile.as_ref(), system, backend);
             let shared = if sessions.is_none_or(|sessions| sessions.has_shared_load()) { client.processes } else { 0 };
             client.processes = own_loads.iter().fold(shared, |sum, load| sum.saturating_add(load.processes));
-            crate::reading::threads::check(&root.section("client"), client, backend.virtual_time);
+            threads::check(&root.section("client"), client, backend.virtual_time);
         }
         let agents = agent::read(root, backend, client.as_ref());
         let engines = client.map_or(1, |client| client.threads) * agents.as_ref().map_or(1, |it| it.agents.len());
-        crate::reading::sessions::check_own_loads(root, own_loads, phases.load, engines);
+        sessions::check_own_loads(root, own_loads, phases.load, engines);
         LoadSections { is_sent, shape, phases, workload, initial, profile, client, agents }
     }
 
@@ -530,7 +532,7 @@ impl LoadSections {
 }
 
 fn read_workload(root: &Table<'_>, seed: Seed, backend: &BackendKind) -> Option<ChosenWorkload> {
-    crate::reading::sessions::read_workload(root, seed.derive("workload"), backend)
+    sessions::read_workload(root, seed.derive("workload"), backend)
 }
 
 /// `[faults]`, `[regions]` and `[admin]`.

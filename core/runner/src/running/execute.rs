@@ -9,6 +9,8 @@ use sut::RunError;
 use crate::backend::interface::Backend;
 use crate::backend::journal::Journal;
 use crate::backend::stop::Stop;
+use crate::checking::analysis;
+use crate::checking::oracles;
 use crate::extension::fault_settings::upgrade_binaries;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
@@ -16,6 +18,8 @@ use crate::run_folder::event::Event;
 use crate::run_folder::folder::{Folder, describe_client_log, short_path};
 use crate::run_folder::record::RunRecord;
 use crate::run_folder::secrets::Redact;
+use crate::running::run_files;
+use crate::running::snapshot;
 
 /// A plan to run, and where to put the run.
 #[non_exhaustive]
@@ -85,7 +89,7 @@ pub fn execute_on(
 
 fn analyze(registry: &Registry, journal: &mut Journal<'_>) -> Result<RunResults, RunError> {
     journal.phase("check")?;
-    let results = crate::checking::analysis::write_reports(registry, journal.folder())?;
+    let results = analysis::write_reports(registry, journal.folder())?;
     if results.verdict == report::Verdict::Valid {
         journal.folder().remove_data();
     }
@@ -104,14 +108,14 @@ pub(crate) fn run_backend<'a>(
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
     plan.settings = plan.edited_settings()?;
-    plan.system.fixture.restore = crate::running::snapshot::find_or_make(&mut plan, backend, stop, emit)?;
+    plan.system.fixture.restore = snapshot::find_or_make(&mut plan, backend, stop, emit)?;
     let own_snapshot = plan.system.fixture.restore.clone();
     let saved_start = if own_snapshot.is_none() { backend.saved_start(&mut plan, stop, emit)? } else { None };
     if let Some(saved) = &saved_start {
         plan.system.fixture.restore = Some(saved.path().into());
         plan.system.fixture.is_saved_start = true;
     }
-    let mut journal = Journal::open(&plan, crate::running::run_files::create_folder(runs, &plan)?, command, emit)?;
+    let mut journal = Journal::open(&plan, run_files::create_folder(runs, &plan)?, command, emit)?;
     if let Some(snapshot) = &own_snapshot {
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
@@ -131,7 +135,7 @@ pub(crate) fn run_backend<'a>(
     crate::test_commands::remove_temporary_files(journal.folder());
     if outcome.is_err() {
         // The error that ended the run takes precedence.
-        let _ = crate::checking::oracles::run_cut_short(&plan, journal.folder());
+        let _ = oracles::run_cut_short(&plan, journal.folder());
     }
     let outcome = outcome.and_then(|()| Ok(review(&plan, journal.folder())?));
     let outcome = outcome.and(journal.redact_again()).map_err(Redact::redacted);
@@ -146,9 +150,9 @@ fn review(plan: &RunPlan, folder: &Folder) -> std::io::Result<()> {
     // The nodes of a run that was stopped have had no time to converge.
     let was_stopped = folder.read_json("run.json").is_some_and(|it: RunRecord| it.stopped_ns.is_some());
     if was_stopped && !plan.check.stop {
-        crate::checking::oracles::run_cut_short(plan, folder)?;
+        oracles::run_cut_short(plan, folder)?;
     } else {
-        crate::checking::oracles::run(plan, folder)?;
+        oracles::run(plan, folder)?;
     }
     let collect = |settings| crate::running::coverage::collect(settings, plan.system.nodes(), &plan.faults, folder);
     plan.fixture.coverage.as_ref().map_or(Ok(()), collect)

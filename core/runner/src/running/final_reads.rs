@@ -12,6 +12,7 @@ use workload::Generator;
 
 use crate::checking::operation_tally::{is_refusal, is_unauthorized};
 use crate::run_folder::end_record::{FailedRead, FinalReadsRecord, NodeFailure};
+use crate::run_folder::node_text::excerpt;
 
 /// The pause before a retry.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -170,8 +171,7 @@ impl FinalReads {
             }
             let key = read.invocation.request.key;
             let body = read.invocation.body.recorded();
-            let text =
-                if body.is_nil() { String::new() } else { crate::run_folder::node_text::excerpt(&body.to_string()) };
+            let text = if body.is_nil() { String::new() } else { excerpt(&body.to_string()) };
             let record = FailedRead { key, text: text.clone(), error: read.error(), is_refused: is_refusal(error) };
             failed.entry((key, text)).or_insert(record);
         }

@@ -14,6 +14,7 @@ use workload::{Generator, LoadShape, Profile};
 use crate::backend::interface::Stages;
 use crate::checking::history_check::HistoryChecker;
 use crate::extension::hook::{HookStage, RunHooks};
+use crate::faults::scheduler::POLL_INTERVAL;
 use crate::plan::tap::Tap;
 use crate::plan::tasks::TaskSettings;
 use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
@@ -156,7 +157,7 @@ impl<'a> PhaseRunner<'a> {
         stages.enter(phase)?;
         self.hooks.request(stage);
         while self.hooks.is_busy() && !stages.is_stopped() {
-            stages.idle(crate::faults::scheduler::POLL_INTERVAL)?;
+            stages.idle(POLL_INTERVAL)?;
         }
         Ok(())
     }

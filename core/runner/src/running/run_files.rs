@@ -6,6 +6,7 @@ use std::path::Path;
 
 use base::io_error::at;
 
+use crate::backend::startup;
 use crate::plan::RunPlan;
 use crate::run_folder::commit::GitCommit;
 use crate::run_folder::folder::Folder;
@@ -20,7 +21,7 @@ pub(crate) fn create_folder(runs: &Path, plan: &RunPlan) -> io::Result<Folder> {
     }
     let client_files = plan.system.programs().files();
     if !client_files.is_empty() {
-        crate::backend::startup::write_files(&folder.file("clients"), &client_files)?;
+        startup::write_files(&folder.file("clients"), &client_files)?;
     }
     let fixture = &plan.system.fixture;
     let steps = || fixture.setup.iter().filter(|_| fixture.restore.is_none()).chain(&fixture.teardown);

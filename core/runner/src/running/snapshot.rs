@@ -16,6 +16,8 @@ use crate::backend::stop::Stop;
 use crate::plan::RunPlan;
 use crate::run_folder::event::Event;
 use crate::run_folder::folder::{Folder, short_path};
+use crate::run_folder::secrets;
+use crate::running::run_files;
 
 /// The parts of a plan that decide what the nodes hold after the setup.
 const INPUTS: [&str; 4] = ["testbed", "system", "fixture", "data"];
@@ -81,7 +83,7 @@ pub fn run_setup_with(
 ) -> Result<Folder, RunError> {
     let saved = (take(&mut plan.faults), take(&mut plan.system.fixture.teardown));
     plan.fixture.stops_after_setup = true;
-    let folder = crate::running::run_files::create_folder(runs, plan)?;
+    let folder = run_files::create_folder(runs, plan)?;
     let result = backend.run(plan, stop, &mut Journal::open(plan, folder.clone(), Vec::new(), emit)?);
     plan.fixture.stops_after_setup = false;
     (plan.faults, plan.system.fixture.teardown) = saved;
@@ -97,7 +99,7 @@ fn prepare(plan: &mut RunPlan, backend: &dyn Backend, stop: &Stop, runs: &Path) 
         plan.system.lifecycle().node_files(node).iter().for_each(|file| drop(fs::remove_file(data.join(file))));
     }
     let nodes = folder.file("nodes");
-    if crate::run_folder::secrets::has_secrets(&plan.effective) {
+    if secrets::has_secrets(&plan.effective) {
         restrict_to_owner(&nodes, &folder.node(NodeId(0)).join("data")).map_err(|error| at(&nodes, error))?;
     }
     Ok(nodes)

@@ -8,6 +8,7 @@ use plan::secret::redact;
 
 use super::lanes::TestCommand;
 use crate::run_folder::folder::{Folder, log_tail};
+use crate::run_folder::node_text;
 
 /// The log of a command ends here, so that the run folder stays small.
 const MAX_LOG_BYTES: u64 = 16 << 20;
@@ -20,7 +21,7 @@ pub(super) fn output_file(folder: &Folder, command: &TestCommand, number: u64) -
 
 /// The lines of an output file without colours.
 pub(super) fn plain_lines(output: &Path) -> io::Result<impl Iterator<Item = String> + use<>> {
-    Ok(crate::run_folder::node_text::lines(output)?.map(|line| console::strip_ansi_codes(&line).into()))
+    Ok(node_text::lines(output)?.map(|line| console::strip_ansi_codes(&line).into()))
 }
 
 /// The last lines of an output file, for the report.

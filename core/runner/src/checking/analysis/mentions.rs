@@ -4,6 +4,7 @@ use base::Time;
 use report::EvidenceLine;
 
 use super::StoredRun;
+use crate::run_folder::node_text::excerpt;
 use crate::run_folder::output_line::OutputLine;
 
 const MAX_LINES: usize = 4;
@@ -36,9 +37,7 @@ impl StoredRun {
         found.sort_by_key(|line| line.at_ns);
         found.dedup_by_key(|line| &line.text);
         let last = &found[found.len().saturating_sub(MAX_LINES)..];
-        last.iter()
-            .map(|line| EvidenceLine::log(&line.node, crate::run_folder::node_text::excerpt(&line.text)))
-            .collect()
+        last.iter().map(|line| EvidenceLine::log(&line.node, excerpt(&line.text))).collect()
     }
 
     fn written_numbers(&self, indices: &[u32]) -> Vec<WrittenNumber> {

@@ -9,8 +9,10 @@ use report::checks::RECOVERY;
 use report::{EvidenceLine, Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource, failure_streaks};
+use crate::backend::logs::STACKS_FILE;
 use crate::checking::operation_tally::{is_pending_poll, is_success};
 use crate::run_folder::end_record::{EndRecord, ProbeRecord, StepOutcome, StepProbeRecord, UnreadyNode};
+use crate::run_folder::node_text::excerpt;
 use crate::run_folder::output_line::OutputLine;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
@@ -128,7 +130,7 @@ fn no_recovery(run: &EvidenceSource<'_>, end: &EndRecord, since: Time) -> Findin
     ))];
     let new_lines = new_log_lines(run, since);
     lines.extend(if new_lines.is_empty() { run.log_lines(|_| true) } else { new_lines });
-    let stacks = std::fs::read_to_string(run.folder.file(crate::backend::logs::STACKS_FILE)).unwrap_or_default();
+    let stacks = std::fs::read_to_string(run.folder.file(STACKS_FILE)).unwrap_or_default();
     lines.extend(stacks.lines().map(EvidenceLine::stack));
     Finding::new(FindingKind::NoRecovery).with_time(ended).with_evidence(lines)
 }
@@ -159,7 +161,7 @@ fn new_log_lines(run: &EvidenceSource<'_>, since: Time) -> Vec<EvidenceLine> {
             texts.retain(|text| !is_frame(text));
         }
         let last = &texts[texts.len().saturating_sub(MAX_LINES)..];
-        lines.extend(last.iter().map(|text| EvidenceLine::log(&node, crate::run_folder::node_text::excerpt(text))));
+        lines.extend(last.iter().map(|text| EvidenceLine::log(&node, excerpt(text))));
     }
     lines.splice(..0, (!lines.is_empty()).then(|| "log lines that are new since the last success:".into()));
     lines

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{PlanSource, read_extension};
 use crate::plan::RunPlan;
+use crate::reading::sessions;
 use crate::registry::{BackendKind, Registry};
 use crate::run_folder::secrets::{Redact, adopt_generated_secrets, generated_secret, read_environment};
 
@@ -72,10 +73,7 @@ impl Registry {
         };
         let source = PlanSource { name: "plan.toml", text: &portable.text, ..PlanSource::default() };
         let mut plan = self.read_with(&source, &attach, &read_extension).map_err(Redact::redacted)?;
-        crate::reading::sessions::share(
-            &mut *plan.generator,
-            &Datum::parse(&portable.setup_values).unwrap_or_default(),
-        );
+        sessions::share(&mut *plan.generator, &Datum::parse(&portable.setup_values).unwrap_or_default());
         Ok(plan)
     }
 }

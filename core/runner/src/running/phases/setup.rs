@@ -9,6 +9,7 @@ use workload::scenario::Sessions;
 
 use super::PhaseRunner;
 use crate::backend::interface::Stages;
+use crate::reading::sessions;
 use crate::running::final_reads::describe_error;
 
 /// Bounds the setup, which may contain an endless loop.
@@ -26,7 +27,7 @@ impl PhaseRunner<'_> {
             stages.idle(continuation.pause)?;
             if continuation.then.is_none() || stages.is_stopped() {
                 let values = self.generator.sessions_mut().map(Sessions::end_setup).unwrap_or_default();
-                crate::reading::sessions::share(self.generator, &values);
+                sessions::share(self.generator, &values);
                 stages.share_setup(&values);
                 return Ok(());
             }

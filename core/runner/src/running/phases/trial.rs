@@ -13,6 +13,7 @@ use workload::{Access, Continuation, Generator, PROBE_SPACING};
 
 use crate::backend::interface::Stages;
 use crate::plan::tap::{Exchange, Tap};
+use crate::reading::sessions;
 
 /// For how long after the start an operation is retried: a cluster may still be electing a leader.
 const RETRY_SPAN: Duration = Duration::from_secs(5);
@@ -124,7 +125,7 @@ impl<'a> TrialSender<'a> {
         let Some(index) = self.generator.sessions_mut().and_then(Sessions::begin_setup) else { return Ok(true) };
         let succeeded = self.run_iteration(index, usize::MAX)?;
         let values = self.generator.sessions_mut().map(Sessions::end_setup).unwrap_or_default();
-        crate::reading::sessions::share(self.generator, &values);
+        sessions::share(self.generator, &values);
         Ok(succeeded)
     }
 
