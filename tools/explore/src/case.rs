@@ -6,10 +6,10 @@ use plan::FromValue;
 use serde::{Deserialize, Serialize};
 use virtual_backend::events::path_in_context;
 
-use crate::services::part_name;
-use crate::strategy::Strategy;
+use crate::coverage::services::part_name;
+use crate::kinds::{FaultOptions, Kind};
+use crate::strategies::StrategyId;
 
-pub(crate) const CRASHES: [&str; 2] = ["kill", "power-cut"];
 /// A hold at more functions is described by their number.
 const MAX_NAMED_FUNCTIONS: usize = 8;
 
@@ -36,17 +36,17 @@ pub(crate) struct Case {
     #[serde(default)]
     pub is_aimed: bool,
     #[serde(default)]
-    pub strategy: Strategy,
+    pub strategy: StrategyId,
 }
 
 /// One entry of `[[faults.at]]`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DrawnFault {
     pub at_ms: u64,
     pub lasts_ms: u64,
-    pub kind: String,
+    pub kind: Kind,
     /// Its target and the options of its kind, as TOML.
-    pub options: BTreeMap<String, String>,
+    pub options: FaultOptions,
     /// The failpoint that triggers the fault, and its occurrence number (`nth`).
     pub trigger: Option<(Failpoint, u64)>,
     /// When it began in the case's run; `None` if it had no effect there.
@@ -121,6 +121,21 @@ impl Case {
 }
 
 impl DrawnFault {
+    /// A fault without a target or options.
+    pub(crate) fn new(kind: Kind, at_ms: u64, lasts_ms: u64) -> DrawnFault {
+        DrawnFault {
+            at_ms,
+            lasts_ms,
+            kind,
+            options: FaultOptions::new(),
+            trigger: None,
+            began_ms: None,
+            nodes: Vec::new(),
+            from_start: false,
+            functions: Vec::new(),
+        }
+    }
+
     /// An option whose value is a name.
     pub(crate) fn name_in(&self, option: &str) -> Option<&str> {
         Some(self.options.get(option)?.trim_matches('"'))
@@ -132,10 +147,6 @@ impl DrawnFault {
         self.options.insert("target".into(), to.literal());
     }
 
-    pub(crate) fn is_crash(&self) -> bool {
-        CRASHES.contains(&&*self.kind)
-    }
-
     /// Its kind and its failpoint, without times and nodes.
     pub(crate) fn class(&self) -> String {
         match &self.trigger {
@@ -143,7 +154,7 @@ impl DrawnFault {
                 format!("{} at {} functions", self.kind, self.functions.len())
             }
             _ if !self.functions.is_empty() => format!("{} at `{}`", self.kind, self.functions.join("`, `")),
-            None => self.options.get("name").map_or(self.kind.clone(), |name| format!("{} {name}", self.kind)),
+            None => self.options.get("name").map_or(self.kind.to_string(), |name| format!("{} {name}", self.kind)),
             Some((point, _)) if point.matching.is_empty() => {
                 format!("{} {} {}", self.kind, point.timing(), point.event)
             }
@@ -179,6 +190,15 @@ impl DrawnFault {
 }
 
 impl Failpoint {
+    pub(crate) fn is_sync(&self) -> bool {
+        self.event == "fsync"
+    }
+
+    /// Only calls on files are told apart by the calls before them.
+    pub(crate) fn is_on_file(&self) -> bool {
+        self.following.is_some()
+    }
+
     /// Whether `next` is before the call that follows this one, so that a crash at either leaves the same files.
     fn directly_precedes(&self, next: &Failpoint) -> bool {
         let previous = next.following.as_deref().and_then(|calls| calls.rsplit(", ").next()?.split_once(' '));
@@ -190,7 +210,7 @@ impl Failpoint {
 
     /// Whether both are in one step of a program: on the same file, or between the same two calls.
     pub(crate) fn is_near(&self, other: &Failpoint) -> bool {
-        let is_on_same_file = self.following.is_some() && other.following.is_some() && self.matching == other.matching;
+        let is_on_same_file = self.is_on_file() && other.is_on_file() && self.matching == other.matching;
         is_on_same_file || self.directly_precedes(other) || other.directly_precedes(self)
     }
 

@@ -13,7 +13,7 @@ use run::{Folder, RunError, Stop};
 use runner::seeds::{self, SeedJob};
 use testbed::child::StopReason;
 
-use crate::symptoms::{signatures, texts};
+use crate::running::symptoms::{signatures, texts};
 
 /// The continuations from each moment.
 const CONTINUATIONS: u32 = 6;

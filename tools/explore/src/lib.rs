@@ -1,54 +1,38 @@
 //! `assize explore`: searches for bugs without a fault schedule.
 //!
-//! Each seed draws a *case*: settings and a list of faults. A case and the user's plan make a plain
-//! plan, which runs in a child process. That run is a *trial*.
+//! Each seed draws a `case`: settings and a list of faults. A case and the user's plan make a plain
+//! plan, which runs in a child process. That run is a `trial`. `kinds` is the table of all that differs
+//! between kinds of faults.
 //!
-//! - `base_plan`: the user's plan, its failure model, and the plan of a case.
-//! - `case`: what a case is. `strategy` says who draws the next: `swarm`, `sweep` and `holds` make new
-//!   ones from `settings` and `fault_options`; `aim` and `corpus` change an earlier one.
-//! - `trial`: runs a case and reads its outcome, on this machine or through `spark`.
-//! - `first_run`: the trial without faults, which also shows how later ones can save work.
-//! - `coverage`: what the trials have reached. `crash_points` and `services` say what is left.
-//! - `costs`: where their time has gone, and how many rounds a run should therefore have.
-//! - [`Exploration`]: the search and its folder, from which it can resume.
-//! - `minimize`: groups the failures, and shrinks one of each group. `known` sets some aside.
-//! - [`ExploreSummary`]: the result, as JSON and as a page. Each [`Failure`] has a `bug_report`.
-//! - [`find_cause`]: when the failure of one run became inevitable.
+//! `search` has the loop, [`Exploration`]. The other folders are its steps:
+//!
+//! 1. `space`: what the plan allows.
+//! 2. `coverage`: what the trials have shown.
+//! 3. `strategies`: each draws a case from those two, with the parts in `drawing`.
+//! 4. `running`: makes a trial of the case.
+//! 5. `minimize`: groups the failures, and shrinks one of each group.
+//! 6. `reporting`: the [`ExploreSummary`], with a plan and a report for each [`Failure`].
+//!
+//! [`find_cause`] stands alone: it finds when the failure of one run became inevitable.
 
 #![forbid(unsafe_code)]
 
-mod aim;
-mod base_plan;
-mod bug_report;
 mod case;
 mod cause;
-mod corpus;
-mod costs;
 mod coverage;
-mod crash_points;
-mod failure;
-mod fault_options;
-mod first_run;
-mod holds;
-mod http_errors;
-mod known;
-mod lookups;
+mod drawing;
+mod kinds;
 mod minimize;
-mod page;
+mod reporting;
+mod running;
 mod search;
-mod service_map;
-mod services;
-mod settings;
-mod spark;
-mod strategy;
-mod summary;
-mod swarm;
-mod sweep;
-mod symptoms;
+mod space;
+mod strategies;
+#[cfg(test)]
+mod testing;
 mod trial;
-mod value_size;
 
 pub use cause::find_cause;
-pub use failure::Failure;
+pub use reporting::failure::Failure;
+pub use reporting::summary::ExploreSummary;
 pub use search::{Exploration, ExploreEvent};
-pub use summary::ExploreSummary;

@@ -1,0 +1,140 @@
+//! Where the time of a search has gone. That decides how many rounds a run gets, and what the summary
+//! suggests.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use virtual_backend::cost::CostPart;
+
+use crate::running::first_run::SavedStartUse;
+use crate::space::BasePlan;
+use crate::trial::Trial;
+
+/// With fewer system calls before the load, more runs are better than longer ones: each has settings
+/// of its own. Unlike seconds, calls are the same on a busy machine.
+const DEAR_BOOT_CALLS: u64 = 3_000;
+/// The load of a run should cost this many times the rest.
+const LOAD_FACTOR: f64 = 5.0;
+const MAX_ROUNDS: u64 = 16;
+/// A smaller share of the time gets no hint.
+const MIN_HINT_SHARE: f64 = 0.25;
+const SLOW_BOOT_SECONDS: f64 = 0.5;
+
+const PARTS: [(CostPart, &str); 6] = [
+    (CostPart::Preparation, "preparation"),
+    (CostPart::Files, "files"),
+    (CostPart::Boot, "boot"),
+    (CostPart::WarmUp, "warm-up"),
+    (CostPart::Load, "load and faults"),
+    (CostPart::End, "recovery"),
+];
+
+/// Sums over the trials that have recorded their costs.
+#[derive(Default)]
+pub(crate) struct SearchCosts {
+    /// These two are the choices of the first run.
+    pub saved_start: SavedStartUse,
+    pub takes_shortcuts: bool,
+    runs: u64,
+    restored_runs: u64,
+    seconds: f64,
+    by_part: BTreeMap<CostPart, f64>,
+    /// In virtual time.
+    load_ms: u64,
+    calls: BTreeMap<String, u64>,
+    calls_before_load: u64,
+    overlay_error: Option<String>,
+}
+
+impl SearchCosts {
+    pub(crate) fn add(&mut self, trial: &Trial) {
+        if let Some(saved_start) = &trial.saved_start {
+            self.saved_start = saved_start.clone();
+            self.takes_shortcuts = trial.case.takes_shortcuts;
+        }
+        if trial.cost.calls.is_empty() {
+            return;
+        }
+        self.runs += 1;
+        self.restored_runs += u64::from(trial.cost.is_restored);
+        self.seconds += trial.seconds;
+        self.calls_before_load += trial.cost.calls_before_load;
+        self.load_ms += trial.load_ms;
+        trial.cost.seconds.iter().for_each(|(part, seconds)| *self.by_part.entry(*part).or_default() += seconds);
+        trial.cost.calls.iter().for_each(|(node, calls)| *self.calls.entry(node.clone()).or_default() += calls);
+        self.overlay_error.clone_from(&trial.cost.overlay_error);
+    }
+
+    /// How many rounds of faults the next run should have. One is as long as the plan's load.
+    pub(crate) fn rounds(&self, plan: &BasePlan, time_left: Duration) -> u64 {
+        let fixed = (self.seconds - self.of(CostPart::Preparation) - self.of(CostPart::Load)) / self.runs.max(1) as f64;
+        let is_boot_dear = self.calls_before_load >= DEAR_BOOT_CALLS * self.runs.max(1);
+        if !plan.has_steady_load || !self.takes_shortcuts || !is_boot_dear {
+            return 1;
+        }
+        let one_round = self.of(CostPart::Load) * plan.load_ms as f64 / self.load_ms.max(1) as f64;
+        let wanted = (LOAD_FACTOR * fixed / one_round).ceil();
+        let fitting = (time_left.as_secs_f64() - fixed) / one_round;
+        (wanted.min(fitting) as u64).clamp(1, MAX_ROUNDS)
+    }
+
+    /// The seconds of each part, by its name.
+    pub(crate) fn seconds_by_part(&self) -> BTreeMap<String, f64> {
+        let rest = self.seconds - self.by_part.values().sum::<f64>();
+        let parts = PARTS.map(|(part, name)| (name, self.of(part))).into_iter().chain([("checks and reports", rest)]);
+        parts.filter(|(_, seconds)| *seconds > 0.0).map(|(name, seconds)| (name.into(), seconds)).collect()
+    }
+
+    pub(crate) fn calls_by_node(&self) -> BTreeMap<String, u64> {
+        self.calls.clone()
+    }
+
+    /// What the user could change to get more faults in the same time.
+    pub(crate) fn hints(&self, plan: &BasePlan) -> Vec<String> {
+        let is_large = |part| self.runs > 1 && self.of(part) >= MIN_HINT_SHARE * self.seconds;
+        let mut hints = Vec::new();
+        if let Some(error) = &self.overlay_error {
+            hints.push(format!(
+                "each run copies its images, for want of an overlay ({error}); put `--runs` on ext4 or XFS"
+            ));
+        }
+        let starts_anew = 2 * self.restored_runs < self.runs;
+        match &self.saved_start {
+            SavedStartUse::Impossible(why) if starts_anew && (plan.has_containers || is_large(CostPart::Boot)) => {
+                hints.push(format!("each run pays for the first start, because {why}"));
+            }
+            SavedStartUse::All | SavedStartUse::Most if starts_anew && self.runs > 2 => hints.push(
+                "runs that draw settings of the system, destroy data or aim at the first start each pay for that start"
+                    .into(),
+            ),
+            _ if is_large(CostPart::Boot) && self.of(CostPart::Boot) > SLOW_BOOT_SECONDS * self.runs as f64 => {
+                hints.push(
+                    "the nodes start slowly; use fewer services or workers, and no wrapper such as pyenv's".into(),
+                );
+            }
+            _ => {}
+        }
+        if is_large(CostPart::WarmUp) {
+            hints.push("shorten `phases.warmup`, or move the tests that prepare data to `fixture.setup`".into());
+        }
+        if is_large(CostPart::End) {
+            hints.push("the end of a run is slow; shorten `phases.settle` or the last tests, or use fewer keys".into());
+        }
+        let of_clients = self.calls.get("clients").copied().unwrap_or(0) as f64;
+        if of_clients > MIN_HINT_SHARE * self.calls.values().sum::<u64>() as f64 {
+            let remedy = match plan.has_tests {
+                true => "give tests a longer `pause`, and probe with requests",
+                false => "a built-in client, and probes with requests, cost less",
+            };
+            hints.push(format!("programs beside the clients do much of the work; {remedy}"));
+        }
+        if hints.is_empty() && self.runs > 1 && self.of(CostPart::Load) > self.load_ms as f64 / 1000.0 {
+            hints.push("the load runs more slowly than in real time; lower its rate, or make requests cheaper".into());
+        }
+        hints
+    }
+
+    fn of(&self, part: CostPart) -> f64 {
+        self.by_part.get(&part).copied().unwrap_or(0.0)
+    }
+}

@@ -1,0 +1,120 @@
+//! The places where threads can be held, by class, and how often each was tried.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use virtual_backend::activity::ReachedFunctions;
+
+use crate::case::Case;
+use crate::trial::Trial;
+
+/// Parts of names that suggest shared state.
+const SYNCHRONIZATION_WORDS: [&str; 16] = [
+    "lock",
+    "mutex",
+    "latch",
+    "acquire",
+    "release",
+    "commit",
+    "abort",
+    "wake",
+    "signal",
+    "notify",
+    "publish",
+    "snapshot",
+    "checkpoint",
+    "flush",
+    "evict",
+    "barrier",
+];
+/// The packages of Go's and Rust's own libraries that every program is full of.
+const LIBRARY_PREFIXES: [&str; 7] = ["runtime", "internal/", "reflect.", "core::", "<core::", "alloc::", "<alloc::"];
+/// One try rarely shows a race.
+pub(crate) const FEW_TRIES: u32 = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PlaceClass {
+    /// It ran first late in a load, or after a fault or an action.
+    Rare,
+    /// By its name, or by the system call before it.
+    Synchronization,
+    SystemCall,
+    Other,
+}
+
+/// The functions and system calls that have run.
+#[derive(Default)]
+pub(crate) struct HoldPlaces {
+    /// How many functions each executable or library has, and the names of those reached.
+    pub modules: BTreeMap<String, (usize, BTreeSet<String>)>,
+    pub classes: BTreeMap<PlaceClass, Vec<String>>,
+    pub tries: BTreeMap<String, u32>,
+    /// The most threads that a node has had.
+    threads: usize,
+    /// These two are of the first run.
+    pub operations_per_second: u64,
+    pub latency_us: f64,
+}
+
+impl HoldPlaces {
+    /// Leaves the trial only what is new.
+    pub(crate) fn add(&mut self, trial: &mut Trial) {
+        self.threads = self.threads.max(trial.threads);
+        if self.operations_per_second == 0 {
+            self.operations_per_second = (1000 * trial.operations).div_ceil(trial.load_ms.max(1));
+            self.latency_us = trial.latency_us;
+        }
+        let is_first = self.modules.is_empty();
+        for (name, module) in &mut trial.modules {
+            let (count, known) = self.modules.entry(name.clone()).or_default();
+            *count = module.functions;
+            module.reached.retain(|function| known.insert(function.clone()));
+            module.late.retain(|function, _| module.reached.contains(function));
+            module.near_locks.retain(|function| module.reached.contains(function));
+            for function in &module.reached {
+                if let Some(class) = classify(function, module, is_first) {
+                    self.classes.entry(class).or_default().push(function.clone());
+                }
+            }
+        }
+        trial.modules.retain(|_, module| !module.reached.is_empty());
+        let calls = self.classes.entry(PlaceClass::SystemCall).or_default();
+        trial.holdable_calls.retain(|call| !calls.contains(call));
+        calls.extend(trial.holdable_calls.iter().cloned());
+        self.classes.retain(|_, places| !places.is_empty());
+    }
+
+    pub(crate) fn count_draws(&mut self, case: &Case) {
+        for function in case.faults.iter().flat_map(|fault| &fault.functions) {
+            *self.tries.entry(function.clone()).or_default() += 1;
+        }
+    }
+
+    /// Whether a case has held at a place that has had few tries.
+    pub(crate) fn has_new_place(&self, case: &Case) -> bool {
+        case.effective_faults()
+            .flat_map(|fault| &fault.functions)
+            .any(|function| self.tries.get(function) <= Some(&FEW_TRIES))
+    }
+
+    /// Whether holding a thread can show anything.
+    pub(crate) fn can_hold(&self) -> bool {
+        self.threads > 1 && !self.classes.is_empty()
+    }
+}
+
+fn classify(function: &str, module: &ReachedFunctions, is_in_first_run: bool) -> Option<PlaceClass> {
+    if LIBRARY_PREFIXES.iter().any(|prefix| function.starts_with(prefix)) {
+        None
+    } else if !is_in_first_run || module.late.contains_key(function) {
+        Some(PlaceClass::Rare)
+    } else if module.near_locks.contains(function) || synchronization_words(function) > 0 {
+        Some(PlaceClass::Synchronization)
+    } else {
+        Some(PlaceClass::Other)
+    }
+}
+
+pub(crate) fn synchronization_words(function: &str) -> usize {
+    let name = function.to_lowercase().replace("block", "").replace("clock", "");
+    SYNCHRONIZATION_WORDS.iter().filter(|word| name.contains(**word)).count()
+}

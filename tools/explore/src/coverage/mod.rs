@@ -1,0 +1,188 @@
+//! What the trials of a search have shown. Later cases are drawn from that.
+//!
+//! - `crash_points`, `hold_places`, `services` and `lookups`: where faults can go, and where they have been.
+//! - `corpus`: the runs that have reached something new.
+//! - `costs`: where the time has gone.
+
+pub(crate) mod corpus;
+pub(crate) mod costs;
+pub(crate) mod crash_points;
+pub(crate) mod hold_places;
+pub(crate) mod lookups;
+pub(crate) mod services;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use runner::oracles::AssertionRecord;
+
+use crate::case::Case;
+use crate::coverage::corpus::Corpus;
+use crate::coverage::costs::SearchCosts;
+use crate::coverage::crash_points::CrashPoints;
+use crate::coverage::hold_places::HoldPlaces;
+use crate::coverage::services::ServiceGraph;
+use crate::kinds::{Kind, Targets};
+use crate::running::value_size;
+use crate::space::BasePlan;
+use crate::trial::{Outcome, Trial};
+
+/// A setting is given up after this many runs without a verdict, if no run with it had one.
+const MAX_UNDECIDED_RUNS: u32 = 3;
+/// A run with fewer system calls takes about a second, and a lower rate is not worth its fewer operations.
+const CHEAP_RUN_CALLS: u64 = 50_000;
+
+#[derive(Default)]
+pub(crate) struct Coverage {
+    pub points: CrashPoints,
+    pub costs: SearchCosts,
+    pub functions: HoldPlaces,
+    pub services: ServiceGraph,
+    pub corpus: Corpus,
+    /// By type and message.
+    assertions: BTreeMap<(String, String), AssertionRecord>,
+    /// For each value of a setting, the runs without and with a verdict.
+    settings: BTreeMap<(String, String), [u32; 2]>,
+    /// The drawn value sizes that the system does not support.
+    pub dropped_sizes: BTreeSet<String>,
+    /// The milliseconds of load and the system calls of the runs, by their lower rate; `None` is the plan's own.
+    work: BTreeMap<Option<String>, (u64, u64)>,
+}
+
+/// Where the faults of a trial were among the first.
+pub(crate) struct Novelty {
+    pub has_hit_new_point: bool,
+    /// A node or a link has had its first fault of some kind.
+    pub has_hit_new_target: bool,
+    pub has_held_at_new_place: bool,
+}
+
+impl Coverage {
+    /// Adds a trial, and removes from it what was known already, so that each is stored once.
+    pub(crate) fn add(&mut self, trial: &mut Trial, plan: &BasePlan) -> Novelty {
+        let mut is_new = Vec::from_iter(trial.points.iter().map(|point| !self.points.is_known(point))).into_iter();
+        let has_hit_new_point = self.points.add(trial, plan);
+        let has_hit_new_target = self.services.add(trial);
+        self.costs.add(trial);
+        trial.points.retain(|_| is_new.next() == Some(true));
+        trial.assertions.retain(|new| {
+            let key = (new.kind.clone(), new.message.clone());
+            let is_new = self.assertions.get(&key).is_none_or(|known| !is_reached(known) && is_reached(new));
+            self.assertions.extend(is_new.then(|| (key, new.clone())));
+            is_new
+        });
+        self.functions.add(trial);
+        self.corpus.add(trial, plan);
+        self.dropped_sizes.extend(trial.dropped_size.clone());
+        let is_decided = matches!(trial.outcome, Outcome::Passed | Outcome::Failed(_));
+        for (key, value) in &trial.case.settings {
+            self.settings.entry((key.clone(), value.clone())).or_default()[usize::from(is_decided)] += 1;
+        }
+        let (load_ms, calls) = self.work.entry(trial.case.settings.get(plan.rate_setting).cloned()).or_default();
+        if trial.load_ms > 0 && trial.calls > 0 {
+            *load_ms += trial.load_ms;
+            *calls += trial.load_calls();
+        }
+        Novelty {
+            has_hit_new_point,
+            has_hit_new_target,
+            has_held_at_new_place: self.functions.has_new_place(&trial.case),
+        }
+    }
+
+    /// Counts what a new case tries.
+    pub(crate) fn count_draws(&mut self, case: &Case) {
+        if !case.is_aimed {
+            self.functions.count_draws(case);
+        }
+    }
+
+    /// Whether the system seems unable to run with this value, such as values that are too large.
+    pub(crate) fn is_unusable(&self, key: &str, value: &str) -> bool {
+        if key == value_size::SETTING && self.dropped_sizes.contains(value) {
+            return true;
+        }
+        let runs = self.settings.get(&(key.to_string(), value.to_string()));
+        runs.is_some_and(|[undecided, decided]| *undecided >= MAX_UNDECIDED_RUNS && *decided == 0)
+    }
+
+    /// The lower rate for the next case, if any. A rate is used if it saves a third of the work of
+    /// the next higher one. Those rates get equal shares of the work, so the lowest gets most runs.
+    pub(crate) fn next_rate(&self, plan: &BasePlan) -> Option<String> {
+        let cost = |rate: Option<&String>| self.work.get(&rate.cloned()).filter(|(load_ms, _)| *load_ms > 0).copied();
+        let mean = |load_ms: u64, calls: u64| calls.saturating_mul(plan.load_ms) / load_ms;
+        let (load_ms, mut least_calls) = cost(None)?;
+        let mut higher_mean = mean(load_ms, least_calls);
+        let mut best = None;
+        for rate in &plan.lower_rates {
+            match cost(Some(rate)) {
+                _ if higher_mean < CHEAP_RUN_CALLS => break,
+                None => return Some(rate.clone()),
+                Some((load_ms, calls)) if load_ms > plan.load_ms && 3 * mean(load_ms, calls) > 2 * higher_mean => break,
+                Some((load_ms, calls)) => {
+                    higher_mean = mean(load_ms, calls);
+                    if calls < least_calls {
+                        (best, least_calls) = (Some(rate.clone()), calls);
+                    }
+                }
+            }
+        }
+        best
+    }
+
+    pub(crate) fn has_worked(&self, key: &str, value: &str) -> bool {
+        let runs = self.settings.get(&(key.to_string(), value.to_string()));
+        runs.is_some_and(|[_, decided]| *decided > 0) && !self.is_unusable(key, value)
+    }
+
+    pub(crate) fn has_tried(&self, setting: &str) -> bool {
+        self.settings.keys().any(|(key, _)| key == setting)
+    }
+
+    /// The kinds of the failure model for which the runs so far have shown a target.
+    pub(crate) fn possible_kinds(&self, plan: &BasePlan) -> Vec<Kind> {
+        let is_possible = |kind: &Kind| match kind.targets {
+            Targets::Threads => self.functions.can_hold(),
+            Targets::HttpLink => !self.services.links_for(kind, plan).is_empty(),
+            Targets::Actions | Targets::Workers | Targets::LookupSource | Targets::LookupTarget => {
+                !self.nodes_for(kind, plan).is_empty()
+            }
+            Targets::Nodes
+            | Targets::AllNodes
+            | Targets::Victim
+            | Targets::NodesOrLink
+            | Targets::SomeNodesOrLink
+            | Targets::Link => {
+                !plan.only_between_services.contains(kind) || !self.services.links_to_break(plan).is_empty()
+            }
+        };
+        plan.kinds.iter().copied().filter(is_possible).collect()
+    }
+
+    /// The nodes that a fault of this kind may hit.
+    pub(crate) fn nodes_for(&self, kind: Kind, plan: &BasePlan) -> Vec<String> {
+        match kind.targets {
+            Targets::Actions => plan.actions.keys().cloned().collect(),
+            Targets::Workers => self.services.with_workers(plan),
+            Targets::LookupSource => lookups::sources(plan, &self.services),
+            Targets::LookupTarget => lookups::targets(plan, &self.services),
+            Targets::Nodes
+            | Targets::AllNodes
+            | Targets::Victim
+            | Targets::NodesOrLink
+            | Targets::SomeNodesOrLink
+            | Targets::Link
+            | Targets::HttpLink
+            | Targets::Threads => plan.targets.clone(),
+        }
+    }
+
+    /// The assertions that should pass at least once, and have in no run.
+    pub(crate) fn unreached_assertions(&self) -> Vec<String> {
+        let unreached = self.assertions.values().filter(|it| it.must_pass && !is_reached(it));
+        unreached.map(|it| format!("{} `{}`", it.kind, it.message)).collect()
+    }
+}
+
+pub(crate) fn is_reached(assertion: &AssertionRecord) -> bool {
+    assertion.passed || !assertion.failures.is_empty()
+}

@@ -1,0 +1,95 @@
+//! Chooses where threads are held.
+//!
+//! Most races need only one thread to stop in one place (the small "depth" of Burckhardt et al., ASPLOS
+//! 2010). So the work is to find that place. Each hold takes the least tried of one class of places.
+//! A deeper race also needs another request to be slow, so some holds stop a share of all replies too.
+
+use std::collections::BTreeSet;
+
+use base::Rng;
+use plan::FromValue;
+
+use crate::case::DrawnFault;
+use crate::coverage::hold_places::{FEW_TRIES, HoldPlaces, PlaceClass, synchronization_words};
+
+/// The shortest times for which a thread is held, in units of the time between two operations, or of
+/// their latency if that is longer: another must get through meanwhile. The longest is three times that.
+const SPANS: [f64; 6] = [0.05, 0.5, 0.5, 1.0, 2.0, 4.0];
+const MAX_SPAN_US: f64 = 30_000.0;
+/// With more requests in flight, on average, one can overtake another.
+const OVERLAPPING_REQUESTS: f64 = 2.0;
+/// The system calls with which a server may reply; the first that has run is taken.
+const REPLY_CALLS: [&str; 2] = ["syscall:send", "syscall:write"];
+const CLASS_WEIGHTS: [(PlaceClass, usize); 4] =
+    [(PlaceClass::Rare, 2), (PlaceClass::Synchronization, 12), (PlaceClass::SystemCall, 3), (PlaceClass::Other, 2)];
+
+/// Gives a hold its functions and options. The `earlier` faults of its case count as tries.
+pub(crate) fn aim(places: &HoldPlaces, hold: &mut DrawnFault, earlier: &[DrawnFault], rng: &mut Rng) {
+    let class = draw_class(places, rng);
+    let requests_overlap = places.latency_us / 1e6 * places.operations_per_second as f64 > OVERLAPPING_REQUESTS;
+    let slows_replies = rng.chance(if requests_overlap { 0.7 } else { 0.1 });
+    // More places at once find a window sooner, but slow the threads that must pass it.
+    let count = *rng.pick::<usize>(match class {
+        PlaceClass::Rare => &[16, 64, 256],
+        PlaceClass::SystemCall => &[1, 1, 2],
+        PlaceClass::Synchronization if slows_replies => &[3, 4, 6],
+        PlaceClass::Synchronization => &[1, 1, 1, 2],
+        PlaceClass::Other => &[4, 8, 16],
+    });
+    let mut candidates = Vec::from_iter(&places.classes[&class]);
+    rng.shuffle(&mut candidates);
+    let taken = BTreeSet::from_iter(earlier.iter().flat_map(|fault| &fault.functions));
+    let tries = |place: &String| places.tries.get(place).unwrap_or(&0) + u32::from(taken.contains(place));
+    candidates.sort_by_cached_key(|place| (tries(place) + 1) * interval(place));
+    hold.functions = candidates.into_iter().take(count).cloned().collect();
+    draw_timing(places, hold, rng);
+    if slows_replies {
+        slow_replies(places, hold, rng);
+    }
+}
+
+/// Many threads wait at once then, and overtake each other.
+fn slow_replies(places: &HoldPlaces, hold: &mut DrawnFault, rng: &mut Rng) {
+    let has_run = |call: &String| places.classes.get(&PlaceClass::SystemCall).is_some_and(|it| it.contains(call));
+    let call = REPLY_CALLS.map(String::from).into_iter().find(has_run);
+    hold.functions.extend(call.filter(|call| !hold.functions.contains(call)));
+    hold.options.retain(|key, _| !["alone", "limit", "consecutive", "atomic"].contains(&key.as_str()));
+    hold.options.insert("share".into(), rng.pick(&["20%", "30%", "40%"]).to_string().literal());
+}
+
+/// A class loses weight each time that all its places have had a few tries.
+fn draw_class(places: &HoldPlaces, rng: &mut Rng) -> PlaceClass {
+    let mut weighted = Vec::new();
+    for (class, weight) in CLASS_WEIGHTS {
+        let tries = places.classes.get(&class).into_iter().flatten().map(|place| places.tries.get(place).unwrap_or(&0));
+        if let Some(passes) = tries.min() {
+            weighted.extend(vec![class; (4 * weight).div_ceil(1 + (passes / FEW_TRIES) as usize)]);
+        }
+    }
+    *rng.pick(&weighted)
+}
+
+fn draw_timing(places: &HoldPlaces, hold: &mut DrawnFault, rng: &mut Rng) {
+    let rate = places.operations_per_second.max(1);
+    let unit_us = places.latency_us.max(1e6 / rate as f64);
+    let shortest = (rng.pick(&SPANS) * unit_us).min(MAX_SPAN_US).ceil();
+    hold.options.insert("span".into(), format!("{shortest}us..{}us", 3.0 * shortest).literal());
+    let is_alone = rng.chance(0.6);
+    hold.options.insert("alone".into(), is_alone.to_string());
+    // A function in an inner loop soon reaches its limit, and leaves the time to the others.
+    let of_all_operations = 2 * rate * hold.lasts_ms / 1000;
+    let of_one_function = 2000 * hold.lasts_ms / shortest as u64 / hold.functions.len() as u64;
+    let limit = if is_alone { of_one_function.min(of_all_operations) } else { of_all_operations };
+    hold.options.insert("limit".into(), limit.max(10).to_string());
+    match rng.below(10) {
+        0..3 => _ = hold.options.insert("consecutive".into(), rng.pick(&[2, 4, 8]).to_string()),
+        3 => _ = hold.options.insert("atomic".into(), rng.within(1..=3).to_string()),
+        _ => {}
+    }
+}
+
+/// A place is tried the earlier and the more often, the smaller this is. One word may be chance, but a
+/// name like `acquire_lock` is not.
+fn interval(place: &str) -> u32 {
+    if synchronization_words(place) > 1 { 1 } else { 4 }
+}

@@ -1,0 +1,386 @@
+//! One row for each kind of fault. No column has a default: a row fills in all of them, or names the
+//! kind that it is like.
+
+use std::ops::RangeInclusive;
+
+use super::DefaultIf::{Always, Application, Containers, ContainersWithoutTests, Scheduled, Services, VirtualTime};
+use super::{Crash, Kind, KindProfile, LONG, Lengths, MEDIUM, Needs, Overlap, SHORT, SweepProfile, Targets, options};
+
+/// The order decides which kind a seed draws at a failpoint.
+pub(crate) const KINDS: &[Kind] = &[
+    &POWER_CUT,
+    &KILL,
+    &PAUSE,
+    &ROLLING_RESTART,
+    &KILL_PROCESS,
+    &PARTITION,
+    &LOSS,
+    &DELAY,
+    &FLAKY,
+    &BANDWIDTH,
+    &DUPLICATE,
+    &REORDER,
+    &RESET,
+    &LOST_REPLY,
+    &HTTP_ERROR,
+    &DNS,
+    &NEW_ADDRESS,
+    &CLOCK,
+    &SLOW_DISK,
+    &FULL_DISK,
+    &FAILING_DISK,
+    &WIPE,
+    &FLIP_BIT,
+    &TRUNCATE_FILE,
+    &LIE,
+    &HOLD,
+    &ACTION,
+];
+
+// The lengths in a sweep, in milliseconds.
+const INSTANT: RangeInclusive<u64> = 50..=100;
+const USUAL: RangeInclusive<u64> = 300..=1_500;
+const MANY_REQUESTS: RangeInclusive<u64> = 1_000..=2_500;
+const WHOLE_RESTART: RangeInclusive<u64> = 4_000..=6_000;
+/// The first outage outlasts the usual timeouts, and so does every third after it.
+const OUTAGES: &[RangeInclusive<u64>] = &[5_000..=7_000, USUAL, USUAL];
+
+const KILL: KindProfile = KindProfile {
+    name: "kill",
+    default_if: &[Always],
+    since: 0,
+    needs: Needs::Nothing,
+    targets: Targets::Nodes,
+    overlap: Overlap::Any,
+    crash: Some(Crash::KeepsWrites),
+    restarts: true,
+    causes_failover: true,
+    weight: 4,
+    lengths: Lengths::MostlyShort,
+    needs_gaps: true,
+    options: options::none,
+    sweep: Some(SweepProfile { interval: 5, lengths_ms: &[USUAL], options_in_turn: None }),
+    // To a kill, a sync changes nothing.
+    failpoint_weight: Some(|point| usize::from(!point.is_sync()) + usize::from(!point.is_on_file())),
+    milder: None,
+};
+
+const POWER_CUT: KindProfile = KindProfile {
+    name: "power-cut",
+    default_if: &[Scheduled],
+    crash: Some(Crash::LosesUnsyncedWrites),
+    failpoint_weight: Some(|_| 2),
+    milder: Some(&KILL),
+    ..KILL
+};
+
+const PAUSE: KindProfile = KindProfile {
+    name: "pause",
+    default_if: &[Always],
+    since: 0,
+    needs: Needs::Nothing,
+    targets: Targets::Nodes,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: false,
+    causes_failover: true,
+    weight: 2,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::none,
+    sweep: Some(SweepProfile { interval: 8, lengths_ms: OUTAGES, options_in_turn: None }),
+    failpoint_weight: Some(|point| usize::from(!point.is_on_file())),
+    milder: None,
+};
+
+const ROLLING_RESTART: KindProfile = KindProfile {
+    name: "rolling-restart",
+    default_if: &[Always],
+    since: 1,
+    needs: Needs::Nothing,
+    targets: Targets::AllNodes,
+    // It takes a node down in a way that `faults.max_down` does not count.
+    overlap: Overlap::Nothing,
+    crash: None,
+    restarts: true,
+    causes_failover: false,
+    weight: 1,
+    // It ends as soon as it is done, and `lasts` only limits it.
+    lengths: Lengths::Always(LONG),
+    needs_gaps: true,
+    options: options::rolling_restart,
+    sweep: Some(SweepProfile { interval: 12, lengths_ms: &[WHOLE_RESTART], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+pub(crate) const KILL_PROCESS: KindProfile = KindProfile {
+    name: "kill-process",
+    default_if: &[VirtualTime],
+    since: 2,
+    needs: Needs::VirtualTime,
+    targets: Targets::Workers,
+    // It takes a node down in a way that `faults.max_down` does not count.
+    overlap: Overlap::Nothing,
+    crash: None,
+    restarts: true,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::Alone(MEDIUM),
+    needs_gaps: true,
+    options: options::none,
+    sweep: Some(SweepProfile { interval: 5, lengths_ms: &[INSTANT], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+const PARTITION: KindProfile = KindProfile {
+    name: "partition",
+    needs: Needs::SeveralNodes,
+    targets: Targets::SomeNodesOrLink,
+    weight: 6,
+    options: options::partition,
+    sweep: Some(SweepProfile { interval: 3, lengths_ms: OUTAGES, options_in_turn: None }),
+    ..PAUSE
+};
+
+const LOSS: KindProfile = KindProfile {
+    name: "loss",
+    default_if: &[VirtualTime, Scheduled],
+    since: 0,
+    needs: Needs::SeveralNodes,
+    targets: Targets::NodesOrLink,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: false,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::loss,
+    sweep: Some(SweepProfile { interval: 12, lengths_ms: &[USUAL], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+const DELAY: KindProfile = KindProfile {
+    name: "delay",
+    default_if: &[VirtualTime, Application, Services, Scheduled],
+    options: options::delay,
+    sweep: Some(SweepProfile { interval: 8, lengths_ms: &[USUAL], options_in_turn: None }),
+    ..LOSS
+};
+
+const FLAKY: KindProfile = KindProfile { name: "flaky", options: options::flaky, ..LOSS };
+
+const BANDWIDTH: KindProfile =
+    KindProfile { name: "bandwidth", default_if: &[Scheduled], options: options::none, ..LOSS };
+
+const DUPLICATE: KindProfile = KindProfile { name: "duplicate", targets: Targets::Nodes, ..BANDWIDTH };
+
+const REORDER: KindProfile = KindProfile { name: "reorder", ..DUPLICATE };
+
+pub(crate) const RESET: KindProfile = KindProfile {
+    name: "reset",
+    default_if: &[Application, Services, Scheduled],
+    since: 0,
+    needs: Needs::Nothing,
+    targets: Targets::Link,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: false,
+    causes_failover: false,
+    weight: 2,
+    lengths: Lengths::Alone(SHORT),
+    needs_gaps: true,
+    options: options::none,
+    sweep: Some(SweepProfile { interval: 2, lengths_ms: &[INSTANT], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+const LOST_REPLY: KindProfile = KindProfile {
+    name: "lost-reply",
+    lengths: Lengths::MostlyLong,
+    options: options::lost_reply,
+    sweep: Some(SweepProfile { interval: 2, lengths_ms: &[MANY_REQUESTS], options_in_turn: None }),
+    ..RESET
+};
+
+const HTTP_ERROR: KindProfile = KindProfile {
+    name: "http-error",
+    default_if: &[Services, Scheduled],
+    since: 3,
+    needs: Needs::SeveralNodes,
+    targets: Targets::HttpLink,
+    options: options::http_error,
+    sweep: Some(SweepProfile {
+        interval: 2,
+        lengths_ms: &[MANY_REQUESTS],
+        options_in_turn: Some(options::http_error_in_turn),
+    }),
+    ..LOST_REPLY
+};
+
+const DNS: KindProfile = KindProfile {
+    name: "dns",
+    default_if: &[Containers, Scheduled],
+    since: 3,
+    needs: Needs::Nothing,
+    targets: Targets::LookupSource,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: false,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::dns,
+    sweep: Some(SweepProfile { interval: 8, lengths_ms: OUTAGES, options_in_turn: Some(options::dns_in_turn) }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+const NEW_ADDRESS: KindProfile = KindProfile {
+    name: "new-address",
+    default_if: &[ContainersWithoutTests, Scheduled],
+    since: 3,
+    needs: Needs::VirtualTime,
+    targets: Targets::LookupTarget,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: true,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::none,
+    sweep: Some(SweepProfile { interval: 8, lengths_ms: &[USUAL], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: Some(&KILL),
+};
+
+const CLOCK: KindProfile = KindProfile {
+    name: "clock",
+    default_if: &[Scheduled],
+    since: 0,
+    needs: Needs::Nothing,
+    targets: Targets::Nodes,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: false,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::clock,
+    sweep: Some(SweepProfile { interval: 12, lengths_ms: &[USUAL], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+const SLOW_DISK: KindProfile = KindProfile {
+    name: "slow-disk",
+    default_if: &[VirtualTime, Scheduled],
+    since: 0,
+    needs: Needs::Nothing,
+    targets: Targets::Nodes,
+    // Slowdowns that overlap multiply, and one sync could then outlast the time for recovery.
+    overlap: Overlap::OtherKinds,
+    crash: None,
+    restarts: false,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::slow_disk,
+    sweep: Some(SweepProfile { interval: 12, lengths_ms: &[USUAL], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+const FULL_DISK: KindProfile = KindProfile {
+    name: "full-disk",
+    default_if: &[Scheduled],
+    since: 0,
+    needs: Needs::Nothing,
+    targets: Targets::Nodes,
+    // A node may exit meanwhile, and another fault could delay that exit until it counts as a crash.
+    overlap: Overlap::Nothing,
+    crash: None,
+    restarts: true,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::none,
+    sweep: Some(SweepProfile { interval: 12, lengths_ms: &[USUAL], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+const FAILING_DISK: KindProfile = KindProfile { name: "failing-disk", ..FULL_DISK };
+
+const WIPE: KindProfile = KindProfile {
+    name: "wipe",
+    default_if: &[],
+    since: 0,
+    needs: Needs::Nothing,
+    targets: Targets::Victim,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: true,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::none,
+    sweep: None,
+    failpoint_weight: None,
+    milder: None,
+};
+
+const FLIP_BIT: KindProfile = KindProfile { name: "flip-bit", ..WIPE };
+
+const TRUNCATE_FILE: KindProfile = KindProfile { name: "truncate-file", ..WIPE };
+
+/// Never drawn: it is no default, and `explore.faults` rejects it.
+const LIE: KindProfile = KindProfile { name: "lie", targets: Targets::Nodes, ..WIPE };
+
+pub(crate) const HOLD: KindProfile = KindProfile {
+    name: "hold",
+    default_if: &[VirtualTime],
+    since: 1,
+    needs: Needs::VirtualTime,
+    targets: Targets::Threads,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: false,
+    causes_failover: false,
+    weight: 2,
+    lengths: Lengths::Alone(MEDIUM),
+    needs_gaps: false,
+    options: options::none,
+    sweep: None,
+    failpoint_weight: None,
+    milder: None,
+};
+
+pub(crate) const ACTION: KindProfile = KindProfile {
+    name: "action",
+    default_if: &[Always],
+    since: 1,
+    needs: Needs::Actions,
+    targets: Targets::Actions,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: false,
+    causes_failover: false,
+    weight: 2,
+    lengths: Lengths::Alone(SHORT),
+    needs_gaps: false,
+    options: options::none,
+    sweep: Some(SweepProfile { interval: 8, lengths_ms: &[USUAL], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};

@@ -1,0 +1,141 @@
+//! The ways to make a case smaller.
+
+use std::collections::BTreeSet;
+
+use crate::case::{Case, DrawnFault, Failpoint, LOAD};
+
+/// Makes smaller cases, the most promising first.
+type ShrinkRule = fn(&Case) -> Vec<Case>;
+
+pub(super) const RULES: [ShrinkRule; 10] = [
+    with_last_faults,
+    without_later_faults,
+    without_a_class,
+    without_some_faults,
+    with_milder_kinds,
+    without_context,
+    with_fewer_functions,
+    with_earlier_faults,
+    without_settings,
+    with_shorter_load,
+];
+
+fn filter_faults(case: &Case, keep: impl Fn(usize, &DrawnFault) -> bool) -> Case {
+    let kept = case.effective_faults().enumerate().filter(|(index, fault)| keep(*index, fault));
+    Case { faults: kept.map(|(_, fault)| fault.clone()).collect(), ..case.clone() }
+}
+
+/// A run ends soon after it has failed, so its last faults are the likely cause. They move to the
+/// start, which drops the earlier rounds.
+fn with_last_faults(case: &Case) -> Vec<Case> {
+    let mut starts: Vec<u64> = case.faults.iter().filter_map(|fault| fault.began_ms).collect();
+    starts.sort_unstable();
+    let counts = [1, 3, 9].into_iter().filter(|count| case.takes_shortcuts && *count < starts.len());
+    let last = counts.map(|count| filter_faults(case, |_, fault| fault.began_ms >= Some(starts[starts.len() - count])));
+    last.map(|case| with_earlier_faults(&case).into_iter().next().unwrap_or(case)).collect()
+}
+
+/// A run stays the same up to the first fault that is taken out, so this rule rarely loses a bug by
+/// chance.
+fn without_later_faults(case: &Case) -> Vec<Case> {
+    let mut starts: Vec<u64> = case.faults.iter().filter_map(|fault| fault.began_ms).collect();
+    starts.sort_unstable();
+    let count = starts.len();
+    let kept: BTreeSet<usize> = [count / 4, count / 2, count * 3 / 4, count.saturating_sub(1)].into();
+    let cuts = kept.into_iter().filter_map(|kept| starts.get(kept).copied());
+    let mut cases: Vec<Case> = cuts.map(|cut| filter_faults(case, |_, fault| fault.began_ms < Some(cut))).collect();
+    cases.extend((count < case.faults.len()).then(|| filter_faults(case, |_, _| true)));
+    cases
+}
+
+fn without_a_class(case: &Case) -> Vec<Case> {
+    let classes = Some(case.fault_classes()).filter(|classes| classes.len() > 1).unwrap_or_default();
+    classes.iter().map(|class| filter_faults(case, |_, fault| fault.class() != *class)).collect()
+}
+
+/// Takes out halves, then quarters, then single faults if there are few.
+fn without_some_faults(case: &Case) -> Vec<Case> {
+    let count = case.effective_faults().count();
+    let sizes: BTreeSet<usize> = [count / 2, count / 4, usize::from((2..8).contains(&count))].into();
+    let sizes = sizes.into_iter().rev().filter(|size| *size > 0);
+    let chunks = sizes.flat_map(|size| (0..count).step_by(size).map(move |first| first..first + size));
+    chunks.map(|chunk| filter_faults(case, |index, _| !chunk.contains(&index))).collect()
+}
+
+/// Shows whether the failure needs the disk to lose anything, or an address to change.
+fn with_milder_kinds(case: &Case) -> Vec<Case> {
+    let mut milder = case.clone();
+    for fault in &mut milder.faults {
+        if let Some(kind) = fault.kind.milder {
+            fault.kind = kind;
+            fault.options.remove("seed");
+        }
+    }
+    Vec::from_iter((milder != *case).then_some(milder))
+}
+
+/// Finds the event of a fault by its time or its number, instead of the calls before it. A fix often
+/// changes those calls, and the saved plan could then never pass.
+fn without_context(case: &Case) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for (index, fault) in case.faults.iter().enumerate() {
+        let Some((point, nth)) = fault.trigger.as_ref().filter(|(point, _)| point.following.is_some()) else {
+            continue;
+        };
+        let at =
+            |nth| DrawnFault { trigger: Some((Failpoint { following: None, ..point.clone() }, nth)), ..fault.clone() };
+        let by_time =
+            fault.began_ms.filter(|ms| *ms > 0).map(|ms| DrawnFault { at_ms: ms - 1, from_start: false, ..at(1) });
+        for simpler in by_time.into_iter().chain([at(*nth)]) {
+            let mut case = case.clone();
+            case.faults[index] = simpler;
+            case.sort_faults();
+            cases.push(case);
+        }
+    }
+    cases
+}
+
+/// Takes out either half of the functions of a hold.
+fn with_fewer_functions(case: &Case) -> Vec<Case> {
+    let holds = case.faults.iter().enumerate().filter(|(_, fault)| fault.functions.len() > 1);
+    let halves = holds
+        .flat_map(|(index, hold)| hold.functions.chunks(hold.functions.len().div_ceil(2)).map(move |it| (index, it)));
+    let with_half = |(index, half): (usize, &[String])| {
+        let mut case = case.clone();
+        case.faults[index].functions = half.to_vec();
+        case
+    };
+    halves.map(with_half).collect()
+}
+
+/// Leaves the faults as they are: every candidate gets the shortest load that they allow.
+fn with_shorter_load(case: &Case) -> Vec<Case> {
+    Vec::from_iter((case.load_ms().is_none() && !case.faults.is_empty()).then(|| case.clone()))
+}
+
+/// Moves all faults towards the start.
+fn with_earlier_faults(case: &Case) -> Vec<Case> {
+    let first_ms = case.faults.iter().map(|fault| fault.at_ms).min().filter(|first| *first >= 4_000);
+    let shifted = |by_ms: u64| {
+        let mut case = case.clone();
+        for fault in &mut case.faults {
+            (fault.at_ms, fault.began_ms) = (fault.at_ms - by_ms, fault.began_ms.map(|ms| ms.saturating_sub(by_ms)));
+        }
+        case
+    };
+    first_ms.into_iter().flat_map(|first| [first - 2_000, first / 2]).map(shifted).collect()
+}
+
+/// Goes back to the plan's own settings: all of them, then each.
+fn without_settings(case: &Case) -> Vec<Case> {
+    // A shorter settle phase could make the run fail for a reason that is no bug.
+    let keys: Vec<&String> =
+        case.settings.keys().filter(|key| ![LOAD, "phases.settle"].contains(&key.as_str())).collect();
+    let without = |keys: &[&String]| {
+        let mut case = case.clone();
+        case.settings.retain(|key, _| !keys.contains(&key));
+        case
+    };
+    Some(&keys[..]).filter(|keys| keys.len() > 1).into_iter().chain(keys.chunks(1)).map(without).collect()
+}

@@ -1,0 +1,119 @@
+//! The report of a failure in Markdown, for a maintainer who lacks assize. Whatever comes from the plan or
+//! the system is in a code block, so it stays text.
+
+use std::path::Path;
+
+use report::{FindingCategory, FindingKind, RunResults};
+use run::Folder;
+use runner::folder::shell_word;
+use virtual_backend::RECENT_CALLS_FILE;
+
+use crate::case::Case;
+use crate::kinds;
+use crate::reporting::failure::Failure;
+use crate::running::{TrialRunner, symptoms};
+
+const MAX_CALLS: usize = 25;
+/// These come often, and would crowd out the calls on files and sockets.
+const IRRELEVANT_CALLS: [&str; 4] = ["futex", "getrandom", "sched_yield", "fstat"];
+const MAX_FAULTS: usize = 5;
+const MAX_FINDINGS: usize = 3;
+const MAX_EVIDENCE_LINES: usize = 12;
+/// So long after a crash, no node has been started again.
+const AFTER_FAULT_SECONDS: f64 = 0.001;
+
+pub(crate) fn render(failure: &Failure, case: &Case, runner: &TrialRunner<'_>) -> String {
+    let read = |run: &String| Folder::open(&runner.runs.join(run)).ok()?.read_json::<RunResults>("results.json");
+    let results = failure.run.as_ref().and_then(read).unwrap_or_default();
+    let mut text = format!("# Bug report\n\n{}", block(&[format!("{}: {}", runner.plan.name, failure.headline)]));
+    let versions = results.versions.iter().map(|fact| format!("{}: {}", fact.name, fact.value));
+    text += &section("Versions", &Vec::from_iter(versions));
+    text += &format!("## Expected\n\n{}\n\n", expectation(failure.kind));
+    text += &section("Seen", &observations(failure, &results));
+    text += &section("Conditions", &failure.cause());
+    let mut faults = Vec::from_iter(&results.faults);
+    faults.sort_by(|a, b| a.start.total_cmp(&b.start));
+    let latest = &faults[faults.len().saturating_sub(MAX_FAULTS)..];
+    text += &section("The last faults", &Vec::from_iter(latest.iter().copied().flat_map(describe)));
+    let crash = faults.iter().rfind(|fault| kinds::find(&fault.kind).is_some_and(|kind| kind.is_crash()));
+    let moment = if runner.plan.is_traced { crash.or(faults.last()) } else { None };
+    if let Some(fault) = moment
+        && failure.repeats == Some(true)
+        && !runner.stop.is_set()
+    {
+        let calls = runner.inspect_at(case, fault.start + AFTER_FAULT_SECONDS, |run| last_calls(run, fault));
+        text += &section(&format!("The last system calls before {:.3} s", fault.start), &calls.unwrap_or_default());
+    }
+    text += &section("Repeating it", &[format!("assize run {}", shell_word(&failure.plan))]);
+    if let Some(fault) = moment {
+        text += "This then leaves the files of that moment in `runs/replay/latest/nodes/*/data`. They are not\n\
+                 redacted, so look for secrets before you share them.\n\n";
+        text += &block(&[format!("assize replay runs/latest --until {:.6}s", fault.start + AFTER_FAULT_SECONDS)]);
+    }
+    text.trim_end().to_string() + "\n"
+}
+
+fn expectation(kind: FindingKind) -> &'static str {
+    match (kind, kind.category()) {
+        (FindingKind::NoRecovery, _) => "When the faults are over, the system serves requests again.",
+        (FindingKind::ReplicasDiffer, _) => "When the faults are over, all replicas come to hold the same data.",
+        (_, FindingCategory::Crash) => {
+            "The program keeps running, and starts again after a crash without manual repair."
+        }
+        (FindingKind::ModelViolated | FindingKind::Anomaly(_), _) | (_, FindingCategory::Data) => {
+            "Each acknowledged write takes effect once and is kept, and reads follow the consistency model."
+        }
+        _ => "The checks below hold, as they do without faults.",
+    }
+}
+
+fn observations(failure: &Failure, results: &RunResults) -> Vec<String> {
+    let mut lines = Vec::new();
+    for finding in symptoms::failures(results).iter().filter(|it| it.is_problem()).take(MAX_FINDINGS) {
+        lines.push(finding.title());
+        lines.extend(finding.evidence.iter().take(MAX_EVIDENCE_LINES).map(|line| format!("  {line}")));
+    }
+    if lines.is_empty() { failure.evidence.clone() } else { lines }
+}
+
+fn describe(fault: &report::Fault) -> Vec<String> {
+    let title = format!("{:.3} s to {:.3} s: {} of {}", fault.start, fault.end, fault.kind, fault.nodes.join(", "));
+    let evidence = fault.evidence.iter().take(MAX_EVIDENCE_LINES).map(|line| format!("  {line}"));
+    [title].into_iter().chain(evidence).collect()
+}
+
+fn last_calls(run: &Path, fault: &report::Fault) -> Option<Vec<String>> {
+    let all = std::fs::read_to_string(run.join("nodes").join(fault.nodes.first()?).join(RECENT_CALLS_FILE)).ok()?;
+    let is_relevant = |line: &&str| !IRRELEVANT_CALLS.iter().any(|name| line.contains(&format!("] {name}(")));
+    let calls = Vec::from_iter(all.lines().filter(is_relevant).map(without_data));
+    Some(calls[calls.len().saturating_sub(MAX_CALLS)..].to_vec())
+}
+
+/// The start of what a call writes may be a part of a secret, which no redactor would recognise.
+fn without_data(call: &str) -> String {
+    match (call.find(">, \""), call.rfind("\", ")) {
+        (Some(start), Some(end)) if start < end => format!("{}>, ...{}", &call[..start], &call[end + 1..]),
+        _ => call.into(),
+    }
+}
+
+fn section(title: &str, lines: &[String]) -> String {
+    if lines.is_empty() { String::new() } else { format!("## {title}\n\n{}", block(lines)) }
+}
+
+/// An indented block has no end mark that a line could imitate.
+fn block(lines: &[String]) -> String {
+    let indented = |line: &String| format!("    {}\n", String::from_iter(line.chars().map(base::escape::printable)));
+    String::from_iter(lines.iter().map(indented)) + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn calls_keep_their_paths_and_lose_their_data() {
+        assert_eq!(without_data(r#"write(3</log>, "a\", b", 5) = 5"#), "write(3</log>, ..., 5) = 5");
+        assert_eq!(without_data(r#"rename("a", "b")"#), r#"rename("a", "b")"#);
+    }
+}

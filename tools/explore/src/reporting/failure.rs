@@ -1,0 +1,171 @@
+//! An entry in the summary of a search, with its saved plan and its report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use report::{Finding, FindingKind};
+use run::RunError;
+use runner::folder::short_path;
+use serde::Serialize;
+
+use crate::case::{Case, DrawnFault};
+use crate::minimize::FailureGroup;
+use crate::reporting::bug_report;
+use crate::reporting::summary::{listed, tally};
+use crate::running::TrialRunner;
+use crate::space::BasePlan;
+use crate::trial::Trial;
+
+/// Failed runs that probably show one bug.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Failure {
+    /// What went wrong, for people.
+    pub headline: String,
+    /// What its runs have in common, by which failures are compared.
+    pub symptom: String,
+    /// The kind of the finding behind the symptom.
+    pub kind: FindingKind,
+    /// Whether the symptom names one place in a program, so that it is one bug whatever the faults.
+    pub is_specific: bool,
+    /// All failures of the smallest run, without their evidence.
+    pub findings: Vec<Finding>,
+    /// What the smallest run has to show for it: its reason, or the end of a broken node's log.
+    pub evidence: Vec<String>,
+    /// How many runs of the search belong to it.
+    pub runs: usize,
+    /// The faults of the smallest run, by kind and crash point, each with its count.
+    pub faults: BTreeMap<String, usize>,
+    /// The nodes and links that those faults have hit.
+    pub(crate) targets: BTreeSet<String>,
+    /// The settings that this run adds to the plan.
+    pub settings: BTreeMap<String, String>,
+    /// Its seed.
+    pub seed: u64,
+    /// Its saved plan.
+    pub plan: String,
+    /// The name of its folder in `runs/`, if that is kept.
+    pub run: Option<String>,
+    /// Whether the failure came again when its plan was repeated; `None` if there was no time.
+    pub repeats: Option<bool>,
+    /// What else has gone wrong after the same faults.
+    pub other_symptoms: Vec<String>,
+    /// Whether a fault of the smallest run has hit the nodes' first start.
+    pub is_in_first_start: bool,
+    /// What the disk must lose in a crash: `nothing`, or what `ext4` or `posix` allows. `None` without a crash.
+    pub disk: Option<String>,
+    /// Its report in Markdown, for somebody who lacks assize.
+    pub report: String,
+}
+
+/// Saves the plan and the report of each bug. Those of an earlier part of the search stay.
+pub(crate) fn save_all(
+    runner: &TrialRunner<'_>,
+    folder: &Path,
+    mut groups: Vec<FailureGroup>,
+) -> Result<Vec<Failure>, RunError> {
+    // A symptom that names a place in the program describes its bug best.
+    groups.sort_by_key(|group| !group.smallest.signature(&group.symptom).is_specific);
+    let mut failures = Vec::new();
+    while !groups.is_empty() {
+        let group = groups.remove(0);
+        let others = Vec::from_iter(groups.extract_if(.., |other| has_same_cause(&group, other)));
+        let mut failure = Failure::from_groups(runner.plan, &group, &others);
+        let file = save_plan(runner.plan, &failure, &group.smallest, folder)?;
+        let report = file.with_extension("md");
+        failure.plan = short_path(&file);
+        failure.report = short_path(&report);
+        plan::secret::write_file(&report, bug_report::render(&failure, &group.smallest.case, runner))?;
+        failures.push(failure);
+    }
+    Ok(failures)
+}
+
+/// Whether another symptom comes from the same places. Faults at fixed times do not show that.
+fn has_same_cause(group: &FailureGroup, other: &FailureGroup) -> bool {
+    let has_places = |group: &FailureGroup| {
+        let is_placed = |fault: &DrawnFault| fault.trigger.is_some() || !fault.functions.is_empty();
+        group.repeats == Some(true) && group.smallest.case.effective_faults().any(is_placed)
+    };
+    has_places(group)
+        && has_places(other)
+        && !other.smallest.signature(&other.symptom).is_specific
+        && group.smallest.has_fault_before_load == other.smallest.has_fault_before_load
+        && other.smallest.has_faults_like(&group.smallest)
+}
+
+fn save_plan(plan: &BasePlan, failure: &Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
+    let case = &trial.case;
+    let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
+    let title = format!("Found by `assize explore` {}: {}", base::release::description(), failure.headline);
+    let header: String = [title].iter().chain(&failure.cause()).map(comment).collect();
+    let max_calls = if failure.kind == FindingKind::Livelock { case.max_calls } else { None };
+    let text = header + &plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?;
+    let is_free = |file: &PathBuf| fs::read(file).map_or(true, |saved| saved == text.as_bytes());
+    let file = (1..).map(|number| folder.join(format!("{number}.toml"))).find(is_free).expect("numbers do not end");
+    fs::create_dir_all(folder)?;
+    fs::write(&file, &text)?;
+    Ok(file)
+}
+
+fn disk_assumption(plan: &BasePlan, trial: &Trial) -> Option<&'static str> {
+    if trial.case.effective_faults().all(|fault| !fault.kind.loses_unsynced_writes()) {
+        return trial.case.effective_faults().any(|fault| fault.kind.is_crash()).then_some("nothing");
+    }
+    let is_posix = trial.case.settings.get("virtual.disk").map_or(plan.has_posix_disk, |disk| disk == "posix");
+    Some(if is_posix { "posix" } else { "ext4" })
+}
+
+impl Failure {
+    fn from_groups(plan: &BasePlan, group: &FailureGroup, others: &[FailureGroup]) -> Failure {
+        let FailureGroup { symptom, smallest, repeats, .. } = group;
+        let signature = smallest.signature(symptom);
+        Failure {
+            headline: smallest.headline(symptom),
+            symptom: symptom.clone(),
+            kind: signature.kind,
+            is_specific: signature.is_specific,
+            findings: others
+                .iter()
+                .fold(smallest.findings.clone(), |all, it| [all, it.smallest.findings.clone()].concat()),
+            evidence: smallest.evidence.clone(),
+            runs: BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| &it.trials)).len(),
+            faults: tally(smallest.case.effective_faults().map(DrawnFault::class)),
+            targets: smallest.case.effective_faults().flat_map(DrawnFault::targets).collect(),
+            settings: smallest.case.settings.clone(),
+            seed: smallest.case.seed,
+            plan: String::new(),
+            run: smallest.run.clone(),
+            repeats: *repeats,
+            other_symptoms: others.iter().map(|it| it.symptom.clone()).filter(|other| other != symptom).collect(),
+            is_in_first_start: smallest.has_fault_before_load && !smallest.case.uses_saved_start,
+            disk: disk_assumption(plan, smallest).map(String::from),
+            report: String::new(),
+        }
+    }
+
+    /// The faults and settings of the minimised run, one line each.
+    pub fn cause(&self) -> Vec<String> {
+        let faults: Vec<String> = self.faults.iter().map(|(class, count)| format!("{count} × {class}")).collect();
+        let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let mut lines = vec![format!("faults: {}", if faults.is_empty() { "none".into() } else { faults.join(", ") })];
+        lines.extend(listed("targets", self.targets.iter().cloned()));
+        lines.extend((!settings.is_empty()).then(|| format!("settings: {}", settings.join(" "))));
+        if self.is_in_first_start {
+            lines.push("when: during the first start, before any client has written".into());
+        }
+        lines.extend(self.disk.as_deref().map(|disk| match disk {
+            "nothing" => "disk: no power cut is needed; the files keep all that was written to them".into(),
+            "ext4" => "disk: the power cut loses unsynced changes, as ext4 may with its default options".into(),
+            _ => "disk: the power cut loses unsynced changes in any order that POSIX allows; ext4 is stricter".into(),
+        }));
+        lines.extend(self.other_symptoms.iter().map(|symptom| format!("also seen: {symptom}")));
+        match self.repeats {
+            Some(true) => {}
+            Some(false) => lines.push("it did not fail again when it was repeated".into()),
+            None => lines.push("there was no time to repeat and minimise it".into()),
+        }
+        lines
+    }
+}

@@ -1,0 +1,10 @@
+//! What a search hands to its user.
+//!
+//! - `summary`: the result, as JSON and as lines. `page` shows it, with a `service_map`.
+//! - `failure`: one bug, with its saved plan and its `bug_report`.
+
+mod bug_report;
+pub(crate) mod failure;
+pub(crate) mod page;
+mod service_map;
+pub(crate) mod summary;

@@ -1,0 +1,264 @@
+//! The result of a search: `summary.json`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use runner::folder::short_path;
+use serde::Serialize;
+
+use crate::coverage::Coverage;
+use crate::coverage::services::TestedPart;
+use crate::reporting::failure::Failure;
+use crate::space::BasePlan;
+use crate::trial::{Outcome, Trial};
+
+/// How many executables and libraries the details name.
+const MAX_LISTED_MODULES: usize = 4;
+
+/// The results of a search, including its earlier sessions if it was resumed.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct ExploreSummary {
+    /// The version of this format.
+    pub format: u32,
+    /// `invalid` if a run has failed, `valid` if the exit code is 0, and otherwise `unknown`.
+    pub verdict: String,
+    /// The plan's name.
+    pub name: String,
+    /// The release of assize, with its commit.
+    pub(crate) version: String,
+    /// The search's folder.
+    pub folder: String,
+    /// The failure model.
+    pub fault_kinds: Vec<String>,
+    /// All runs, without those for minimising.
+    pub runs: usize,
+    /// The runs that passed.
+    pub passed: usize,
+    /// The runs that failed.
+    pub failed: usize,
+    /// How many runs had no verdict, by reason.
+    pub undecided: BTreeMap<String, usize>,
+    /// The folder of the run that is kept for each of those reasons.
+    #[serde(skip)]
+    undecided_examples: BTreeMap<String, String>,
+    /// The sum of the runs' times. A run in virtual time uses one core.
+    pub run_seconds: f64,
+    /// Where that time went, as far as the runs have recorded it.
+    pub seconds_by_part: BTreeMap<String, f64>,
+    /// The system calls of each node, and of the programs beside the `clients`.
+    pub calls_by_node: BTreeMap<String, u64>,
+    /// What could be changed to make the search faster.
+    pub hints: Vec<String>,
+    /// The faults that had an effect.
+    pub faults: usize,
+    /// The same by kind.
+    pub faults_by_kind: BTreeMap<String, usize>,
+    /// How many of the runs that aimed at a crash point had their fault there, and how many there were.
+    pub aimed_runs: (usize, usize),
+    /// For each executable and library: how many of its functions ran during a load, and how many it has.
+    pub functions: BTreeMap<String, (usize, usize)>,
+    /// The distinct events and assertions that runs have reached.
+    pub reached: usize,
+    /// How many runs in a row have reached nothing new.
+    pub runs_since_new: usize,
+    /// For each kind of event: the crash points that have had a fault, and all known ones.
+    pub crash_points: BTreeMap<String, (usize, usize)>,
+    /// The assertions that should pass at least once, and have in no run.
+    pub unreached_assertions: Vec<String>,
+    /// The value sizes that the search drew and gave up, because the system does not support them.
+    pub dropped_value_sizes: Vec<String>,
+    /// How many runs each way of drawing a case has had.
+    pub runs_by_strategy: BTreeMap<String, usize>,
+    /// How many runs are kept to be varied, because they have reached something new.
+    pub corpus: usize,
+    /// The nodes and links, with their faults.
+    pub(crate) services: Vec<TestedPart>,
+    /// The errors of the actions that have mostly failed.
+    pub failed_actions: Vec<String>,
+    /// How many runs had each failure that is known, or fixed by now. They are not among `failed`.
+    pub excused: BTreeMap<String, usize>,
+    /// The runs that had no verdict because of a dropped size or an excused failure.
+    #[serde(skip)]
+    dropped_runs: usize,
+    /// The groups of failed runs.
+    pub failures: Vec<Failure>,
+}
+
+impl ExploreSummary {
+    pub(crate) fn new(plan: &BasePlan, folder: &Path, trials: &[Trial], coverage: &Coverage) -> ExploreSummary {
+        let undecided = tally(trials.iter().filter_map(|trial| reason_signature(&trial.outcome)));
+        let mut faults_by_kind = BTreeMap::from_iter(plan.kinds.iter().map(|kind| (kind.to_string(), 0)));
+        for fault in trials.iter().flat_map(|trial| trial.case.effective_faults()) {
+            *faults_by_kind.entry(fault.kind.to_string()).or_default() += 1;
+        }
+        let aimed = trials.iter().filter_map(Trial::has_hit_target);
+        let summary = ExploreSummary {
+            format: 1,
+            verdict: String::new(),
+            name: plan.name.clone(),
+            version: base::release::description().into(),
+            folder: short_path(folder),
+            fault_kinds: plan.kinds.iter().map(|kind| kind.to_string()).collect(),
+            runs: trials.len(),
+            passed: trials.iter().filter(|trial| trial.outcome == Outcome::Passed).count(),
+            failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
+            undecided,
+            undecided_examples: undecided_examples(trials),
+            // An empty `sum` would be printed as -0.0.
+            run_seconds: trials.iter().fold(0.0, |sum, trial| sum + trial.seconds),
+            seconds_by_part: coverage.costs.seconds_by_part(),
+            calls_by_node: coverage.costs.calls_by_node(),
+            hints: coverage.costs.hints(plan),
+            faults: faults_by_kind.values().sum(),
+            faults_by_kind,
+            aimed_runs: (aimed.clone().filter(|has_hit| *has_hit).count(), aimed.count()),
+            functions: coverage
+                .functions
+                .modules
+                .iter()
+                .map(|(name, (all, reached))| (name.clone(), (reached.len(), *all)))
+                .collect(),
+            runs_by_strategy: tally(trials.iter().skip(1).map(|trial| trial.case.strategy.kind().description.into())),
+            corpus: coverage.corpus.entries().len(),
+            services: coverage.services.tested_parts(plan),
+            failed_actions: failed_actions(trials),
+            excused: tally(trials.iter().flat_map(|trial| trial.excused.clone())),
+            reached: trials.iter().map(Trial::reached).sum(),
+            runs_since_new: trials.iter().rev().take_while(|trial| trial.reached() == 0).count(),
+            crash_points: coverage.points.counts(),
+            unreached_assertions: coverage.unreached_assertions(),
+            dropped_value_sizes: coverage.dropped_sizes.iter().cloned().collect(),
+            dropped_runs: trials
+                .iter()
+                .filter(|it| (it.dropped_size.is_some() || !it.excused.is_empty()) && it.symptoms().next().is_none())
+                .count(),
+            failures: Vec::new(),
+        };
+        ExploreSummary { verdict: ["valid", "invalid", "unknown"][usize::from(summary.exit_code())].into(), ..summary }
+    }
+
+    /// 1 if a run failed. 0 if most runs passed and, unless the failure model is empty, some fault
+    /// had an effect. Otherwise 2.
+    pub fn exit_code(&self) -> u8 {
+        match self.failed {
+            0 if self.have_most_passed() && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
+            0 => 2,
+            _ => 1,
+        }
+    }
+
+    fn have_most_passed(&self) -> bool {
+        self.passed * 2 + self.dropped_runs > self.runs
+    }
+
+    /// The result in a few words.
+    pub fn headline(&self) -> String {
+        let runs = counted(self.runs, "run");
+        match self.exit_code() {
+            0 if !self.excused.is_empty() => format!("no new failure in {runs}"),
+            0 => format!("no failure in {runs}"),
+            1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
+            _ if self.have_most_passed() => format!("undecided: no fault had an effect in {runs}"),
+            _ => format!("undecided: only {} of {runs} had a verdict", self.passed),
+        }
+    }
+
+    /// What was tested and what was not, a line each.
+    pub fn details(&self) -> Vec<String> {
+        let (faults, minutes) = (counted(self.faults, "fault"), self.run_seconds / 60.0);
+        let mut lines = vec![format!("{faults} with an effect, in {minutes:.1} minutes of runs")];
+        lines.extend(listed("by kind", self.faults_by_kind.iter().map(|(kind, count)| format!("{kind} {count}"))));
+        let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
+        lines.extend(listed("not yet targeted", untested.map(TestedPart::name)));
+        lines.extend(self.failed_actions.iter().map(|error| format!("an action is hardly tested: {error}")));
+        lines.extend(self.excused.iter().map(|(reason, runs)| format!("{} with {reason}", counted(*runs, "run"))));
+        lines.extend(listed("runs", self.runs_by_strategy.iter().map(|(strategy, runs)| format!("{strategy} {runs}"))));
+        if self.reached > 0 {
+            let trend = match self.runs_since_new {
+                0 => "the last run reached new ones".to_string(),
+                1 => "nothing new in the last run".to_string(),
+                runs => format!("nothing new in the last {runs} runs"),
+            };
+            lines.push(format!("{} distinct events and assertions reached; {trend}", self.reached));
+        }
+        let share = |(name, (part, all)): (&String, &(usize, usize))| format!("{name} {part} of {all}");
+        lines.extend(listed("crash points tried", self.crash_points.iter().map(share)));
+        if let (fired, aimed @ 1..) = self.aimed_runs {
+            lines.push(format!("{} aimed at a crash point, and {fired} had the fault there", counted(aimed, "run")));
+        }
+        let mut modules = Vec::from_iter(&self.functions);
+        modules.sort_by_key(|(_, (reached, _))| std::cmp::Reverse(*reached));
+        lines.extend(listed("functions reached", modules.into_iter().take(MAX_LISTED_MODULES).map(share)));
+        for size in &self.dropped_value_sizes {
+            lines.push(format!(
+                "`workload.value_size` of {size} is dropped: even without faults, no such value came back whole"
+            ));
+        }
+        lines.extend(self.unreached_assertions.iter().map(|it| format!("never reached or never true: {it}")));
+        for (reason, runs) in &self.undecided {
+            let example = self.undecided_examples.get(reason).map(|run| format!("; see {}/runs/{run}", self.folder));
+            lines.push(format!("{} without a verdict: {reason}{}", counted(*runs, "run"), example.unwrap_or_default()));
+        }
+        lines.extend(listed("time", percentages(self.seconds_by_part.iter().map(|(part, seconds)| (part, *seconds)))));
+        if self.calls_by_node.values().filter(|calls| **calls > 0).count() > 1 {
+            let calls = self.calls_by_node.iter().map(|(node, calls)| (node, *calls as f64));
+            lines.extend(listed("system calls", percentages(calls)));
+        }
+        lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
+        lines
+    }
+
+    /// The text of `summary.json`.
+    pub fn to_json(&self) -> String {
+        serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
+    }
+}
+
+/// The usual error of each action that has failed more often than it has worked.
+fn failed_actions(trials: &[Trial]) -> Vec<String> {
+    let mut errors = BTreeMap::<&str, BTreeMap<&str, usize>>::new();
+    for (name, error) in trials.iter().flat_map(|trial| &trial.failed_actions) {
+        *errors.entry(name).or_default().entry(error).or_default() += 1;
+    }
+    let effective = || trials.iter().flat_map(|trial| trial.case.effective_faults());
+    errors.retain(|name, counts| {
+        counts.values().sum::<usize>() > effective().filter(|it| it.name_in("name") == Some(name)).count()
+    });
+    let usual = errors.into_values().filter_map(|counts| counts.into_iter().max_by_key(|(_, count)| *count));
+    usual.map(|(error, _)| error.into()).collect()
+}
+
+pub(crate) fn tally(items: impl Iterator<Item = String>) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    items.for_each(|item| *counts.entry(item).or_default() += 1);
+    counts
+}
+
+/// Why a run has no verdict, without the numbers that differ between runs.
+pub(crate) fn reason_signature(outcome: &Outcome) -> Option<String> {
+    let (Outcome::Undecided(reason) | Outcome::Error(reason)) = outcome else { return None };
+    Some(run_index::message_signature(reason))
+}
+
+fn undecided_examples(trials: &[Trial]) -> BTreeMap<String, String> {
+    trials.iter().filter_map(|trial| reason_signature(&trial.outcome).zip(trial.run.clone())).collect()
+}
+
+/// Each name with its share, like `boot 12 %`, the largest first. Those below 1 % are left out.
+fn percentages<'a>(amounts: impl Iterator<Item = (&'a String, f64)>) -> impl Iterator<Item = String> {
+    let mut amounts = Vec::from_iter(amounts);
+    let percent = amounts.iter().map(|(_, amount)| amount).sum::<f64>() / 100.0;
+    amounts.retain(|(_, amount)| *amount >= percent);
+    amounts.sort_by(|(_, a), (_, b)| b.total_cmp(a));
+    amounts.into_iter().map(move |(name, amount)| format!("{name} {:.0} %", amount / percent))
+}
+
+/// `title: a, b`; `None` without any items.
+pub(crate) fn listed(title: &str, items: impl Iterator<Item = String>) -> Option<String> {
+    items.reduce(|all, next| format!("{all}, {next}")).map(|items| format!("{title}: {items}"))
+}
+
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

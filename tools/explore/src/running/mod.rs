@@ -1,0 +1,182 @@
+//! Runs one case and reads its outcome. The tracer takes over its whole process, so each run is a
+//! child process of this binary.
+//!
+//! - `spark`: runs it on another machine instead.
+//! - `results` reads the run folder, and `symptoms` reduces its findings.
+//! - `first_run`: the trial without faults, which also shows how later ones can save work.
+//! - `value_size`: withdraws the failures that an unsupported value size explains.
+
+pub(crate) mod first_run;
+mod results;
+pub(crate) mod spark;
+pub(crate) mod symptoms;
+pub(crate) mod value_size;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+
+use report::FindingKind;
+use run::{Folder, RunError, Stop};
+use serde::Deserialize;
+use sut::memo::SearchMemo;
+use testbed::child::StopReason;
+use virtual_backend::cost::CostPart;
+
+use crate::case::{Case, LOAD};
+use crate::running::results::read_run;
+use crate::running::spark::SparkExecutors;
+use crate::space::BasePlan;
+use crate::trial::{Outcome, Trial};
+
+/// A run may take this many times as long as the first, and at least [`MIN_TIME_BUDGET`].
+const TIME_BUDGET_FACTOR: f64 = 30.0;
+const MIN_TIME_BUDGET: Duration = Duration::from_secs(60);
+/// However little the first run did, fewer system calls than this are no livelock.
+const MIN_CALL_BUDGET: u64 = 200_000;
+
+/// How a run has ended, wherever it ran.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct RunExit {
+    pub folder: Option<PathBuf>,
+    pub error: String,
+    pub seconds: f64,
+}
+
+pub(crate) struct TrialRunner<'a> {
+    pub plan: &'a BasePlan,
+    /// Where the run folders go.
+    pub runs: PathBuf,
+    /// How long one run may take.
+    pub timeout: Duration,
+    pub stop: &'a Stop,
+    /// The core of each worker.
+    pub cores: Vec<usize>,
+    /// If present, the runs go there instead, and `cores` only counts the workers.
+    pub spark: Option<SparkExecutors>,
+    /// The seconds and the system calls of the first run, to which the budgets are relative.
+    pub first_run: OnceLock<(f64, u64)>,
+    pub memo: SearchMemo,
+}
+
+impl TrialRunner<'_> {
+    /// The system calls without progress that make a livelock.
+    pub(crate) fn call_budget(&self) -> Option<u64> {
+        let (_, calls) = self.first_run.get().filter(|(_, calls)| *calls > 0)?;
+        Some(MIN_CALL_BUDGET.max(calls * self.plan.budget_factor))
+    }
+
+    fn time_budget(&self, case: &Case) -> Duration {
+        let rounds = (case.load_ms().unwrap_or(0) / self.plan.load_ms.max(1)).max(1) as f64;
+        let relative = |(seconds, _): &(f64, u64)| {
+            MIN_TIME_BUDGET.max(Duration::from_secs_f64(seconds * (TIME_BUDGET_FACTOR + rounds)))
+        };
+        self.first_run.get().map_or(Duration::MAX, relative).min(self.timeout)
+    }
+
+    fn run_here(
+        &self,
+        plan: &str,
+        worker: usize,
+        budget: Duration,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<RunExit, RunError> {
+        if self.plan.is_traced {
+            run::search::pin_to_core(self.cores[worker]);
+        }
+        let file = self.runs.join(format!("worker-{worker}.toml"));
+        fs::write(&file, plan)?;
+        let start = Instant::now();
+        let mut must_stop = || StopReason::from_flags(self.stop.is_set(), is_cancelled() || start.elapsed() > budget);
+        let child =
+            run::search::run_in_child_with(&[self.memo.variable()], file.as_os_str(), &[], &self.runs, &mut must_stop)?;
+        fs::remove_file(file)?;
+        Ok(RunExit { folder: child.folder, error: child.error, seconds: start.elapsed().as_secs_f64() })
+    }
+
+    /// Runs a case. `None` if the user has stopped the search, or `is_obsolete` has returned true.
+    pub(crate) fn run(
+        &self,
+        case: Case,
+        worker: usize,
+        is_obsolete: &dyn Fn() -> bool,
+    ) -> Result<Option<Trial>, RunError> {
+        let (plan, budget) = (self.plan.render(&case)?, self.time_budget(&case));
+        let RunExit { folder, error, seconds } = match &self.spark {
+            Some(spark) => spark.run(&plan, budget, &|| self.stop.is_set() || is_obsolete())?,
+            None => self.run_here(&plan, worker, budget, is_obsolete)?,
+        };
+        let folder = folder.and_then(|folder| Folder::open(&folder).ok());
+        let error = match seconds > budget.as_secs_f64() {
+            true if budget == self.timeout => "it takes longer than `--run-timeout`".into(),
+            true => "it takes far longer than the first run".into(),
+            false if error.is_empty() => "it was killed".into(),
+            false => error,
+        };
+        let run = folder.as_ref().map(Folder::id);
+        let mut trial = Trial { seconds, run, ..Trial::new(case, Outcome::Error(error)) };
+        trial.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
+        if self.stop.is_set() || is_obsolete() {
+            self.remove_run(&mut trial);
+            return Ok(None);
+        }
+        folder.into_iter().for_each(|folder| read_run(&mut trial, &folder));
+        Ok(Some(trial))
+    }
+
+    /// As [`run`](Self::run). Drawn latencies and sizes alone can make operations time out, so a
+    /// system has failed to recover only if it passes with the same settings and no faults.
+    pub(crate) fn run_with_control(
+        &self,
+        case: Case,
+        worker: usize,
+        is_obsolete: &dyn Fn() -> bool,
+    ) -> Result<Option<Trial>, RunError> {
+        let run = |case| self.run(case, worker, is_obsolete);
+        let Some(trial) = run(case)? else { return Ok(None) };
+        let Some(mut trial) = value_size::drop_if_unsupported(self, trial, &run)? else { return Ok(None) };
+        if !trial.has_symptom(FindingKind::NoRecovery)
+            || trial.case.settings.keys().all(|key| [LOAD, "phases.settle"].contains(&key.as_str()))
+        {
+            return Ok(Some(trial));
+        }
+        let mut works_without_faults = false;
+        if trial.case.effective_faults().next().is_some() {
+            let mut control = Case { faults: Vec::new(), records_functions: false, ..trial.case.clone() };
+            if control.takes_shortcuts && self.plan.has_steady_load {
+                control.set_load_ms(trial.load_ms.max(1).next_multiple_of(1000));
+            }
+            let Some(mut control) = run(control)? else { return Ok(None) };
+            self.remove_run(&mut control);
+            trial.add_seconds(CostPart::End, control.seconds);
+            works_without_faults = matches!(control.outcome, Outcome::Passed | Outcome::Failed(_))
+                && !control.has_symptom(FindingKind::NoRecovery);
+        }
+        if !works_without_faults {
+            let reason = "with the drawn settings the system stops working even without faults";
+            trial.withdraw(FindingKind::NoRecovery, reason);
+        }
+        Ok(Some(trial))
+    }
+
+    /// Repeats a case up to a second of its run, and reads the folder of that.
+    pub(crate) fn inspect_at<T>(&self, case: &Case, seconds: f64, read: impl FnOnce(&Path) -> Option<T>) -> Option<T> {
+        let mut case = Case { records_functions: false, ..case.clone() };
+        case.settings.insert("virtual.stop_at".into(), format!("{seconds:.6}s"));
+        let plan = self.plan.render(&case).ok()?;
+        // A thread of its own, because it stays on one core.
+        let run = || self.run_here(&plan, 0, self.time_budget(&case), &|| false);
+        let folder = base::thread::scope(|scope| scope.spawn(run).join()).ok()?.ok()?.folder?;
+        let result = read(&folder);
+        let _ = fs::remove_dir_all(folder);
+        if self.stop.is_set() { None } else { result }
+    }
+
+    pub(crate) fn remove_run(&self, trial: &mut Trial) {
+        if let Some(run) = trial.run.take() {
+            let _ = fs::remove_dir_all(self.runs.join(run));
+        }
+    }
+}

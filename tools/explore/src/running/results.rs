@@ -1,0 +1,74 @@
+//! Reads what a run has shown from its folder.
+
+use report::{RunResults, Verdict};
+use run::Folder;
+use run::record::{FaultRecord, RunRecord};
+use runner::oracles::OracleFindings;
+use virtual_backend::activity::Activity;
+use virtual_backend::cost::RunCost;
+use virtual_backend::events;
+use virtual_backend::versions;
+
+use crate::case::Case;
+use crate::coverage::crash_points::failpoint;
+use crate::kinds::ACTION;
+use crate::running::symptoms;
+use crate::trial::{Outcome, Trial};
+
+pub(super) fn read_run(trial: &mut Trial, folder: &Folder) {
+    let has_outcome = |results: &RunResults| !results.cut_short || results.verdict == Verdict::Invalid;
+    let Some(results) = folder.read_json("results.json").filter(has_outcome) else { return };
+    let record: RunRecord = folder.read_json("run.json").unwrap_or_default();
+    trial.load_ms = record.load_start_ns.map_or(0, |_| record.load_length_ns / 1_000_000);
+    trial.operations = results.operations.answered;
+    trial.latency_us = results.service_us.p50.and_then(|median| median.finite()).unwrap_or_default();
+    trial.cost = folder.read_json(RunCost::FILE).unwrap_or_default();
+    // A kill of a node that another fault holds down has no evidence. Without a load, every fault counts as before it.
+    let load_start_ns = record.load_start_ns.unwrap_or(u64::MAX);
+    for fault in results.faults.iter().filter(|fault| fault.proven && !fault.evidence.is_empty()) {
+        if let Some(drawn) = (fault.id as usize).checked_sub(1).and_then(|index| trial.case.faults.get_mut(index)) {
+            drawn.began_ms = Some((fault.start * 1e3 - load_start_ns as f64 / 1e6).ceil() as u64);
+            drawn.nodes.clone_from(&fault.nodes);
+            trial.has_fault_before_load |= fault.start * 1e9 < load_start_ns as f64 && drawn.from_start;
+        }
+    }
+    trial.failed_actions = failed_actions(&trial.case, folder);
+    trial.points = folder.read_json(events::FILE).unwrap_or_default();
+    let hits = trial.points.iter().flat_map(|point| {
+        [(point.fault_before, true), (point.fault_after, false)]
+            .map(|(is_hit, before)| is_hit.then(|| failpoint(point, before)))
+    });
+    trial.hits = Some(hits.flatten().collect());
+    let activity: Activity = folder.read_json(Activity::FILE).unwrap_or_default();
+    trial.calls = activity.calls;
+    trial.threads = activity.threads;
+    trial.modules = activity.modules;
+    trial.lookups = activity.lookups;
+    trial.holdable_calls = activity.holdable_calls;
+    trial.links = activity.links;
+    trial.http_links = activity.http_links;
+    trial.assertions = folder.read_json::<OracleFindings>(OracleFindings::FILE).unwrap_or_default().assertions;
+    if results.exit_code == 1 {
+        trial.evidence = symptoms::evidence(&results);
+        trial.signatures = symptoms::signatures(&results);
+        trial.findings = symptoms::failures(&results);
+        trial.versions = versions::to_save(folder);
+        trial.findings.iter_mut().for_each(|finding| finding.evidence.clear());
+    }
+    trial.outcome = match results.exit_code {
+        0 => Outcome::Passed,
+        1 => Outcome::Failed(symptoms::texts(&trial.signatures)),
+        _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
+    };
+}
+
+fn failed_actions(case: &Case, folder: &Folder) -> Vec<(String, String)> {
+    let records: Vec<FaultRecord> = folder.read_lines("faults.jsonl");
+    let failed =
+        records.iter().filter(|record| record.kind == ACTION.name && !record.proven && !record.nodes.is_empty());
+    let describe = |record: &FaultRecord| {
+        let name = case.faults.get((record.id as usize).checked_sub(1)?)?.name_in("name")?;
+        Some((name.into(), record.evidence.first()?.replace('\n', ": ")))
+    };
+    failed.filter_map(describe).collect()
+}

@@ -1,0 +1,165 @@
+//! The search: draws and runs cases on all cores until its time is up, then minimises the failures.
+//!
+//! Its folder has `search.toml`, the plan that all cases share; `trials.jsonl`, from which it can
+//! resume; `failures/`, the saved plans and their reports; `repeats.json`;
+//! `runs/`; `summary.json` and `report.html`.
+//!
+//! The `workers` share one `state`. Its `scheduler` asks the strategies for cases, by their `shares`.
+
+mod scheduler;
+mod shares;
+mod state;
+mod workers;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+
+use run::{PlanSource, RunError, Stop};
+use sut::memo::SearchMemo;
+
+use crate::case::Case;
+use crate::minimize;
+use crate::reporting::summary::ExploreSummary;
+use crate::reporting::{failure, page};
+use crate::running::TrialRunner;
+use crate::running::spark::SparkExecutors;
+use crate::search::state::SearchState;
+use crate::space::BasePlan;
+
+const PLAN_FILE: &str = "search.toml";
+
+/// A search for bugs in the system of one plan.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Exploration<'a> {
+    /// The plan. Its seed is that of the first run.
+    pub source: PlanSource<'a>,
+    /// Where the folder of a new search is created.
+    pub runs: PathBuf,
+    /// The folder of an earlier search, to continue it.
+    pub resume: Option<PathBuf>,
+    /// No run starts that would probably end after this time.
+    pub time: Duration,
+    /// The maximum number of runs.
+    pub max_runs: u64,
+    /// Whether the first failure ends the search.
+    pub until_invalid: bool,
+    /// The time for minimising all failures.
+    pub minimize_time: Duration,
+    /// How long one run may take.
+    pub run_timeout: Duration,
+    /// Whether the plan runs on its own testbed instead of in virtual time.
+    pub real_time: bool,
+    /// If set, the runs go to Spark through this command of the Python package.
+    pub spark_command: Option<Vec<std::ffi::OsString>>,
+}
+
+/// The progress of a search.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum ExploreEvent<'a> {
+    /// The search begins or resumes.
+    Started {
+        /// Its folder.
+        folder: &'a Path,
+        /// The failure model.
+        kinds: &'a [&'static str],
+        /// The seed of its first run.
+        seed: u64,
+    },
+    /// About every second. The summary has no failure groups yet.
+    Progress(&'a ExploreSummary),
+    /// A run has failed with a new symptom.
+    Found {
+        /// The symptom, worded for people.
+        symptom: &'a str,
+        /// The run folder.
+        run: &'a Path,
+    },
+    /// A failure is being minimised.
+    Minimizing {
+        /// Its symptom.
+        symptom: &'a str,
+        /// How many faults are left.
+        faults: usize,
+    },
+}
+
+impl<'a> Exploration<'a> {
+    /// A search of ten minutes.
+    pub fn new(source: PlanSource<'a>, runs: PathBuf) -> Exploration<'a> {
+        let minutes = |count: u64| Duration::from_secs(60 * count);
+        let (time, minimize_time, run_timeout) = (minutes(10), minutes(3), minutes(10));
+        let (resume, max_runs, until_invalid, real_time) = (None, u64::MAX, false, false);
+        Exploration {
+            source,
+            runs,
+            resume,
+            time,
+            max_runs,
+            until_invalid,
+            minimize_time,
+            run_timeout,
+            real_time,
+            spark_command: None,
+        }
+    }
+
+    /// Searches and minimises. If the user stops it, the summary has what was found until then.
+    ///
+    /// # Errors
+    /// If the plan is wrong, or does not run even without faults.
+    pub fn run(&self, stop: &Stop, emit: &mut dyn FnMut(ExploreEvent<'_>)) -> Result<ExploreSummary, RunError> {
+        let memo = SearchMemo::begin()?;
+        let plan = BasePlan::read(&self.source, self.real_time)?;
+        let folder = self.open_folder(&plan)?;
+        // Parallel real-time runs would disturb each other.
+        let cores = if plan.is_traced { run::search::cores() } else { vec![0] };
+        let (state, runs) = (SearchState::load(&folder, &plan)?, folder.join("runs"));
+        let spark = self.spark_command.as_ref().map(|command| SparkExecutors::start(command, &runs)).transpose()?;
+        let cores = spark.as_ref().map_or(cores, |spark| vec![0; spark.cores]);
+        let (timeout, first_run) = (self.run_timeout, OnceLock::new());
+        let runner = TrialRunner { plan: &plan, runs, timeout, stop, cores, spark, first_run, memo };
+        let mut state = workers::search(self, &runner, state, &folder, emit)?;
+        let mut on_progress = |symptom: &str, case: &Case| {
+            emit(ExploreEvent::Minimizing { symptom, faults: case.effective_faults().count() });
+        };
+        let mut groups = minimize::group(&state.trials, &runner, deadline(self.minimize_time), &mut on_progress)?;
+        if plan.is_traced {
+            state.repeats.update(&mut groups);
+            state.repeats.write(&folder)?;
+            state.trials.iter_mut().for_each(|trial| state.repeats.excuse_fixed(trial));
+        }
+        let mut summary = state.summary(&plan, &folder);
+        summary.failures = failure::save_all(&runner, &folder.join("failures"), groups)?;
+        plan::secret::write_file(&folder.join("summary.json"), summary.to_json())?;
+        plan::secret::write_file(&folder.join("report.html"), page::render(&summary, &state.trials, &runner.runs))?;
+        Ok(summary)
+    }
+
+    fn open_folder(&self, plan: &BasePlan) -> Result<PathBuf, RunError> {
+        let description = plan.description()?;
+        let Some(folder) = &self.resume else {
+            let folder = run::Folder::create(&self.runs.join("explore"), &plan.name, self.source.seed.unwrap_or(1))?;
+            folder.write(PLAN_FILE, description.as_bytes())?;
+            folder.close();
+            fs::create_dir(folder.file("runs"))?;
+            return Ok(folder.path().into());
+        };
+        match fs::read_to_string(folder.join(PLAN_FILE)) {
+            Ok(stored) if plan.has_description(&stored)? => Ok(folder.canonicalize()?),
+            Ok(_) => Err(RunError::Unavailable(format!(
+                "the search in `{}` had another plan or other options; repeat its command, or leave `--resume` out",
+                folder.display()
+            ))),
+            Err(_) => Err(RunError::NotFound(format!("`{}` is not the folder of a search", folder.display()))),
+        }
+    }
+}
+
+fn deadline(time: Duration) -> Instant {
+    const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
+    Instant::now() + time.min(CENTURY)
+}

@@ -1,0 +1,71 @@
+//! Asks the strategies for cases in turn, and keeps account of their runs.
+
+use std::collections::BTreeMap;
+
+use base::Seed;
+use plan::Diagnostics;
+
+use crate::case::Case;
+use crate::coverage::Coverage;
+use crate::drawing::DrawContext;
+use crate::search::shares::StrategyShares;
+use crate::space::BasePlan;
+use crate::strategies::{Strategy, StrategyId};
+use crate::trial::Trial;
+
+/// Drawn settings may contradict each other or the plan. The seed then draws again, this often.
+const MAX_DRAWS: u64 = 20;
+
+pub(super) struct Scheduler {
+    strategies: BTreeMap<StrategyId, Box<dyn Strategy>>,
+    shares: StrategyShares,
+}
+
+impl Scheduler {
+    pub(super) fn new() -> Scheduler {
+        let strategies = StrategyId::all().map(|id| (id, (id.kind().new)())).collect();
+        Scheduler { strategies, shares: StrategyShares::default() }
+    }
+
+    /// Draws a case that is a valid plan, and counts it.
+    pub(super) fn draw(&mut self, context: &mut DrawContext<'_>) -> Result<Case, Diagnostics> {
+        let mut attempt = 0;
+        loop {
+            let case = self.draw_once(context, attempt);
+            attempt += 1;
+            match context.plan.render(&case) {
+                Ok(_) => {
+                    self.count_draw(&case, context.coverage);
+                    return Ok(case);
+                }
+                Err(diagnostics) if attempt == MAX_DRAWS => return Err(diagnostics),
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn draw_once(&self, context: &mut DrawContext<'_>, attempt: u64) -> Case {
+        let rng = &mut Seed(context.seed).derive("case").nth(attempt).rng();
+        let in_turn =
+            if attempt < MAX_DRAWS / 2 { self.shares.in_turn(context.plan) } else { vec![StrategyId::default()] };
+        let draw_with = |strategy| Some(Case { strategy, ..self.strategies[&strategy].draw(context, rng)? });
+        let mut case = in_turn.into_iter().find_map(draw_with).expect("the default strategy always has a case");
+        context.plan.set_settle_time(&mut case);
+        case
+    }
+
+    /// Counts a case that is going to run, or a stored one.
+    pub(super) fn count_draw(&mut self, case: &Case, coverage: &mut Coverage) {
+        self.shares.count_start(case.strategy);
+        self.strategies.entry(case.strategy).and_modify(|strategy| strategy.count_draw(case));
+        coverage.count_draws(case);
+    }
+
+    /// Adds a trial to the coverage, and charges its strategy for it.
+    pub(super) fn add(&mut self, trial: &mut Trial, coverage: &mut Coverage, plan: &BasePlan) {
+        let novelty = coverage.add(trial, plan);
+        let has_reached_more = trial.reached() > 0 || !trial.modules.is_empty();
+        let has_yield = has_reached_more || self.strategies[&trial.case.strategy].has_yield(&novelty);
+        self.shares.add(trial, has_yield, plan);
+    }
+}

@@ -1,0 +1,109 @@
+//! The trials of a search so far, in memory and in the file from which it can resume.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use run::RunError;
+
+use crate::case::Case;
+use crate::coverage::Coverage;
+use crate::drawing::DrawContext;
+use crate::minimize::known::{RepeatRecord, excuse_known};
+use crate::reporting::summary::{ExploreSummary, reason_signature};
+use crate::running::TrialRunner;
+use crate::search::scheduler::Scheduler;
+use crate::space::BasePlan;
+use crate::trial::{Outcome, Trial};
+
+const TRIALS_FILE: &str = "trials.jsonl";
+
+/// What the workers share.
+pub(super) struct SearchState {
+    pub trials: Vec<Trial>,
+    coverage: Coverage,
+    scheduler: Scheduler,
+    log: fs::File,
+    pub repeats: RepeatRecord,
+    /// The symptoms and undecided reasons seen so far. One run folder is kept for each.
+    seen: BTreeSet<String>,
+    is_resumed: bool,
+}
+
+impl SearchState {
+    /// Reads the trials so far, and locks their file against a second search.
+    pub(super) fn load(folder: &Path, plan: &BasePlan) -> Result<SearchState, RunError> {
+        let mut log = fs::File::options().create(true).append(true).open(folder.join(TRIALS_FILE))?;
+        if log.try_lock().is_err() {
+            return Err(RunError::Unavailable(format!("the search in `{}` is still running", folder.display())));
+        }
+        let lines = fs::read(folder.join(TRIALS_FILE))?;
+        // A kill may have cut the last line short.
+        if lines.last().is_some_and(|byte| *byte != b'\n') {
+            log.write_all(b"\n")?;
+        }
+        let mut state = SearchState {
+            trials: Vec::new(),
+            coverage: Coverage::default(),
+            scheduler: Scheduler::new(),
+            log,
+            repeats: RepeatRecord::read(folder),
+            seen: BTreeSet::new(),
+            is_resumed: !lines.is_empty(),
+        };
+        for mut trial in
+            lines.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Trial>(line).ok())
+        {
+            state.scheduler.count_draw(&trial.case, &mut state.coverage);
+            state.scheduler.add(&mut trial, &mut state.coverage, plan);
+            excuse_known(&mut trial, &plan.known_failures);
+            state.repeats.excuse_fixed(&mut trial);
+            state.seen.extend(signatures(&trial));
+            state.trials.push(trial);
+        }
+        Ok(state)
+    }
+
+    /// A case whose run should not take longer than `time_left`.
+    pub(super) fn draw(&mut self, plan: &BasePlan, seed: u64, time_left: Duration) -> Result<Case, RunError> {
+        let rounds = self.coverage.costs.rounds(plan, time_left);
+        let mut context = DrawContext { plan, coverage: &mut self.coverage, seed, rounds, is_resumed: self.is_resumed };
+        Ok(self.scheduler.draw(&mut context)?)
+    }
+
+    /// Of the runs after the first, which has no faults.
+    pub(super) fn mean_run_time(&self) -> Duration {
+        let later = self.trials.get(1..).unwrap_or_default();
+        let seconds = later.iter().map(|trial| trial.seconds).sum::<f64>() / later.len() as f64;
+        Duration::try_from_secs_f64(seconds).unwrap_or_default()
+    }
+
+    pub(super) fn summary(&self, plan: &BasePlan, folder: &Path) -> ExploreSummary {
+        ExploreSummary::new(plan, folder, &self.trials, &self.coverage)
+    }
+
+    /// Stores a trial, and returns the headlines of its symptoms that are new.
+    pub(super) fn add(&mut self, mut trial: Trial, runner: &TrialRunner<'_>) -> Result<Vec<String>, RunError> {
+        // The plan's list of known failures may change before the search is resumed.
+        let mut counted = trial.clone();
+        excuse_known(&mut counted, &runner.plan.known_failures);
+        let mut new = signatures(&counted);
+        new.retain(|signature| self.seen.insert(signature.clone()));
+        if new.is_empty() {
+            runner.remove_run(&mut trial);
+        }
+        self.scheduler.add(&mut trial, &mut self.coverage, runner.plan);
+        let line = serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n";
+        self.log.write_all(&plan::secret::redact_file(Path::new(TRIALS_FILE), line.as_bytes()))?;
+        new.retain(|_| matches!(counted.outcome, Outcome::Failed(_)));
+        let headlines = new.iter().map(|symptom| trial.headline(symptom)).collect();
+        self.trials.push(Trial { outcome: counted.outcome, excused: counted.excused, ..trial });
+        Ok(headlines)
+    }
+}
+
+fn signatures(trial: &Trial) -> Vec<String> {
+    trial.symptoms().cloned().chain(reason_signature(&trial.outcome)).collect()
+}

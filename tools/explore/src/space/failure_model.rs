@@ -1,0 +1,73 @@
+//! The kinds of faults that a plan's system should survive.
+
+use std::collections::BTreeMap;
+
+use fault::{FAULTS, SearchSpace};
+use run::RunPlan;
+
+use crate::kinds::{self, DefaultIf, Kind, Needs};
+
+pub(super) struct FailureModel {
+    pub kinds: Vec<Kind>,
+    /// Those of them that are drawn only if one service turns out to use another.
+    pub only_between_services: Vec<Kind>,
+}
+
+impl FailureModel {
+    /// The kinds of `explore.faults`, or else the default ones. `scheduled` has those of the plan's own schedule.
+    pub(super) fn from_plan(
+        plan: &RunPlan,
+        space: &SearchSpace,
+        scheduled: &[String],
+        roles: &BTreeMap<String, String>,
+    ) -> FailureModel {
+        let candidates = space.faults.as_deref().unwrap_or(FAULTS);
+        let is_listed = space.faults.is_some();
+        let mut kinds = Vec::new();
+        let mut only_between_services = Vec::new();
+        for kind in candidates.iter().filter_map(|kind| kinds::find(kind.name)) {
+            if (is_listed || is_default(kind, plan, scheduled)) && has_effect(kind, plan) {
+                kinds.push(kind);
+            } else if !is_listed && is_traced(plan) && is_default_between_services(kind, plan, roles) {
+                only_between_services.push(kind);
+            }
+        }
+        kinds.extend(&only_between_services);
+        FailureModel { kinds, only_between_services }
+    }
+}
+
+fn is_default(kind: Kind, plan: &RunPlan, scheduled: &[String]) -> bool {
+    let is_built_in = !plan.settings.has(&format!("faults.commands.{kind}"));
+    kind.default_if.iter().any(|reason| match reason {
+        DefaultIf::Always => true,
+        DefaultIf::Scheduled => is_built_in && scheduled.iter().any(|name| name == kind.name),
+        DefaultIf::VirtualTime => is_traced(plan),
+        DefaultIf::Application => !plan.system.info().spared_nodes.is_empty(),
+        DefaultIf::Services | DefaultIf::Containers | DefaultIf::ContainersWithoutTests => false,
+    })
+}
+
+fn is_default_between_services(kind: Kind, plan: &RunPlan, roles: &BTreeMap<String, String>) -> bool {
+    let has_several_roles = roles.values().min() != roles.values().max();
+    let has_several_containers = plan.system.transport() == sut::Transport::Containers && roles.len() > 1;
+    kind.default_if.iter().any(|reason| match reason {
+        DefaultIf::Services => has_several_roles,
+        DefaultIf::Containers => has_several_containers,
+        DefaultIf::ContainersWithoutTests => has_several_containers && plan.test_services().is_empty(),
+        DefaultIf::Always | DefaultIf::Scheduled | DefaultIf::VirtualTime | DefaultIf::Application => false,
+    })
+}
+
+fn has_effect(kind: Kind, plan: &RunPlan) -> bool {
+    match kind.needs {
+        Needs::Nothing => true,
+        Needs::SeveralNodes => plan.system.nodes() > 1,
+        Needs::VirtualTime => is_traced(plan),
+        Needs::Actions => !plan.system.actions().is_empty(),
+    }
+}
+
+fn is_traced(plan: &RunPlan) -> bool {
+    plan.testbed == virtual_backend::NAME
+}

@@ -1,0 +1,73 @@
+//! What a search may change in the workload and its rate.
+
+use plan::{Rate, Size};
+use run::RunPlan;
+use workload::Profile;
+
+use super::millis;
+
+/// A lower rate still has this many operations a second, and in a run.
+const MIN_RATE: f64 = 10.0;
+const MIN_OPERATIONS: f64 = 150.0;
+
+/// What a search may change in the workload.
+pub(crate) struct WorkloadFreedom {
+    /// The client process count, if the load is an open loop and more processes need no extra
+    /// programs.
+    pub cheap_processes: Option<usize>,
+    pub keys: Option<u64>,
+    pub value_size: Option<u64>,
+    /// Whether `value_size` may be a range.
+    pub can_vary_size: bool,
+    /// Whether the workload has `vary_length`, and the plan leaves it open.
+    pub can_vary_length: bool,
+    /// The same for `deletes`, if the client can send them.
+    pub can_delete: bool,
+}
+
+impl WorkloadFreedom {
+    pub(super) fn from_plan(plan: &RunPlan) -> WorkloadFreedom {
+        let document = plan.settings.document();
+        let workload = document.root().section("workload");
+        let client = document.root().section("client");
+        let model: Option<String> = document.root().section("objectives").get("model");
+        let has_free_keys = plan.initial.is_none() && !plan.workload.has_own_driver() && plan.workload.object != "bank";
+        let has_client_programs =
+            client.get::<String>("kind").is_some_and(|kind| ["python", "stdio"].contains(&&*kind))
+                || plan.settings.has("system.command")
+                || plan.settings.has("system.script");
+        let are_processes_cheap = matches!(plan.profile, Profile::Open(_)) && !has_client_programs;
+        let sends_padding = plan.system.driver_properties().bare_values_hint.is_none();
+        WorkloadFreedom {
+            cheap_processes: are_processes_cheap.then_some(plan.client.processes),
+            keys: workload.get("keys").filter(|keys| has_free_keys && *keys > 1),
+            value_size: if sends_padding { workload.get("value_size").map(|Size(bytes)| bytes) } else { None },
+            can_vary_length: matches!(workload.get::<String>("kind").as_deref(), Some("register" | "cas-register"))
+                && !plan.settings.has("workload.vary_length"),
+            can_vary_size: plan.workload.name == "register",
+            can_delete: plan.workload.name == "register"
+                && plan.initial.is_none()
+                && plan.system.driver_properties().can_delete
+                && model.as_deref() != Some("bounded-staleness")
+                && !plan.settings.has("workload.deletes"),
+        }
+    }
+}
+
+/// The setting that lowers the load, and its values: each has a quarter of the rate of the one before.
+pub(super) fn lower_rates(plan: &RunPlan, rate: Option<Rate>) -> (&'static str, Vec<String>) {
+    /// Without think time, a closed loop makes more operations a second than four times this.
+    const HIGHEST_CLOSED_RATE: f64 = 400.0;
+    let floor = MIN_RATE.max(MIN_OPERATIONS / plan.phases.load.as_secs_f64());
+    let from = |highest: f64| (0..4).map(move |step| highest / 4f64.powi(step)).take_while(move |rate| *rate >= floor);
+    match (&plan.profile, rate) {
+        _ if plan.shape != Default::default() || !plan.generator.steps().is_empty() => ("", Vec::new()),
+        (Profile::Closed { processes, think }, _) => {
+            let pauses = from(HIGHEST_CLOSED_RATE).map(|rate| (*processes as f64 * 1000.0 / rate).ceil() as u64);
+            ("load.think", pauses.filter(|ms| *ms > 2 * millis(*think)).map(|ms| format!("{ms}ms")).collect())
+        }
+        (_, rate) => {
+            ("load.rate", rate.iter().flat_map(|it| from(it.0 / 4.0)).map(|it| format!("{it:.0}/s")).collect())
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! What the plan allows.
+//!
+//! - `read`: makes a [`BasePlan`], with its `failure_model` and what may change in its `load`.
+//! - `render`: the plain plan of a case.
+//! - `stored`: whether a stored search had the same plan.
+
+mod failure_model;
+mod load;
+mod read;
+mod render;
+mod stored;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use fault::{KnownFailure, SettingRange};
+use virtual_backend::events::Occurrence;
+use virtual_backend::versions;
+
+use crate::case::{Case, DrawnFault};
+use crate::kinds::{HOLD, Kind};
+use crate::space::load::WorkloadFreedom;
+
+/// A case has its own schedule.
+const REPLACED_SETTINGS: [&str; 7] =
+    ["faults.at", "faults.random", "faults.only", "faults.seed", "phases.until", "check.stop", versions::SETTING];
+
+/// The user's plan, and the facts about it from which cases are drawn.
+pub(crate) struct BasePlan {
+    file: String,
+    text: String,
+    set: Vec<(String, String)>,
+    /// The settings that every case gets.
+    common: Vec<(String, String)>,
+    pub name: String,
+    pub is_traced: bool,
+    /// Without the spared nodes.
+    pub node_count: usize,
+    /// The spared nodes: applications or proxies in front of the others.
+    pub applications: Vec<String>,
+    /// The nodes that get the requests of the workload, without the spared ones.
+    pub load_targets: Vec<String>,
+    /// The role or service of each node.
+    pub roles: BTreeMap<String, String>,
+    /// The nodes that faults may hit.
+    pub targets: Vec<String>,
+    /// If set, faults do not overlap.
+    pub min_gap_ms: Option<u64>,
+    pub has_leader: bool,
+    pub kinds: Vec<Kind>,
+    /// Those of them that are drawn only if one service turns out to use another.
+    pub only_between_services: Vec<Kind>,
+    pub known_failures: Vec<KnownFailure>,
+    /// Whether faults may hit a majority.
+    pub beyond_quorum: bool,
+    /// The names of the actions, for each target that has any.
+    pub actions: BTreeMap<String, Vec<String>>,
+    /// The setting that lowers the load, and its values from the highest load to the lowest.
+    pub rate_setting: &'static str,
+    pub lower_rates: Vec<String>,
+    /// How many times the work of the first run another may need without any progress.
+    pub budget_factor: u64,
+    pub ranges: Vec<(String, SettingRange)>,
+    /// Whether its system is a Compose project, whose first start is no part of the test.
+    pub has_containers: bool,
+    pub has_tests: bool,
+    /// The services in which test commands run.
+    pub test_services: Vec<String>,
+    /// The nodes whose addresses can change.
+    pub movable_nodes: Vec<String>,
+    pub may_take_shortcuts: bool,
+    /// Why the search cannot choose `virtual.saved_start`, if it cannot.
+    pub saved_start_obstacle: Option<&'static str>,
+    /// Whether the load is the same all the time, so that a run may have more of it, or less.
+    pub has_steady_load: bool,
+    pub load_ms: u64,
+    /// The end of the load phase that is free of faults.
+    pub recover_ms: u64,
+    pub settle_ms: u64,
+    /// Whether the model lets replicas lag, so that final reads need them to have caught up.
+    pub needs_convergence: bool,
+    pub timeout_ms: u64,
+    pub workload: WorkloadFreedom,
+    pub has_preload: bool,
+    /// Whether `virtual.disk` is `posix`.
+    pub has_posix_disk: bool,
+}
+
+impl BasePlan {
+    /// Whether the failure model has this kind.
+    pub(crate) fn allows(&self, kind: Kind) -> bool {
+        self.kinds.contains(&kind)
+    }
+
+    /// Whether some runs record their functions. Large programs pay for that at each start.
+    pub(crate) fn records_functions(&self) -> bool {
+        self.allows(&HOLD)
+    }
+
+    /// Whether the drawn settings give runs different first starts.
+    pub(crate) fn varies_first_start(&self) -> bool {
+        let varies = |range: &SettingRange| !matches!(range, SettingRange::OneOf(values) if values.len() == 1);
+        self.ranges.iter().any(|(setting, range)| runner::snapshot::depends_on(setting) && varies(range))
+    }
+
+    pub(crate) fn runs_tests(&self, node: &str) -> bool {
+        self.test_services.iter().any(|service| service == node || self.roles.get(node) == Some(service))
+    }
+
+    /// Whether faults may hit any node.
+    pub(crate) fn may_hit_all(&self) -> bool {
+        self.targets.iter().filter(|node| !self.applications.contains(node)).count() >= self.node_count
+    }
+
+    /// Whether the failure model allows one more fault at this moment of a case's run.
+    pub(crate) fn may_crash(&self, case: &Case, at: &Occurrence) -> bool {
+        let mut earlier = case.faults.iter().filter(|fault| fault.from_start || Some(fault.at_ms) <= at.at_ms);
+        // A late fault needs a longer load, in which those that wait for an event would wait longer.
+        let (at_ms, load_ms) = (at.at_ms.unwrap_or(0), case.load_ms().unwrap_or(self.load_ms));
+        let has_expired = |it: &DrawnFault| it.began_ms.is_none() && at_ms + it.lasts_ms + self.recover_ms >= load_ms;
+        self.targets.contains(&at.node)
+            && at_ms < load_ms
+            && !earlier.clone().any(|fault| fault.trigger.is_some() && !fault.from_start && has_expired(fault))
+            && earlier.all(|fault| self.min_gap_ms.is_none() && !fault.kind.is_exclusive())
+    }
+
+    /// Sets how long the nodes get to converge after a case's faults, if the model needs that.
+    pub(crate) fn set_settle_time(&self, case: &mut Case) {
+        if self.needs_convergence && !case.faults.is_empty() {
+            case.settings.insert("phases.settle".into(), format!("{}ms", self.settle_ms + 2 * case.longest_fault_ms()));
+        }
+    }
+}
+
+fn millis(span: Duration) -> u64 {
+    span.as_millis() as u64
+}

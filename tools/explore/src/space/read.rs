@@ -1,0 +1,169 @@
+//! Reads the user's plan, and rejects mistakes in its `[explore]`.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base::NodeId;
+use fault::{KnownFailure, SearchSpace, SettingRange};
+use plan::{Diagnostics, Document, FromValue};
+use report::FindingKind;
+use run::{PlanSource, REGISTRY, RunError, RunPlan};
+
+use super::{REPLACED_SETTINGS, load, millis};
+use crate::case::Case;
+use crate::space::BasePlan;
+use crate::space::failure_model::FailureModel;
+use crate::space::load::WorkloadFreedom;
+
+/// Long partitions make TCP and reconnecting clients back off, so recovery gets at least this long.
+const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl BasePlan {
+    /// Reads the plan. Unless `real_time`, it runs in virtual time whatever testbed it names.
+    pub(crate) fn read(source: &PlanSource<'_>, real_time: bool) -> Result<BasePlan, RunError> {
+        let mut set = source.set.to_vec();
+        if !real_time {
+            set.push(("testbed".into(), virtual_backend::NAME.into()));
+        }
+        let (mut plan, scheduled) = read_without_schedule(&PlanSource { set: &set, seed: Some(1), ..source.clone() })?;
+        let (document, space): (_, SearchSpace) =
+            (plan.settings.document(), plan.extensions.take().unwrap_or_default());
+        let (root, is_traced) = (document.root(), plan.testbed == virtual_backend::NAME);
+        let model: String = root.section("objectives").get("model").unwrap_or_default();
+        let _names = plan.system.use_node_names();
+        let spared = &plan.system.info().spared_nodes;
+        let hit = || NodeId::all(plan.system.nodes()).filter(|node| !spared.contains(node)).collect();
+        let targets = space.nodes.clone().unwrap_or_else(hit);
+        let (rate_setting, lower_rates) = load::lower_rates(&plan, root.section("load").get("rate"));
+        // A run that waits for recovery lasts longer than the first, and its nodes idle meanwhile.
+        let task_wait: Duration = root.section("tasks").get("within").unwrap_or_default();
+        let longest_wait = task_wait + plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT) + Duration::from_secs(20);
+        let roles = roles(&plan);
+        let failure_model = FailureModel::from_plan(&plan, &space, &scheduled, &roles);
+        let base = BasePlan {
+            file: source.name.into(),
+            text: source.text.into(),
+            set,
+            common: common_settings(&plan),
+            name: plan.name.clone(),
+            is_traced,
+            node_count: plan.system.nodes() - spared.len(),
+            applications: spared.iter().map(NodeId::to_string).collect(),
+            load_targets: load_targets(&plan),
+            targets: targets.iter().map(NodeId::to_string).collect(),
+            min_gap_ms: space.min_gap.map(millis),
+            has_leader: plan.system.info().reports_leader,
+            kinds: failure_model.kinds,
+            only_between_services: failure_model.only_between_services,
+            known_failures: space.known.clone(),
+            roles,
+            actions: actions_by_node(&plan, &targets),
+            rate_setting,
+            lower_rates,
+            budget_factor: (2 * millis(longest_wait) / millis(plan.phases.total()).max(1)).max(10),
+            beyond_quorum: plan.fault_policy.beyond_quorum,
+            ranges: space.settings.clone(),
+            has_containers: plan.system.transport() == sut::Transport::Containers,
+            has_tests: plan.settings.has("tests"),
+            test_services: plan.test_services().into_iter().map(String::from).collect(),
+            movable_nodes: virtual_backend::movable_nodes(&plan).iter().map(NodeId::to_string).collect(),
+            saved_start_obstacle: match plan.settings.has("virtual.saved_start") {
+                true => Some("the plan sets `virtual.saved_start`"),
+                false => virtual_backend::saved_start::obstacle(&plan),
+            },
+            has_steady_load: plan.has_steady_load(),
+            may_take_shortcuts: is_traced && root.section("virtual").get("shortcuts") != Some(false),
+            load_ms: millis(plan.phases.load),
+            recover_ms: millis(root.section("faults").or("recover", Duration::from_secs(3)).min(plan.phases.load / 3)),
+            settle_ms: millis(plan.phases.settle),
+            needs_convergence: !["linearizable", "serializable", "snapshot-isolation"]
+                .iter()
+                .any(|it| model.ends_with(it)),
+            timeout_ms: millis(plan.client.timeout),
+            workload: WorkloadFreedom::from_plan(&plan),
+            has_preload: plan.settings.has("workload.preload"),
+            has_posix_disk: root.section("virtual").get::<String>("disk").is_some_and(|disk| disk == "posix"),
+        };
+        base.check_ranges()?;
+        check_known_failures(&base.known_failures)?;
+        Ok(base)
+    }
+
+    /// Tries each listed value and both ends of each range, so that a mistake shows at once.
+    fn check_ranges(&self) -> Result<(), Diagnostics> {
+        for (key, range) in &self.ranges {
+            let values = match range {
+                SettingRange::Numbers(range, unit) => [range.start(), range.end()].map(|n| format!("{n}{unit}")).into(),
+                SettingRange::OneOf(values) => values.clone(),
+                _ => Vec::new(),
+            };
+            for value in values {
+                self.render(&Case { settings: BTreeMap::from([(key.clone(), value)]), ..Case::default() })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The plan, and the kinds of faults in its own schedule. Only those count, so its times need not fit.
+fn read_without_schedule(source: &PlanSource<'_>) -> Result<(RunPlan, Vec<String>), Diagnostics> {
+    let scheduled = RefCell::new(Vec::new());
+    let without_schedule = |document: &mut Document| {
+        document.edit_strings(&mut |setting, _, text| {
+            let is_kind = setting.starts_with("faults.random.kinds[")
+                || (setting.starts_with("faults.at[") && setting.ends_with("].kind"));
+            scheduled.borrow_mut().extend(is_kind.then(|| text.clone()));
+        });
+        REPLACED_SETTINGS.iter().for_each(|path| document.remove(path));
+        Ok(())
+    };
+    let plan = REGISTRY.read_plan_with(source, &without_schedule, &[])?;
+    Ok((plan, scheduled.into_inner()))
+}
+
+fn load_targets(plan: &RunPlan) -> Vec<String> {
+    let info = plan.system.info();
+    let serving = NodeId::all(if plan.has_load { info.serving_nodes() } else { 0 });
+    serving.filter(|node| !info.spared_nodes.contains(node)).map(|node| node.to_string()).collect()
+}
+
+fn roles(plan: &RunPlan) -> BTreeMap<String, String> {
+    let topology = plan.system.info().topology();
+    let role = |node: NodeId| match topology.roles.iter().find(|(_, nodes)| nodes.contains(&node)) {
+        Some((role, _)) => role.clone(),
+        None if plan.system.transport() == sut::Transport::Containers => node.to_string(),
+        None => String::new(),
+    };
+    NodeId::all(plan.system.nodes()).map(|node| (node.to_string(), role(node))).collect()
+}
+
+fn common_settings(plan: &RunPlan) -> Vec<(String, String)> {
+    let mut settings = vec![("faults.optional".to_string(), "true".to_string())];
+    if !plan.fault_policy.beyond_quorum && plan.fault_policy.max_down.is_none() {
+        let minority = (plan.system.nodes().saturating_sub(plan.system.info().spared_nodes.len() + 1) / 2).max(1);
+        settings.push(("faults.max_down".into(), minority.to_string()));
+    }
+    if !plan.settings.has("recovery.timeout") {
+        settings.push(("recovery.timeout".into(), plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT).literal()));
+    }
+    settings
+}
+
+fn actions_by_node(plan: &RunPlan, targets: &[NodeId]) -> BTreeMap<String, Vec<String>> {
+    let Some(system) = plan.system.deployment.as_administered() else { return BTreeMap::new() };
+    let actions = targets.iter().map(|node| (node.to_string(), system.actions_of(*node)));
+    actions.filter(|(_, names)| !names.is_empty()).collect()
+}
+
+fn check_known_failures(known: &[KnownFailure]) -> Result<(), RunError> {
+    if known.iter().any(|entry| entry.place.trim().is_empty()) {
+        return Err(RunError::Unavailable(
+            "`explore.known`: an empty `place` would hide all failures of its kind".into(),
+        ));
+    }
+    let Some(wrong) = known.iter().find(|it| FindingKind::find(&it.kind).is_none()) else { return Ok(()) };
+    let hint = plan::did_you_mean(&wrong.kind, FindingKind::all().map(FindingKind::name));
+    let hint = hint.unwrap_or("a search prints the kind of each failure".into());
+    Err(RunError::Unavailable(format!("`explore.known`: there is no kind of finding `{}`; {hint}", wrong.kind)))
+}

@@ -1,0 +1,83 @@
+//! Makes a plain plan from the user's plan and a case.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use plan::{Diagnostics, Document, EffectivePlan, FromValue};
+use run::{PlanSource, REGISTRY, RunPlan};
+use virtual_backend::versions::{self, RunVersions};
+
+use super::REPLACED_SETTINGS;
+use crate::case::Case;
+use crate::space::BasePlan;
+
+/// Speed is not what is tested, so the other objectives are dropped.
+const SAFETY_OBJECTIVES: [&str; 3] = ["model", "other_models", "lost_writes"];
+
+impl BasePlan {
+    /// The plan of a case, with all its settings.
+    pub(crate) fn render(&self, case: &Case) -> Result<String, Diagnostics> {
+        Ok(self.read_case(case, &|_| {})?.effective)
+    }
+
+    /// The plan of a case as a regression test. It has no defaults and no paths of this machine, and
+    /// it cannot pass without the faults that had an effect.
+    pub(crate) fn render_for_saving(&self, case: &Case, found_with: &RunVersions) -> Result<String, Diagnostics> {
+        let mut case = Case { records_functions: false, ..case.clone() };
+        for idle in case.faults.iter_mut().filter(|fault| fault.began_ms.is_none()) {
+            idle.options.insert("optional".into(), "true".into());
+        }
+        let written = RefCell::new(Default::default());
+        let plan = self.read_case(&case, &|document| *written.borrow_mut() = document.effective_plan())?;
+        // The plan that was read has full paths, and placeholders instead of secrets.
+        let (mut document, texts) =
+            (EffectivePlan::document(&written.borrow()), BTreeMap::from_iter(plan.settings.texts()));
+        document
+            .edit_strings(&mut |setting, _, text| texts.get(setting).into_iter().for_each(|it| text.clone_from(it)));
+        REGISTRY.make_paths_relative(&mut document, &self.file);
+        document.remove("faults.optional");
+        document.set("faults.required", "true")?;
+        if self.is_traced && !found_with.is_empty() {
+            document.set(versions::SETTING, &found_with.literal())?;
+        }
+        Ok(document.effective())
+    }
+
+    /// Reads the plan of a case. `inspect` sees its settings before any default is added.
+    fn read_case(&self, case: &Case, inspect: &dyn Fn(&Document)) -> Result<RunPlan, Diagnostics> {
+        let edit = |document: &mut Document| {
+            REPLACED_SETTINGS.iter().chain(&["explore", "security"]).for_each(|path| document.remove(path));
+            let objectives = document.root().section("objectives").keys().into_iter();
+            let dropped = objectives.filter(|key| !SAFETY_OBJECTIVES.contains(key));
+            Vec::from_iter(dropped.map(|key| format!("objectives.{key}")))
+                .iter()
+                .for_each(|path| document.remove(path));
+            self.common.iter().try_for_each(|(key, value)| document.set(key, value))?;
+            document.set("faults.recover", &format!("{}ms", self.recover_ms))?;
+            document.set("faults.at", &case.faults_toml())?;
+            case.settings.iter().try_for_each(|(key, value)| document.set(key, &as_setting(key, value)))?;
+            let max_calls = case.max_calls.filter(|_| !document.has("virtual.max_calls"));
+            max_calls.iter().try_for_each(|calls| document.set("virtual.max_calls", &calls.to_string()))?;
+            if case.records_functions {
+                document.set("virtual.functions", "true")?;
+            }
+            for (setting, is_on) in
+                [("virtual.shortcuts", case.takes_shortcuts), ("virtual.saved_start", case.uses_saved_start)]
+            {
+                if is_on && !document.has(setting) {
+                    document.set(setting, "true")?;
+                }
+            }
+            inspect(document);
+            Ok(())
+        };
+        let source = PlanSource { name: &self.file, text: &self.text, set: &self.set, seed: Some(case.seed) };
+        REGISTRY.read_plan_with(&source, &edit, &[])
+    }
+}
+
+/// Variables are texts, also if they look like numbers.
+fn as_setting(key: &str, value: &str) -> String {
+    let is_variable = key.rsplit('.').nth(1).is_some_and(|table| ["env", "vars"].contains(&table));
+    if is_variable { value.to_string().literal() } else { value.into() }
+}

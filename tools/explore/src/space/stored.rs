@@ -1,0 +1,76 @@
+//! Describes the search space for the folder of a search. It must be the same when that is resumed.
+//!
+//! The first line has what `[explore]` allows. The rest is the plan that all cases share.
+
+use plan::{Diagnostics, Document};
+
+use crate::case::Case;
+use crate::kinds::KINDS;
+use crate::space::BasePlan;
+
+/// The plans that earlier releases have stored lack these.
+const LATER_SETTINGS: [&str; 3] = ["workload.padding", "client.padded", "system.padded"];
+/// The version of the default failure model from which on it has kinds only for links between services.
+const SERVICES_SINCE: u32 = 2;
+
+impl BasePlan {
+    pub(crate) fn description(&self) -> Result<String, Diagnostics> {
+        Ok(format!("{}\n{}", self.header(latest_version()), self.render(&Case::default())?))
+    }
+
+    /// Whether this release or an earlier one has written `stored` for the same plan.
+    pub(crate) fn has_description(&self, stored: &str) -> Result<bool, Diagnostics> {
+        let mut current = Document::parse(&self.file, &self.render(&Case::default())?)?;
+        let Some((header, plan)) = stored.split_once('\n') else { return Ok(false) };
+        let Ok(stored) = Document::parse(&self.file, plan) else { return Ok(false) };
+        for setting in LATER_SETTINGS {
+            if !stored.has(setting) {
+                current.remove(setting);
+            }
+        }
+        let has_same_header = (0..=latest_version()).any(|version| header == self.header(version));
+        Ok(has_same_header && stored.effective() == current.effective())
+    }
+
+    /// The first line, as it was with this version of the default failure model.
+    fn header(&self, version: u32) -> String {
+        let mut kinds = self.kinds.clone();
+        kinds.retain(|kind| kind.since <= version);
+        if version < SERVICES_SINCE {
+            kinds.retain(|kind| !self.only_between_services.contains(kind));
+        }
+        let names = Vec::from_iter(kinds.iter().map(|kind| kind.name));
+        format!("# {:?}", (names, &self.targets, self.min_gap_ms, &self.ranges))
+    }
+}
+
+fn latest_version() -> u32 {
+    KINDS.iter().map(|kind| kind.since).max().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{cluster, services};
+
+    #[test]
+    fn comments_and_spacing_do_not_make_another_plan() {
+        let plan = cluster("");
+        let stored = plan.description().unwrap().replace(" = ", "  =  ") + "# padding = 1\n";
+        assert!(plan.has_description(&stored).unwrap());
+    }
+
+    #[test]
+    fn a_variable_with_the_name_of_a_later_setting_makes_another_plan() {
+        let stored = services("system.env = { A = 'a' }").description().unwrap();
+        assert!(!services("system.env = { A = 'a', padding = 'b' }").has_description(&stored).unwrap());
+    }
+
+    #[test]
+    fn only_kinds_that_became_defaults_later_may_be_missing() {
+        let plan = cluster("");
+        let stored = |kinds: &str| cluster(&format!("explore.faults = [{kinds}]")).description().unwrap();
+        let earliest = "'kill', 'pause', 'partition', 'delay', 'loss', 'flaky', 'slow-disk'";
+        assert!(plan.has_description(&stored(earliest)).unwrap());
+        assert!(!plan.has_description(&stored("'kill', 'pause'")).unwrap());
+    }
+}

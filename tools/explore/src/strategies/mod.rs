@@ -1,0 +1,117 @@
+//! The ways to draw a case. Each is one file with a [`Strategy`], and an entry in [`STRATEGIES`].
+
+mod aim;
+mod mutate;
+mod races;
+mod swarm;
+mod sweep;
+
+use base::Rng;
+use serde::{Deserialize, Serialize};
+
+use crate::case::Case;
+use crate::coverage::Novelty;
+use crate::drawing::DrawContext;
+use crate::space::BasePlan;
+
+/// Of two whose turn it is, the earlier one draws.
+static STRATEGIES: &[StrategyKind] =
+    &[sweep::SWEEP, aim::AIM, aim::AIM_AT_START, swarm::SWARM, races::RACES, mutate::MUTATE];
+
+/// A way to draw cases. It does no I/O, and reads no clock.
+pub(crate) trait Strategy: Send {
+    /// The next case; `None` if there is nothing to try. The search drops a case that is no valid plan.
+    fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case>;
+
+    /// Notes one of its cases that is going to run. A resumed search calls this for each stored one.
+    fn count_draw(&mut self, _case: &Case) {}
+
+    /// Whether the faults of one of its runs went somewhere new. If not, it may lose weight.
+    fn has_yield(&self, novelty: &Novelty) -> bool {
+        novelty.has_hit_new_target
+    }
+}
+
+/// The entry of a strategy in the registry.
+pub(crate) struct StrategyKind {
+    /// In `trials.jsonl`.
+    pub name: &'static str,
+    /// In the summary.
+    pub description: &'static str,
+    pub weights: Weights,
+    /// Its weight is multiplied by this once it has had about five seconds.
+    pub late_factor: f64,
+    /// Whether all its faults at failpoints only repeat an earlier run, and so are no new tries.
+    pub repeats_failpoints: bool,
+    pub new: fn() -> Box<dyn Strategy>,
+}
+
+/// A strategy's share of the work, for each shape of system.
+pub(crate) struct Weights {
+    pub one_node: f64,
+    pub cluster: f64,
+    /// An application's bugs are in how it uses the nodes behind it, and rarely in those nodes.
+    pub application: f64,
+}
+
+impl Weights {
+    pub(crate) fn for_plan(&self, plan: &BasePlan) -> f64 {
+        match plan.node_count {
+            _ if !plan.applications.is_empty() => self.application,
+            1 => self.one_node,
+            _ => self.cluster,
+        }
+    }
+}
+
+/// A registered strategy. It is stored by its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct StrategyId(usize);
+
+impl StrategyId {
+    pub(crate) fn all() -> impl Iterator<Item = StrategyId> {
+        (0..STRATEGIES.len()).map(StrategyId)
+    }
+
+    pub(crate) fn kind(self) -> &'static StrategyKind {
+        &STRATEGIES[self.0]
+    }
+
+    fn find(name: &str) -> Option<StrategyId> {
+        StrategyId::all().find(|id| id.kind().name == name)
+    }
+}
+
+/// The strategy that always has a case. The first run counts as one of its own.
+impl Default for StrategyId {
+    fn default() -> StrategyId {
+        StrategyId::find(swarm::SWARM.name).expect("it is registered")
+    }
+}
+
+impl TryFrom<String> for StrategyId {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<StrategyId, String> {
+        StrategyId::find(&name).ok_or_else(|| format!("there is no strategy `{name}`"))
+    }
+}
+
+impl From<StrategyId> for String {
+    fn from(id: StrategyId) -> String {
+        id.kind().name.into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_names_in_stored_searches_are_read_and_written() {
+        let stored = r#"["sweep","aim","aim-at-start","swarm","hold","mutate"]"#;
+        let ids: Vec<StrategyId> = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&ids).unwrap(), stored);
+    }
+}

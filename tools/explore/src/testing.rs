@@ -1,0 +1,99 @@
+//! Tests a strategy without starting a program: plans are only read, and earlier runs are made up.
+
+use std::collections::BTreeSet;
+
+use base::Seed;
+use run::PlanSource;
+
+use crate::case::Case;
+use crate::coverage::Coverage;
+use crate::drawing::DrawContext;
+use crate::space::BasePlan;
+use crate::strategies::StrategyKind;
+use crate::trial::{Outcome, Trial};
+
+/// The seed of the made-up runs.
+pub(crate) const WITNESS_SEED: u64 = 777;
+const DRAWS: u64 = 60;
+
+/// A search that draws cases and runs none.
+pub(crate) struct DrySearch {
+    pub plan: BasePlan,
+    coverage: Coverage,
+    is_resumed: bool,
+}
+
+impl DrySearch {
+    pub(crate) fn new(plan: BasePlan) -> DrySearch {
+        DrySearch { plan, coverage: Coverage::default(), is_resumed: false }
+    }
+
+    pub(crate) fn after(mut self, mut trial: Trial) -> DrySearch {
+        self.coverage.add(&mut trial, &self.plan);
+        self
+    }
+
+    pub(crate) fn resumed(self) -> DrySearch {
+        DrySearch { is_resumed: true, ..self }
+    }
+
+    /// The first cases of a strategy, with one to three rounds. Each must be a valid plan.
+    pub(crate) fn cases(&mut self, kind: &StrategyKind) -> Vec<Case> {
+        let DrySearch { plan, coverage, is_resumed } = self;
+        let mut strategy = (kind.new)();
+        let mut cases = Vec::new();
+        for seed in 0..DRAWS {
+            let mut context = DrawContext { plan, coverage, seed, rounds: 1 + seed % 3, is_resumed: *is_resumed };
+            let Some(case) = strategy.draw(&mut context, &mut Seed(seed).rng()) else { continue };
+            plan.render(&case).unwrap();
+            strategy.count_draw(&case);
+            coverage.count_draws(&case);
+            cases.push(case);
+        }
+        cases
+    }
+}
+
+/// A plan for five replicas, with more settings.
+pub(crate) fn cluster(more: &str) -> BasePlan {
+    read("system = { kind = 'raft-kv', nodes = 5 }", more)
+}
+
+/// A plan for the services `n1` and `n2`, with more settings.
+pub(crate) fn services(more: &str) -> BasePlan {
+    let system = "
+        system.kind = 'command'
+        system.roles.web = { start = 'true {ip} {port}' }
+        system.roles.db = { start = 'true {ip} {port}', clients = false }
+        client.add.request = 'POST /{key}/{value}'
+        client.read.request = 'GET /{key}'
+        workload.kind = 'set'";
+    read(system, more)
+}
+
+fn read(system: &str, more: &str) -> BasePlan {
+    let text = format!("{system}\nload.rate = '10/s'\n{more}");
+    BasePlan::read(&PlanSource { name: "plan", text: &text, ..PlanSource::default() }, false).unwrap()
+}
+
+/// `n2` has made its third rename at this millisecond of the load, or before the load.
+pub(crate) fn run_with_rename(at_ms: Option<u64>) -> Trial {
+    let point = serde_json::json!({
+        "event": "rename", "matching": "^snapshot$", "following": "fsync new, unlink log", "count": 3,
+        "samples": [{ "node": "n2", "nth": 3, "at_ms": at_ms }],
+    });
+    Trial { points: vec![serde_json::from_value(point).unwrap()], ..passed_run() }
+}
+
+pub(crate) fn run_with_threads(threads: usize) -> Trial {
+    Trial { threads, holdable_calls: ["syscall:write".into()].into(), ..passed_run() }
+}
+
+pub(crate) fn run_with_http_link() -> Trial {
+    let links = BTreeSet::from([("n1".into(), "n2".into())]);
+    Trial { http_links: links.clone(), links, ..passed_run() }
+}
+
+fn passed_run() -> Trial {
+    Trial::new(Case { seed: WITNESS_SEED, ..Case::default() }, Outcome::Passed)
+}
