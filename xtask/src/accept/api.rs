@@ -1,5 +1,6 @@
-//! `cargo xtask accept api`: checks that programs written against the releases still compile, and that
-//! rustdoc has no warning.
+//! `cargo xtask accept api`: checks that programs written against the releases still compile, that
+//! each new public type can grow, and that rustdoc has no warning. It lists what is new since the last
+//! release.
 //!
 //! Each version of the workspace is documented as rustdoc JSON, which [`rustdoc`] reads and
 //! [`compare`] compares. `accept api/COMMIT` compares with that commit instead.
@@ -18,8 +19,8 @@ mod rustdoc;
 #[cfg(test)]
 mod tests;
 
-/// The commits whose API is released.
-const RELEASES: [&str; 3] = ["cc1f51a", "bb9a1ab", "16174ae"];
+/// The commits whose API is released, the oldest first.
+const RELEASES: [&str; 4] = ["cc1f51a", "bb9a1ab", "16174ae", "8cfb21d"];
 
 /// Old paths are hidden re-exports, and they lead through private modules.
 const RUSTDOC_FLAGS: &str =
@@ -37,15 +38,27 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let current = Api::load(&files.collect::<Vec<_>>())?;
     let commits =
         if acceptance.parts.is_empty() { RELEASES.map(String::from).into() } else { acceptance.parts.clone() };
-    for commit in commits {
-        let breaks = compare::breaking_changes(&Api::load(&document_commit(&commit, &cache)?)?, &current);
+    for commit in &commits {
+        let released = Api::load(&document_commit(commit, &cache)?)?;
+        let breaks = compare::breaking_changes(&released, &current);
         breaks.iter().for_each(|line| eprintln!("{line}"));
         eprintln!("{} breaking changes since {commit}", breaks.len());
         acceptance.expect(breaks.is_empty(), || format!("{} breaking changes since {commit}", breaks.len()));
+        if RELEASES.last() == Some(&commit.as_str()) {
+            report_additions(&compare::additions(&released, &current), commit, acceptance);
+        }
     }
     let lint = ["doc", "--quiet", "--workspace", "--no-deps", "--target-dir", "target/api/target"];
     acceptance.expect_cargo(&lint, &[UNSTABLE, ("RUSTDOCFLAGS", "-D warnings")]);
     Ok(())
+}
+
+fn report_additions(additions: &compare::Additions, commit: &str, acceptance: &mut Acceptance) {
+    additions.paths.iter().for_each(|path| eprintln!("+ {path}"));
+    eprintln!("{} public names are new since {commit}; the next release makes each a promise", additions.paths.len());
+    for path in &additions.exhaustive_types {
+        acceptance.miss(format!("the new type `{path}` cannot grow: make it `pub(crate)` or `#[non_exhaustive]`"));
+    }
 }
 
 /// The JSON files of a commit, made once for each version of rustdoc.

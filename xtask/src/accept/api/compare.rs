@@ -1,4 +1,4 @@
-//! Finds the changes between two versions of an API that break programs.
+//! Finds the changes between two versions of an API that break programs, and the additions.
 //!
 //! Every public path of the old version is looked up in the new one. That pairs each old type with
 //! its successor, whatever it is called now and whichever crate defines it. Signatures are then
@@ -16,25 +16,30 @@ use super::rustdoc::{Api, Bindings, Item};
 
 /// One sentence for each breaking change.
 pub fn breaking_changes(old: &Api, new: &Api) -> BTreeSet<String> {
-    let mut comparison = Comparison {
-        old,
-        new,
-        successors: BTreeMap::new(),
-        pending: Vec::new(),
-        arguments: Vec::new(),
-        breaks: BTreeSet::new(),
-    };
-    comparison.pair_paths();
-    while let Some(pair) = comparison.pending.pop() {
-        comparison.compare_items(&pair);
-    }
-    for (path, key, old, new) in std::mem::take(&mut comparison.arguments) {
-        if comparison.successors.contains_key(&key) && !comparison.is_same(&old, &new) {
-            comparison.report(&path, "has another signature");
+    Comparison::run(old, new).breaks
+}
+
+/// What a version promises beyond an older one.
+pub struct Additions {
+    /// New items and members, and new paths to old items.
+    pub paths: BTreeSet<String>,
+    /// The new types to which no later release could add a field or a variant.
+    pub exhaustive_types: BTreeSet<String>,
+}
+
+pub fn additions(old: &Api, new: &Api) -> Additions {
+    let released = Comparison::run(old, new);
+    // A comparison with itself visits all that users can reach.
+    let all = Comparison::run(new, new);
+    let exports = all.exports.into_iter().filter(|(export, _)| !released.exports.contains_key(export));
+    let mut additions = Additions { paths: exports.map(|(_, path)| path).collect(), exhaustive_types: BTreeSet::new() };
+    for (_, item) in all.items.into_iter().filter(|(address, _)| !released.items.contains_key(address)) {
+        if item.is_exhaustive_type {
+            additions.exhaustive_types.insert(item.path.clone());
         }
+        additions.paths.insert(item.path);
     }
-    comparison.compare_trait_impls();
-    comparison.breaks
+    additions
 }
 
 struct Comparison<'a> {
@@ -46,6 +51,15 @@ struct Comparison<'a> {
     /// Arguments whose type was not paired yet: the function, the key, the old and the new type.
     arguments: Vec<(String, String, Value, Value)>,
     breaks: BTreeSet<String>,
+    /// The path of each name that was looked up in the new version, by its module's key and the name.
+    exports: BTreeMap<(String, String), String>,
+    /// The items of the new version that were compared, by the address of their JSON.
+    items: BTreeMap<*const Value, ComparedItem>,
+}
+
+struct ComparedItem {
+    path: String,
+    is_exhaustive_type: bool,
 }
 
 /// A path, and the keys of what it names in the two versions.
@@ -55,7 +69,31 @@ struct ItemPair {
     new: String,
 }
 
-impl Comparison<'_> {
+impl<'a> Comparison<'a> {
+    fn run(old: &'a Api, new: &'a Api) -> Comparison<'a> {
+        let mut comparison = Comparison {
+            old,
+            new,
+            successors: BTreeMap::new(),
+            pending: Vec::new(),
+            arguments: Vec::new(),
+            breaks: BTreeSet::new(),
+            exports: BTreeMap::new(),
+            items: BTreeMap::new(),
+        };
+        comparison.pair_paths();
+        while let Some(pair) = comparison.pending.pop() {
+            comparison.compare_items(&pair);
+        }
+        for (path, key, old, new) in std::mem::take(&mut comparison.arguments) {
+            if comparison.successors.contains_key(&key) && !comparison.is_same(&old, &new) {
+                comparison.report(&path, "has another signature");
+            }
+        }
+        comparison.compare_trait_impls();
+        comparison
+    }
+
     fn report(&mut self, path: &str, what: &str) {
         self.breaks.insert(format!("`{path}` {what}"));
     }
@@ -76,7 +114,9 @@ impl Comparison<'_> {
                 Some("module") => {
                     let mut exports = self.new.exports(&new);
                     for (name, old) in self.old.exports(&old) {
-                        queue.push_back((format!("{path}::{}", name.0), old, exports.remove(&name)));
+                        let path = format!("{path}::{}", name.0);
+                        self.exports.insert((new.clone(), name.0.clone()), path.clone());
+                        queue.push_back((path, old, exports.remove(&name)));
                     }
                 }
                 Some("struct" | "enum" | "union" | "trait") => self.pair_types(ItemPair { path, old, new }),
@@ -144,6 +184,8 @@ impl Comparison<'_> {
     /// Compares two items and, recursively, their members.
     fn compare(&mut self, path: &str, old: &Member<'_>, new: &Member<'_>) {
         let (old_item, new_item) = (old.item, new.item);
+        let is_exhaustive_type = new_item.kind() != "variant" && is_closed(new_item);
+        self.items.insert(new_item.json, ComparedItem { path: path.into(), is_exhaustive_type });
         let has_same_bounds = old.bounds.len() == new.bounds.len()
             && old.bounds.iter().all(|old| new.bounds.iter().any(|new| self.is_same(old, new)));
         let (mut before, mut now) = (old.signature(), new.signature());

@@ -64,6 +64,7 @@ const PLANTED: &[(&str, &str, &str)] = &[
 ];
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn old_paths_pass_and_planted_breaks_fail() {
     let released = document(["", RELEASED]);
     let breaks = |sources: [&str; 2]| Vec::from_iter(compare::breaking_changes(&released, &document(sources)));
@@ -73,6 +74,23 @@ fn old_paths_pass_and_planted_breaks_fail() {
         let found = breaks([&inner, &api]);
         assert!(found.iter().any(|line| line.starts_with(expected)), "expected {expected}, found {found:#?}");
     }
+}
+
+#[test]
+fn additions_are_listed_and_must_be_able_to_grow() {
+    let released = document(["", "pub struct Old { pub id: u8 } #[non_exhaustive] pub enum Kind { A }"]);
+    let current = "
+        mod moved { pub struct Renamed { pub id: u8 } pub struct Returned(pub u8); pub enum Unreachable {} }
+        pub use moved::{Renamed, Renamed as Old};
+        impl Old { pub fn get() -> moved::Returned { moved::Returned(0) } pub(crate) fn private() {} }
+        #[non_exhaustive] pub enum Kind { A, B }
+        #[non_exhaustive] pub struct Open;
+        pub struct Opaque { id: u8 }
+        pub enum Closed {}";
+    let additions = compare::additions(&released, &document(["", current]));
+    let paths = ["Closed", "Kind::B", "Old::get", "Opaque", "Open", "Renamed", "moved::Returned", "moved::Returned::0"];
+    assert_eq!(Vec::from_iter(additions.paths), paths.map(|path| format!("api::{path}")));
+    assert_eq!(Vec::from_iter(additions.exhaustive_types), ["api::Closed", "api::moved::Returned"]);
 }
 
 /// Documents the crates `inner` and `api`, of which the second uses the first.
