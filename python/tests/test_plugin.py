@@ -112,7 +112,7 @@ def results():
 
 
 def test_the_plugin_is_the_installed_one():
-    assert not Path(pytest_assize.__file__).is_relative_to(ROOT)
+    assert Path(pytest_assize.__file__).is_relative_to(sys.prefix)
 
 
 @pytest.mark.parametrize("run", [under_docker, in_virtual_time])

@@ -42,7 +42,7 @@ struct Step {
 const STEPS: &[Step] = &[
     Step {
         name: "api",
-        promise: "the public API of every library crate has all that the releases had",
+        promise: "the public API of every library crate has all that the releases had, and its new types can grow",
         runs: 1,
         run: api::run,
     },
@@ -178,6 +178,12 @@ const STEPS: &[Step] = &[
         promise: "in an emulated ARM64 machine the tracer's tests pass, a search finds its bug, and runs repeat, within 30 minutes",
         runs: 1,
         run: arm64::run,
+    },
+    Step {
+        name: "emulator",
+        promise: "under the user mode of QEMU, virtual time is refused with the reason",
+        runs: 1,
+        run: |acceptance| ignored_tests("an_emulator_is_refused", acceptance),
     },
     Step {
         name: "choice",

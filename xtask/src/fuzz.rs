@@ -11,6 +11,14 @@ const HOOKS: &str = "--cfg fuzzing -C passes=sancov-module \
     -C llvm-args=-sanitizer-coverage-level=4 -C llvm-args=-sanitizer-coverage-inline-8bit-counters \
     -C llvm-args=-sanitizer-coverage-pc-table -C llvm-args=-sanitizer-coverage-trace-compares";
 
+/// Compiles the targets, without generating code. They include source files of other crates, so a
+/// change there can break them.
+pub fn check() -> Result<(), String> {
+    let check = ["check", "--quiet", "--locked", "--manifest-path", "fuzz/Cargo.toml", "--target-dir", "target"];
+    // Nothing is linked, so libFuzzer need not be built.
+    step("cargo", &check, &[("CUSTOM_LIBFUZZER_PATH", "libfuzzer.a"), ("CARGO_PROFILE_DEV_OPT_LEVEL", "0")])
+}
+
 /// Runs one target or all, each for SECONDS. A failing target does not stop the others.
 pub fn run(arguments: &[String]) -> Result<(), String> {
     let seconds = arguments.iter().find_map(|argument| argument.parse::<u32>().ok()).unwrap_or(10).max(1);

@@ -10,6 +10,7 @@ mod javascript;
 mod pgo;
 mod pictures;
 mod python;
+mod search;
 mod site;
 mod skips;
 mod target;
@@ -26,6 +27,7 @@ const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
   test [--install]     format, lints, all tests; --install first installs what they need (Debian, with sudo)
+  test --rest          the same, without the tests that `cargo test` runs
   test --quick         format, clippy and the unit tests
   search               a seed search in every reference protocol, 90 seconds in all: after a change of a protocol
   accept [NAME...] [--times N]
@@ -49,9 +51,8 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let rest = arguments.get(1..).unwrap_or_default();
     let done = match arguments.first().map(String::as_str) {
-        Some("test") if rest.iter().any(|argument| argument == "--quick") => test::quick(),
-        Some("test") => test::run(rest.iter().any(|argument| argument == "--install")),
-        Some("search" | "hunt") => test::search(),
+        Some("test") => test::run(rest),
+        Some("search" | "hunt") => search::run(),
         Some("accept") => accept::run(rest),
         Some("fuzz") => fuzz::run(rest),
         Some("time-to-bug") => time_to_bug::run(rest),

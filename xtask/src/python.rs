@@ -1,32 +1,81 @@
-//! Lints Python: ruff on every file that `ruff.toml` does not exempt, and mypy on those of them
-//! that are not tests.
+//! Lints Python and tests the pytest plugin, with tools in a virtual environment under `target`.
 
-use std::process::Command;
+use std::path::{Path, PathBuf};
 
-use crate::{root, skips, step};
+use crate::{output, root, skips, step, text};
 
-/// Pinned, so that a new release of either cannot fail an unchanged checkout. Flask and pytest are
-/// there for their types.
-const TOOLS: [&str; 4] = ["ruff==0.14.0", "mypy==1.18.2", "flask==3.1.2", "pytest==8.4.2"];
+/// Pinned, so that a new release cannot fail an unchanged checkout. Flask is there for its types.
+const TOOLS: [&str; 5] = ["ruff==0.14.0", "mypy==1.18.2", "flask==3.1.2", "pytest==8.4.2", "toxiproxy-python==0.1.1"];
 const ENVIRONMENT: &str = "target/python-tools";
+const NOT_INSTALLED: &str = "`cargo xtask test --install` installs the Python tools";
 
-/// With `with_install`, first installs both tools into a virtual environment under `target`.
-pub fn lint(with_install: bool) -> Result<(), String> {
-    let tool = |name: &str| root().join(ENVIRONMENT).join("bin").join(name).display().to_string();
-    let install = || {
-        step("python3", &["-m", "venv", ENVIRONMENT], &[])?;
-        step(&tool("pip"), &[&["install", "--quiet", "--disable-pip-version-check"], &TOOLS[..]].concat(), &[])
-    };
-    if with_install && let Err(why) = install() {
-        return skips::add("ruff and mypy", &why);
+pub fn install() -> Result<(), String> {
+    let pip = [&["install", "--quiet", "--disable-pip-version-check"], &TOOLS[..]].concat();
+    step("python3", &["-m", "venv", ENVIRONMENT], &[])
+        .and_then(|()| step(&text(&tool("pip")), &pip, &[]))
+        .or_else(|why| skips::add("installing the Python tools", &why))
+}
+
+/// Runs ruff on every file that `ruff.toml` does not exempt, and mypy on those that are not tests.
+pub fn lint() -> Result<(), String> {
+    if !tool("ruff").exists() {
+        return skips::add("ruff and mypy", NOT_INSTALLED);
     }
-    let Ok(listed) = Command::new(tool("ruff")).args(["check", "--show-files"]).current_dir(root()).output() else {
-        return skips::add("ruff and mypy", "`cargo xtask test --install` installs them");
-    };
-    step(&tool("ruff"), &["check", "--no-cache"], &[])?;
-    let (files, prefix) = (String::from_utf8_lossy(&listed.stdout), root().display().to_string());
-    let is_source = |file: &&str| file.ends_with(".py") && !file.trim_start_matches(&prefix).contains("/tests/");
-    let mut sources = files.lines().filter(is_source);
-    // One at a time: scripts in different folders may have the same name.
-    sources.try_for_each(|file| step(&tool("mypy"), &["--strict", "--cache-dir=target/mypy", file], &[]))
+    let ruff = text(&tool("ruff"));
+    step(&ruff, &["check", "--no-cache"], &[])?;
+    let files = output(&ruff, &["check", "--show-files"], &root())?;
+    let prefix = format!("{}/", root().display());
+    let files = files.lines().map(|file| file.trim_start_matches(&prefix));
+    let sources = files.filter(|file| file.ends_with(".py") && !file.contains("/tests/"));
+    for batch in batches(sources) {
+        step(&text(&tool("mypy")), &[&["--strict", "--cache-dir=target/mypy"], &batch[..]].concat(), &[])?;
+    }
+    Ok(())
+}
+
+/// Groups files so that no group has a name twice, which mypy refuses.
+fn batches<'a>(files: impl Iterator<Item = &'a str>) -> Vec<Vec<&'a str>> {
+    let mut batches: Vec<Vec<&str>> = Vec::new();
+    for file in files {
+        let has_same_name = |other: &&str| Path::new(other).file_name() == Path::new(file).file_name();
+        match batches.iter_mut().find(|batch| !batch.iter().any(has_same_name)) {
+            Some(batch) => batch.push(file),
+            None => batches.push(vec![file]),
+        }
+    }
+    batches
+}
+
+/// Tests the plugin with the binary of the tests. `accept pytest` does so with the wheel, which
+/// takes a release build.
+pub fn test_plugin() -> Result<(), String> {
+    const NAME: &str = "the tests of the pytest plugin";
+    if !tool("pytest").exists() {
+        return skips::add(NAME, NOT_INSTALLED);
+    }
+    let has_programs = ["nft", "gunicorn", "pg_createcluster", "redis-server"].into_iter().all(testkit::on_path);
+    if !has_programs || output("docker", &["version"], &root()).is_err() {
+        return skips::add(NAME, "they need Docker, and the packages of `cargo xtask test --install`");
+    }
+    install_plugin()?;
+    // That client's build takes minutes, and it does not use the plugin.
+    let chosen = ["python/tests/test_plugin.py", "-k", "not crates_io"];
+    let options = ["-p", "no:cacheprovider", "--durations=5", "--verbose"];
+    step(&text(&tool("pytest")), &[&chosen[..], &options].concat(), &[])
+}
+
+/// Puts the binary, the plugin and its entry point into the environment, as the wheel would.
+fn install_plugin() -> Result<(), String> {
+    let xtask = std::env::current_exe().map_err(|error| error.to_string())?;
+    output("ln", &["-sf", &text(&xtask.with_file_name("assize")), &text(&tool("assize"))], &root())?;
+    let script = "import sysconfig; print(sysconfig.get_path('purelib'), end='')";
+    let packages = PathBuf::from(output(&text(&tool("python")), &["-c", script], &root())?);
+    output("cp", &["python/pytest_assize.py", &text(&packages)], &root())?;
+    let metadata = packages.join("assize-0.dist-info");
+    crate::write(&metadata.join("METADATA"), "Metadata-Version: 2.1\nName: assize\nVersion: 0\n")?;
+    crate::write(&metadata.join("entry_points.txt"), "[pytest11]\npytest_assize = pytest_assize\n")
+}
+
+fn tool(name: &str) -> PathBuf {
+    root().join(ENVIRONMENT).join("bin").join(name)
 }

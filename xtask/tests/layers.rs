@@ -58,6 +58,18 @@ fn actual() -> Layers {
 }
 
 #[test]
+fn the_tests_of_one_crate_share_the_build_of_the_workspace() {
+    let features = |packages: &str| -> BTreeSet<String> {
+        let tree = ["tree", "--offline", "--prefix=none", "--format={p} {f}", packages];
+        let output = Command::new(env!("CARGO")).args(tree).current_dir(root()).output().expect("cargo runs");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).lines().map(|line| line.replace(" (*)", "")).collect()
+    };
+    let different = &features("--package=assize") - &features("--workspace");
+    assert!(different.is_empty(), "give these the workspace's features in crates/cli/Cargo.toml: {different:#?}");
+}
+
+#[test]
 fn crates_use_only_what_the_architecture_says() {
     let (documented, actual) = (documented(), actual());
     for (name, uses) in &actual {

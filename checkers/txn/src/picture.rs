@@ -2,17 +2,19 @@
 //! cycle, and the explanation below. The SVG is self-contained, has no scripts, and follows the
 //! reader's light or dark preference.
 
+mod card_text;
+
 use check_types::{Edge, EdgeKind, TxnAnomaly};
 use draw::{Svg, markup};
 use history::excerpt;
 use history::txn::Transactions;
 
 use super::explain::{precedence, process, show_transaction};
+use card_text::shorten;
 
 const WIDTH: f64 = 760.0;
 const LINE: f64 = 18.0;
 const MAX_CAPTION_CHARS: usize = 112;
-const MAX_CARD_CHARS: usize = 25;
 const MAX_CARD_LINES: usize = 4;
 const HALF_WIDTH: f64 = 102.0;
 
@@ -158,22 +160,6 @@ fn caption(transactions: &Transactions, anomaly: &TxnAnomaly) -> Vec<String> {
     lines
 }
 
-/// Shortens a micro-operation to fit a card. A list keeps its last elements; other text loses its
-/// middle.
-fn shorten(text: &str) -> String {
-    let chars: Vec<char> = text.chars().collect();
-    if chars.len() <= MAX_CARD_CHARS {
-        return text.to_string();
-    }
-    let (front, list) = text.split_once('[').unwrap_or((text, ""));
-    let ends = list.match_indices(' ').map(|(at, _)| format!("{front}[…{}", &list[at..]));
-    if let Some(short) = ends.into_iter().find(|short| short.chars().count() <= MAX_CARD_CHARS) {
-        return short;
-    }
-    let (front, back) = (chars[..MAX_CARD_CHARS - 11].iter(), chars[chars.len() - 9..].iter());
-    front.chain(&[' ', '…']).chain(back).collect()
-}
-
 fn wrap(text: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in excerpt(text).split(' ') {
@@ -187,21 +173,4 @@ fn wrap(text: &str) -> Vec<String> {
         lines[line].push_str(word);
     }
     lines
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn long_operations_are_shortened_to_fit_a_card() {
-        for (text, short) in [
-            ("read x [1 2]", "read x [1 2]"),
-            ("read 19 [2434 2818 3201 (4 more) 6594 8321 9538]", "read 19 [… 8321 9538]"),
-            ("read a-key-with-a-long-name [1 2 3]", "read a-key-wit …e [1 2 3]"),
-        ] {
-            assert_eq!(shorten(text), short);
-            assert!(short.chars().count() <= MAX_CARD_CHARS);
-        }
-    }
 }

@@ -15,6 +15,7 @@ use testkit::eventually;
 const SCRIPT: &str = "TESTBED_VICTIM_SCRIPT";
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn nodes_die_with_the_bench() {
     let stage = Sandbox::new();
     let run = run_id("deathsig");
@@ -31,6 +32,7 @@ fn nodes_die_with_the_bench() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
     let stage = Sandbox::new();
     let (dead, living) = (run_id("dead"), run_id("living"));
@@ -52,6 +54,7 @@ fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_panic_undoes_the_run() {
     let stage = Sandbox::new();
     let run = run_id("panic");
@@ -69,6 +72,7 @@ fn a_panic_undoes_the_run() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_node_cannot_be_started_after_the_run_was_undone() {
     let (stage, guard, mut bed) = start_run("late", 1);
     let run = guard.tag().run().to_string();
@@ -80,6 +84,7 @@ fn a_node_cannot_be_started_after_the_run_was_undone() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn undoing_twice_does_nothing_twice() {
     let stage = Sandbox::new();
     let run = run_id("twice");
@@ -92,6 +97,7 @@ fn undoing_twice_does_nothing_twice() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_state_file_that_cannot_be_read_is_reported_and_kept() {
     let stage = Sandbox::new();
     std::fs::write(stage.state_file("broken"), "{").unwrap();
@@ -101,6 +107,7 @@ fn a_state_file_that_cannot_be_read_is_reported_and_kept() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn runs_of_one_name_in_two_registries_share_neither_processes_nor_keys() {
     let (stages, run) = ([Sandbox::new(), Sandbox::new()], run_id("twins"));
     let [first, second] = stages.each_ref().map(|it| it.registry.register_unique(&run, it.dir.path()).unwrap());
@@ -115,6 +122,7 @@ fn runs_of_one_name_in_two_registries_share_neither_processes_nor_keys() {
 
 /// Not a test of its own: the assize process that the others kill.
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn victim_bench() {
     let Some(registry) = std::env::var_os(REGISTRY) else { return };
     let (run, script) = (std::env::var(RUN).unwrap(), std::env::var(SCRIPT).unwrap());

@@ -111,6 +111,7 @@ fn hidden_daemons(run: &str) -> usize {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_one_way_cut_stops_one_direction_and_is_counted() {
     needs_namespaces!("a_one_way_cut_stops_one_direction_and_is_counted");
     let mut cluster = Cluster::new("oneway", 3);
@@ -140,6 +141,7 @@ fn a_one_way_cut_stops_one_direction_and_is_counted() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_daemon_that_hides_is_found_by_its_namespace() {
     needs_namespaces!("a_daemon_that_hides_is_found_by_its_namespace");
     let stage = Sandbox::new();
@@ -157,6 +159,7 @@ fn a_daemon_that_hides_is_found_by_its_namespace() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn two_runs_use_the_same_addresses_side_by_side_and_leave_nothing() {
     needs_namespaces!("two_runs_use_the_same_addresses_side_by_side_and_leave_nothing");
     // Docker's interfaces come and go with the containers of other tests.
@@ -176,6 +179,7 @@ fn two_runs_use_the_same_addresses_side_by_side_and_leave_nothing() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_hidden_daemon_dies_with_its_bench_and_other_runs_go_on() {
     needs_namespaces!("a_hidden_daemon_dies_with_its_bench_and_other_runs_go_on");
     let living = Cluster::new("alive", 2);
@@ -194,6 +198,7 @@ fn a_hidden_daemon_dies_with_its_bench_and_other_runs_go_on() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep() {
     needs_namespaces!("a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep");
     let stage = Sandbox::new();
@@ -215,6 +220,7 @@ fn a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep() {
 
 /// Not a test of its own: the assize process that is killed.
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn victim_bench() {
     let Some(registry) = std::env::var_os(REGISTRY) else { return };
     let run = std::env::var(RUN).unwrap();

@@ -38,7 +38,9 @@ mod timeline;
 pub use compat::*;
 pub use databases::{PostgresServer, RedisServer, postgres_program};
 pub use processes::{KillOnDrop, eventually, tagged_processes};
-pub use requirements::{available, docker_available, kernel_available, on_path, report_missing, seed_factor};
+pub use requirements::{
+    available, docker_available, kernel_available, on_path, report_missing, seed_factor, virtual_time_available,
+};
 pub use small::{Mix, Small, every_history, random_history};
 pub use time::{cpu_seconds, ms, thread_cpu};
 pub use timeline::timeline;

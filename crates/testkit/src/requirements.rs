@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 use std::process::Command;
+use std::sync::LazyLock;
 
 /// Whether a test can run here: `programs` on the path and, if `root`, the privilege.
 ///
@@ -32,6 +33,16 @@ pub fn kernel_available(test: &str, [major, minor]: [u32; 2]) -> bool {
     numbers.ge([major, minor]) || report_missing(test, &[format!("Linux {major}.{minor}")])
 }
 
+/// As [`available`], for a test that runs programs in virtual time.
+pub fn virtual_time_available(test: &str) -> bool {
+    static HAS_NAMESPACES: LazyLock<bool> = LazyLock::new(|| {
+        let arguments = ["--map-root-user", "--net", "--pid", "--fork", "--mount-proc", "true"];
+        Command::new("unshare").args(arguments).output().is_ok_and(|output| output.status.success())
+    });
+    let missing = "user namespaces (`assize run PLAN --set testbed=virtual` says how to allow them)";
+    *HAS_NAMESPACES || report_missing(test, &[missing.into()])
+}
+
 /// Records a skip if anything is missing. Returns whether the test can run.
 pub fn report_missing(test: &str, missing: &[String]) -> bool {
     if missing.is_empty() {
@@ -50,9 +61,14 @@ pub fn report_missing(test: &str, missing: &[String]) -> bool {
 }
 
 /// Returns from the calling test unless the programs, and with `root` that privilege, are
-/// [`available`].
+/// [`available`]. `require!(virtual time)` asks [`virtual_time_available`].
 #[macro_export]
 macro_rules! require {
+    (virtual time) => {
+        if !$crate::virtual_time_available(std::thread::current().name().unwrap_or("a test")) {
+            return;
+        }
+    };
     ($programs:expr) => {
         $crate::require!($programs, root = false)
     };

@@ -1,8 +1,10 @@
 //! Tests the tracer with small shell and Python programs. Each test runs in its own process,
 //! because a `World` moves the whole process into new namespaces.
 
+mod harness;
+
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use base::{Seed, Time};
@@ -29,24 +31,16 @@ const TESTS: &[(&str, fn())] = &[
     ("output_through_a_reopened_stream_is_recorded_and_unmodelled_features_are_named", output_and_unmodelled),
 ];
 
-fn main() {
-    if cfg!(not(can_trace)) {
-        return println!("not run: virtual time needs an x86-64 or ARM64 processor");
-    }
-    let chosen: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
+fn main() -> ExitCode {
     if let Ok(test) = std::env::var("ASSIZE_WORLD") {
         let (_, test) = TESTS.iter().find(|(name, _)| *name == test).expect("it is in the list");
-        return test();
+        test();
+        return ExitCode::SUCCESS;
     }
-    let mut failed = 0;
-    for (name, _) in TESTS.iter().filter(|(name, _)| chosen.is_empty() || chosen.iter().any(|word| name.contains(word)))
-    {
+    harness::run(&Vec::from_iter(TESTS.iter().map(|(name, _)| *name)), None, |name| {
         let ended = Command::new(std::env::current_exe().expect("this test")).env("ASSIZE_WORLD", name).status();
-        let passed = ended.is_ok_and(|status| status.success());
-        println!("test {name} ... {}", if passed { "ok" } else { "FAILED" });
-        failed += i32::from(!passed);
-    }
-    std::process::exit(failed);
+        ended.is_ok_and(|status| status.success())
+    })
 }
 
 fn world(folder: &Path, nodes: usize, seed: u64) -> World {

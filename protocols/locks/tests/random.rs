@@ -92,6 +92,7 @@ fn trial(seed: u64, bug: Option<PlantedBug>, faults: FaultMix) -> (Option<Failur
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn holders_keep_what_they_are_promised_under_faults() {
     let (mut total, mut marks) = (BTreeMap::new(), 0);
     for seed in 0..100 * testkit::seed_factor() {

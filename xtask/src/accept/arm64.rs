@@ -33,7 +33,7 @@ const TESTS: [GuestTest; 2] = [
         name: "tracer",
         build: || Target::ARM64.build(&["test", "--no-run", "--release", "--locked", "--package", "assize-tracer"]),
         sources: &["crates/tracer/tests"],
-        script: "for test in /usr/local/bin/*; do $test || failed=1; done",
+        script: "for test in /usr/local/bin/*; do $test --include-ignored || failed=1; done",
     },
     GuestTest {
         name: "systems",

@@ -56,14 +56,14 @@ fn agrees_on_every_history_of_three_operations() {
 }
 
 #[test]
-#[ignore = "half a minute: part of the acceptance runs"]
+#[ignore = "half a minute: cargo xtask accept truth"]
 fn agrees_on_every_history_of_four_reads_and_writes() {
     let (valid, invalid) = exhaust(Small { operations: 4, cas: false, failures: false, pending: true });
     assert!(valid > 10_000 && invalid > 10_000, "{valid} {invalid}");
 }
 
 #[test]
-#[ignore = "tens of millions of histories: part of the acceptance runs, in release"]
+#[ignore = "tens of millions of histories: cargo xtask accept truth"]
 fn accept_agrees_on_every_history_of_four_and_five_operations() {
     exhaust(Small { operations: 4, cas: true, failures: true, pending: true });
     exhaust(Small { operations: 5, cas: false, failures: false, pending: true });
@@ -94,12 +94,13 @@ fn fuzz(rounds: u64) {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn agrees_on_random_histories() {
     fuzz(if cfg!(debug_assertions) { 5_000 } else { 150_000 });
 }
 
 #[test]
-#[ignore = "more than a million histories: part of the acceptance runs, in release"]
+#[ignore = "more than a million histories: cargo xtask accept truth"]
 fn accept_agrees_on_a_million_random_histories() {
     fuzz(200_000);
 }
@@ -169,6 +170,7 @@ fn threads_and_scattered_keys_change_nothing() {
 
 /// In histories that are long enough to be looked at in two halves.
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn two_threads_find_what_one_does() {
     let mix = Mix { operations: 60_000, keys: 3, unique: true, cas: 0.0, pending: 0.01, lies: 0.00003 };
     let mut rng = Rng::new(Seed(10));

@@ -153,12 +153,13 @@ fn objects_are_proven_both_ways() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn no_anomaly_is_proven_that_a_level_does_not_forbid() {
     prove_levels(500);
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes: cargo xtask accept truth"]
 fn no_anomaly_is_proven_in_many_histories() {
     prove_levels(5_000);
 }

@@ -118,6 +118,7 @@ fn fuzz(pair: Pair) {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn agrees_with_brute_force() {
     PAIRS.iter().for_each(|pair| fuzz(*pair));
 }
@@ -204,6 +205,7 @@ fn changed(rng: &mut Rng, order: &[u32]) -> Vec<u32> {
 /// Valid verdicts have an order that proves them; and whatever is changed in it, none is accepted
 /// for a model that does not hold.
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn no_order_is_proven_of_what_does_not_hold() {
     let options = Options { certificate: true, ..Options::default() };
     let (mut proven, mut valid) = (vec![0u32; PAIRS.len()], vec![0u32; PAIRS.len()]);
@@ -252,6 +254,7 @@ fn no_order_is_proven_of_what_does_not_hold() {
 /// Histories too long for brute force: the order of one model, shown for the others, proves what
 /// the checkers call valid and nothing else.
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn proofs_and_checkers_agree_on_longer_histories() {
     let options = Options { certificate: true, ..Options::default() };
     let long = Sessions { operations: 60, processes: 5, keys: 3, reads: 0.7, lies: 0.01, ..BASE };

@@ -288,7 +288,7 @@ fn causal_memory_is_refuted_without_trying_every_process() {
 
 /// The whole table. `ASSIZE_ROWS` selects the rows whose names have all its words.
 #[test]
-#[ignore = "minutes in a release build"]
+#[ignore = "minutes in a release build: cargo xtask accept truth"]
 fn every_broken_history_is_cheap_to_check() {
     let words = std::env::var("ASSIZE_ROWS").unwrap_or_default();
     let wanted = |_, name: &str| words.split_whitespace().all(|word| name.split([' ', '/']).any(|own| own == word));

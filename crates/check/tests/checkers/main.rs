@@ -23,6 +23,8 @@ mod simulated;
 mod stream;
 mod timed;
 mod txn_brute_force;
+#[path = "../../../../checkers/txn/src/picture/card_text.rs"]
+mod txn_card_text;
 mod txn_levels;
 mod txn_meaning;
 mod txn_names;

@@ -104,7 +104,7 @@ fn every_small_history_of_registers_agrees() {
 
 /// All histories of three transactions on one key: a million and more.
 #[test]
-#[ignore = "minutes in a release build"]
+#[ignore = "minutes in a release build: cargo xtask accept truth"]
 fn every_history_of_three_transactions_agrees() {
     every(Small { transactions: 3, ops: 2, keys: 1, lists: true });
     every(Small { transactions: 3, ops: 2, keys: 1, lists: false });

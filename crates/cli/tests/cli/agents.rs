@@ -58,6 +58,7 @@ fn has_ended(pid: &Pid) -> bool {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_writes_of_a_lost_agent_are_unknown() {
     testkit::require!(&["pgrep"]);
     let bench = Bench::exclusive();
@@ -82,6 +83,7 @@ fn the_writes_of_a_lost_agent_are_unknown() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn agents_end_with_their_controller_and_its_history_raises_no_alarm() {
     testkit::require!(&["pgrep"]);
     let bench = Bench::exclusive();
@@ -92,6 +94,7 @@ fn agents_end_with_their_controller_and_its_history_raises_no_alarm() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn agents_share_arrivals_and_rows_and_get_secrets() {
     let (bench, (server, requests)) = (Bench::exclusive(), recording_server());
     bench.write("users.csv", "name\na\nb\nc\nd\n");
@@ -123,6 +126,7 @@ fn agents_share_arrivals_and_rows_and_get_secrets() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_agents_of_a_url_get_its_options_and_files() {
     let (bench, (server, requests)) = (Bench::exclusive(), recording_server());
     bench.write("it's a \"body\"", "content");
@@ -137,6 +141,7 @@ fn the_agents_of_a_url_get_its_options_and_files() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn agents_that_cannot_work_are_refused() {
     let bench = Bench::new();
     let run = |more: &[&str]| bench.assize(&[&["run", "--set", "load.agents=['local', 'local']"], more].concat());
@@ -147,6 +152,7 @@ fn agents_that_cannot_work_are_refused() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_client_and_its_files_reach_another_host() {
     testkit::require!(&["ssh", "/usr/sbin/sshd", "ip", "python3"], root = true);
     let bench = Bench::exclusive();

@@ -46,6 +46,7 @@ fn first_evidence(bench: &Bench) -> String {
 
 #[test]
 fn every_call_that_changes_a_file_is_an_event() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc", "fallocate"], root = false);
     let bench = with_store(Bench::new());
     let setup = "system.setup=cd {dir}; test ! -e f; mkdir -p d; echo a > d/1; : > d/1; fallocate -l 1 d/1; ln -f d/1 f; sleep 1";
@@ -59,6 +60,7 @@ fn every_call_that_changes_a_file_is_an_event() {
 
 #[test]
 fn a_fault_waits_for_the_calls_before_its_event() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     let kill =
@@ -70,6 +72,7 @@ fn a_fault_waits_for_the_calls_before_its_event() {
 
 #[test]
 fn a_node_that_a_crash_in_its_first_start_has_broken_fails_the_run() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     let kill = fault("kind = 'kill', lasts = '10ms', from_start = true, after = 'create'");
@@ -84,6 +87,7 @@ fn a_node_that_a_crash_in_its_first_start_has_broken_fails_the_run() {
 
 #[test]
 fn a_hold_shows_a_race_and_breakpoints_alone_change_nothing() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     let racy = ["system.vars.bug=race", "load.rate=200/s", "phases.load=2s"];
@@ -112,6 +116,7 @@ fn a_hold_shows_a_race_and_breakpoints_alone_change_nothing() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn replicas_must_converge_and_actions_reach_their_nodes() {
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::exclusive());
@@ -141,6 +146,7 @@ fn replicas_must_converge_and_actions_reach_their_nodes() {
 
 #[test]
 fn a_busy_node_that_serves_no_write_is_a_livelock() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     let set = [&*fault("kind = 'kill', at = '1s', lasts = '10ms', target = 'n1'"), "virtual.max_calls=5000"];
@@ -150,7 +156,9 @@ fn a_busy_node_that_serves_no_write_is_a_livelock() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn every_aimed_fault_fires_and_the_schedule_of_the_plan_is_ignored() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     let too_late = fault("kind = 'power-cut', at = '1m', lasts = '1s', target = 'n1'");
@@ -161,6 +169,7 @@ fn every_aimed_fault_fires_and_the_schedule_of_the_plan_is_ignored() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_saved_failure_works_in_a_copy_of_the_project_and_needs_its_faults() {
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());

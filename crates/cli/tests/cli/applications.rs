@@ -51,6 +51,7 @@ fn check_every_kind(bench: &Bench, set: &[&str]) {
 
 #[test]
 fn faults_on_one_link_work_in_virtual_time() {
+    testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"], root = false);
     let bench = with_shop(Bench::new(), PROCESSES);
     check_every_kind(&bench, &["testbed=virtual"]);
@@ -59,6 +60,7 @@ fn faults_on_one_link_work_in_virtual_time() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn faults_on_one_link_work_in_namespaces_and_are_left_out_on_loopback() {
     testkit::require!(&["/usr/bin/python3"], root = true);
     let bench = with_shop(Bench::exclusive(), PROCESSES);
@@ -68,6 +70,7 @@ fn faults_on_one_link_work_in_namespaces_and_are_left_out_on_loopback() {
 
 #[test]
 fn a_counterexample_quotes_the_responses() {
+    testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"], root = false);
     let bench = with_shop(Bench::new(), PROCESSES);
     let set =
@@ -81,6 +84,7 @@ fn a_counterexample_quotes_the_responses() {
 pub static CHECKOUT_IMAGES: Mutex<()> = Mutex::new(());
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_checkout_service_charges_twice_if_a_reply_is_lost() {
     let programs =
         ["nft", "gunicorn", "/usr/lib/python3/dist-packages/flask", "pg_createcluster", "redis-server", "curl"];
@@ -100,6 +104,7 @@ fn the_checkout_service_charges_twice_if_a_reply_is_lost() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn in_containers_the_application_is_spared_and_restarted_by_its_policy() {
     if !testkit::available("in_containers", &["nft", "/usr/bin/python3"], false) {
         return;

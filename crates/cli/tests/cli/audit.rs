@@ -44,6 +44,7 @@ fn careless(bench: &Bench) {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn what_is_out_of_scope_is_refused_before_a_byte_is_sent() {
     let (bench, listener) = (Bench::new(), TcpListener::bind("127.0.0.1:0").expect("a port"));
     let address = listener.local_addr().expect("its address");
@@ -72,6 +73,7 @@ fn what_is_out_of_scope_is_refused_before_a_byte_is_sent() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn on_endpoints_only_own_keys_and_identities_change() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::exclusive();
@@ -118,6 +120,7 @@ fn on_endpoints_only_own_keys_and_identities_change() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_careless_server_has_every_finding_and_its_crash_repeats() {
     testkit::require!(&["python3"]);
     let bench = Bench::exclusive();
@@ -149,6 +152,7 @@ fn a_careless_server_has_every_finding_and_its_crash_repeats() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_changed_program_is_refused_and_a_check_without_its_database_is_not_clean() {
     testkit::require!(&["python3"]);
     let bench = Bench::exclusive();
@@ -164,6 +168,7 @@ fn a_changed_program_is_refused_and_a_check_without_its_database_is_not_clean() 
 }
 
 #[test]
+#[ignore = "needs clamscan: cargo xtask test"]
 fn clamav_finds_a_file_of_its_database() {
     testkit::require!(&["clamscan", "python3"]);
     let bench = Bench::new();
@@ -176,6 +181,7 @@ fn clamav_finds_a_file_of_its_database() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn redis_with_certificates_and_acls_has_no_findings() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::exclusive();

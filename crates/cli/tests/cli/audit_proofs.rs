@@ -43,6 +43,7 @@ fn check(bench: &Bench, name: &str, set: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn wrong_credentials_are_tried_wherever_the_plan_has_them() {
     testkit::require!(&["python3"]);
     let bench = guarded();
@@ -75,6 +76,7 @@ fn wrong_credentials_are_tried_wherever_the_plan_has_them() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_data_decides_and_not_the_status() {
     testkit::require!(&["python3"]);
     let bench = guarded();
@@ -96,6 +98,7 @@ fn the_data_decides_and_not_the_status() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_value_that_may_be_no_credential_passes_only_with_an_explicit_refusal() {
     testkit::require!(&["python3"]);
     let bench = guarded();
@@ -105,6 +108,7 @@ fn a_value_that_may_be_no_credential_passes_only_with_an_explicit_refusal() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn redis_must_check_the_password_of_a_user_and_end_its_sessions() {
     testkit::require!(&["redis-server"]);
     let bench = guarded();
@@ -126,6 +130,7 @@ fn redis_must_check_the_password_of_a_user_and_end_its_sessions() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_silent_server_passes_nothing() {
     testkit::require!(&["python3"]);
     let bench = guarded();
@@ -166,6 +171,7 @@ fn misspelt_names_get_a_warning_with_their_line() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn an_advisory_that_cannot_be_compared_is_not_run_until_it_is_accepted() {
     testkit::require!(&["python3"]);
     let bench = guarded();
@@ -188,6 +194,7 @@ fn an_advisory_that_cannot_be_compared_is_not_run_until_it_is_accepted() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_leak_is_minimized_from_a_fresh_node_and_an_exception_is_named() {
     testkit::require!(&["python3"]);
     let bench = guarded();
@@ -204,6 +211,7 @@ fn a_leak_is_minimized_from_a_fresh_node_and_an_exception_is_named() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn an_expired_certificate_of_the_plan_must_be_expired_and_of_the_same_issuer() {
     testkit::require!(&["redis-server", "openssl"]);
     let (bench, authority) = (guarded(), certificates::Authority::generate());
@@ -231,6 +239,7 @@ fn an_expired_certificate_of_the_plan_must_be_expired_and_of_the_same_issuer() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn an_audit_that_starts_nothing_has_its_time() {
     let bench = guarded();
     audit(&bench, &["security.lock=missing.lock"]).expect(1);

@@ -257,6 +257,8 @@ impl BackgroundRun {
 /// Waits until no other test runs a whole system, in this process or another; ends when it is
 /// dropped.
 pub fn exclusive() -> File {
+    let runs_ignored = std::env::args().any(|argument| argument.ends_with("-ignored"));
+    assert!(runs_ignored, "this test needs `#[ignore = \"one at a time: cargo xtask test\"]`");
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("alone");
     let file = File::create(path).expect("a lock file");
     file.lock().expect("the lock");

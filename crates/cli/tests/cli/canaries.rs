@@ -153,6 +153,7 @@ fn assert_all_origins_quoted(bench: &Bench) {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn no_command_writes_a_secret_of_any_origin() {
     testkit::require!(&["python3"]);
     let bench = planted();
@@ -173,6 +174,7 @@ fn no_command_writes_a_secret_of_any_origin() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_run_that_is_cut_short_leaves_no_secret() {
     testkit::require!(&["python3"]);
     let bench = planted();
@@ -192,6 +194,7 @@ fn a_run_that_is_cut_short_leaves_no_secret() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn tokens_stay_secret_if_the_plan_has_no_secret_and_a_load_agent_takes_them() {
     testkit::require!(&["python3"]);
     let bench = planted();

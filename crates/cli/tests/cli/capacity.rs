@@ -9,6 +9,7 @@ use crate::bench::Bench;
 
 /// The server takes 2 ms for each request, so it answers 500 a second at most.
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_limit_of_a_server_lies_in_the_bracket() {
     let (bench, server) = (Bench::exclusive(), slow_store(Duration::from_millis(2)));
     let plan = format!(
@@ -31,6 +32,7 @@ fn the_limit_of_a_server_lies_in_the_bracket() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_graceful_stop_waits_for_slow_answers() {
     let (bench, server) = (Bench::new(), slow_store(Duration::from_secs(3)));
     let plan = format!(

@@ -70,6 +70,7 @@ fn read(bench: &Bench, path: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs chromium: cargo xtask test"]
 fn one_click_leads_from_a_counterexample_to_the_log() {
     testkit::require!(&["cc", "chromium"]);
     const LINE: &str = "</b> comes from the cache";
@@ -110,6 +111,7 @@ fn one_click_leads_from_a_counterexample_to_the_log() {
 
 #[test]
 fn log_lines_stay_out_by_a_setting_and_of_exports_with_secrets() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"]);
     let bench = with_store();
     let has_lines = |folder: &str| {
@@ -126,6 +128,7 @@ fn log_lines_stay_out_by_a_setting_and_of_exports_with_secrets() {
 
 #[test]
 fn a_stripped_function_is_not_named_after_its_neighbour() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"]);
     let bench = with_store();
     bench.write("store.c", &STORE.replace("void replay_log", "static void replay_log"));
@@ -138,6 +141,7 @@ fn a_stripped_function_is_not_named_after_its_neighbour() {
 }
 
 #[test]
+#[ignore = "needs gdb: cargo xtask test"]
 fn crashes_and_hangs_have_stacks() {
     testkit::require!(&["cc", "gdb"]);
     let bench = with_store();
@@ -173,7 +177,9 @@ fn crashes_and_hangs_have_stacks() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn the_cause_is_the_kill_in_the_middle_of_a_compaction() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let (bench, plan) = (Bench::new(), root().join("examples/compaction/wrong.toml"));
     let kill = "faults={ recover = '0s', at = [{ at = '1s', after = 'unlink', kind = 'kill', lasts = '100ms' }] }";

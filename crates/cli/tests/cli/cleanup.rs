@@ -78,6 +78,7 @@ enum Ending {
 macro_rules! endings {
     ($($name:ident: $ending:expr, $bed:expr;)+) => {
         $(#[test]
+        #[ignore = "one at a time: cargo xtask test"]
         fn $name() {
             if $bed.is_here(stringify!($name)) {
                 leaves_nothing($ending, $bed);
@@ -211,6 +212,7 @@ fn processes(run: &str) -> Vec<(u32, String)> {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_killed_run_can_be_checked_over_all_that_was_answered() {
     let bench = Bench::exclusive();
     let fault = "faults.at=[{ at = \"500ms\", lasts = \"400ms\", kind = \"kill\", target = \"leader\" }]";

@@ -76,6 +76,7 @@ fn upgrade(bin: &str) -> String {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn nodes_are_set_up_once_and_upgraded_in_turn() {
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::exclusive());
@@ -99,7 +100,9 @@ fn nodes_are_set_up_once_and_upgraded_in_turn() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn an_upgrade_that_loses_data_or_does_not_start_fails() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::new());
     let run =
@@ -112,6 +115,7 @@ fn an_upgrade_that_loses_data_or_does_not_start_fails() {
 
 #[test]
 fn the_setup_survives_a_power_cut_and_is_repeated_after_a_wipe() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::new());
     let faults = "faults.at=[{ at = '0s', lasts = '100ms', kind = 'power-cut', target = 'n2' }, \
@@ -124,6 +128,7 @@ fn the_setup_survives_a_power_cut_and_is_repeated_after_a_wipe() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn what_does_not_come_up_is_named_with_its_output() {
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::exclusive());
@@ -142,6 +147,7 @@ fn what_does_not_come_up_is_named_with_its_output() {
 
 #[test]
 fn a_program_that_dies_shows_its_log_in_short_output_too() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::new());
     let set =
@@ -151,7 +157,9 @@ fn a_program_that_dies_shows_its_log_in_short_output_too() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn the_stored_plan_runs_from_any_folder() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::new());
     bench.assize(&arguments(&["testbed=virtual"])).expect(0);
@@ -164,6 +172,7 @@ fn the_stored_plan_runs_from_any_folder() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn mistakes_in_a_cluster_are_named() {
     let bench = with_plan(Bench::exclusive());
     for (setting, message) in [
@@ -185,6 +194,7 @@ fn mistakes_in_a_cluster_are_named() {
 
 #[test]
 fn nodes_without_clients_get_no_requests() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::new());
     let witness = "system.roles.witness={ clients = false, start = 'sleep 1000', ready = 'true', leader = 'false' }";

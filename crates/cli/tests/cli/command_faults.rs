@@ -43,6 +43,7 @@ fn bench() -> (Bench, RedisServer) {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_fault_counts_only_with_proof() {
     require!(&["redis-server"]);
     let (bench, _server) = bench();
@@ -58,6 +59,7 @@ fn a_fault_counts_only_with_proof() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn only_clean_runs_the_heal_of_a_killed_run() {
     require!(&["redis-server"]);
     let (bench, _server) = bench();
@@ -74,6 +76,7 @@ fn only_clean_runs_the_heal_of_a_killed_run() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn ctrl_c_heals() {
     require!(&["redis-server"]);
     let (bench, _server) = bench();
@@ -85,6 +88,7 @@ fn ctrl_c_heals() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_heal_that_fails_ends_the_run_and_stays_pending() {
     require!(&["redis-server"]);
     let (bench, _server) = bench();

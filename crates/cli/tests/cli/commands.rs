@@ -73,6 +73,7 @@ fn list_names_everything_there_is() {
 }
 
 #[test]
+#[ignore = "needs apt-get: cargo xtask test"]
 fn list_says_what_is_missing_here() {
     let bench = Bench::new();
     CommandOutput::of(bench.command(&["list", "systems"]).env("PATH", "").output().expect("it runs"))
@@ -165,6 +166,7 @@ fn what_is_not_there_is_66() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_missing_program_is_69_and_names_its_package() {
     let bench = Bench::new();
     let output = bench.command(&["run", "etcd"]).env("PATH", "").output().expect("it runs");
@@ -176,6 +178,7 @@ fn a_missing_program_is_69_and_names_its_package() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_node_that_does_not_start_is_69_with_the_end_of_its_log() {
     let bench = Bench::new();
     let start = "sh -c 'echo no such disk >&2; exit 3'";

@@ -24,6 +24,7 @@ const SHORT: [&str; 8] = [
 ];
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn two_plans_run_in_turn_and_their_cost_is_counted() {
     let _exclusive = exclusive();
     let runs = tempfile::tempdir().expect("a folder");

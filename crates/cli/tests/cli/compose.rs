@@ -58,6 +58,7 @@ fn remains(bench: &Bench) -> Vec<String> {
 const SHORT: [&str; 3] = ["phases.warmup=300ms", "phases.settle=500ms", "system.settle=500ms"];
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_is_valid_under_faults_and_its_run_can_be_checked_without_docker() {
     let Some(image) = TestImage::import("etcd_is_valid") else { return };
     let bench = Bench::exclusive();
@@ -83,6 +84,7 @@ fn etcd_is_valid_under_faults_and_its_run_can_be_checked_without_docker() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_is_invalid_with_serializable_reads() {
     let Some(image) = TestImage::import("etcd_is_invalid") else { return };
     let image = format!("system.env.ETCD_IMAGE={}", image.0);
@@ -112,6 +114,7 @@ volumes:
 "#;
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn what_exists_survives_and_nothing_is_left_after_kill_minus_nine() {
     let Some(image) = TestImage::import("what_exists_survives") else { return };
     let (bench, name) = (Bench::exclusive(), image.0.as_str());
@@ -147,6 +150,7 @@ fn what_exists_survives_and_nothing_is_left_after_kill_minus_nine() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_run_that_cannot_start_says_why() {
     let Some(image) = TestImage::import("cannot_start") else { return };
     let bench = Bench::exclusive();
@@ -173,6 +177,7 @@ services:
 ";
 
 #[test]
+#[ignore = "needs Docker: cargo xtask test"]
 fn a_draft_enables_the_profile_of_the_application_and_waits_for_its_database() {
     let Some(image) = TestImage::with("a_draft_enables", &["sleep"]) else { return };
     let bench = Bench::new();

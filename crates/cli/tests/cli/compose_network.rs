@@ -11,6 +11,7 @@ const PLAN: &str = "seed = 1\nphases = { load = '100ms', settle = '100ms' }\ntes
 const EXPECTED: &str = include_str!("compose_network/expected.txt");
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_service_has_the_network_that_it_has_under_docker() {
     let Some(image) = TestImage::with("a_service_has_the_network", &["/usr/bin/python3"]) else { return };
     let bench = Bench::exclusive();

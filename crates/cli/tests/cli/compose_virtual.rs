@@ -67,6 +67,7 @@ fn read(bench: &Bench, path: &str) -> String {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_service_sees_what_it_sees_under_docker() {
     let plan = "endpoints = ['peer:6379']\nservices = ['peer']\njobs = ['probe', 'below-init']\n[tests.idle]\ncommand = 'true'\n";
     let Some((bench, image)) = project("a_service_sees", PROBES, plan) else { return };
@@ -118,6 +119,7 @@ fn logs_on_both_testbeds(bench: &Bench, services: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn limits_terminals_and_restarts_are_those_of_docker() {
     let jobs = ["limited", "open-input", "terminal", "retried", "after-batches"];
     let plan = format!("jobs = {jobs:?}\nkeep_restart_policy = true\n{IDLE_PEER}");
@@ -130,6 +132,7 @@ fn limits_terminals_and_restarts_are_those_of_docker() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn an_image_is_not_copied_to_a_noexec_folder() {
     let file = "services: { peer: { image: IMAGE, command: redis-server } }";
     let Some((bench, _image)) = project("an_image_is_not_copied", file, IDLE_PEER) else { return };
@@ -152,6 +155,7 @@ services:
 "#;
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn optional_dependencies_may_fail_as_under_docker() {
     let Some((bench, _image)) = project("optional_dependencies", OPTIONAL, IDLE_PEER) else { return };
     let mut compose = compose_system::ComposeProgram::find().expect("Compose").command();
@@ -187,6 +191,7 @@ const WRITES: &str = "endpoints = ['store:6379']\nimages = ['saved.tar']\nkeep_r
     [faults]\nrecover = '0s'\nat = [{ at = '100ms', lasts = '100ms', kind = 'power-cut', target = 'store' }]\n";
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_power_cut_loses_what_a_service_of_an_archive_has_not_synced() {
     let Some((bench, image)) = project("a_power_cut_loses", WRITERS, WRITES) else { return };
     let saved =
@@ -207,6 +212,7 @@ fn a_power_cut_loses_what_a_service_of_an_archive_has_not_synced() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_restart_by_a_policy_is_on_the_timeline_also_without_logs() {
     let crashes_once = "command: sh -c 'test -e /data/ran && exec redis-server; echo >/data/ran; exit 3'";
     let (file, plan) = (

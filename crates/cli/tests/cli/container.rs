@@ -35,6 +35,7 @@ fn assize(bench: &Bench, arguments: &str) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "needs rsync: cargo xtask test"]
 fn runs_are_copied_out_seen_again_and_removed() {
     testkit::require!(PROGRAMS);
     let bench = Bench::new();
@@ -48,6 +49,7 @@ fn runs_are_copied_out_seen_again_and_removed() {
 }
 
 #[test]
+#[ignore = "needs rsync: cargo xtask test"]
 fn a_run_that_is_stopped_or_killed_is_copied_out() {
     testkit::require!(PROGRAMS);
     for signal in [Signal::TERM, Signal::KILL] {

@@ -106,6 +106,7 @@ fn scenario(fields: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask test"]
 fn no_kind_of_workload_passes_a_system_that_is_dead_hung_or_forgetful() {
     testkit::require!(&["curl"]);
     let bench = bench();
@@ -120,6 +121,7 @@ fn no_kind_of_workload_passes_a_system_that_is_dead_hung_or_forgetful() {
 
 #[test]
 fn each_scenario_must_recover_by_itself() {
+    testkit::require!(virtual time);
     let bench = bench();
     check(&bench, SCENARIOS, "dead-search", &[], 1, "the scenario `search` did not recover");
     check(&bench, SCENARIOS, "gone-search", &[], 1, "status 404");
@@ -131,6 +133,7 @@ fn each_scenario_must_recover_by_itself() {
 
 #[test]
 fn a_dead_worker_login_or_node_is_noticed_while_the_rest_works() {
+    testkit::require!(virtual time);
     let bench = bench();
     let poll = "{ request = 'GET /job', take.state = '/state'";
     let polling =
@@ -146,6 +149,7 @@ fn a_dead_worker_login_or_node_is_noticed_while_the_rest_works() {
 
 #[test]
 fn each_function_must_recover_by_itself() {
+    testkit::require!(virtual time);
     let cas = "client.cas = { request = 'POST /cas/{key}', body = '{expected},{value}', fail = [412] }";
     let workload = REGISTERS.replace("\"register\"", "'cas-register'") + cas;
     let bench = bench();
@@ -155,6 +159,7 @@ fn each_function_must_recover_by_itself() {
 
 #[test]
 fn data_that_has_run_out_and_sessions_that_have_ended_are_no_failure_to_recover() {
+    testkit::require!(virtual time);
     let bench = bench();
     let buy = scenario("step = [{ request = 'POST /buy', refused = 409 }]");
     check(&bench, &buy, "none", &[], 0, "as if their data had run out");
@@ -175,6 +180,7 @@ fn data_that_has_run_out_and_sessions_that_have_ended_are_no_failure_to_recover(
 
 #[test]
 fn without_faults_a_scenario_gets_no_probe() {
+    testkit::require!(virtual time);
     let bench = bench();
     check(&bench, &scenario("step = [{ request = 'POST /set' }]"), "none", &["faults.at=[]"], 0, "VALID");
     let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap();
@@ -182,7 +188,9 @@ fn without_faults_a_scenario_gets_no_probe() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_write_is_late_and_not_lost_only_where_reads_may_lag() {
+    testkit::require!(virtual time);
     let bench = bench();
     let eventual = format!("{REGISTERS}objectives.model = 'eventual-convergence'");
     for workload in [SET, QUEUE, SCENARIOS, &eventual] {
@@ -194,6 +202,7 @@ fn a_write_is_late_and_not_lost_only_where_reads_may_lag() {
 
 #[test]
 fn a_key_that_stays_unreadable_fails_the_run() {
+    testkit::require!(virtual time);
     let bench = bench();
     for workload in [REGISTERS, SET] {
         check(&bench, workload, "bad-key", &[], 1, "key 0 stays unreadable");
@@ -202,6 +211,7 @@ fn a_key_that_stays_unreadable_fails_the_run() {
 
 #[test]
 fn a_node_that_never_gets_ready_did_not_recover() {
+    testkit::require!(virtual time);
     let bench = bench();
     let visit = scenario("step = [{ request = 'GET /set' }]");
     check(&bench, &visit, "never-ready", &["system.nodes=2"], 1, "n1 did not recover");
@@ -211,6 +221,7 @@ fn a_node_that_never_gets_ready_did_not_recover() {
 
 #[test]
 fn a_fault_that_meets_no_work_is_not_tested() {
+    testkit::require!(virtual time);
     let bench = bench();
     let early = scenario("lasts = '1s'\nstep = [{ request = 'POST /set' }]\n");
     check(&bench, &early, "none", &[], 2, "(kill) was not tested");
@@ -220,6 +231,7 @@ fn a_fault_that_meets_no_work_is_not_tested() {
 
 #[test]
 fn replicas_are_compared_byte_by_byte_also_without_a_load() {
+    testkit::require!(virtual time);
     let bench = bench();
     let tests = "system.nodes = 2\nsystem.replica = 'cat {node}.dump'\ntests.api.command = 'sleep 1'";
     std::fs::write(bench.path("n1.dump"), b"a \x80").unwrap();

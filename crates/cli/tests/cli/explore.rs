@@ -9,11 +9,6 @@ fn plan(name: &str) -> String {
     root().join(format!("examples/compaction/{name}.toml")).display().to_string()
 }
 
-/// `None` without Python.
-fn bench(test: &str) -> Option<Bench> {
-    testkit::available(test, &["python3"], false).then(Bench::exclusive)
-}
-
 fn run(bench: &Bench, name: &str, set: &[&str]) -> CommandOutput {
     bench.assize(&with_settings(&["run", &plan(name), "--seed", "1", "--quiet"], set))
 }
@@ -29,8 +24,11 @@ fn start_after(command: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_fault_begins_exactly_before_or_after_its_event() {
-    let Some(bench) = bench("a_fault_begins_exactly_before_or_after_its_event") else { return };
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
     // The wrong order is: sync the draft, unlink the log, rename the draft, log a line.
     for (event, code, evidence) in [
         ("after = 'fsync', matching = 'new$'", 0, "after n1's fsync `snapshot.new`"),
@@ -49,7 +47,9 @@ fn a_fault_begins_exactly_before_or_after_its_event() {
 
 #[test]
 fn a_fault_whose_event_does_not_come_is_unknown_unless_it_is_optional() {
-    let Some(bench) = bench("a_fault_whose_event_does_not_come_is_unknown_unless_it_is_optional") else { return };
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
     let fault = kill_at("after = 'rename', matching = 'nothing'");
     run(&bench, "right", &[&fault]).expect(2).says(&["no evidence that fault #1"]);
     run(&bench, "right", &[&fault, "faults.optional=true"]).expect(0);
@@ -59,8 +59,10 @@ fn a_fault_whose_event_does_not_come_is_unknown_unless_it_is_optional() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn in_real_time_a_log_line_starts_a_fault_and_a_system_call_is_refused() {
-    let Some(bench) = bench("in_real_time_a_log_line_starts_a_fault_and_a_system_call_is_refused") else { return };
+    testkit::require!(&["python3"]);
+    let bench = Bench::exclusive();
     let settings = ["testbed=loopback", "phases.load=3s", "faults.recover=1s"];
     run(&bench, "right", &[&settings[..], &[&kill_at("after = 'log', matching = '^compacted'")]].concat()).expect(0);
     assert_eq!(bench.results()["faults"][0]["evidence"][0], "it began after n1's log `compacted 5 entries`");
@@ -90,7 +92,9 @@ fn a_new_leader_is_hit_and_no_more_nodes_go_down_than_allowed() {
 
 #[test]
 fn a_node_that_is_killed_while_paused_runs_again() {
-    let Some(bench) = bench("a_node_that_is_killed_while_paused_runs_again") else { return };
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
     let faults = "faults.at=[{ at = '1s', lasts = '1s', kind = 'pause', target = 'n1' }, \
                   { at = '1500ms', lasts = '1s', kind = 'kill', target = 'n1' }]";
     run(&bench, "right", &[faults]).expect(0);
@@ -98,7 +102,9 @@ fn a_node_that_is_killed_while_paused_runs_again() {
 
 #[test]
 fn log_patterns_and_the_command_decide_a_run() {
-    let Some(bench) = bench("log_patterns_and_the_command_decide_a_run") else { return };
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
     let run = |setting| run(&bench, "right", &[setting, "phases.load=2s"]);
     run("check.log_patterns=['corrupt', '^compacted \\d+']").expect(1).says(&["a log matches `^compacted \\d+`"]);
     run("check.log_patterns=['corrupt']").expect(0);
@@ -110,7 +116,9 @@ fn log_patterns_and_the_command_decide_a_run() {
 
 #[test]
 fn an_assertion_of_an_earlier_start_survives_a_power_cut_and_fails_the_run() {
-    let Some(bench) = bench("an_assertion_of_an_earlier_start_survives_a_power_cut_and_fails_the_run") else { return };
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
     let line = |message, kind: &str| {
         let fields =
             format!(r#""message":"{message}","display_type":"{kind}","assert_type":"{}""#, kind.to_lowercase());
@@ -146,6 +154,7 @@ int main(void) {
 
 #[test]
 fn an_assertion_that_is_never_flushed_arrives_or_leaves_the_run_unknown() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3", "cc"], root = false);
     let bench = Bench::exclusive();
     bench.write("node.c", UNFLUSHED);
@@ -163,8 +172,11 @@ fn an_assertion_that_is_never_flushed_arrives_or_leaves_the_run_unknown() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn no_fault_hides_a_crash() {
-    let Some(bench) = bench("no_fault_hides_a_crash") else { return };
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
     let full_disk = "faults.at=[{ at = '1s', lasts = '3s', kind = 'full-disk', target = 'n1' }]";
     let crash = start_after("(sleep 2; python3 -c 'import ctypes; ctypes.string_at(0)') 2> /dev/null & true");
     run(&bench, "right", &[&crash, full_disk]).expect(1).says(&["crashed with a segmentation fault"]);
@@ -175,6 +187,7 @@ fn no_fault_hides_a_crash() {
 
 #[test]
 fn the_search_finds_a_crash_point_and_saves_a_regression_test() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = Bench::new();
     let search = bench.assize(&["explore", &plan("wrong"), "--until-invalid", "--minimize-for", "90s"]).expect(1);
@@ -193,8 +206,11 @@ fn the_search_finds_a_crash_point_and_saves_a_regression_test() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_search_of_a_correct_system_passes_and_resumes() {
-    let Some(bench) = bench("a_search_of_a_correct_system_passes_and_resumes") else { return };
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
     let explore =
         |more: &[&str]| bench.assize(&[&["explore", &plan("right"), "--times", "4", "--json"], more].concat());
     explore(&[]).expect(0);
@@ -208,7 +224,9 @@ fn a_search_of_a_correct_system_passes_and_resumes() {
 
 #[test]
 fn a_replay_stops_with_the_files_and_calls_of_that_moment() {
-    let Some(bench) = bench("a_replay_stops_with_the_files_and_calls_of_that_moment") else { return };
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
     run(&bench, "wrong", &[&kill_at("after = 'unlink'"), "workload.keys=30"]).expect(1);
     let until = format!("{:.3}s", bench.results()["faults"][0]["start"].as_f64().unwrap() + 0.05);
     bench.assize(&["replay", "runs/latest", "--until", &until]).expect(0).says(&["it did the same as the run"]);

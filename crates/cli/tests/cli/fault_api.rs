@@ -20,6 +20,7 @@ fn run(bench: &Bench, function: &str, set: &[&str]) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn requested_faults_repeat_in_virtual_time() {
     testkit::require!(PROGRAMS);
     let bench = prepare(Bench::new(), REDIS);
@@ -34,6 +35,7 @@ fn requested_faults_repeat_in_virtual_time() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_command_that_dies_leaves_no_fault_and_no_address() {
     testkit::require!(PROGRAMS);
     let bench = prepare(Bench::new(), REDIS);
@@ -44,6 +46,7 @@ fn a_command_that_dies_leaves_no_fault_and_no_address() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_pause_heals_and_skips_the_faults_of_the_plan() {
     testkit::require!(PROGRAMS);
     let bench = prepare(Bench::new(), REDIS);
@@ -53,6 +56,7 @@ fn a_pause_heals_and_skips_the_faults_of_the_plan() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_call_waits_for_the_commands_of_a_fault() {
     testkit::require!(PROGRAMS);
     let bench = prepare(Bench::exclusive(), REDIS);
@@ -61,6 +65,7 @@ fn a_call_waits_for_the_commands_of_a_fault() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn faults_are_requested_on_namespaces() {
     testkit::require!(PROGRAMS, root = true);
     let bench = prepare(Bench::exclusive(), REDIS);
@@ -68,6 +73,7 @@ fn faults_are_requested_on_namespaces() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn faults_are_requested_from_a_service() {
     testkit::require!(&["nft"]);
     let Some(image) = TestImage::with("requested_from_a_service", PROGRAMS) else { return };

@@ -43,6 +43,7 @@ const SAMPLE: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_sample_of_faults_means_the_same_on_every_testbed() {
     let all = cases::all();
     let find = |words: &&str| *all.iter().find(|case| case.has_words(words)).expect(words);
@@ -50,7 +51,7 @@ fn a_sample_of_faults_means_the_same_on_every_testbed() {
 }
 
 #[test]
-#[ignore = "takes minutes: `cargo xtask accept faults`"]
+#[ignore = "takes minutes: cargo xtask accept faults"]
 fn every_fault_means_the_same_on_every_testbed() {
     let words = std::env::var("FAULT_CASES").unwrap_or_default();
     check(&Vec::from_iter(cases::pairwise().into_iter().filter(|case| case.has_words(&words))));
@@ -65,6 +66,7 @@ fn every_kind_has_a_row_and_every_testbed_a_column() {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn what_the_table_does_not_offer_is_refused() {
     in_parallel(available_testbeds(), runs::check_refusals);
 }

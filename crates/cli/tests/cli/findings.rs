@@ -45,6 +45,7 @@ fn edit(bench: &Bench, file: &str, change: impl Fn(&mut Value)) {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn names_change_no_verdict_and_no_group() {
     let bench = shop();
     bench.assize(&["run", "plan.toml"]).expect(1);
@@ -69,6 +70,7 @@ fn names_change_no_verdict_and_no_group() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_suite_expects_kinds_and_fields() {
     let bench = shop();
     let cases = [

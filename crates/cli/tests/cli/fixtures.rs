@@ -35,6 +35,7 @@ fn steps(bench: &Bench) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_setup_runs_once_for_each_snapshot_and_the_teardown_always() {
     let bench = Bench::new();
     bench.write("plan.toml", PLAN);
@@ -57,6 +58,7 @@ fn the_setup_runs_once_for_each_snapshot_and_the_teardown_always() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn coverage_is_merged_and_says_what_a_kill_has_lost() {
     let bench = Bench::new();
     bench.write("plan.toml", PLAN);

@@ -33,6 +33,7 @@ objectives = { p50 = "10s", error_share = "100%" }
 "#;
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn nodes_on_shared_hosts_are_partitioned_and_killed() {
     let bench = Bench::exclusive();
     let faults = r#"faults.at = [
@@ -53,6 +54,7 @@ fn nodes_on_shared_hosts_are_partitioned_and_killed() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_lost_host_and_a_silent_controller_leave_nothing() {
     let bench = Bench::exclusive();
     let faults = r#"faults.at = [{ at = "0s", lasts = "50s", kind = "partition", target = "n1" }]"#;
@@ -72,6 +74,7 @@ fn a_lost_host_and_a_silent_controller_leave_nothing() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn paths_and_arguments_arrive_unchanged() {
     let bench = Bench::exclusive();
     std::fs::create_dir(bench.path("it's a \"plan\"")).unwrap();

@@ -25,6 +25,7 @@ fn run(bench: &Bench, function: &str) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask test"]
 fn chosen_requests_fail_in_virtual_time_and_tls_is_named() {
     testkit::require!(PROGRAMS);
     let bench = with_example();
@@ -33,6 +34,7 @@ fn chosen_requests_fail_in_virtual_time_and_tls_is_named() {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask test"]
 fn the_search_finds_an_order_that_is_paid_twice() {
     testkit::require!(PROGRAMS);
     let bench = with_example();
@@ -44,6 +46,7 @@ fn the_search_finds_an_order_that_is_paid_twice() {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask test"]
 fn the_search_spares_the_link_between_two_nodes_that_share_the_load() {
     testkit::require!(PROGRAMS);
     let settings = ["system.roles.provider.clients=true", "explore.faults=['http-error', 'delay']"];

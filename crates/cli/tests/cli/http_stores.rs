@@ -21,6 +21,7 @@ after_start = "curl -fsS -d {init.keys.0} http://{addr}/unseal"
 "#;
 
 #[test]
+#[ignore = "needs curl: cargo xtask test"]
 fn a_sealed_store_takes_signed_conditional_writes() {
     testkit::require!(&["/usr/bin/python3", "curl"]);
     let bench = Bench::new();

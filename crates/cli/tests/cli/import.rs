@@ -69,6 +69,7 @@ fn run(bench: &Bench, arguments: &[&str]) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_jmeter_plan_sends_its_requests_and_its_results_are_jtl() {
     let (bench, (port, requests)) = (Bench::new(), serve());
     ["shop.jmx", "items.csv"].iter().for_each(|name| bench.write(name, &sample(name)));
@@ -97,6 +98,7 @@ fn the_lines_of_a_data_file_may_end_in_carriage_returns() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_plan_of_a_recording_is_accepted() {
     let (bench, (port, requests)) = (Bench::new(), serve());
     bench.write("shop.har", &sample("shop.har").replace("https://shop.test", &format!("http://127.0.0.1:{port}")));
@@ -106,6 +108,7 @@ fn the_plan_of_a_recording_is_accepted() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_plan_of_a_recording_sends_the_values_of_new_headers() {
     let (bench, (port, requests)) = (Bench::new(), serve());
     let entry = |method: &str, path: &str, sent: &[[&str; 2]], status: u16, got: &[[&str; 2]]| {
@@ -143,6 +146,7 @@ DELETE /carts/82 [COOKIE]
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_value_is_taken_from_an_error_and_stays_secret() {
     let (bench, (port, requests)) = (Bench::new(), serve());
     let plan = r#"

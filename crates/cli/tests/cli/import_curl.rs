@@ -97,6 +97,7 @@ const LISTED: &[(&str, &str)] = &[
 const VARIABLES: [(&str, &str); 3] = [("TOKEN", "t0k3n"), ("PASSWORD", "p@ss:w"), ("COOKIE", "a=1; b=2; c=3")];
 
 #[test]
+#[ignore = "needs curl: cargo xtask test"]
 fn a_plan_sends_what_curl_sends() {
     testkit::require!(&["bash", "curl"]);
     let (host, requests) = serve();
@@ -109,6 +110,7 @@ fn a_plan_sends_what_curl_sends() {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask test"]
 fn what_a_plan_sends_differently_is_listed() {
     testkit::require!(&["bash", "curl"]);
     let (host, requests) = serve();

@@ -207,36 +207,43 @@ fn check_sample(testbed: &str) {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn on_loopback() {
     check_sample("loopback");
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn in_namespaces() {
     check_sample("namespaces");
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn in_the_simulator() {
     check_sample("simulated");
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn in_virtual_time() {
     check_sample("virtual");
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn in_containers() {
     check_sample("compose");
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn on_remote_hosts() {
     check_sample("ssh");
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn in_a_suite() {
     if !is_available("loopback", "interrupts_in_a_suite") {
         return;
@@ -276,6 +283,7 @@ fixture.teardown = ["touch began; sleep $PAUSE; touch torn-down"]
 "#;
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn only_a_signal_that_is_repeated_later_skips_the_teardown() {
     for (pause, is_torn_down) in [(Duration::ZERO, true), (Duration::from_millis(1100), false)] {
         let bench = Bench::new();
@@ -295,6 +303,7 @@ fn only_a_signal_that_is_repeated_later_skips_the_teardown() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_worker_without_its_environment_and_session_is_gone_after_kill_minus_nine() {
     let bench = Bench::new();
     let start =
@@ -314,6 +323,7 @@ fn a_worker_without_its_environment_and_session_is_gone_after_kill_minus_nine() 
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn replicas_that_lag_have_lost_nothing_before_the_final_reads() {
     let bench = Bench::new();
     let set = ["testbed=simulated", "phases.warmup=0s", "phases.load=2s", "phases.settle=24h", "faults.at=[]"];

@@ -28,6 +28,7 @@ phases = { warmup = "300ms", load = "20s", settle = "500ms" }
 "#;
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_disk_that_fills_up_leaves_what_was_recorded_whole() {
     testkit::require!(&["unshare", "dd"], root = true);
     let bench = Bench::exclusive();

@@ -26,6 +26,7 @@ at = [{ at = "100ms", lasts = "50ms", kind = "kill", target = "n1" }]
 "#;
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_job_is_compared_with_its_baseline() {
     let bench = Bench::new();
     bench.write("plan.toml", JOB);
@@ -40,6 +41,7 @@ fn a_job_is_compared_with_its_baseline() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn folders_are_measured_checked_and_left_as_they_were() {
     let bench = Bench::new();
     for folder in ["mount/mine", "other/mine"] {
@@ -64,6 +66,7 @@ fn folders_are_measured_checked_and_left_as_they_were() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn moosefs_has_stale_files_only_if_its_mounts_cache_names() {
     testkit::require!(&["mfsmaster", "mfschunkserver", "mfsmount", "/dev/fuse"], root = true);
     let bench = Bench::exclusive();
@@ -90,6 +93,7 @@ time.sleep(600)
 "#;
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn a_fuse_daemon_that_waits_for_itself_is_ended_with_its_clients() {
     testkit::require!(&["python3", "/dev/fuse"], root = true);
     let bench = Bench::new();

@@ -57,6 +57,7 @@ fn written(folder: &Path) -> u64 {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn at_any_moment_every_recorded_transaction_reads_back_whole() {
     let bench = Bench::new();
     bench.write("plan.toml", PLAN);

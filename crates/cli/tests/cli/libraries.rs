@@ -38,6 +38,7 @@ fn run(bench: &Bench, set: &[&str]) -> CommandOutput {
 
 #[test]
 fn the_new_library_survives_a_power_cut_in_threads_and_in_processes() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = new_library("");
     run(&bench, &["virtual.saved_start=true"]).expect(0);
@@ -48,6 +49,7 @@ fn the_new_library_survives_a_power_cut_in_threads_and_in_processes() {
 
 #[test]
 fn an_action_that_loses_data_is_found() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = new_library("def compact(db): db.execute('delete from registers')\n");
     let action = "faults.at=[{ at = '1s', lasts = '100ms', kind = 'action', name = 'compact', target = 'n1' }]";
@@ -56,6 +58,7 @@ fn an_action_that_loses_data_is_found() {
 
 #[test]
 fn a_store_that_does_not_open_again_fails_the_run() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench =
         new_library("import os\ndef open(folder, first=open): os.mkdir(folder + '/lock'); return first(folder)\n");
@@ -64,6 +67,7 @@ fn a_store_that_does_not_open_again_fails_the_run() {
 
 #[test]
 fn a_worker_that_aborts_fails_the_run() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = new_library("import os\ndef compact(db): os.abort()\n");
     let action = "faults.at=[{ at = '1s', lasts = '100ms', kind = 'action', name = 'compact', target = 'n1' }]";
@@ -72,6 +76,7 @@ fn a_worker_that_aborts_fails_the_run() {
 
 #[test]
 fn a_refused_put_and_a_default_timeout_raise_no_alarm() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = new_library(
         "import socket\nsocket.setdefaulttimeout(0.01)\n\
@@ -87,6 +92,7 @@ fn a_missing_function_is_named() {
 
 #[test]
 fn power_is_cut_only_if_the_programs_that_write_run_on_the_node() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = Bench::new();
     bench.write("set.py", SET_PROGRAM);

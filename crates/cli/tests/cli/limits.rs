@@ -53,6 +53,7 @@ fn peak(bench: &Bench, arguments: &[&str]) -> (CommandOutput, u64) {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_time_limit_stops_a_hard_search_with_what_is_known() {
     let bench = Bench::new();
     bench.write("hard.jsonl", &hard());
@@ -69,6 +70,7 @@ fn a_time_limit_stops_a_hard_search_with_what_is_known() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_memory_limit_holds_for_a_search() {
     let bench = Bench::new();
     bench.write("hard.jsonl", &hard());
@@ -81,6 +83,7 @@ fn a_memory_limit_holds_for_a_search() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_memory_limit_holds_for_one_big_request() {
     let bench = Bench::new();
     // Nothing of the file is on disk, but all of it would be in memory.
@@ -109,6 +112,7 @@ fn endless() -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_time_limit_stops_reading_too() {
     let bench = Bench::new();
     std::fs::write(bench.path("endless.edn.zst"), endless()).expect("a file");

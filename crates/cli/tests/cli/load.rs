@@ -31,6 +31,7 @@ fn load(bench: &Bench, url: &str, more: &[&str]) -> (i32, Value) {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_url_is_loaded_at_a_rate_and_objectives_are_checked() {
     let (bench, server) = (Bench::exclusive(), server());
     let url = format!("http://{}/slow", server.address);
@@ -43,6 +44,7 @@ fn a_url_is_loaded_at_a_rate_and_objectives_are_checked() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn an_interrupted_load_meets_no_objective() {
     let (bench, server) = (Bench::new(), server());
     let url = format!("http://{}/", server.address);
@@ -59,6 +61,7 @@ fn an_interrupted_load_meets_no_objective() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn errors_are_counted_by_their_status() {
     let (bench, server) = (Bench::exclusive(), server());
     let (code, figures) = load(&bench, &format!("{}/broken", server.address), &["-c", "2", "-d", "text"]);
@@ -93,6 +96,7 @@ server.serve_forever()
 ";
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn https_needs_a_trusted_certificate() {
     testkit::require!(&["python3", "openssl"]);
     let bench = Bench::exclusive();
@@ -146,6 +150,7 @@ model = "linearizable"
 "#;
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn several_servers_share_the_load() {
     let (bench, servers) = (Bench::exclusive(), [server(), server()]);
     let [one, other] = servers.each_ref().map(|server| server.address.to_string());

@@ -41,6 +41,7 @@ fn serve(bench: &Bench, socket: &str) -> Arc<Mutex<Vec<String>>> {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn each_scenario_can_have_its_own_load_and_start() {
     let bench = Bench::new();
     let lines = serve(&bench, "a.sock");
@@ -64,6 +65,7 @@ fn each_scenario_can_have_its_own_load_and_start() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_scenario_can_wait_for_others_and_its_users_can_share_a_pace() {
     let bench = Bench::new();
     let lines = serve(&bench, "a.sock");
@@ -91,6 +93,7 @@ fn a_scenario_can_wait_for_others_and_its_users_can_share_a_pace() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn counts_and_a_graceful_stop_let_scenarios_finish() {
     let bench = Bench::new();
     let _servers = [serve(&bench, "a.sock"), serve(&bench, "b.sock")];
@@ -117,6 +120,7 @@ fn counts_and_a_graceful_stop_let_scenarios_finish() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn load_sends_a_fixed_number_with_default_headers_and_writes_a_page() {
     let bench = Bench::new();
     let lines = serve(&bench, "a.sock");

@@ -4,6 +4,7 @@ use crate::bench::{Bench, CommandOutput, root, with_settings};
 
 #[test]
 fn logging_shows_the_chosen_parts_in_virtual_time_and_changes_no_digest() {
+    testkit::require!(virtual time);
     let bench = Bench::new();
     let plan = root().join("examples/compaction/right.toml").display().to_string();
     let settings = ["phases.load=5s", "faults.at=[{ at = '1s', lasts = '1s', kind = 'power-cut', target = 'n1' }]"];

@@ -7,6 +7,7 @@ fn test(bench: &Bench, options: &[&str]) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_broadcast_that_tries_again_survives_a_partition_and_repeats() {
     testkit::require!(&["python3"]);
     let bench = Bench::exclusive();
@@ -22,6 +23,7 @@ fn a_broadcast_that_tries_again_survives_a_partition_and_repeats() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn by_the_clock_a_test_takes_as_long_as_it_should_and_leaves_nothing() {
     testkit::require!(&["python3"]);
     let bench = Bench::exclusive();
@@ -33,6 +35,7 @@ fn by_the_clock_a_test_takes_as_long_as_it_should_and_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "needs node: cargo xtask test"]
 fn a_counter_that_overwrites_others_is_found() {
     testkit::require!(&["node"]);
     let bench = Bench::new();
@@ -43,6 +46,7 @@ fn a_counter_that_overwrites_others_is_found() {
 
 #[test]
 fn what_a_node_does_wrong_is_reported_with_a_hint() {
+    testkit::require!(virtual time);
     let bench = Bench::new();
     let one = |node: &str| test(&bench, &["-w", "echo", "--node-count", "1", "--time-limit", "1", "--bin", node]);
     one("./no-such-node").refuses(69, &["the program `./no-such-node`", "build it"]);

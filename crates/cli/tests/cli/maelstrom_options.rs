@@ -55,6 +55,7 @@ fn has(text: &str, part: &str) {
 
 #[test]
 fn a_right_echo_node_is_valid_and_its_logs_are_printed() {
+    testkit::require!(virtual time);
     let bench = bench();
     let ended = test(&bench, "-w echo --concurrency 2n --log-stderr --log-net-send --log-net-recv", ECHO).expect(0);
     ["n1: n1 is up", "send c0 → n0", "recv n0 → c0"].iter().for_each(|part| has(&ended.out, part));
@@ -63,6 +64,7 @@ fn a_right_echo_node_is_valid_and_its_logs_are_printed() {
 
 #[test]
 fn times_has_the_spellings_of_maelstrom_and_of_earlier_releases() {
+    testkit::require!(virtual time);
     for option in ["--times", "--test-count", "--seeds"] {
         has(&test(&bench(), &format!("-w echo {option} 2"), ECHO).expect(0).out, "2 runs: 2 passed");
     }
@@ -70,6 +72,7 @@ fn times_has_the_spellings_of_maelstrom_and_of_earlier_releases() {
 
 #[test]
 fn ids_are_compared_exactly() {
+    testkit::require!(virtual time);
     let bench = bench();
     let ids = |text: &str| test(&bench, "-w unique-ids", &id(text));
     ids("1180591620717411303${me#n}$((1000 + count))").expect(0);
@@ -81,12 +84,14 @@ fn ids_are_compared_exactly() {
 
 #[test]
 fn a_reply_of_the_wrong_shape_names_the_node() {
+    testkit::require!(virtual time);
     let on_n1 = r#"case $me$type in n1read) rest="$rest,\"value\":[]" ;; n0read) rest="$rest,\"messages\":[]" ;; esac"#;
     has(&test(&bench(), "-w broadcast", on_n1).expect(1).out, "n1 answered with `read_ok` that lacks `messages`");
 }
 
 #[test]
 fn availability_counts_aborted_requests() {
+    testkit::require!(virtual time);
     let bench = bench();
     let aborts = format!(r#"{}; [ $((count % 4)) = 0 ] && rest='"type":"error","code":30'"#, id("[$$,$count]"));
     test(&bench, "-w unique-ids --availability 0.5", &aborts).expect(0);
@@ -95,12 +100,14 @@ fn availability_counts_aborted_requests() {
 
 #[test]
 fn with_rate_zero_nodes_run_without_requests() {
+    testkit::require!(virtual time);
     let ended = test(&bench(), "-w broadcast --rate 0 --log-stderr", "exit 1").expect(2);
     has(&ended.out, "n0 is up");
 }
 
 #[test]
 fn options_that_do_not_apply_are_named() {
+    testkit::require!(virtual time);
     let ignored = [
         "--key-count 3",
         "--max-txn-length 2",
@@ -150,6 +157,7 @@ fn the_plan_has_maelstroms_defaults_and_the_strongest_models() {
 
 #[test]
 fn every_model_of_a_list_is_checked() {
+    testkit::require!(virtual time);
     // Transactions of one step, on a store that forgets every write: serializable, but not in the
     // order of a session.
     let bench = bench();
@@ -169,6 +177,7 @@ fn every_model_of_a_list_is_checked() {
 
 #[test]
 fn a_script_that_cannot_start_says_why() {
+    testkit::require!(virtual time);
     let bench = bench();
     bench.write("plain.sh", "#!/bin/sh\n");
     executable(&bench, "windows.sh", "#!/bin/sh\r\n");
@@ -177,6 +186,7 @@ fn a_script_that_cannot_start_says_why() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn by_the_real_clock_final_reads_wait_for_late_replicas() {
     // Each element appears in a shared file a second after it was acknowledged.
     let bench = bench();
@@ -192,7 +202,9 @@ fn by_the_real_clock_final_reads_wait_for_late_replicas() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_node_that_spins_gets_a_hint() {
+    testkit::require!(virtual time);
     let bench = bench();
     executable(&bench, "spins", "#!/bin/sh\nwhile :; do :; done\n");
     let spins = bench.path("spins").display().to_string();

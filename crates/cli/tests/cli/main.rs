@@ -2,7 +2,8 @@
 //! output and files.
 //!
 //! Tests that run a whole system in real time need the processors for themselves, so they take
-//! turns ([`bench::exclusive`]), whatever the number of test threads.
+//! turns ([`bench::exclusive`]), whatever the number of test threads. CONTRIBUTING.md says which
+//! tests get an `#[ignore]`.
 
 mod agents;
 mod aiming;

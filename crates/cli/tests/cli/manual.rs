@@ -70,6 +70,7 @@ fn run_commands(bench: &Bench, page: &str, is_chosen: impl Fn(&str) -> bool) {
 }
 
 #[test]
+#[ignore = "needs etcd: cargo xtask test"]
 fn the_commands_of_the_first_pages_work() {
     testkit::require!(&["python3", "etcd"]);
     let bench = Bench::new();
@@ -84,6 +85,7 @@ fn the_commands_of_the_first_pages_work() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_commands_for_compose_work() {
     testkit::require!(&[
         "gunicorn",
@@ -140,6 +142,7 @@ fn the_plans_of_the_first_pages_are_read() {
 }
 
 #[test]
+#[ignore = "needs jsonschema: cargo xtask test"]
 fn the_settings_in_all_guides_fit_the_schemas() {
     testkit::require!(&[VALIDATOR, "git"]);
     let (bench, mut files) = (Bench::new(), Vec::new());

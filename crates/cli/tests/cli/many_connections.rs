@@ -14,6 +14,7 @@ fn load_under(limit: &str) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_soft_limit_of_descriptors_is_raised_and_the_hard_one_is_named() {
     load_under("ulimit -Sn 100").expect(1).says(&["timeout: 120"]);
     load_under("ulimit -n 100").refuses(69, &["ran out of file descriptors", "may have 100 here", "ulimit -Hn"]);

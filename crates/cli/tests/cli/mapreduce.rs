@@ -22,6 +22,7 @@ fn run(bench: &Bench, set: &[&str]) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn commands_count_the_words_of_files() {
     let bench = Bench::exclusive();
     bench.write("map.sh", r#"awk '{ for (i = 1; i <= NF; i++) print $i "\t1" }'"#);
@@ -32,6 +33,7 @@ fn commands_count_the_words_of_files() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_combiner_that_changes_the_result_is_invalid() {
     let bench = Bench::exclusive();
     run(&bench, &["system.mapper=cat", "system.combiner=head -n 1"]).expect(1);
@@ -41,6 +43,7 @@ fn a_combiner_that_changes_the_result_is_invalid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_mapper_that_fails_is_quoted() {
     let bench = Bench::exclusive();
     run(&bench, &["system.mapper=echo no such table >&2; exit 3"]).expect(2);

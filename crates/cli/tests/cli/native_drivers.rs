@@ -35,6 +35,7 @@ fn run(bench: &Bench, set: &[&str]) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn redis_serves_every_data_type_and_keeps_other_keys() {
     testkit::require!(&["redis-server", "redis-cli", "openssl"]);
     let bench = Bench::exclusive();
@@ -65,6 +66,7 @@ fn redis_serves_every_data_type_and_keeps_other_keys() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn postgres_serves_every_data_type_and_keeps_other_tables() {
     testkit::require!(&["pg_createcluster", "openssl"]);
     let bench = Bench::exclusive();
@@ -95,4 +97,32 @@ fn postgres_serves_every_data_type_and_keeps_other_tables() {
     assert_eq!(query("select * from data"), "0|theirs");
     let others = "select tablename from pg_tables where schemaname = 'public' and tablename not like '%-unnamed-%'";
     assert_eq!(query(others), "data");
+}
+
+/// Answers every message with a refused login, in the protocol of its third argument.
+const REFUSING_SERVER: &str = r#"
+import socketserver, sys
+FIELDS = b"SFATAL\0C28P01\0Mwho are you\0\0"
+REPLIES = {"resp": b"-WRONGPASS who are you\r\n", "postgres": b"E" + (len(FIELDS) + 4).to_bytes(4, "big") + FIELDS}
+class Handler(socketserver.BaseRequestHandler):
+    def handle(self):
+        while self.request.recv(4096):
+            self.request.sendall(REPLIES[sys.argv[3]])
+socketserver.ThreadingTCPServer((sys.argv[1], int(sys.argv[2])), Handler).serve_forever()
+"#;
+
+#[test]
+fn a_refused_login_is_quoted() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    bench.write("server.py", REFUSING_SERVER);
+    for kind in ["resp", "postgres"] {
+        let plan = format!(
+            "testbed = 'virtual'\nload.rate = '5/s'\n\
+             system = {{ kind = 'command', nodes = 1, start = 'python3 server.py {{ip}} {{port}} {kind}' }}\n\
+             client = {{ kind = '{kind}', user = 'tester', password = {PASSWORD:?} }}\n"
+        );
+        bench.write("plan.toml", &plan);
+        run(&bench, &[]).refuses(UNAVAILABLE, &["who are you"]);
+    }
 }

@@ -55,6 +55,7 @@ fn as_nobody(wrapper: &[&str], plan: &str, arguments: &[&str]) -> (CommandOutput
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn an_ordinary_user_gets_every_network_fault_and_regions() {
     testkit::require!(&[], root = true);
     let _alone = exclusive();
@@ -66,6 +67,7 @@ fn an_ordinary_user_gets_every_network_fault_and_regions() {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn the_nodes_of_an_ordinary_user_keep_the_uid_and_have_no_capabilities() {
     testkit::require!(&[], root = true);
     let plan = r#"
@@ -79,6 +81,7 @@ fn the_nodes_of_an_ordinary_user_keep_the_uid_and_have_no_capabilities() {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn where_user_namespaces_are_forbidden_the_remedy_is_named() {
     testkit::require!(&["unshare", "setpriv"], root = true);
     // The limit is that of a user namespace of the test's own.
@@ -95,7 +98,9 @@ fn where_user_namespaces_are_forbidden_the_remedy_is_named() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn virtual_time_has_regions_duplicates_and_reordering_and_repeats() {
+    testkit::require!(virtual time);
     let bench = Bench::new();
     bench.write("plan.toml", &format!("{PLAN}{REGIONS}"));
     let digests = [(); 2].map(|()| {
@@ -110,6 +115,7 @@ fn virtual_time_has_regions_duplicates_and_reordering_and_repeats() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn other_testbeds_refuse_regions_and_packet_faults() {
     let bench = Bench::new();
     bench.write("faults.toml", PLAN);

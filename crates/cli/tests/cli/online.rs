@@ -24,6 +24,7 @@ const TWO_LEADERS: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_first_violation_ends_the_run() {
     let bench = Bench::exclusive();
     bench.assize(TWO_LEADERS).expect(1);

@@ -12,7 +12,9 @@ system = { kind = "command", nodes = 1, start = "/usr/bin/python3 library.py {ip
 "#;
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn only_a_resource_that_is_gone_is_a_lost_write() {
+    testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"]);
     let bench = Bench::new();
     bench.write("library.py", include_str!("openapi/library.py"));

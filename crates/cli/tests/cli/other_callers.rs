@@ -48,6 +48,7 @@ fn run_checkout(bench: &Bench, image: &TestImage, folder: &str, word: &str, setu
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_digest_depends_on_texts_and_not_on_the_caller() {
     let programs = ["/bin/sh", "cat", "getent", "grep", "ls", "redis-server", "stat"];
     let Some(image) = TestImage::with("a_digest_depends", &programs) else { return };

@@ -14,6 +14,7 @@ fn store(plan: &str, seed: u64) -> (i32, Value) {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_wrong_store_is_invalid_and_the_witness_says_why() {
     testkit::require!(&["python3"]);
     let _exclusive = exclusive();
@@ -24,6 +25,7 @@ fn the_wrong_store_is_invalid_and_the_witness_says_why() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_right_store_is_valid() {
     testkit::require!(&["python3"]);
     let _exclusive = exclusive();
@@ -34,6 +36,7 @@ fn the_right_store_is_valid() {
 
 /// As a library, on loopback.
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn transactions_on_sqlite_are_right_and_statements_alone_are_not() {
     testkit::require!(&["python3"]);
     let _exclusive = exclusive();
@@ -45,6 +48,7 @@ fn transactions_on_sqlite_are_right_and_statements_alone_are_not() {
 
 /// Over HTTP templates for functions that no register has.
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_broker_that_forgets_loses_values_and_gives_held_locks_away() {
     testkit::require!(&["python3"]);
     let _exclusive = exclusive();
@@ -90,6 +94,7 @@ lost_writes = 0
 /// Twice against the same store: each run asks under a prefix of its own, so what the first left
 /// does not confuse the second.
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_system_that_runs_already_is_attached_to_and_left_running() {
     testkit::require!(&["python3"]);
     let bench = Bench::exclusive();
@@ -110,6 +115,7 @@ fn a_system_that_runs_already_is_attached_to_and_left_running() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn faults_need_a_system_that_was_deployed() {
     let bench = Bench::new();
     let plan = ATTACHED.replace("ADDRESS", "127.0.0.1:1");
@@ -119,6 +125,7 @@ fn faults_need_a_system_that_was_deployed() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_system_that_does_not_answer_is_69() {
     let bench = Bench::new();
     bench.write("attached.toml", &ATTACHED.replace("ADDRESS", "127.0.0.1:1"));

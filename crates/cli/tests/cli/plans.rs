@@ -57,6 +57,7 @@ fn every_built_in_plan_is_run_by_a_test_here_or_by_the_suite_of_audits() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn raft_kv_is_valid() {
     let results =
         run("raft-kv", 1, &["phases.warmup=500ms", "phases.load=9s", &faults(&[KILL_LEADER, CUT_LEADER])]).results;
@@ -87,6 +88,7 @@ fn raft_kv_that_forgets_is_invalid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn raft_kv_keeps_transactions_apart() {
     assert_valid(
         &run("raft-kv-transactions", 1, &["phases.warmup=0s", "phases.load=6s", &faults(&[KILL_LEADER, CUT_LEADER])])
@@ -100,6 +102,7 @@ fn raft_kv_with_write_skew_is_invalid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn raft_kv_delivers_every_element() {
     assert_valid(&run("raft-kv-queue", 1, &["phases.warmup=0s", "phases.load=4s", &faults(&[KILL_LEADER])]).results);
 }
@@ -111,6 +114,7 @@ fn raft_kv_that_loses_an_element_is_invalid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn raft_kv_whose_members_change_is_valid() {
     let admin = "admin.at=[{ at = '300ms', do = 'members n1 n2 n3 n4 n5' }, { at = '3500ms', do = 'transfer n4' }, \
         { at = '4s', do = 'members n1 n4 n5' }, { at = '5s', do = 'members n2 n3 n4 n5' }]";
@@ -126,6 +130,7 @@ fn raft_kv_whose_members_change_is_valid() {
 /// Real processes share the clocks and disks of this machine, which are not to be broken: that
 /// takes a world of virtual time.
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn raft_kv_on_bad_machines_is_valid() {
     let bench = Bench::new();
     bench.assize(&["run", "raft-kv-machines", "--seed", "1", "--quiet"]).expect(0);
@@ -139,6 +144,7 @@ fn raft_kv_on_bad_machines_is_valid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn paxos_register_is_valid() {
     let kill = "{ at = '1s', lasts = '1s', kind = 'kill', target = 'random' }";
     let cut = "{ at = '4s', lasts = '1s', kind = 'partition', shape = 'isolate', target = 'minority' }";
@@ -146,6 +152,7 @@ fn paxos_register_is_valid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn pbft_kv_tolerates_a_byzantine_node_where_raft_kv_does_not() {
     let schedule = faults(&["{ at = '1s', lasts = '3s', kind = 'lie', target = 'leader' }"]);
     // Signatures are dear for a machine that tests other things as well.
@@ -167,6 +174,7 @@ fn every_store_of_ours_can_be_chosen() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn commit_kv_is_valid() {
     let kill = "{ at = '500ms', lasts = '800ms', kind = 'kill', target = 'random' }";
     let cut = "{ at = '2500ms', lasts = '800ms', kind = 'partition', shape = 'isolate', target = 'random' }";
@@ -192,6 +200,7 @@ fn commit_kv_waits_only_for_a_single_coordinator() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn locks_keep_late_writes_out() {
     assert_valid(&run("locks", 1, &["phases.warmup=0s", "phases.load=7s", &faults(&[KILL_LEADER])]).results);
 }
@@ -202,6 +211,7 @@ fn locks_without_fencing_are_invalid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn ring_kv_is_valid() {
     let kill = "{ at = '500ms', lasts = '1s', kind = 'kill', target = 'random' }";
     let cut = "{ at = '3s', lasts = '1s', kind = 'partition', shape = 'isolate', target = 'random' }";
@@ -218,6 +228,7 @@ fn ring_kv_whose_quorums_do_not_meet_is_invalid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn mapreduce_outlasts_a_worker_and_its_master() {
     let worker = "{ at = '300ms', lasts = '600ms', kind = 'kill', target = 'follower' }";
     let master = "{ at = '1500ms', lasts = '300ms', kind = 'kill', target = 'leader' }";
@@ -232,6 +243,7 @@ fn mapreduce_outlasts_a_worker_and_its_master() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn gossip_is_valid() {
     let kill = "{ at = '500ms', lasts = '800ms', kind = 'kill', target = 'random' }";
     let cut = "{ at = '2s', lasts = '1500ms', kind = 'partition', shape = 'isolate', target = 'minority' }";
@@ -244,6 +256,7 @@ fn gossip_without_anti_entropy_is_invalid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_soak_shows_what_each_node_takes() {
     let ran = run("soak", 1, &["phases.warmup=0s", "phases.load=3s"]);
     assert_valid(&ran.results);
@@ -271,6 +284,7 @@ fn a_stress_test_says_what_remains() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_spike_is_distinguished_from_even_load() {
     let results = run("spike", 1, &[SIMULATED, "phases.warmup=500ms", "phases.load=14s", "load.peak=2k/s"]).results;
     assert_valid(&results);
@@ -278,11 +292,13 @@ fn a_spike_is_distinguished_from_even_load() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn raft_kv_can_be_measured() {
     measured("bench/raft-kv");
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_is_valid() {
     testkit::require!(&["etcd"], root = true);
     let kill = "{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'leader' }";
@@ -294,6 +310,7 @@ fn etcd_is_valid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_on_loopback_leaves_network_faults_out() {
     testkit::require!(&["etcd"]);
     let kill = faults(&["{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'follower' }"]);
@@ -308,6 +325,7 @@ fn etcd_on_loopback_leaves_network_faults_out() {
 /// This version of etcd has a bug that a pause may reveal: an `invalid` here is a find, and must be
 /// argued.
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_survives_a_pause_or_is_caught() {
     testkit::require!(&["etcd"]);
     let pause = faults(&["{ at = '500ms', lasts = '1500ms', kind = 'pause', target = 'leader' }"]);
@@ -319,6 +337,7 @@ fn etcd_survives_a_pause_or_is_caught() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_with_serializable_reads_is_invalid() {
     testkit::require!(&["etcd"], root = true);
     let cut = "{ at = '500ms', lasts = '2s', kind = 'partition', shape = 'isolate', target = 'follower' }";
@@ -326,6 +345,7 @@ fn etcd_with_serializable_reads_is_invalid() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_in_three_regions_needs_a_round_trip_to_a_majority() {
     testkit::require!(&["etcd"]);
     let results = run("etcd-regions", 1, &["testbed=virtual", "phases.until=6s"]).results;
@@ -334,12 +354,14 @@ fn etcd_in_three_regions_needs_a_round_trip_to_a_majority() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_can_be_measured() {
     testkit::require!(&["etcd"]);
     measured("bench/etcd");
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_can_be_measured_over_grpc() {
     testkit::require!(&["etcd"]);
     measured("bench/etcd-grpc");

@@ -79,7 +79,9 @@ fn requests(bench: &Bench) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn no_workload_passes_against_a_store_that_breaks_halfway() {
+    testkit::require!(virtual time);
     let bench = bench();
     let mut wrong = Vec::new();
     for workload in WORKLOADS.iter().filter(|workload| !workload.has_own_driver()) {
@@ -98,7 +100,9 @@ fn no_workload_passes_against_a_store_that_breaks_halfway() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn no_workload_blames_a_correct_store_for_a_run_that_is_cut_short() {
+    testkit::require!(virtual time);
     let bench = bench();
     for workload in WORKLOADS.iter().filter(|workload| !workload.has_own_driver()) {
         // Each answer takes time, so that a run can end between two of its final reads.
@@ -120,6 +124,7 @@ fn no_workload_blames_a_correct_store_for_a_run_that_is_cut_short() {
 
 #[test]
 fn check_shows_the_verdict_of_the_run_and_of_its_own_model() {
+    testkit::require!(virtual time);
     let bench = bench();
     let dying = "system.start=sleep 1; exit 3";
     run_stub(&bench, "register", "none", &[dying]).0.expect(1);
@@ -134,6 +139,7 @@ fn check_shows_the_verdict_of_the_run_and_of_its_own_model() {
 
 #[test]
 fn a_store_that_stays_read_only_did_not_recover() {
+    testkit::require!(virtual time);
     let bench = bench();
     let (ended, results) =
         run_stub(&bench, "register", "read-only", &["system.start=echo disk is sad; exec sleep 1000"]);
@@ -146,6 +152,7 @@ fn a_store_that_stays_read_only_did_not_recover() {
 
 #[test]
 fn probes_follow_the_final_reads_and_use_only_what_the_plan_sends() {
+    testkit::require!(virtual time);
     let bench = bench();
     let functions = |settings: &[&str]| {
         run_stub(&bench, "set", "none", settings);
@@ -164,13 +171,16 @@ fn probes_follow_the_final_reads_and_use_only_what_the_plan_sends() {
 
 #[test]
 fn without_final_reads_a_load_that_ends_in_failures_is_unknown() {
+    testkit::require!(virtual time);
     let (ended, results) = run_stub(&bench(), "register", "dies", &["phases.final_reads=false"]);
     ended.expect(2);
     assert_has(&results["reasons"], "did not recover while the load ran");
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn lost_commits_are_reported_even_if_the_model_allows_them() {
+    testkit::require!(virtual time);
     let bench = bench();
     let weak = "objectives.model=read-committed";
     let (ended, results) = run_stub(&bench, "rw-register", "forgets", &[weak]);
@@ -183,6 +193,7 @@ fn lost_commits_are_reported_even_if_the_model_allows_them() {
 
 #[test]
 fn an_answer_of_the_wrong_shape_names_its_node() {
+    testkit::require!(virtual time);
     let (ended, results) = run_stub(&bench(), "counter", "garbage", &[]);
     ended.expect(2);
     assert_has(&results["reasons"], "answers from n1 were not understood: `read`: expected a whole number");
@@ -196,6 +207,7 @@ fn an_answer_of_the_wrong_shape_names_its_node() {
 
 #[test]
 fn a_drain_of_unknown_outcome_may_have_hidden_lost_values() {
+    testkit::require!(virtual time);
     let bench = bench();
     let drain = "return data.pop(key) and sys.exit() or []";
     bench.write("stub.py", &include_str!("stub.py").replace("return data.pop(key)", drain));
@@ -206,6 +218,7 @@ fn a_drain_of_unknown_outcome_may_have_hidden_lost_values() {
 
 #[test]
 fn initial_inserts_that_are_measured_are_named() {
+    testkit::require!(virtual time);
     let (_, results) = run_stub(&bench(), "ycsb", "none", &["phases.warmup=250ms"]);
     assert_has(&results["notes"], "10 of the 20 initial inserts did not fit into the warm-up");
 }
@@ -245,6 +258,7 @@ fn run_steps(bench: &Bench, steps: &[&str], settings: &[&str]) -> (CommandOutput
 
 #[test]
 fn a_step_that_never_succeeds_or_is_never_sent_is_no_pass() {
+    testkit::require!(virtual time);
     let bench = bench();
     let (ended, results) = run_steps(&bench, &["request = 'GET /'", "request = 'POST /pay'"], &[]);
     ended.expect(1);
@@ -260,6 +274,7 @@ fn a_step_that_never_succeeds_or_is_never_sent_is_no_pass() {
 
 #[test]
 fn quick_refusals_do_not_meet_a_latency_objective() {
+    testkit::require!(virtual time);
     let (ended, results) =
         run_steps(&bench(), &["request = 'POST /buy'\nrefused = 409\np50 = '50ms'"], &["objectives.p50=50ms"]);
     ended.expect(1);
@@ -270,6 +285,7 @@ fn quick_refusals_do_not_meet_a_latency_objective() {
 
 #[test]
 fn users_go_on_when_the_warm_up_ends() {
+    testkit::require!(virtual time);
     let steps = ["request = 'GET /a'\nthink = '900ms'", "request = 'GET /b'"];
     let (ended, results) = run_steps(&bench(), &steps, &["phases.warmup=1s", "client.processes=40"]);
     ended.expect(0);
@@ -277,7 +293,9 @@ fn users_go_on_when_the_warm_up_ends() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_fault_hits_the_leader_that_the_plan_can_find_and_lasts_its_whole_time() {
+    testkit::require!(virtual time);
     let bench = bench();
     let fault = |leader: &[&str]| {
         let common =
@@ -299,6 +317,7 @@ fn a_fault_hits_the_leader_that_the_plan_can_find_and_lasts_its_whole_time() {
 
 #[test]
 fn a_ready_command_that_never_succeeds_shows_its_output() {
+    testkit::require!(virtual time);
     let bench = bench();
     bench.write("plan.toml", &plan(&bench, WORKLOADS[0], "none"));
     bench.write("ready.sh", "echo no quorum yet >&2; exit 1");

@@ -16,6 +16,7 @@ const NEEDS: &[&str] = &["pg_createcluster", "psql", "/usr/lib/python3/dist-pack
 /// The right plan asks for what PostgreSQL promises, and the server is killed meanwhile; the other
 /// asks for more than the level promises.
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn postgres_is_serializable_and_lets_writes_skew_below() {
     testkit::require!(NEEDS);
     let (bench, runs) = (Bench::exclusive(), open_folder());
@@ -32,6 +33,7 @@ fn postgres_is_serializable_and_lets_writes_skew_below() {
 
 /// In virtual time the plan is the same, and so is every run of a seed.
 #[test]
+#[ignore = "needs PostgreSQL: cargo xtask test"]
 fn postgres_repeats_in_virtual_time() {
     testkit::require!(NEEDS);
     let digest = || {
@@ -45,6 +47,7 @@ fn postgres_repeats_in_virtual_time() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn kill_minus_nine_leaves_no_postgres() {
     testkit::require!(NEEDS, root = true);
     let (bench, runs) = (Bench::exclusive(), open_folder());
@@ -67,6 +70,7 @@ fn kill_minus_nine_leaves_no_postgres() {
 
 /// A user who may not enter the run folder could not make a database there.
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn a_user_who_is_not_there_or_may_not_enter_is_reported() {
     testkit::require!(&[], root = true);
     // The clone itself may be in a folder that others may not enter.

@@ -14,7 +14,9 @@ fn run(plan: &str, fault: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_store_without_fsync_survives_kills_and_loses_writes_when_power_is_cut() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let killed = run("log-wrong", "kill");
     assert_eq!(killed["verdict"], "valid", "{}", killed["reasons"]);

@@ -27,7 +27,9 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn only_the_user_of_a_node_can_read_its_secrets() {
+    testkit::require!(virtual time);
     // Another user must be able to reach it.
     let (bench, shared) = (Bench::new(), tempfile::tempdir_in("/tmp").expect("a folder"));
     fs::set_permissions(shared.path(), fs::Permissions::from_mode(0o755)).expect("it is ours");
@@ -55,6 +57,7 @@ fn only_the_user_of_a_node_can_read_its_secrets() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_site_and_its_export_have_no_secret_and_no_key() {
     testkit::require!(&["python3"]);
     let bench = guarded();

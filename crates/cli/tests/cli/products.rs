@@ -38,6 +38,7 @@ fn every_file_of_a_product_is_built_in_and_every_plan_parses() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn redis_sentinel_loses_writes_only_without_wait() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::new();
@@ -46,6 +47,7 @@ fn redis_sentinel_loses_writes_only_without_wait() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_fault_that_the_sentinels_sit_out_proves_no_failover() {
     testkit::require!(&["redis-server"]);
     let set = ["load.rate=20/s", "phases.until=8s", "system.vars.down_after=60000"];
@@ -54,6 +56,7 @@ fn a_fault_that_the_sentinels_sit_out_proves_no_failover() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn replicas_of_a_redis_cluster_answer_reads_and_masters_get_the_credit_for_writes() {
     testkit::require!(&["redis-server", "redis-cli"]);
     let bench = Bench::new();
@@ -65,6 +68,7 @@ fn replicas_of_a_redis_cluster_answer_reads_and_masters_get_the_credit_for_write
 }
 
 #[test]
+#[ignore = "needs PostgreSQL: cargo xtask test"]
 fn postgres_loses_writes_only_without_synchronous_commit() {
     testkit::require!(&["pg_createcluster"]);
     let bench = Bench::new();
@@ -74,6 +78,7 @@ fn postgres_loses_writes_only_without_synchronous_commit() {
 }
 
 #[test]
+#[ignore = "needs java: cargo xtask test"]
 fn a_copy_of_zookeeper_has_stale_reads_only_without_sync() {
     testkit::require!(&[
         "java",
@@ -92,6 +97,7 @@ fn a_copy_of_zookeeper_has_stale_reads_only_without_sync() {
 
 #[test]
 fn what_is_missing_is_named_with_the_command_that_installs_it() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let set = [
         "system.requires=[{ program = 'no-such-server', conda = 'a-server' }]",

@@ -9,6 +9,7 @@ const WEBSOCKETS: &str = "/usr/lib/python3/dist-packages/websockets";
 const SHORT: &str = "phases.load=2s";
 
 #[test]
+#[ignore = "needs grpc: cargo xtask test"]
 fn a_grpc_store_is_valid_and_its_twin_is_not() {
     require!(&[GRPCIO]);
     let bench = Bench::new();
@@ -25,6 +26,7 @@ fn a_grpc_store_is_valid_and_its_twin_is_not() {
 }
 
 #[test]
+#[ignore = "needs websockets: cargo xtask test"]
 fn websocket_works_in_templates_and_scenarios() {
     require!(&[WEBSOCKETS]);
     for plan in ["grpc/websocket", "grpc/scenario"] {
@@ -34,6 +36,7 @@ fn websocket_works_in_templates_and_scenarios() {
 }
 
 #[test]
+#[ignore = "needs grpc: cargo xtask test"]
 fn the_proto_file_reaches_agents_and_is_not_needed_afterwards() {
     require!(&[GRPCIO]);
     let (bench, example) = (Bench::new(), root().join("examples/grpc"));

@@ -3,7 +3,9 @@
 use crate::bench::Bench;
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_race_shows_only_where_the_order_of_threads_is_drawn() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let in_turn = ["virtual.threads=in-turn"];
     // Which seeds show it depends on the machine's Python.

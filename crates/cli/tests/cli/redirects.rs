@@ -19,6 +19,7 @@ fn response(status: u16, headers: &str, body: &str) -> (Vec<u8>, Then) {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn an_http_redirect_credits_its_destination_also_through_an_agent() {
     for agents in ["", "agents = [{ host = 'local' }]"] {
         let store = Store::default();
@@ -55,6 +56,7 @@ fn a_simulated_store_credits_every_write_to_its_leader() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_client_program_can_name_the_node_that_its_sdk_used() {
     let bench = Bench::new();
     bench.write("client.sh", r#"while read -r line; do echo '{"outcome":"ok","peer":1}'; done"#);

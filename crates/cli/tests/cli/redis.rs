@@ -4,6 +4,7 @@ use crate::bench::Bench;
 
 /// The same faults lose acknowledged writes only where a replica takes over.
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn redis_loses_acknowledged_writes_when_a_replica_takes_over() {
     testkit::require!(&["redis-server", "python3"]);
     let (code, results) = Bench::new().run_example("redis/failover", 1, &[]);

@@ -77,6 +77,7 @@ fn results(folder: &Path) -> Value {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_verdict_is_valid_and_the_run_is_the_latest() {
     let found = results(&SHARED.folder);
     assert_eq!((&found["verdict"], &found["exit_code"], &found["seed"]), (&"valid".into(), &0.into(), &7.into()));
@@ -85,6 +86,7 @@ fn the_verdict_is_valid_and_the_run_is_the_latest() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_run_folder_holds_everything() {
     let files = ["plan.toml", "run.json", "faults.jsonl", "results.json", "report.html", "junit.xml", "events.jsonl"];
     let logs = ["nodes/n1/log", "nodes/n2/log", "nodes/n3/log"];
@@ -100,6 +102,7 @@ fn the_run_folder_holds_everything() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn results_have_every_documented_figure() {
     let found = results(&SHARED.folder);
     let above = |pointer: &str, least: f64| {
@@ -128,6 +131,7 @@ fn results_have_every_documented_figure() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn every_fault_has_evidence_and_a_recovery() {
     let found = results(&SHARED.folder);
     let faults = found["faults"].as_array().expect("faults");
@@ -142,6 +146,7 @@ fn every_fault_has_evidence_and_a_recovery() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_event_stream_is_complete_and_kept() {
     let known = [
         "started",
@@ -171,6 +176,7 @@ fn the_event_stream_is_complete_and_kept() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn check_says_the_same_and_so_does_every_export() {
     let folder = SHARED.folder.display().to_string();
     let own = &SHARED.bench.assize(&["check", "--json", &folder]).expect(0).json()[0];
@@ -186,6 +192,7 @@ fn check_says_the_same_and_so_does_every_export() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn other_tools_get_every_operation_and_every_second() {
     let folder = SHARED.folder.display().to_string();
     let exported = |format: &str| SHARED.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
@@ -218,6 +225,7 @@ fn what_has_no_times_has_no_latencies() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn report_writes_the_same_results_again() {
     let copy = Bench::new();
     let folder = copy.path("copy");
@@ -238,6 +246,7 @@ fn report_writes_the_same_results_again() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn the_effective_plan_runs_again_with_the_same_schedule() {
     let first = Schedule::of(&SHARED.folder);
     let plan = SHARED.folder.join("plan.toml").display().to_string();
@@ -300,6 +309,7 @@ impl Schedule {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn quiet_says_one_line_and_times_counts_verdicts() {
     let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);
@@ -315,6 +325,7 @@ fn quiet_says_one_line_and_times_counts_verdicts() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn runs_of_one_plan_and_seed_in_one_second_do_not_meet() {
     let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);
@@ -330,6 +341,7 @@ fn runs_of_one_plan_and_seed_in_one_second_do_not_meet() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_run_whose_output_nobody_reads_comes_to_its_end() {
     let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);

@@ -79,6 +79,7 @@ fn runs_are_listed_with_their_commits_and_failures() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn two_suites_write_while_the_index_is_read() {
     let bench = Bench::new();
     bench.write("store.toml", SIMULATED);
@@ -95,6 +96,7 @@ fn two_suites_write_while_the_index_is_read() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn an_intermittent_failure_is_bisected_past_a_commit_that_does_not_build() {
     require!(&["git"]);
     let bench = Bench::new();
@@ -106,6 +108,7 @@ fn an_intermittent_failure_is_bisected_past_a_commit_that_does_not_build() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_case_is_bisected_as_far_as_the_commits_build() {
     require!(&["git"]);
     let bench = Bench::new();
@@ -118,6 +121,7 @@ fn a_case_is_bisected_as_far_as_the_commits_build() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_killed_bisection_leaves_no_worktree_and_no_build() {
     require!(&["git"]);
     let bench = Bench::new();
@@ -153,7 +157,7 @@ fn bisect_store(edit: (&str, &str), options: &[&str]) {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes: cargo xtask accept history"]
 fn a_slowdown_of_a_fifth_is_bisected() {
     // On a busy machine, the scheduler's time slices would hide a difference of one millisecond.
     let slow = "--set=system.start=python3 store.py 50 {addr}";
@@ -161,7 +165,7 @@ fn a_slowdown_of_a_fifth_is_bisected() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes: cargo xtask accept history"]
 fn a_rare_stale_read_of_a_real_server_is_bisected() {
     let old = "value = data.get(path)";
     let new = "value = data.get(path); first = value and data.setdefault((path,), value)\n            \
@@ -170,7 +174,7 @@ fn a_rare_stale_read_of_a_real_server_is_bisected() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes: cargo xtask accept history"]
 fn a_hundred_runs_of_one_build_show_at_most_one_change_point() {
     let bench = Bench::exclusive();
     store_repository(&bench, ("", ""));
@@ -181,7 +185,7 @@ fn a_hundred_runs_of_one_build_show_at_most_one_change_point() {
 }
 
 #[test]
-#[ignore = "measures time"]
+#[ignore = "measures time: cargo xtask accept history"]
 fn ten_thousand_runs_are_listed_within_a_second() {
     let bench = Bench::exclusive();
     bench.write("store.toml", SIMULATED);

@@ -68,6 +68,7 @@ fn makes_first_start(output: CommandOutput) -> bool {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_service_sees_the_same_files_with_and_without_the_cache_and_the_overlay() {
     let Some((bench, _image)) = project("a_service_sees_the_same_files") else { return };
     let run = |set: &[&str]| bench.assize(&with_settings(&["run", "plan.toml"], set));
@@ -110,6 +111,7 @@ fn a_service_sees_the_same_files_with_and_without_the_cache_and_the_overlay() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_search_does_without_a_saved_start_if_the_setup_is_not_on_the_disks() {
     let Some((bench, _image)) = project("a_search_does_without") else { return };
     bench.write("plan.toml", &PLAN.replace("virtual.saved_start = true", ""));
@@ -125,6 +127,7 @@ fn a_search_does_without_a_saved_start_if_the_setup_is_not_on_the_disks() {
 
 #[test]
 fn the_first_start_of_commands_is_repeated_when_a_file_that_it_used_has_changed() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     std::fs::create_dir(bench.path("migrations")).unwrap();

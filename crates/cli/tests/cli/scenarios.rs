@@ -10,7 +10,9 @@ fn run(plan: &str) -> (i32, Value) {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn stock_and_money_are_checked_from_the_same_steps() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     for (plan, title) in [("shop", "oversold"), ("bank", "money ")] {
         let (code, results) = run(&format!("{plan}/right"));

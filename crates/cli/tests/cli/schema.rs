@@ -22,6 +22,7 @@ pub fn tracked(patterns: &[&str]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs jsonschema: cargo xtask test"]
 fn our_plans_and_suites_fit_the_schemas() {
     testkit::require!(&[VALIDATOR, "git"]);
     let folders = ["plans", "products", "examples", "suites", "tools/import/testdata", "crates/cli/templates"];
@@ -33,6 +34,7 @@ fn our_plans_and_suites_fit_the_schemas() {
 }
 
 #[test]
+#[ignore = "needs jsonschema: cargo xtask test"]
 fn mistakes_do_not_fit_the_schemas() {
     testkit::require!(&[VALIDATOR]);
     let mistakes = [

@@ -25,7 +25,9 @@ fn with_ids() -> Bench {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn holds_reach_windows_without_a_function_of_their_own_and_repeat() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_ids();
     for (mode, options, code) in [
@@ -48,6 +50,7 @@ fn holds_reach_windows_without_a_function_of_their_own_and_repeat() {
 }
 
 #[test]
+#[ignore = "needs etcd: cargo xtask test"]
 fn a_stripped_go_program_has_functions() {
     testkit::require!(&["etcd"], root = false);
     let bench = Bench::new();
@@ -65,7 +68,9 @@ fn a_stripped_go_program_has_functions() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_node_may_exit_after_the_death_of_its_worker_but_must_not_idle() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_ids();
     let kill = fault("kind = 'kill-process', at = '1500ms', lasts = '10ms', target = 'n1'");
@@ -77,7 +82,9 @@ fn a_node_may_exit_after_the_death_of_its_worker_but_must_not_idle() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_search_breaks_the_link_between_two_roles() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_ids();
     let roles = "roles = { front.start = './ids {ip} {port} {dir} proxy {for back}{ip}{end}', back.clients = false }";
@@ -92,7 +99,9 @@ fn a_search_breaks_the_link_between_two_roles() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_failure_has_a_report_and_counts_until_it_is_known_or_fixed() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     let set = ["system.vars.bug=header", "explore.faults=['kill']"];

@@ -35,6 +35,7 @@ const GET: &str = "get = { request = 'GET /{key}', missing = [404], json = '/val
 const PUT: &str = "put = { request = 'PUT /{key}', body = '{\"value\": {value}}' }";
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn values_are_numbers_in_json_and_the_host_is_the_one_of_the_plan() {
     let (bench, (server, asked)) = (Bench::exclusive(), json_store());
     bench.write("plan.toml", &plan(&server, &format!("{GET}\n{PUT}"), "{ read = '50%', write = '50%' }"));
@@ -53,6 +54,7 @@ fn values_are_numbers_in_json_and_the_host_is_the_one_of_the_plan() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_client_needs_to_do_only_what_is_asked() {
     let (bench, (server, asked)) = (Bench::exclusive(), json_store());
     for (client, mix, method) in [(GET, "{ read = '100%' }", "GET"), (PUT, "{ write = '100%' }", "PUT")] {
@@ -71,6 +73,7 @@ fn a_client_needs_to_do_only_what_is_asked() {
 /// Through a pipe the shell stays; what is killed and paused is the server all the same, or it
 /// would go on answering.
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn faults_reach_the_server_behind_a_shell() {
     testkit::require!(&["python3"]);
     let bench = Bench::exclusive();

@@ -24,6 +24,7 @@ fn counts(results: &Value) -> (Vec<u64>, [Option<u64>; 2]) {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn users_log_in_once_on_threads_on_agents_and_in_virtual_time() {
     testkit::require!(&["python3"]);
     let (bench, mut digests) = (Bench::new(), Vec::new());
@@ -43,6 +44,7 @@ fn users_log_in_once_on_threads_on_agents_and_in_virtual_time() {
 
 #[test]
 fn a_poll_that_never_holds_is_a_failed_check() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = Bench::new();
     let plan = changed_plan(&bench, "every = \"20ms\"", "max_tries = 2");
@@ -53,6 +55,7 @@ fn a_poll_that_never_holds_is_a_failed_check() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_trial_shows_one_pass_and_a_failed_setup_ends_the_run() {
     testkit::require!(&["python3"]);
     let bench = Bench::new();
@@ -82,6 +85,7 @@ fn serve(response: String) -> String {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn only_the_hosts_of_the_plan_are_contacted() {
     let host = serve("HTTP/1.0 200 OK\r\nContent-Length: 5\r\n\r\nhello".into());
     let node = serve(format!("HTTP/1.0 302 Found\r\nLocation: {host}/in\r\nContent-Length: 0\r\n\r\n"));
@@ -110,6 +114,7 @@ fn plan_with_steps(json: &str, steps: &str) -> String {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn checks_see_the_size_absent_values_and_what_the_step_took() {
     let bench = Bench::new();
     bench.write("rows.csv", "password\nopen-sesame\n");
@@ -134,6 +139,7 @@ fn checks_see_the_size_absent_values_and_what_the_step_took() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn rows_choose_the_files_to_upload() {
     let bench = Bench::new();
     bench.write("a.txt", "first");

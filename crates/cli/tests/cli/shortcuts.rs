@@ -23,7 +23,9 @@ fn at_restart(command: &str) -> String {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_load_ends_when_the_run_has_failed_or_has_no_fault_left() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     run(&bench, &[KILL], &[]).expect(0).says(&["no fault was left"]);
@@ -46,7 +48,9 @@ fn the_load_ends_when_the_run_has_failed_or_has_no_fault_left() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_later_round_does_not_hide_that_the_system_has_not_recovered() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
     let faults = [KILL, &KILL.replace("1s", "5s"), LATE_KILL];
@@ -58,7 +62,9 @@ fn a_later_round_does_not_hide_that_the_system_has_not_recovered() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_test_that_polls_without_sleeping_is_slowed_down_and_one_that_works_is_not() {
+    testkit::require!(virtual time);
     testkit::require!(&["cc", "python3"], root = false);
     let bench = with_store(Bench::new());
     let script = "import socket, sys, time\n\

@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::bench::Bench;
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_counterexample_leaves_a_page_a_diagram_and_a_case_that_fails_again() {
     let bench = Bench::new();
     let found = bench.assize(&["sim", "paxos", "--bug", "own-value-first", "--times", "500"]).expect(1);
@@ -26,6 +27,7 @@ fn a_counterexample_leaves_a_page_a_diagram_and_a_case_that_fails_again() {
 
 /// The case names its workload, so that it can be replayed by itself.
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_bug_that_only_a_queue_shows_is_searched_with_queues() {
     let bench = Bench::new();
     let found =
@@ -48,6 +50,7 @@ fn a_valid_search_names_the_paths_that_it_did_not_reach() {
 
 /// One run of so many members takes minutes.
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn nobody_waits_for_the_end_of_a_long_run() {
     let began = Instant::now();
     let ended = Bench::new().assize(&["sim", "gossip", "--nodes", "400", "--for", "1s"]).expect(2);
@@ -57,6 +60,7 @@ fn nobody_waits_for_the_end_of_a_long_run() {
 
 /// The trace of a bug among servers leaves out the clients, which would be most of it.
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_bug_among_servers_shrinks_to_few_steps() {
     let bench = Bench::new();
     let found = bench.assize(&["sim", "gossip", "--bug", "incarnation-restarts", "--times", "500"]).expect(1);

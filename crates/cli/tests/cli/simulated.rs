@@ -27,6 +27,7 @@ fn bytes_of(folder: &Path) -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_whole_plan_is_valid_and_repeats_byte_for_byte() {
     let bench = Bench::new();
     let (results, folder) = simulated(&bench, "raft-kv", 7, &[], 0);
@@ -57,6 +58,7 @@ fn paxos_is_valid_and_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn planted_bugs_are_found_in_virtual_time() {
     let bench = Bench::new();
     let objects = ["raft-kv-write-skew", "raft-kv-lost-element"];

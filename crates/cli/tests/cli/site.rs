@@ -89,6 +89,7 @@ fn click_through(browser: &mut Browser, start: &str) {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_browser_reaches_every_kind_of_page_also_in_an_export() {
     require!(&["chromium"]);
     let bench = Bench::exclusive();
@@ -146,6 +147,7 @@ fn only_files_of_runs_are_served_and_only_to_loopback_names() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_run_in_progress_is_shown_until_it_is_killed() {
     let bench = Bench::exclusive();
     let mut run = bench.start(&["raft-kv"], &[]);

@@ -12,6 +12,7 @@ fn assize(line: &str) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn old_and_new_spellings_do_the_same() {
     let bugs = "sim paxos --bugs --bug own-value-first";
     for (line, spellings, expected) in [

@@ -28,6 +28,7 @@ fn form(request: &Value) -> impl PartialEq {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn the_page_has_the_lines_of_every_workload() {
     testkit::require!(&["python3"]);
     let workloads: Vec<_> = workload::WORKLOADS
@@ -80,6 +81,7 @@ fn try_in_memory(name: &str) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_example_of_the_library_works() {
     testkit::require!(&["python3"]);
     let library = PAGE.split_once("\n## The Python library").expect("the section").1;
@@ -128,6 +130,7 @@ fn run_scripted(arguments: &[&str], input: &str) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_library_maps_errors_to_outcomes_and_connects_again() {
     testkit::require!(&["python3"]);
     let ok = |connection: u32| json!({"outcome": "ok", "value": connection});

@@ -31,6 +31,7 @@ fn count(results: &Value, row: &str) -> Option<f64> {
 }
 
 #[test]
+#[ignore = "needs websockets: cargo xtask test"]
 fn server_sent_events_are_timed_and_checked() {
     require!(&[WEBSOCKETS]);
     let bench = Bench::new();
@@ -46,6 +47,7 @@ fn server_sent_events_are_timed_and_checked() {
 }
 
 #[test]
+#[ignore = "needs grpc: cargo xtask test"]
 fn an_endless_grpc_stream_is_read_up_to_its_limit() {
     require!(&[GRPCIO]);
     let bench = Bench::new();
@@ -57,6 +59,7 @@ fn an_endless_grpc_stream_is_read_up_to_its_limit() {
 }
 
 #[test]
+#[ignore = "needs websockets: cargo xtask test"]
 fn a_user_keeps_its_websocket_beside_requests_and_answers_heartbeats() {
     require!(&[WEBSOCKETS]);
     let bench = Bench::new();

@@ -58,6 +58,7 @@ fn a_suite_compares_verdicts_and_repeats_what_failed() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_case_that_cannot_run_or_never_ends_does_not_pass() {
     let bench = Bench::new();
     let system = "{ kind = 'command', start = 'no-such-db', requires = [{ program = 'no-such-db', apt = 'db' }] }";
@@ -71,6 +72,7 @@ fn a_case_that_cannot_run_or_never_ends_does_not_pass() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_killed_suite_takes_its_cases_along_and_resumes() {
     let bench = Bench::new();
     let suite = |limit: &str| {
@@ -152,6 +154,7 @@ h.ThreadingHTTPServer((host, int(port)), Store).serve_forever()";
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_violation_outlasts_the_interrupt_or_kill_of_its_suite() {
     for (signal, timeout) in [(Signal::TERM, "4m"), (Signal::KILL, "5m")] {
         let bench = Bench::new();
@@ -165,6 +168,7 @@ fn a_violation_outlasts_the_interrupt_or_kill_of_its_suite() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_timeout_shows_the_violation_of_its_run() {
     let bench = Bench::new();
     assert_eq!(start_with_violation(&bench, "5s").wait().unwrap().code(), Some(1));

@@ -33,6 +33,7 @@ fn check(defects: &str, set: &[&str], code: i32, kinds: &[&str]) {
 
 #[test]
 fn lost_late_and_repeated_tasks_are_told_apart() {
+    testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"], root = false);
     check("lost late repeated", &[EXACTLY_ONCE], 1, &["lost-tasks", "late-tasks", "repeated-tasks"]);
     check("backlog", &[EXACTLY_ONCE], 1, &["late-tasks"]);
@@ -42,6 +43,7 @@ fn lost_late_and_repeated_tasks_are_told_apart() {
 
 #[test]
 fn the_time_for_a_task_counts_from_the_heal() {
+    testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"], root = false);
     let pause = "faults.at=[{ at = '1s', lasts = '5s', kind = 'pause', target = 'n1' }]";
     check("late", &[EXACTLY_ONCE, "phases.load=7s", pause], 0, &[]);
@@ -49,6 +51,7 @@ fn the_time_for_a_task_counts_from_the_heal() {
 
 #[test]
 fn tasks_that_were_not_seen_in_time_are_undecided() {
+    testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"], root = false);
     check("idle", &[EXACTLY_ONCE], 2, &["tasks-undecided"]);
     check("none", &["tasks.within=1s", "workload.mix={ add = 1.0 }"], 2, &["tasks-undecided"]);
@@ -56,6 +59,7 @@ fn tasks_that_were_not_seen_in_time_are_undecided() {
 
 #[test]
 fn an_element_that_one_final_read_misses_is_not_lost() {
+    testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"], root = false);
     check("flickers", &["workload={ kind = 'set-full', mix = { add = 1.0 } }", "objectives.lost_writes=0"], 0, &[]);
 }

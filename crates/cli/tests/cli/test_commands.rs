@@ -41,6 +41,7 @@ fn test_runs(bench: &Bench) -> Vec<(String, u64, u64)> {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_command_passes_only_with_evidence() {
     testkit::require!(&["redis-server", "redis-cli"]);
     let bench = Bench::new();
@@ -62,6 +63,7 @@ fn a_command_passes_only_with_evidence() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_command_must_work_again_after_the_faults() {
     testkit::require!(&["redis-server", "redis-cli"]);
     let bench = Bench::new();
@@ -82,6 +84,7 @@ fn a_command_must_work_again_after_the_faults() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn the_output_of_a_runner_counts() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::new();
@@ -100,6 +103,7 @@ fn the_output_of_a_runner_counts() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_junit_file_shows_each_test_with_its_faults() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::new();
@@ -125,6 +129,7 @@ fn a_junit_file_shows_each_test_with_its_faults() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_signal_keeps_the_failures_and_the_output() {
     testkit::require!(&["redis-server"]);
     let assertion = format!("echo '{FAILED_ASSERTION}' >$ANTITHESIS_SDK_LOCAL_OUTPUT");
@@ -158,6 +163,7 @@ fn a_signal_keeps_the_failures_and_the_output() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_test_in_a_service_needs_no_port() {
     let Some(image) = TestImage::with("needs_no_port", &["sh", "sleep", "cat"]) else { return };
     let bench = Bench::exclusive();
@@ -178,6 +184,7 @@ fn a_test_in_a_service_needs_no_port() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn the_seed_chooses_a_timeline_of_a_template() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::new();
@@ -224,6 +231,7 @@ fn the_seed_chooses_a_timeline_of_a_template() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_template_runs_in_its_service_after_setup_complete() {
     let Some(image) = TestImage::with("in_its_service", &["sh", "sleep", "redis-server"]) else { return };
     let bench = Bench::exclusive();

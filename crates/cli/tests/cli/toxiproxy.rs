@@ -19,6 +19,7 @@ fn run(bench: &Bench, system: &str, set: &[&str]) -> CommandOutput {
 
 #[test]
 fn toxics_work_in_virtual_time_and_repeat() {
+    testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"], root = false);
     let bench = Bench::new();
     let set = ["testbed=virtual", "tests.toxics.command=IS_VIRTUAL=1 /usr/bin/python3 toxics.py"];
@@ -29,12 +30,14 @@ fn toxics_work_in_virtual_time_and_repeat() {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn toxics_work_in_namespaces() {
     testkit::require!(&["/usr/bin/python3"], root = true);
     run(&Bench::new(), PROCESSES, &["testbed=namespaces"]).expect(0);
 }
 
 #[test]
+#[ignore = "needs nft: cargo xtask test"]
 fn toxics_work_in_containers() {
     if !testkit::available("toxics_work", &["nft", "/usr/bin/python3"], false) {
         return;
@@ -51,6 +54,7 @@ fn toxics_work_in_containers() {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask test"]
 fn a_refusal_that_the_client_ignores_leaves_the_run_unknown() {
     testkit::require!(&["/usr/bin/python3", "curl"], root = false);
     let bench = Bench::new();

@@ -3,6 +3,7 @@
 use crate::bench::{Bench, with_settings};
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn each_kind_of_operation_is_shown_with_its_bytes() {
     testkit::require!(&["python3"]);
     for testbed in ["testbed=loopback", "testbed=virtual"] {
@@ -17,6 +18,7 @@ fn each_kind_of_operation_is_shown_with_its_bytes() {
 
 #[test]
 fn a_response_that_is_not_understood_fails() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let set = ["testbed=virtual", "client.put.request=POST /kv/{key}"];
     let output = Bench::new().assize_in_root(&with_settings(&["try", "examples/store/right.toml"], &set));
@@ -24,6 +26,7 @@ fn a_response_that_is_not_understood_fails() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_log_of_a_client_that_crashes_is_shown() {
     let bench = Bench::new();
     bench.write(
@@ -38,6 +41,7 @@ fn the_log_of_a_client_that_crashes_is_shown() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_steps_of_a_scenario_are_shown_without_secrets() {
     testkit::require!(&["python3"]);
     let output = Bench::new().assize_in_root(&["try", "examples/shop/right.toml"]).expect(0);
@@ -45,6 +49,7 @@ fn the_steps_of_a_scenario_are_shown_without_secrets() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn the_examples_run_from_any_folder() {
     testkit::require!(&["python3"]);
     let files = |folder| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -57,6 +62,7 @@ fn the_examples_run_from_any_folder() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_plan_that_changes_a_kind_leaves_out_the_settings_of_the_old_one() {
     testkit::require!(&["python3"]);
     let (bench, base) = (Bench::new(), crate::bench::root().join("examples/store/right.toml"));

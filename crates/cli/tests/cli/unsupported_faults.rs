@@ -29,6 +29,7 @@ target = "random"
 "#;
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
 fn an_unsupported_fault_is_left_out_and_reported_everywhere() {
     let bench = Bench::exclusive();
     bench.write("reach.toml", PLAN);
@@ -51,6 +52,7 @@ fn an_unsupported_fault_is_left_out_and_reported_everywhere() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn strict_refuses_before_anything_is_started() {
     let bench = Bench::new();
     bench.write("reach.toml", PLAN);
@@ -65,6 +67,7 @@ fn strict_refuses_before_anything_is_started() {
 /// A testbed knows cuts, losses and delays. A kind of another name that makes them needs them all
 /// the same.
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn what_a_fault_does_to_links_must_be_supported() {
     let bench = Bench::new();
     let fault = "kind = \"clock\"\ntarget = \"leader\"";
@@ -74,6 +77,7 @@ fn what_a_fault_does_to_links_must_be_supported() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn an_old_etcd_is_refused_with_its_version() {
     let bench = Bench::new();
     // In a folder of its own: `assize run etcd` would take a file of that name for the plan.

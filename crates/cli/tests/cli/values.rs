@@ -45,6 +45,7 @@ fn check(bench: &Bench, settings: &[&str], code: i32, parts: &[&str]) {
 
 #[test]
 fn a_value_that_is_cut_off_torn_or_foreign_is_shown_with_its_bytes() {
+    testkit::require!(virtual time);
     let bench = bench(HTTP);
     check(&bench, &[], 0, &[]);
     check(&bench, &["system.vars.flaw=cuts"], 1, CUT_OFF);
@@ -56,6 +57,7 @@ fn a_value_that_is_cut_off_torn_or_foreign_is_shown_with_its_bytes() {
 
 #[test]
 fn what_the_plan_may_have_misread_is_no_anomaly() {
+    testkit::require!(virtual time);
     let bench = bench(HTTP);
     check(&bench, &["system.vars.flaw=says-missing", "workload.keys=12"], 2, &["no such key"]);
     check(&bench, &["system.vars.flaw=parses"], 2, &["not a number"]);
@@ -63,6 +65,7 @@ fn what_the_plan_may_have_misread_is_no_anomaly() {
 
 #[test]
 fn padding_is_expected_only_where_it_was_sent() {
+    testkit::require!(virtual time);
     let bench = bench(HTTP);
     check(&bench, &["system.vars.flaw=has-initial", "workload.initial=3", "workload.keys=12"], 0, &[]);
     check(&bench, &["client.put.body='[{value}]'", "client.get.json=/0"], 0, NOT_SENT);
@@ -71,6 +74,7 @@ fn padding_is_expected_only_where_it_was_sent() {
 
 #[test]
 fn each_value_of_a_trace_has_its_own_size() {
+    testkit::require!(virtual time);
     let bench = bench(HTTP);
     bench.write("trace.csv", "0,set,a,8\n1,get,a\n2,set,a,100\n3,get,a\n4,set,a,300\n5,get,a\n");
     bench.write("plan.toml", &format!("testbed = 'virtual'\nrecovery.timeout = '1s'\n{HTTP}"));
@@ -81,6 +85,7 @@ fn each_value_of_a_trace_has_its_own_size() {
 
 #[test]
 fn a_store_can_keep_the_dots_and_so_does_the_replay_of_an_older_run() {
+    testkit::require!(virtual time);
     let bench = bench(HTTP);
     check(&bench, &["system.vars.flaw=parses", "workload.padding=dots"], 0, &[]);
     let stored = std::fs::read_to_string(bench.path("runs/latest/plan.toml")).unwrap();
@@ -92,6 +97,7 @@ fn a_store_can_keep_the_dots_and_so_does_the_replay_of_an_older_run() {
 
 #[test]
 fn a_script_gets_padded_values_if_it_takes_them() {
+    testkit::require!(virtual time);
     let bench = bench(SCRIPT);
     check(&bench, &["workload.kind=cas-register"], 0, &[]);
     check(&bench, &["client.options.keeps=100"], 1, CUT_OFF);
@@ -101,6 +107,7 @@ fn a_script_gets_padded_values_if_it_takes_them() {
 }
 
 #[test]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn the_native_drivers_verify_values() {
     testkit::require!(&["redis-server"], root = false);
     let bench = bench(
@@ -114,6 +121,7 @@ fn the_native_drivers_verify_values() {
 
 #[test]
 fn a_deleted_value_must_not_come_back() {
+    testkit::require!(virtual time);
     let bench = bench(FILES);
     let deletes = "workload.deletes=40%";
     let refusal = run(&bench, &[deletes]).err;
@@ -126,11 +134,13 @@ fn a_deleted_value_must_not_come_back() {
 
 #[test]
 fn a_value_that_shrinks_must_lose_its_tail() {
+    testkit::require!(virtual time);
     check(&bench(FILES), &["workload.value_size=16B..16KiB", "system.vars.flaw=keeps-tail"], 1, &["corrupt value"]);
 }
 
 #[test]
 fn a_preload_must_be_written_and_stay_whole() {
+    testkit::require!(virtual time);
     let bench = bench(FILES);
     let preload = "workload.preload=64KiB";
     check(&bench, &[preload, "system.vars.flaw=evicts"], 1, &["preload-damaged", "holds nothing instead of 2048"]);
@@ -141,6 +151,7 @@ fn a_preload_must_be_written_and_stay_whole() {
 
 #[test]
 fn a_saved_start_has_the_preload_whatever_a_search_draws() {
+    testkit::require!(virtual time);
     let bench = bench(FILES);
     // Python lists the folder of its script, so a new name there would count as a change.
     std::fs::create_dir_all(bench.path("runs")).unwrap();
@@ -156,7 +167,9 @@ fn a_saved_start_has_the_preload_whatever_a_search_draws() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_search_drops_only_a_size_that_it_drew_and_that_never_works() {
+    testkit::require!(virtual time);
     let bench = bench(HTTP);
     let explore = |settings: &[&str]| {
         let arguments = ["explore", "plan.toml", "--until-invalid", "--times=8", "--minimize-for=0s"];

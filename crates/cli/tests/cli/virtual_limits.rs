@@ -24,7 +24,9 @@ fn wrapped(bench: &Bench, wrapper: &[&str], change: &str, arguments: &[&str]) ->
 }
 
 #[test]
+#[ignore = "needs mount: cargo xtask test"]
 fn what_a_machine_does_not_allow_is_named_with_a_hint() {
+    testkit::require!(virtual time);
     if !available("what_a_machine_does_not_allow_is_named_with_a_hint", &["unshare"], false) {
         return;
     }
@@ -48,13 +50,14 @@ fn what_a_machine_does_not_allow_is_named_with_a_hint() {
 
 #[test]
 fn an_old_kernel_is_refused() {
+    testkit::require!(virtual time);
     testkit::require!(&["setarch"]);
     let run = ["run", "raft-kv", "--set", "testbed=virtual", "--quiet"];
     wrapped(&Bench::new(), &["setarch", "--uname-2.6"], "true", &run).refuses(69, &["Linux 2.6", "5.12 or later"]);
 }
 
 #[test]
-#[ignore = "needs the user mode of QEMU on PATH, which the tests do not install"]
+#[ignore = "needs the user mode of QEMU: cargo xtask accept emulator"]
 fn an_emulator_is_refused() {
     let emulator = format!("qemu-{}", std::env::consts::ARCH);
     testkit::require!(&[&emulator]);
@@ -64,7 +67,9 @@ fn an_emulator_is_refused() {
 }
 
 #[test]
+#[ignore = "needs mount: cargo xtask test"]
 fn a_noexec_folder_is_named() {
+    testkit::require!(virtual time);
     testkit::require!(&["unshare"]);
     let bench = Bench::new();
     plan_of(&bench, "cp /bin/true {dir}/server && {dir}/server");
@@ -78,7 +83,9 @@ fn a_noexec_folder_is_named() {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn proc_may_treat_access_times_in_any_way() {
+    testkit::require!(virtual time);
     testkit::require!(&["unshare"], root = true);
     let bench = Bench::new();
     for options in ["noatime", "strictatime", "relatime,nodiratime"] {
@@ -90,6 +97,7 @@ fn proc_may_treat_access_times_in_any_way() {
 
 #[test]
 fn latencies_that_were_asked_for_are_not_compared() {
+    testkit::require!(virtual time);
     let bench = Bench::new();
     let refused = bench.assize(&["compare", "raft-kv", "raft-kv", "--set", "testbed=virtual"]).expect(69);
     assert!(refused.err.contains("virtual time") && refused.err.contains("--set testbed=loopback"), "{}", refused.err);
@@ -109,7 +117,9 @@ fn plan_of(bench: &Bench, start: &str) {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_program_that_misbehaves_is_named_with_what_it_did() {
+    testkit::require!(virtual time);
     let bench = Bench::new();
     let cases = [
         ("exit 3", "n1 ended with exit code 3"),
@@ -132,7 +142,9 @@ fn processes_of(run: &str) -> usize {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn ctrl_c_ends_it_while_a_server_that_never_calls_starts() {
+    testkit::require!(virtual time);
     let bench = Bench::new();
     plan_of(&bench, "while :; do :; done");
     let mut run = bench.start(&["own.toml", "--set", "system.start_limit=1h", "--set", "name=ctrl-c"], &[]);
@@ -142,7 +154,9 @@ fn ctrl_c_ends_it_while_a_server_that_never_calls_starts() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn kill_minus_nine_leaves_no_process() {
+    testkit::require!(virtual time);
     let bench = Bench::new();
     plan_of(&bench, "sleep 100000 & while :; do :; done");
     // Processes are counted by the run's id, which no test that starts in the same second may share.
@@ -155,7 +169,9 @@ fn kill_minus_nine_leaves_no_process() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn two_runs_are_the_same_or_differ_at_a_node_and_a_moment() {
+    testkit::require!(virtual time);
     let bench = Bench::new();
     let own = |seed: &str, runs: &str| {
         let arguments = ["run", "raft-kv", "--seed", seed, "--runs", runs, "--quiet", "--set", "testbed=virtual"];

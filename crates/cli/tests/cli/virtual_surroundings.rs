@@ -46,7 +46,9 @@ fn read(bench: &Bench, file: &str) -> String {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_plan_adds_variables_to_a_clean_environment() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = Bench::new();
     project(&bench, "echo \"$A|$B|$LOST\"; python3 server.py {ip} {port}");
@@ -62,6 +64,7 @@ fn a_plan_adds_variables_to_a_clean_environment() {
 
 #[test]
 fn the_stored_plan_has_the_date_that_today_stood_for() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = Bench::new();
     project(&bench, "date -u +%FT%H; python3 server.py {ip} {port}");
@@ -73,7 +76,9 @@ fn the_stored_plan_has_the_date_that_today_stood_for() {
 }
 
 #[test]
+#[ignore = "needs openssl: cargo xtask test"]
 fn clients_use_tls_and_the_run_repeats() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3", "openssl"]);
     let bench = Bench::new();
     project(&bench, "python3 server.py {ip} {port} tls");
@@ -93,7 +98,9 @@ fn clients_use_tls_and_the_run_repeats() {
 
 /// Each case runs in a mount namespace, and leaves the machine's folders alone.
 #[test]
+#[ignore = "needs mount: cargo xtask test"]
 fn a_project_runs_wherever_it_lies() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3", "unshare"]);
     let bench = Bench::new();
     project(&bench, "echo {dir}; python3 server.py {ip} {port}");

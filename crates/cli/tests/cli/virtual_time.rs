@@ -38,18 +38,23 @@ fn repeats(system: &str) {
 
 #[test]
 fn a_store_of_ours_repeats_in_virtual_time() {
+    testkit::require!(virtual time);
     repeats("raft-kv");
 }
 
 #[test]
+#[ignore = "needs etcd: cargo xtask test"]
 fn etcd_repeats_in_virtual_time() {
+    testkit::require!(virtual time);
     if testkit::available("etcd_repeats_in_virtual_time", &["etcd"], false) {
         repeats("etcd");
     }
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_seed_search_ends_with_a_small_run_that_repeats() {
+    testkit::require!(virtual time);
     if !testkit::available("a_seed_search_ends_with_a_small_run_that_repeats", &["python3"], false) {
         return;
     }

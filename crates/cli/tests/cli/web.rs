@@ -81,6 +81,7 @@ fn assert_hidden(bench: &Bench, ended: &CommandOutput, secrets: &[&str]) {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_user_keeps_cookies_and_follows_redirects_and_links_like_a_browser() {
     let site = Site::with_pages(&[
         ("/in", "302\nLocation: app/in\nSet-Cookie: sid=1; Path=/app\nSet-Cookie: old=1", ""),
@@ -103,6 +104,7 @@ fn a_user_keeps_cookies_and_follows_redirects_and_links_like_a_browser() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_redirect_goes_to_the_node_that_it_names_and_not_for_ever() {
     let (bench, leader) = (Bench::new(), Site::with_pages(&[("/loop", "302\nLocation: /loop", "")]));
     let address = leader.server.address;
@@ -115,6 +117,7 @@ fn a_redirect_goes_to_the_node_that_it_names_and_not_for_ever() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn compressed_answers_are_checked_and_exports_name_the_steps() {
     let site = Site::start(|_| {
         let mut gzip = GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -134,6 +137,7 @@ fn compressed_answers_are_checked_and_exports_name_the_steps() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn rows_that_are_no_users_are_left_out_or_refused() {
     let (bench, site) = (Bench::new(), Site::with_pages(&[]));
     site.plan(&bench, "workload.data.d.file = 'rows'", &["request = 'PUT /{d.id}'\nbody = '[{d.price}]'"]);
@@ -152,6 +156,7 @@ fn rows_that_are_no_users_are_left_out_or_refused() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn secrets_reach_the_server_and_nothing_that_assize_writes() {
     let site = Site::start(|asked| match &*asked.path {
         "/login" => ("200\nSet-Cookie: sid=cookie-value".into(), br#"{"t": "taken-value"}"#.to_vec()),
@@ -178,6 +183,7 @@ fn secrets_reach_the_server_and_nothing_that_assize_writes() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn secret_values_that_are_checked_keep_their_equality() {
     for (stale, code) in [(false, 0), (true, 1)] {
         let held = Mutex::new(String::new());
@@ -198,6 +204,7 @@ fn secret_values_that_are_checked_keep_their_equality() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn variables_work_in_endpoints_templates_and_commands() {
     let (bench, site) = (Bench::new(), Site::start(|asked| ("500".into(), asked.path.clone().into())));
     let client = "client.get = { request = 'GET /{key}?k={env.KEY}', headers = ['X: {env.KEY}'] }\n\
@@ -226,6 +233,7 @@ fn variables_work_in_endpoints_templates_and_commands() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn load_takes_a_host_credentials_inclusive_limits_and_large_bodies() {
     let (bench, site) = (Bench::new(), Site::start(|_| ("200".into(), vec![0; 65 << 20])));
     let url = format!("http://me:a-value@{}/", site.server.address);

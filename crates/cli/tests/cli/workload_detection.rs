@@ -129,10 +129,11 @@ fn the_certificate_of_a_register_knows_what_it_began_with() {
 
 #[test]
 fn a_run_that_read_none_of_its_values_is_unknown_and_says_where_to_look() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
-    let _exclusive = crate::bench::exclusive();
     let bench = Bench::new();
-    let (code, results) = bench.run_example("store/right", 1, &["phases.load=5s", "client.get.json=\"/value\""]);
+    let (code, results) =
+        bench.run_example("store/right", 1, &["testbed=virtual", "phases.load=5s", "client.get.json=\"/value\""]);
     assert_eq!((code, &results["verdict"]), (2, &"unknown".into()), "{}", results["reasons"]);
     assert!(results["reasons"].to_string().contains("client.get"), "{}", results["reasons"]);
     let again = bench.assize(&["check", "runs/latest"]).expect(2);

@@ -25,6 +25,7 @@ target = "leader"
 "#;
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn every_workload_runs_and_is_checked_again_from_its_export() {
     let bench = Bench::new();
     bench.write("plan.toml", PLAN);

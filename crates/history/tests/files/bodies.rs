@@ -103,6 +103,7 @@ fn writer_of_transactions_to_be_killed() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_kill_at_any_moment_leaves_every_recorded_transaction_whole() {
     use std::io::BufRead;
     let mut rng = Rng::new(Seed(1));

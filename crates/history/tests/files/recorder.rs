@@ -97,6 +97,7 @@ fn writer_to_be_killed() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_kill_loses_nothing_that_was_claimed() {
     use std::io::BufRead;
     let dir = tempfile::tempdir().unwrap();
@@ -177,7 +178,7 @@ fn every_effect_is_inside_its_recorded_interval() {
 }
 
 #[test]
-#[ignore = "ten million operations: part of the acceptance runs, in release"]
+#[ignore = "ten million operations: cargo xtask accept truth"]
 fn accept_every_effect_is_inside_its_recorded_interval() {
     truth(10_000_000);
 }

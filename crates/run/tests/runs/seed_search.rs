@@ -61,6 +61,7 @@ fn seed_search_in(
 
 /// `RUNS=20000` does more.
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn correct_specimens_raise_no_alarm() {
     let runs = std::env::var("RUNS").ok().and_then(|text| text.parse().ok()).unwrap_or(150);
     for info in PROTOCOLS {
@@ -167,6 +168,7 @@ fn the_bugs_of_gossip_that_only_clients_see_are_found() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn the_bugs_of_mapreduce_are_found() {
     let info = registry::find_protocol("mapreduce").expect("a protocol");
     // The search here makes no check of progress.

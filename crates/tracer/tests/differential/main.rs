@@ -3,8 +3,11 @@
 //! `probes.c` has one function for each behaviour that a man page describes. `random.c` makes a
 //! seeded sequence of file, socket, timer and signal calls. `ASSIZE_SEEDS=500` tries more seeds.
 
+#[path = "../harness/mod.rs"]
+mod harness;
+
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use base::{Seed, Time};
@@ -13,33 +16,34 @@ use tracer::{HOME, Options, Program, World};
 /// A busy machine can upset the timing of a real run, so a difference must show this often.
 const REAL_ATTEMPTS: usize = 3;
 
-fn main() {
-    if cfg!(not(can_trace)) {
-        return println!("not run: virtual time needs an x86-64 or ARM64 processor");
-    }
-    let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
+fn main() -> ExitCode {
     // A `World` takes over its process, so this test runs itself for each.
     if let Ok(seed) = std::env::var("ASSIZE_WORLD") {
-        return print!("{}", in_virtual_time(&words[0], &words[1], seed.parse().expect("a seed")));
+        let words: Vec<String> = std::env::args().skip(1).collect();
+        print!("{}", in_virtual_time(&words[0], &words[1], seed.parse().expect("a seed")));
+        return ExitCode::SUCCESS;
+    }
+    if cfg!(not(can_trace)) {
+        // The C programs would not compile. The harness reports the skip.
+        return harness::run(&["differential"], None, |_| false);
     }
     let folder = tempfile::tempdir().expect("a folder");
-    let [probes, random] = ["probes", "random"].map(|name| compile(name, folder.path()));
+    let probes = output(Command::new(compile("probes", folder.path())).arg("list"));
+    compile("random", folder.path());
     let seeds = std::env::var("ASSIZE_SEEDS").map_or(20, |count| count.parse().expect("a number"));
-    let names = output(Command::new(&probes).arg("list"));
-    let cases = names.lines().map(|name| (&probes, name.to_string()));
-    let cases = cases.chain((1..=seeds).map(|seed| (&random, seed.to_string())));
-    let mut failed = 0;
-    for (program, argument) in cases {
-        let name = format!("{}_{argument}", program.file_name().expect("a name").display());
-        let is_chosen = words.is_empty() || words.iter().any(|word| name.contains(word));
-        if is_chosen && kernel_allows(&name) {
-            let difference = [1, 2].into_iter().find_map(|seed| compare(program, &argument, seed));
-            failed += i32::from(difference.is_some());
-            println!("test {name} ... {}", difference.map_or("ok".into(), |text| format!("FAILED\n{text}")));
-        }
-    }
-    drop(folder);
-    std::process::exit(failed.min(1));
+    let mut names: Vec<String> = probes.lines().map(|name| format!("probes_{name}")).collect();
+    names.extend((1..=seeds).map(|seed| format!("random_{seed}")));
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    harness::run(&names, Some("wall clock: cargo xtask test"), |name| {
+        !kernel_allows(name) || passes(name, folder.path())
+    })
+}
+
+/// Runs the test `PROGRAM_ARGUMENT`, and prints what differs.
+fn passes(name: &str, programs: &Path) -> bool {
+    let (program, argument) = name.split_once('_').expect("a program and its argument");
+    let difference = [1, 2].into_iter().find_map(|seed| compare(&programs.join(program), argument, seed));
+    difference.inspect(|lines| print!("{lines}")).is_none()
 }
 
 /// On older kernels, these probes get a note that the run may not repeat.

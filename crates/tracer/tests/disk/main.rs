@@ -1,9 +1,12 @@
 //! Tests the disk model. Each case is a script for `script.c`, and every state in which a power cut
 //! can leave its files.
 
+#[path = "../harness/mod.rs"]
+mod harness;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use base::Seed;
@@ -73,18 +76,21 @@ const TESTS: &[(&str, Test)] = &[
     ("numbers_times_and_listings_do_not_depend_on_the_machine", metadata),
     ("a_file_is_damaged_inside_its_data", damage),
     ("a_node_that_opens_the_files_of_another_is_named", foreign_files),
+    ("a_power_cut_leaves_each_possible_state_and_no_other", states_after_power_cuts),
 ];
 
-fn main() {
-    if cfg!(not(can_trace)) {
-        return println!("not run: virtual time needs an x86-64 or ARM64 processor");
-    }
+fn main() -> ExitCode {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut bench = Bench::new(folder.path());
-    for (name, test) in TESTS {
-        test(&mut bench);
-        println!("test {name} ... ok");
-    }
+    // A process can have only one world, so the tests share it, and the first failure ends them.
+    let mut bench = None;
+    harness::run(&Vec::from_iter(TESTS.iter().map(|(name, _)| *name)), None, |chosen| {
+        let (_, test) = TESTS.iter().find(|(name, _)| *name == chosen).expect("it is in the list");
+        test(bench.get_or_insert_with(|| Bench::new(folder.path())));
+        true
+    })
+}
+
+fn states_after_power_cuts(bench: &mut Bench) {
     for (model, script, states) in CASES {
         bench.world.set_disk_model(*model);
         let state = |bench: &mut Bench| {
@@ -95,7 +101,6 @@ fn main() {
         };
         let expected = states.iter().map(ToString::to_string).collect();
         assert_eq!(bench.outcomes(states.len(), state), expected, "{model:?}: {script}");
-        println!("test {model:?}: {script} ... ok");
     }
 }
 

@@ -1,8 +1,11 @@
 //! Runs the scenarios of `scenarios.py` on two nodes, each in its own process, with faults at fixed
 //! times. A scenario asserts what it observes.
 
+#[path = "../harness/mod.rs"]
+mod harness;
+
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use base::{Seed, Time};
@@ -38,26 +41,16 @@ const SCENARIOS: &[(&str, &[(u64, Fault)])] = &[
     ("unix_sockets", &[]),
 ];
 
-fn main() {
-    if cfg!(not(can_trace)) {
-        return println!("not run: virtual time needs an x86-64 or ARM64 processor");
-    }
+fn main() -> ExitCode {
     if let Ok(chosen) = std::env::var("ASSIZE_SCENARIO") {
         let (scenario, faults) = SCENARIOS.iter().find(|(scenario, _)| *scenario == chosen).expect("it is listed");
-        return run(scenario, faults);
+        run(scenario, faults);
+        return ExitCode::SUCCESS;
     }
-    let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
-    let mut failed = 0;
-    for (scenario, _) in
-        SCENARIOS.iter().filter(|(it, _)| words.is_empty() || words.iter().any(|word| it.contains(word)))
-    {
-        let status =
-            Command::new(std::env::current_exe().expect("this test")).env("ASSIZE_SCENARIO", scenario).status();
-        let passed = status.is_ok_and(|status| status.success());
-        println!("test {scenario} ... {}", if passed { "ok" } else { "FAILED" });
-        failed += i32::from(!passed);
-    }
-    std::process::exit(failed);
+    harness::run(&Vec::from_iter(SCENARIOS.iter().map(|(name, _)| *name)), None, |name| {
+        let ended = Command::new(std::env::current_exe().expect("this test")).env("ASSIZE_SCENARIO", name).status();
+        ended.is_ok_and(|status| status.success())
+    })
 }
 
 fn run(scenario: &str, faults: &[(u64, Fault)]) {

@@ -55,6 +55,7 @@ fn only_two_phase_commit_waits_for_a_dead_coordinator() {
 
 /// One server at a time crashes, and restarts long after the others have decided. None is slow.
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn three_phase_commit_is_right_if_servers_only_die() {
     for seed in 0..40 {
         let mut world = busy(three_phase(4), seed);

@@ -45,6 +45,7 @@ fn run(seed: u64, nodes: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn members_agree_after_faults_and_have_all_that_was_acknowledged() {
     let marks = (0..150 * testkit::seed_factor())
         .fold(0, |marks, seed| marks | run(seed, [1, 2, 3, 4, 5, 5, 5][(seed % 7) as usize]));

@@ -98,6 +98,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
     assert_all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 500, catch);
 }

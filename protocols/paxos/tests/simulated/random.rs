@@ -35,6 +35,7 @@ fn three_servers_keep_their_promises_under_faults() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn five_servers_with_flexible_quorums_keep_their_promises_under_faults() {
     for_seeds(1000..1100, |seed| run(seed, Settings { prepare_quorum: 4, accept_quorum: 2, ..settings(5) }));
     for_seeds(1100..1200, |seed| run(seed, Settings { prepare_quorum: 2, accept_quorum: 4, ..settings(5) }));

@@ -275,6 +275,7 @@ fn change_twice(world: &mut World) -> Result<(), Violation> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
     let of_registers = PlantedBug::ALL.iter().copied().filter(|bug| !NON_REGISTER_BUGS.contains(bug));
     // Figure 8 needs five events in order, and a stale vote needs a tie, so both need more seeds.
@@ -303,6 +304,7 @@ fn the_same_conditions_raise_no_alarm_without_a_bug() {
 
 /// Without oracles, as on a real cluster, the history alone must reveal these bugs.
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn the_checker_alone_catches_the_bugs_of_the_red_plans() {
     for bug in [PlantedBug::StaleRead, PlantedBug::LostWrite, PlantedBug::Forgets] {
         let invalid = (0..20).filter(|&seed| is_invalid(Some(bug), seed)).count();

@@ -54,6 +54,7 @@ fn for_seeds_with_operator(settings: &Settings, seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn members_come_and_go_and_snapshots_are_sent_under_faults() {
     let small = Settings { snapshot_entries: 10, snapshot_keep: 3, chunk_bytes: 64, ..settings(5, None) };
     for_seeds_with_operator(&small, 3000..3100);
@@ -83,6 +84,7 @@ fn three_nodes_keep_their_promises_under_faults() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn five_nodes_keep_their_promises_under_faults() {
     for_seeds(1000..1200, |seed| run(seed, 5));
 }

@@ -96,7 +96,7 @@ fn agrees_with_brute_force_on_every_history_of_four_reads_and_writes() {
 }
 
 #[test]
-#[ignore = "tens of millions of histories: part of the acceptance runs, in release"]
+#[ignore = "tens of millions of histories: cargo xtask accept truth"]
 fn accept_agrees_with_brute_force_on_every_history_of_four_and_five_operations() {
     exhaust(Small { operations: 4, cas: true, failures: true, pending: true });
     exhaust(Small { operations: 5, cas: false, failures: false, pending: true });

@@ -9,7 +9,9 @@ use super::{blocks, fenced_blocks, run_script, shell};
 use crate::bench::Bench;
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_crash_bug_is_found_and_corrected() {
+    testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let page = "docs/tutorials/storage.md";
     follow(&Bench::new(), page);

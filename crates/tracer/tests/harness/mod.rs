@@ -1,0 +1,50 @@
+//! Runs the tests of a program without Rust's harness, whose threads a `World` does not allow.
+//! It takes that harness's filters, `--exact`, `--list`, `--ignored` and `--include-ignored`.
+
+use std::process::ExitCode;
+use std::time::Instant;
+
+/// Calls `passes` for each test that the command line chooses. `ignore` is the reason of an
+/// `#[ignore]` on all of them.
+pub(crate) fn run(names: &[&str], ignore: Option<&str>, mut passes: impl FnMut(&str) -> bool) -> ExitCode {
+    if has_flag("--ignored") && ignore.is_none() {
+        return ExitCode::SUCCESS;
+    }
+    let ignore = ignore.filter(|_| !has_flag("--ignored") && !has_flag("--include-ignored"));
+    let mut code = ExitCode::SUCCESS;
+    for name in names.iter().filter(|name| is_chosen(name)) {
+        if has_flag("--list") {
+            println!("{name}: test");
+        } else if let Some(reason) = ignore {
+            println!("test {name} ... ignored, {reason}");
+        } else if can_run(name) {
+            let began = Instant::now();
+            let result = if passes(name) {
+                "ok"
+            } else {
+                code = ExitCode::FAILURE;
+                "FAILED"
+            };
+            println!("test {name} ... {result} <{:.3}s>", began.elapsed().as_secs_f64());
+        }
+    }
+    code
+}
+
+fn can_run(name: &str) -> bool {
+    if cfg!(can_trace) {
+        testkit::virtual_time_available(name)
+    } else {
+        testkit::report_missing(name, &["an x86-64 or ARM64 processor".into()])
+    }
+}
+
+fn has_flag(flag: &str) -> bool {
+    std::env::args().any(|argument| argument == flag)
+}
+
+fn is_chosen(name: &str) -> bool {
+    let filters: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
+    let matches = |filter: &String| if has_flag("--exact") { name == filter } else { name.contains(filter) };
+    filters.is_empty() || filters.iter().any(matches)
+}
