@@ -16,6 +16,8 @@ pub struct RunCost {
     pub calls: BTreeMap<String, u64>,
     /// Those of all nodes before the load.
     pub calls_before_load: u64,
+    /// Those of all nodes until the end of the load; earlier releases did not store that.
+    pub calls_until_load_end: Option<u64>,
     /// Whether the nodes began with the disks of a saved start.
     pub is_restored: bool,
     /// Why images had to be copied, if they had.

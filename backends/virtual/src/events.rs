@@ -13,6 +13,8 @@ use runner::folder::Folder;
 use serde::{Deserialize, Serialize};
 use tracer::{Breakpoint, NodeEvent, ProgramId, World};
 
+use crate::versions::failed_calls::FailedCalls;
+
 const DELAYS: std::ops::RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_millis(500);
 
 /// The file of the run folder that lists its [`CrashPoint`]s.
@@ -75,6 +77,7 @@ pub(crate) struct EventWatcher {
     pub(crate) armed: ArmedTriggers,
     /// The hits whose breakpoints the world has not reached yet.
     pub(crate) hits: BTreeMap<u32, TriggerHit>,
+    pub(crate) failed_calls: FailedCalls,
     /// Set after a fork, from which on a fault begins a little after its event.
     pub(crate) delays: Option<base::Rng>,
     postponed: BTreeSet<(Time, u32)>,
@@ -135,6 +138,11 @@ impl EventWatcher {
         let hit = self.armed.observe_in_context(node, event.kind, &subject, &context);
         self.count(event, &subject, (pattern, context), hit.as_ref());
         let hit = hit?;
+        // A fault that had to wait has had an earlier hit.
+        self.failed_calls.remove(&hit.id);
+        if event.fails {
+            self.failed_calls.insert(hit.id, hit.text.clone());
+        }
         let breakpoint = (hit.id, if hit.before { Breakpoint::Before } else { Breakpoint::After });
         let delay = self.delays.as_mut().map(|delays| delays.duration(DELAYS));
         self.postponed.extend(delay.map(|delay| (event.at + delay, hit.id)));

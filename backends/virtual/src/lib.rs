@@ -32,6 +32,7 @@ use self::cost::{CostPart, RunCost, Stopwatch};
 use self::early_end::EarlyEnd;
 use self::event_loop::VirtualRun;
 use self::host::ProgramHost;
+pub use self::real_time_hint::REAL_TIME_HINT;
 use self::stages::VirtualStages;
 use self::stdio::StdioLinks;
 use self::transport::{Dialer, LoadTransport, MakeProgram};
@@ -60,6 +61,7 @@ mod network;
 mod noexec;
 mod pipes;
 mod probes;
+mod real_time_hint;
 pub mod saved_start;
 mod stages;
 mod stdio;
@@ -184,7 +186,7 @@ const SECTION: Section = Section {
             "found_with",
             "a table of texts",
             "none",
-            "the release of assize and the digests of the images with which a saved failure was found; a run notes those that differ",
+            "what a [saved failure](search.md#saved-failures) knows of its run, such as the programs and the kernel; a run notes what differs",
         ),
     ],
 };
@@ -206,7 +208,9 @@ impl Backend for VirtualBackend {
 
 impl Backend for VirtualSettings {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        run(self, false, plan, stop, journal)
+        let outcome = run(self, false, plan, stop, journal);
+        let changes = versions::changes_since(&self.found_with, journal.folder());
+        outcome.and(changes.into_iter().try_for_each(|change| journal.note(change)))
     }
 
     fn saved_start(
@@ -277,6 +281,12 @@ impl VirtualSettings {
             found_with: table.get("found_with").unwrap_or_default(),
             prepared: RefCell::default(),
         }
+    }
+
+    /// Whether the run may become a saved failure, or repeats one. Containers have their images instead.
+    fn records_programs(&self, plan: &RunPlan) -> bool {
+        let is_compared = sut::memo::is_run_of_search() || !self.found_with.is_empty();
+        is_compared && plan.system.transport() != Transport::Containers
     }
 }
 
@@ -367,8 +377,6 @@ fn run(
         images = ProjectImages::load(plan, &mut |event| drop(journal.emit(event.clone())))?.map(Rc::new);
     }
     stopwatch.charge(CostPart::Preparation);
-    let image_versions = images.as_deref().map(ProjectImages::versions).unwrap_or_default();
-    versions::notes(&settings.found_with, image_versions).into_iter().try_for_each(|note| journal.note(note))?;
     let project = images
         .as_ref()
         .map(|it| VirtualProject::prepare(plan, it, settings.date, &guard, journal).map(Rc::new))
@@ -400,9 +408,15 @@ fn run(
     let outcome = run_phases(settings, plan, stop, journal, &site, &shared, recorder);
     let shared = &mut *shared.borrow_mut();
     let recorded = leave_nodes(settings, plan, shared, journal);
-    outcome.and(recorded)?;
+    outcome.map_err(|error| real_time_hint::add_if_unmodelled(error, shared.world.world())).and(recorded)?;
     if wall_clock || plan.system.fixture.saves_start {
         return Ok(());
+    }
+    versions::failed_calls::record(&shared.events.borrow().failed_calls, &settings.found_with, plan, journal)?;
+    if settings.records_programs(plan)
+        && let Some(world) = shared.world.world()
+    {
+        versions::programs::record(world, journal.folder())?;
     }
     write_records(shared, plan, journal.folder())
 }
@@ -484,7 +498,7 @@ fn supported_ports(plan: &RunPlan) -> Result<Vec<PortSpec>, RunError> {
         }
         Launch::Processes { ports, .. } => return Ok(ports.clone()),
     };
-    Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {hint}")))
+    Err(real_time_hint::add(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {hint}"))))
 }
 
 /// Fails if a fault needs virtual time and the run has none, if this machine cannot provide it, or if a
@@ -498,10 +512,14 @@ fn require_available(plan: &RunPlan, wall_clock: bool) -> Result<(), RunError> {
         return Err(RunError::Unavailable(text));
     }
     if !wall_clock {
-        tracer::check_machine().map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
+        tracer::check_machine().map_err(|error| setup_error(&error))?;
     }
     let missing = plan.system.missing();
     if missing.is_empty() { Ok(()) } else { Err(RunError::Unavailable(missing.join("\n"))) }
+}
+
+fn setup_error(error: &std::io::Error) -> RunError {
+    real_time_hint::add(RunError::Unavailable(tracer::setup_hint(error)))
 }
 
 fn shared_state(mut world: ProgramHost, settings: &VirtualSettings, plan: &RunPlan, stop: &Stop) -> SharedState {
@@ -553,7 +571,7 @@ fn world(
         power_cuts: plan.may_request_faults()
             || plan.faults.iter().any(|injection| injection.spec().effect.cuts_power()),
     });
-    let mut world = world.map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
+    let mut world = world.map_err(|error| setup_error(&error))?;
     world.set_disk_model(all.disk);
     if all.stop_at.is_some() {
         world.record_calls();
@@ -563,7 +581,7 @@ fn world(
     if plan.system.transport() == Transport::Stdio {
         world.start_as_children();
     }
-    if plan.system.fixture.saves_start {
+    if plan.system.fixture.saves_start || all.records_programs(plan) {
         world.record_host_files();
     }
     Ok(world)

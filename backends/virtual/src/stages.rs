@@ -108,7 +108,9 @@ impl Stages for VirtualStages<'_, '_, '_> {
             run_state.journal.metrics.gauges = run_state.nodes.gauges();
             run_state.journal.load_ended(&report);
             run_state.journal.clients_ended(&report, self.engine.client_stats().clone())?;
-            run_state.nodes.shared.borrow_mut().stopwatch.charge(CostPart::Load);
+            let shared = &mut *run_state.nodes.shared.borrow_mut();
+            shared.stopwatch.charge(CostPart::Load);
+            shared.stopwatch.cost.calls_until_load_end = shared.world.world().map(crate::activity::node_calls);
             self.answered = report.counts.answered;
         }
         Ok(self.engine.take_answers())

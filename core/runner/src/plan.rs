@@ -201,7 +201,8 @@ impl RunPlan {
         self.phases.final_reads || self.has_nothing_to_read
     }
 
-    pub(crate) fn is_optional_fault(&self, id: u32) -> bool {
+    /// Whether the run may pass although the fault with this id had no effect.
+    pub fn is_optional_fault(&self, id: u32) -> bool {
         self.fault_policy.optional
             || self.optional_faults.contains(&id)
             || self.faults.iter().any(|fault| fault.id == id && fault.spec().optional)

@@ -18,7 +18,8 @@ use crate::trial::printable;
 pub const HELP: &str = "\
 The plan needs no fault schedule. Each seed draws its own faults, latencies, client timeouts and workload. Other runs \
 repeat an earlier one, and crash a node at one of its system calls or log lines. The section `[explore]` says which faults the \
-system should survive, and which of its settings may vary. Failures are grouped, minimised and saved as plain plans.
+system should survive, and which of its settings may vary. Failures are grouped, minimised and saved as plain plans. \
+If the plan is such a saved failure, the search begins around it, which tests a fix.
 
 The exit code is 1 if a run has failed, 0 if most runs have passed, and 2 otherwise.
 
@@ -125,6 +126,10 @@ fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
         ExploreEvent::Minimizing { symptom, faults } => {
             let noun = if *faults == 1 { "fault" } else { "faults" };
             line.show(|| format!("{clock}  minimising, {faults} {noun} left: {}", printable(symptom)));
+        }
+        ExploreEvent::Warning(warning) => {
+            line.clear();
+            println!("warning: {}", Vec::from_iter(warning.lines().map(printable)).join("\n  "));
         }
         _ => {}
     }

@@ -11,6 +11,7 @@ use crate::arguments::{Setting, at_least_one, setting};
 use crate::exit::{CliResult, Exit, exit_of, failed, stop_on_signals, usage, worse};
 use crate::view::{self, View};
 
+mod saved_failure;
 mod search;
 
 /// The plan that is run when none is named.
@@ -115,6 +116,7 @@ impl Series<'_> {
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         };
         plan.strict = self.options.strict;
+        let found_with = plan.settings.document().root().section(virtual_backend::NAME).get("found_with");
         let mut view = self.view();
         let outcome =
             run::execute(RunRequest::new(plan, &self.options.runs, self.stop), &mut |event: &Event| view.show(event));
@@ -123,6 +125,9 @@ impl Series<'_> {
             Ok(results) => {
                 self.summarize(&results, full_summary);
                 self.compare_with_stored_run(&results);
+                if let Some(found_with) = &found_with {
+                    self.explain_saved_failure(found_with, &results);
+                }
                 self.prune(|_| false);
                 if self.stop.is_set() { Exit::Interrupted } else { exit_of(results.exit_code) }
             }

@@ -103,14 +103,14 @@ pub fn command(options: RunsOptions) -> CliResult {
     let limit = options.limit.or((is_list && format == ListFormat::Table).then_some(DEFAULT_LIMIT));
     let runs = &matching[..limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX).min(matching.len())];
     let (groups, trends) = (|| FailureGroup::from_runs(runs), || RunTrend::from_runs(&index, runs));
-    // A search has no commit or status to filter by.
-    let has_word = |it: &IndexedSearch, word: &String| {
-        it.folder.contains(word) || it.failures.iter().any(|it| it.headline().contains(word))
-    };
-    let is_narrow = [&filter.commit, &filter.branch, &filter.since, &filter.until].iter().any(|it| it.is_some())
-        || !filter.statuses.is_empty();
+    // A search has no commit or time to filter by.
+    let has_word =
+        |it: &IndexedSearch, word: &String| it.folder.contains(word) || it.findings().any(|it| it.contains(word));
+    let is_narrow = [&filter.commit, &filter.branch, &filter.since, &filter.until].iter().any(|it| it.is_some());
     let is_wanted = |it: &&IndexedSearch| {
-        filter.plan.as_ref().is_none_or(|plan| *plan == it.name) && filter.words.iter().all(|word| has_word(it, word))
+        filter.plan.as_ref().is_none_or(|plan| *plan == it.name)
+            && (filter.statuses.is_empty() || filter.statuses.contains(&it.status))
+            && filter.words.iter().all(|word| has_word(it, word))
     };
     let searches = Vec::from_iter(
         index
@@ -194,10 +194,21 @@ fn print_searches(searches: &[&IndexedSearch], by_failure: bool) {
         print_table(["searched", "runs", "repeat it", "signature"], failures.iter().map(row).collect());
     } else if !by_failure && !searches.is_empty() {
         let row = |it: &&IndexedSearch| {
-            [it.folder.clone(), it.verdict.clone(), it.runs.to_string(), it.failures.len().to_string()]
+            let finding = draw::shorten(it.findings().next().unwrap_or_default(), 60);
+            [
+                it.folder.clone(),
+                it.verdict.clone(),
+                it.runs.to_string(),
+                it.failures.len().to_string(),
+                it.status.name().into(),
+                finding,
+            ]
         };
         println!();
-        print_table(["search", "verdict", "runs", "failures"], searches.iter().take(DEFAULT_LIMIT).map(row).collect());
+        print_table(
+            ["search", "verdict", "runs", "failures", "status", "first finding"],
+            searches.iter().take(DEFAULT_LIMIT).map(row).collect(),
+        );
     }
 }
 

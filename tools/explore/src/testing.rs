@@ -94,6 +94,6 @@ pub(crate) fn run_with_http_link() -> Trial {
     Trial { http_links: links.clone(), links, ..passed_run() }
 }
 
-fn passed_run() -> Trial {
+pub(crate) fn passed_run() -> Trial {
     Trial::new(Case { seed: WITNESS_SEED, ..Case::default() }, Outcome::Passed)
 }

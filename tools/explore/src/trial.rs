@@ -56,6 +56,9 @@ pub(crate) struct Trial {
     /// Its symptoms that do not count, each with the reason.
     #[serde(skip)]
     pub excused: Vec<String>,
+    /// What it has shown that is bad, and no failure.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub warnings: BTreeSet<String>,
     /// The system calls of the nodes, and the most threads of one.
     #[serde(default)]
     pub calls: u64,
@@ -73,7 +76,7 @@ pub(crate) struct Trial {
     /// Its failures, without their evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Finding>,
-    /// If it has failed, the release of assize and the images.
+    /// If it has failed, what its saved plan would keep of the run.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub versions: RunVersions,
     /// Where its time went.
@@ -127,6 +130,7 @@ impl Trial {
             failed_actions: Vec::new(),
             has_fault_before_load: false,
             excused: Vec::new(),
+            warnings: BTreeSet::new(),
             calls: 0,
             threads: 0,
             evidence: Vec::new(),
@@ -144,6 +148,10 @@ impl Trial {
 
     pub(crate) fn symptoms(&self) -> impl Iterator<Item = &String> {
         (if let Outcome::Failed(symptoms) = &self.outcome { Some(symptoms) } else { None }).into_iter().flatten()
+    }
+
+    pub(crate) fn has_verdict(&self) -> bool {
+        !matches!(self.outcome, Outcome::Undecided(_) | Outcome::Error(_))
     }
 
     /// Adds the time of a further run that it has needed.

@@ -1,12 +1,14 @@
 //! What is known of the searches of `assize explore`. They are few, and are read each time.
 
 use std::collections::BTreeMap;
+use std::fs::TryLockError;
 
 use serde::{Deserialize, Serialize};
 
 use crate::folder::RunsFolder;
+use crate::run::RunStatus;
 
-/// One search that has ended.
+/// One search, which need not have ended.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -21,6 +23,10 @@ pub struct IndexedSearch {
     pub runs: usize,
     /// What it has found.
     pub failures: Vec<SearchFailure>,
+    /// How it has ended, or whether it still runs.
+    pub status: RunStatus,
+    /// How many runs had each warning.
+    warnings: BTreeMap<String, usize>,
 }
 
 /// The failed runs of a search that probably show one bug.
@@ -52,14 +58,37 @@ impl SearchFailure {
 }
 
 impl IndexedSearch {
+    /// The summary of a search that has not ended. It is newer than any `summary.json` beside it.
+    pub const PROGRESS_FILE: &str = "progress.json";
+    /// The file of a search's trials, which is locked while it runs.
+    pub const TRIALS_FILE: &str = "trials.jsonl";
+
     /// The newest first.
     pub(crate) fn read_all(runs: &RunsFolder) -> Vec<IndexedSearch> {
-        let read = |name: String| {
-            let folder = format!("explore/{name}");
-            let summary = serde_json::from_str(&runs.read(&format!("{folder}/summary.json")).ok()??).ok()?;
-            Some(IndexedSearch { folder, ..summary })
+        let folders = runs.list("explore").1.into_iter().rev();
+        folders.filter_map(|name| IndexedSearch::read(runs, format!("explore/{name}"))).collect()
+    }
+
+    fn read(runs: &RunsFolder, folder: String) -> Option<IndexedSearch> {
+        let parse = |file: &str| serde_json::from_str::<Self>(&runs.read(&format!("{folder}/{file}")).ok()??).ok();
+        if let Some(progress) = parse(Self::PROGRESS_FILE) {
+            let trials = runs.open_file(&format!("{folder}/{}", Self::TRIALS_FILE));
+            let is_locked = trials.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)));
+            let status = if is_locked { RunStatus::Running } else { RunStatus::Unfinished };
+            return Some(IndexedSearch { folder, status, ..progress });
+        }
+        let summary = parse("summary.json")?;
+        let status = match summary.verdict.as_str() {
+            "valid" => RunStatus::Passed,
+            "invalid" => RunStatus::Failed,
+            _ => RunStatus::Unknown,
         };
-        runs.list("explore").1.into_iter().rev().filter_map(read).collect()
+        Some(IndexedSearch { folder, status, ..summary })
+    }
+
+    /// The headlines of its failures, and then its warnings.
+    pub fn findings(&self) -> impl Iterator<Item = &str> {
+        self.failures.iter().map(SearchFailure::headline).chain(self.warnings.keys().map(String::as_str))
     }
 
     /// The path of a failure's run from the runs folder.

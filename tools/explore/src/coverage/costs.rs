@@ -10,8 +10,10 @@ use crate::running::first_run::SavedStartUse;
 use crate::space::BasePlan;
 use crate::trial::Trial;
 
+/// What a run costs besides its nodes. Costs are in system calls, which a busy machine does not change.
+pub(crate) const RUN_COST: f64 = 2_000.0;
 /// With fewer system calls before the load, more runs are better than longer ones: each has settings
-/// of its own. Unlike seconds, calls are the same on a busy machine.
+/// of its own.
 const DEAR_BOOT_CALLS: u64 = 3_000;
 /// The load of a run should cost this many times the rest.
 const LOAD_FACTOR: f64 = 5.0;
@@ -43,6 +45,8 @@ pub(crate) struct SearchCosts {
     load_ms: u64,
     calls: BTreeMap<String, u64>,
     calls_before_load: u64,
+    calls_in_load: u64,
+    calls_after_load: u64,
     overlay_error: Option<String>,
 }
 
@@ -59,6 +63,9 @@ impl SearchCosts {
         self.restored_runs += u64::from(trial.cost.is_restored);
         self.seconds += trial.seconds;
         self.calls_before_load += trial.cost.calls_before_load;
+        let until_load_end = trial.cost.calls_until_load_end.unwrap_or(trial.calls);
+        self.calls_in_load += until_load_end.saturating_sub(trial.cost.calls_before_load);
+        self.calls_after_load += trial.calls.saturating_sub(until_load_end);
         self.load_ms += trial.load_ms;
         trial.cost.seconds.iter().for_each(|(part, seconds)| *self.by_part.entry(*part).or_default() += seconds);
         trial.cost.calls.iter().for_each(|(node, calls)| *self.calls.entry(node.clone()).or_default() += calls);
@@ -67,15 +74,20 @@ impl SearchCosts {
 
     /// How many rounds of faults the next run should have. One is as long as the plan's load.
     pub(crate) fn rounds(&self, plan: &BasePlan, time_left: Duration) -> u64 {
-        let fixed = (self.seconds - self.of(CostPart::Preparation) - self.of(CostPart::Load)) / self.runs.max(1) as f64;
         let is_boot_dear = self.calls_before_load >= DEAR_BOOT_CALLS * self.runs.max(1);
         if !plan.has_steady_load || !self.takes_shortcuts || !is_boot_dear {
             return 1;
         }
-        let one_round = self.of(CostPart::Load) * plan.load_ms as f64 / self.load_ms.max(1) as f64;
-        let wanted = (LOAD_FACTOR * fixed / one_round).ceil();
-        let fitting = (time_left.as_secs_f64() - fixed) / one_round;
-        (wanted.min(fitting) as u64).clamp(1, MAX_ROUNDS)
+        let rounds_so_far = self.load_ms.max(1) as f64 / plan.load_ms as f64;
+        let fixed_calls = RUN_COST + (self.calls_before_load + self.calls_after_load) as f64 / self.runs as f64;
+        let wanted = (LOAD_FACTOR * fixed_calls * rounds_so_far / self.calls_in_load.max(1) as f64).ceil();
+        (wanted.min(self.rounds_that_fit(rounds_so_far, time_left)) as u64).clamp(1, MAX_ROUNDS)
+    }
+
+    /// The wall clock only keeps a run from outlasting the search.
+    fn rounds_that_fit(&self, rounds_so_far: f64, time_left: Duration) -> f64 {
+        let fixed = (self.seconds - self.of(CostPart::Preparation) - self.of(CostPart::Load)) / self.runs as f64;
+        (time_left.as_secs_f64() - fixed) * rounds_so_far / self.of(CostPart::Load)
     }
 
     /// The seconds of each part, by its name.
@@ -136,5 +148,27 @@ impl SearchCosts {
 
     fn of(&self, part: CostPart) -> f64 {
         self.by_part.get(&part).copied().unwrap_or(0.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{cluster, passed_run};
+
+    #[test]
+    fn a_busy_machine_does_not_change_the_rounds() {
+        let plan = cluster("");
+        let rounds = |boot_seconds| {
+            let mut trial = Trial { calls: 18_000, load_ms: plan.load_ms, ..passed_run() };
+            trial.cost.calls.insert("n1".into(), trial.calls);
+            trial.cost.calls_before_load = 8_000;
+            trial.add_seconds(CostPart::Boot, boot_seconds);
+            trial.add_seconds(CostPart::Load, 1.0);
+            let mut costs = SearchCosts { takes_shortcuts: true, ..SearchCosts::default() };
+            costs.add(&trial);
+            costs.rounds(&plan, Duration::from_secs(100))
+        };
+        assert_eq!([0.2, 3.0].map(rounds), [5, 5]);
     }
 }

@@ -132,6 +132,19 @@ impl CrashPoints {
         Some((point, cheaper?.clone()))
     }
 
+    /// The next failpoint of any group, with a run that reaches it. Near ones come earlier and more often.
+    pub(crate) fn next_near(
+        &self,
+        distance: impl Fn(&Failpoint) -> u64,
+        rng: &mut Rng,
+    ) -> Option<(Failpoint, Witness)> {
+        let mut all = Vec::from_iter(self.failpoints().filter(|(_, known)| !known.witnesses.is_empty()));
+        rng.shuffle(&mut all);
+        let turn = |point: &Failpoint| (self.tries(point) + 1) * self.interval(point) * distance(point);
+        let (point, known) = all.into_iter().min_by_key(|(point, _)| turn(point))?;
+        Some((point, rng.pick(&known.witnesses).clone()))
+    }
+
     /// The next failpoint that a load reaches, other than those `taken`, and how often a run does.
     pub(crate) fn next_in_load(&self, rng: &mut Rng, taken: &[Failpoint]) -> Option<(Failpoint, u64)> {
         let (point, known) = self.next(rng, |point, known| known.is_in_load && !taken.contains(point))?;

@@ -82,6 +82,24 @@ pub(crate) fn save_all(
     Ok(failures)
 }
 
+/// One failure for each symptom, as long as none is minimised. Its plan is that of its run folder.
+pub(crate) fn so_far(runner: &TrialRunner<'_>, trials: &[Trial]) -> Vec<Failure> {
+    let with_symptom = |symptom: &String| {
+        let failed = trials.iter().filter(|trial| trial.symptoms().any(|it| it == symptom));
+        let (kept, run) = failed.clone().find_map(|trial| Some((trial, trial.run.as_ref()?)))?;
+        let group = FailureGroup {
+            symptom: symptom.clone(),
+            trials: failed.map(|trial| trial.number).collect(),
+            smallest: kept.clone(),
+            repeats: None,
+            passes_now: false,
+        };
+        let plan = short_path(&runner.runs.join(run).join("plan.toml"));
+        Some(Failure { plan, ..Failure::from_groups(runner.plan, &group, &[]) })
+    };
+    BTreeSet::from_iter(trials.iter().flat_map(Trial::symptoms)).into_iter().filter_map(with_symptom).collect()
+}
+
 /// Whether another symptom comes from the same places. Faults at fixed times do not show that.
 fn has_same_cause(group: &FailureGroup, other: &FailureGroup) -> bool {
     let has_places = |group: &FailureGroup| {

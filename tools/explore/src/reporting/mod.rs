@@ -5,6 +5,7 @@
 
 mod bug_report;
 pub(crate) mod failure;
-pub(crate) mod page;
+pub(crate) mod files;
+mod page;
 mod service_map;
 pub(crate) mod summary;

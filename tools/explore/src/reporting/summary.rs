@@ -39,9 +39,17 @@ pub struct ExploreSummary {
     pub failed: usize,
     /// How many runs had no verdict, by reason.
     pub undecided: BTreeMap<String, usize>,
-    /// The folder of the run that is kept for each of those reasons.
+    /// How many runs had each warning, such as a loss that the plan allows.
+    warnings: BTreeMap<String, usize>,
+    /// The warnings about the plan's settings.
+    plan_warnings: Vec<String>,
+    /// Why no run can have a verdict, if that has stopped the search.
+    stop_reasons: Vec<String>,
     #[serde(skip)]
-    undecided_examples: BTreeMap<String, String>,
+    is_unfinished: bool,
+    /// The folder of the run that is kept for each reason and each warning.
+    #[serde(skip)]
+    examples: BTreeMap<String, String>,
     /// The sum of the runs' times. A run in virtual time uses one core.
     pub run_seconds: f64,
     /// Where that time went, as far as the runs have recorded it.
@@ -86,7 +94,13 @@ pub struct ExploreSummary {
 }
 
 impl ExploreSummary {
-    pub(crate) fn new(plan: &BasePlan, folder: &Path, trials: &[Trial], coverage: &Coverage) -> ExploreSummary {
+    pub(crate) fn new(
+        plan: &BasePlan,
+        folder: &Path,
+        trials: &[Trial],
+        coverage: &Coverage,
+        stop_reasons: &[String],
+    ) -> ExploreSummary {
         let undecided = tally(trials.iter().filter_map(|trial| reason_signature(&trial.outcome)));
         let mut faults_by_kind = BTreeMap::from_iter(plan.kinds.iter().map(|kind| (kind.to_string(), 0)));
         for fault in trials.iter().flat_map(|trial| trial.case.effective_faults()) {
@@ -104,7 +118,11 @@ impl ExploreSummary {
             passed: trials.iter().filter(|trial| trial.outcome == Outcome::Passed).count(),
             failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
             undecided,
-            undecided_examples: undecided_examples(trials),
+            warnings: tally(trials.iter().flat_map(|trial| trial.warnings.clone())),
+            plan_warnings: plan.warnings.clone(),
+            stop_reasons: stop_reasons.to_vec(),
+            is_unfinished: false,
+            examples: examples(trials),
             // An empty `sum` would be printed as -0.0.
             run_seconds: trials.iter().fold(0.0, |sum, trial| sum + trial.seconds),
             seconds_by_part: coverage.costs.seconds_by_part(),
@@ -135,13 +153,24 @@ impl ExploreSummary {
                 .count(),
             failures: Vec::new(),
         };
-        ExploreSummary { verdict: ["valid", "invalid", "unknown"][usize::from(summary.exit_code())].into(), ..summary }
+        ExploreSummary { verdict: summary.verdict_name().into(), ..summary }
+    }
+
+    /// A search cannot pass before it has ended.
+    pub(crate) fn mark_unfinished(&mut self) {
+        self.is_unfinished = true;
+        self.verdict = self.verdict_name().into();
+    }
+
+    fn verdict_name(&self) -> &'static str {
+        ["valid", "invalid", "unknown"][usize::from(self.exit_code())]
     }
 
     /// 1 if a run failed. 0 if most runs passed and, unless the failure model is empty, some fault
     /// had an effect. Otherwise 2.
     pub fn exit_code(&self) -> u8 {
         match self.failed {
+            0 if self.is_unfinished || !self.stop_reasons.is_empty() => 2,
             0 if self.have_most_passed() && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
             0 => 2,
             _ => 1,
@@ -154,11 +183,22 @@ impl ExploreSummary {
 
     /// The result in a few words.
     pub fn headline(&self) -> String {
+        let result = self.result();
+        match self.warnings.len() {
+            _ if self.is_unfinished => format!("{result}; the search has not ended"),
+            count @ 1.. if self.exit_code() == 0 => format!("{result}, but {}", counted(count, "warning")),
+            _ => result,
+        }
+    }
+
+    fn result(&self) -> String {
         let runs = counted(self.runs, "run");
         match self.exit_code() {
             0 if !self.excused.is_empty() => format!("no new failure in {runs}"),
             0 => format!("no failure in {runs}"),
             1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
+            _ if !self.stop_reasons.is_empty() => "undecided: the plan has no verdict even without faults".into(),
+            _ if self.is_unfinished => format!("{runs} so far"),
             _ if self.have_most_passed() => format!("undecided: no fault had an effect in {runs}"),
             _ => format!("undecided: only {} of {runs} had a verdict", self.passed),
         }
@@ -167,7 +207,12 @@ impl ExploreSummary {
     /// What was tested and what was not, a line each.
     pub fn details(&self) -> Vec<String> {
         let (faults, minutes) = (counted(self.faults, "fault"), self.run_seconds / 60.0);
-        let mut lines = vec![format!("{faults} with an effect, in {minutes:.1} minutes of runs")];
+        let mut lines = self.stop_reasons.clone();
+        lines.extend(self.plan_warnings.iter().map(|warning| format!("warning: {warning}")));
+        for (warning, runs) in &self.warnings {
+            lines.push(format!("warning in {}: {warning}{}", counted(*runs, "run"), self.example(warning)));
+        }
+        lines.push(format!("{faults} with an effect, in {minutes:.1} minutes of runs"));
         lines.extend(listed("by kind", self.faults_by_kind.iter().map(|(kind, count)| format!("{kind} {count}"))));
         let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
         lines.extend(listed("not yet targeted", untested.map(TestedPart::name)));
@@ -197,8 +242,7 @@ impl ExploreSummary {
         }
         lines.extend(self.unreached_assertions.iter().map(|it| format!("never reached or never true: {it}")));
         for (reason, runs) in &self.undecided {
-            let example = self.undecided_examples.get(reason).map(|run| format!("; see {}/runs/{run}", self.folder));
-            lines.push(format!("{} without a verdict: {reason}{}", counted(*runs, "run"), example.unwrap_or_default()));
+            lines.push(format!("{} without a verdict: {reason}{}", counted(*runs, "run"), self.example(reason)));
         }
         lines.extend(listed("time", percentages(self.seconds_by_part.iter().map(|(part, seconds)| (part, *seconds)))));
         if self.calls_by_node.values().filter(|calls| **calls > 0).count() > 1 {
@@ -207,6 +251,10 @@ impl ExploreSummary {
         }
         lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
         lines
+    }
+
+    fn example(&self, text: &str) -> String {
+        self.examples.get(text).map(|run| format!("; see {}/runs/{run}", self.folder)).unwrap_or_default()
     }
 
     /// The text of `summary.json`.
@@ -241,8 +289,13 @@ pub(crate) fn reason_signature(outcome: &Outcome) -> Option<String> {
     Some(run_index::message_signature(reason))
 }
 
-fn undecided_examples(trials: &[Trial]) -> BTreeMap<String, String> {
-    trials.iter().filter_map(|trial| reason_signature(&trial.outcome).zip(trial.run.clone())).collect()
+fn examples(trials: &[Trial]) -> BTreeMap<String, String> {
+    let mut examples = BTreeMap::new();
+    for trial in trials {
+        let texts = trial.warnings.iter().cloned().chain(reason_signature(&trial.outcome));
+        examples.extend(texts.filter_map(|text| Some((text, trial.run.clone()?))));
+    }
+    examples
 }
 
 /// Each name with its share, like `boot 12 %`, the largest first. Those below 1 % are left out.

@@ -2,15 +2,18 @@
 //! child process of this binary.
 //!
 //! - `spark`: runs it on another machine instead.
-//! - `results` reads the run folder, and `symptoms` reduces its findings.
+//! - `results` reads the run folder, and `symptoms` reduces its findings. The rest are `warnings`.
+//! - `diagnosis`: why a run without faults does not pass, and whether any other can.
 //! - `first_run`: the trial without faults, which also shows how later ones can save work.
 //! - `value_size`: withdraws the failures that an unsupported value size explains.
 
+pub(crate) mod diagnosis;
 pub(crate) mod first_run;
 mod results;
 pub(crate) mod spark;
 pub(crate) mod symptoms;
 pub(crate) mod value_size;
+mod warnings;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -122,7 +125,7 @@ impl TrialRunner<'_> {
             self.remove_run(&mut trial);
             return Ok(None);
         }
-        folder.into_iter().for_each(|folder| read_run(&mut trial, &folder));
+        folder.into_iter().for_each(|folder| read_run(&mut trial, self.plan, &folder));
         Ok(Some(trial))
     }
 

@@ -12,10 +12,11 @@ use virtual_backend::versions;
 use crate::case::Case;
 use crate::coverage::crash_points::failpoint;
 use crate::kinds::ACTION;
-use crate::running::symptoms;
+use crate::running::{symptoms, warnings};
+use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
 
-pub(super) fn read_run(trial: &mut Trial, folder: &Folder) {
+pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     let has_outcome = |results: &RunResults| !results.cut_short || results.verdict == Verdict::Invalid;
     let Some(results) = folder.read_json("results.json").filter(has_outcome) else { return };
     let record: RunRecord = folder.read_json("run.json").unwrap_or_default();
@@ -60,6 +61,8 @@ pub(super) fn read_run(trial: &mut Trial, folder: &Folder) {
         1 => Outcome::Failed(symptoms::texts(&trial.signatures)),
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
+    let end = folder.read_json("end.json").unwrap_or_default();
+    trial.warnings = warnings::collect(trial, plan, &results, &record, &end);
 }
 
 fn failed_actions(case: &Case, folder: &Folder) -> Vec<(String, String)> {

@@ -39,6 +39,7 @@ pub(crate) fn drop_if_unsupported(
             trial.outcome = Outcome::Undecided(reason.into());
         }
         explained.into_iter().for_each(|kind| trial.withdraw(kind, reason));
+        trial.warnings.clear();
         trial.dropped_size = Some(size);
     }
     Ok(Some(trial))

@@ -2,7 +2,7 @@
 //!
 //! Its folder has `search.toml`, the plan that all cases share; `trials.jsonl`, from which it can
 //! resume; `failures/`, the saved plans and their reports; `repeats.json`;
-//! `runs/`; `summary.json` and `report.html`.
+//! `runs/`; `report.html`; and `summary.json`, or `progress.json` until it has ended.
 //!
 //! The `workers` share one `state`. Its `scheduler` asks the strategies for cases, by their `shares`.
 
@@ -22,7 +22,7 @@ use sut::memo::SearchMemo;
 use crate::case::Case;
 use crate::minimize;
 use crate::reporting::summary::ExploreSummary;
-use crate::reporting::{failure, page};
+use crate::reporting::{failure, files};
 use crate::running::TrialRunner;
 use crate::running::spark::SparkExecutors;
 use crate::search::state::SearchState;
@@ -85,6 +85,8 @@ pub enum ExploreEvent<'a> {
         /// How many faults are left.
         faults: usize,
     },
+    /// A warning about the plan, or one that a run has had for the first time. It may have several lines.
+    Warning(&'a str),
 }
 
 impl<'a> Exploration<'a> {
@@ -134,8 +136,7 @@ impl<'a> Exploration<'a> {
         }
         let mut summary = state.summary(&plan, &folder);
         summary.failures = failure::save_all(&runner, &folder.join("failures"), groups)?;
-        plan::secret::write_file(&folder.join("summary.json"), summary.to_json())?;
-        plan::secret::write_file(&folder.join("report.html"), page::render(&summary, &state.trials, &runner.runs))?;
+        files::write_result(&summary, &state.trials, &runner, &folder)?;
         Ok(summary)
     }
 

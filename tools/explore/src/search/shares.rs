@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::coverage::costs::RUN_COST;
 use crate::kinds::Targets;
 use crate::space::BasePlan;
 use crate::strategies::StrategyId;
 use crate::trial::Trial;
 
-/// What a run costs besides its nodes. Costs are in system calls, which a busy machine does not change.
-const RUN_COST: f64 = 2_000.0;
 /// About what the breakpoints of one hold cost.
 const HOLD_COST: f64 = 400.0;
 /// The share of its weight that a strategy keeps without any yield.

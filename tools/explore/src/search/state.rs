@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use run::RunError;
+use run_index::IndexedSearch;
 
 use crate::case::Case;
 use crate::coverage::Coverage;
@@ -16,9 +17,16 @@ use crate::reporting::summary::{ExploreSummary, reason_signature};
 use crate::running::TrialRunner;
 use crate::search::scheduler::Scheduler;
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
+use crate::trial::Trial;
 
-const TRIALS_FILE: &str = "trials.jsonl";
+const TRIALS_FILE: &str = IndexedSearch::TRIALS_FILE;
+
+/// What the user should hear of at once.
+pub(super) enum News {
+    /// Its headline, and its run folder.
+    Symptom(String, PathBuf),
+    Warning(String),
+}
 
 /// What the workers share.
 pub(super) struct SearchState {
@@ -27,7 +35,9 @@ pub(super) struct SearchState {
     scheduler: Scheduler,
     log: fs::File,
     pub repeats: RepeatRecord,
-    /// The symptoms and undecided reasons seen so far. One run folder is kept for each.
+    /// Why no run can have a verdict; empty unless that has stopped the search.
+    pub stop_reasons: Vec<String>,
+    /// The symptoms, warnings and undecided reasons seen so far. One run folder is kept for each.
     seen: BTreeSet<String>,
     is_resumed: bool,
 }
@@ -50,6 +60,7 @@ impl SearchState {
             scheduler: Scheduler::new(),
             log,
             repeats: RepeatRecord::read(folder),
+            stop_reasons: Vec::new(),
             seen: BTreeSet::new(),
             is_resumed: !lines.is_empty(),
         };
@@ -81,11 +92,11 @@ impl SearchState {
     }
 
     pub(super) fn summary(&self, plan: &BasePlan, folder: &Path) -> ExploreSummary {
-        ExploreSummary::new(plan, folder, &self.trials, &self.coverage)
+        ExploreSummary::new(plan, folder, &self.trials, &self.coverage, &self.stop_reasons)
     }
 
-    /// Stores a trial, and returns the headlines of its symptoms that are new.
-    pub(super) fn add(&mut self, mut trial: Trial, runner: &TrialRunner<'_>) -> Result<Vec<String>, RunError> {
+    /// Stores a trial, and returns its symptoms and warnings that are new.
+    pub(super) fn add(&mut self, mut trial: Trial, runner: &TrialRunner<'_>) -> Result<Vec<News>, RunError> {
         // The plan's list of known failures may change before the search is resumed.
         let mut counted = trial.clone();
         excuse_known(&mut counted, &runner.plan.known_failures);
@@ -97,13 +108,15 @@ impl SearchState {
         self.scheduler.add(&mut trial, &mut self.coverage, runner.plan);
         let line = serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n";
         self.log.write_all(&plan::secret::redact_file(Path::new(TRIALS_FILE), line.as_bytes()))?;
-        new.retain(|_| matches!(counted.outcome, Outcome::Failed(_)));
-        let headlines = new.iter().map(|symptom| trial.headline(symptom)).collect();
+        let run = runner.runs.join(trial.run.clone().unwrap_or_default());
+        let symptoms = counted.symptoms().filter(|symptom| new.contains(symptom));
+        let mut news = Vec::from_iter(symptoms.map(|symptom| News::Symptom(trial.headline(symptom), run.clone())));
+        news.extend(trial.warnings.iter().filter(|warning| new.contains(warning)).cloned().map(News::Warning));
         self.trials.push(Trial { outcome: counted.outcome, excused: counted.excused, ..trial });
-        Ok(headlines)
+        Ok(news)
     }
 }
 
 fn signatures(trial: &Trial) -> Vec<String> {
-    trial.symptoms().cloned().chain(reason_signature(&trial.outcome)).collect()
+    trial.symptoms().chain(&trial.warnings).cloned().chain(reason_signature(&trial.outcome)).collect()
 }

@@ -1,6 +1,6 @@
 //! The loop of a search: each core draws a case, runs it and stores its trial, until the time is up.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -11,12 +11,16 @@ use runner::seeds::{self, SeedJob};
 
 use super::deadline;
 use crate::case::Case;
-use crate::running::{TrialRunner, first_run};
-use crate::search::state::SearchState;
+use crate::reporting::files;
+use crate::running::{TrialRunner, diagnosis, first_run};
+use crate::search::state::{News, SearchState};
 use crate::search::{Exploration, ExploreEvent};
 use crate::trial::{Outcome, Trial};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+const WRITE_INTERVAL: Duration = Duration::from_secs(5);
+/// If the first so many drawn runs have no verdict, the plan may be the cause.
+const MAX_UNDECIDED_RUNS: usize = 5;
 
 /// Adds trials to `state` until the search is over. The calling thread reports the progress.
 pub(super) fn search(
@@ -33,15 +37,27 @@ pub(super) fn search(
     let first = state.trials.iter().map(|trial| trial.number + 1).max().unwrap_or(0);
     let kinds = Vec::from_iter(plan.kinds.iter().map(|kind| kind.name));
     emit(ExploreEvent::Started { folder, kinds: &kinds, seed: first_seed.wrapping_add(first) });
+    plan.warnings.iter().for_each(|warning| emit(ExploreEvent::Warning(warning)));
     let state = Mutex::new(state);
-    let (found, new_failures) = mpsc::channel();
-    let workers =
-        Workers { options, runner, state: &state, deadline: deadline(options.time), first_seed, first, found };
+    let (news, received) = mpsc::channel();
+    let workers = Workers { options, runner, state: &state, deadline: deadline(options.time), first_seed, first, news };
+    let write_progress = || {
+        let state = lock(&state);
+        // The trials are stored, and the end of the search reports a disk that is still full.
+        let _ = files::write_progress(state.summary(plan, folder), &state.trials, runner, folder);
+        Instant::now()
+    };
     base::thread::scope(|scope| {
+        let mut written = write_progress();
         let workers = scope.spawn(move || workers.run());
         loop {
-            match new_failures.recv_timeout(PROGRESS_INTERVAL) {
-                Ok((symptom, run)) => emit(ExploreEvent::Found { symptom: &symptom, run: &run }),
+            let next = received.recv_timeout(PROGRESS_INTERVAL);
+            if !matches!(next, Err(RecvTimeoutError::Timeout)) || written.elapsed() >= WRITE_INTERVAL {
+                written = write_progress();
+            }
+            match next {
+                Ok(News::Symptom(symptom, run)) => emit(ExploreEvent::Found { symptom: &symptom, run: &run }),
+                Ok(News::Warning(warning)) => emit(ExploreEvent::Warning(&warning)),
                 Err(RecvTimeoutError::Timeout) => emit(ExploreEvent::Progress(&lock(&state).summary(plan, folder))),
                 Err(RecvTimeoutError::Disconnected) => break,
             }
@@ -60,8 +76,7 @@ struct Workers<'a> {
     first_seed: u64,
     /// The number of the first trial that is not stored yet.
     first: u64,
-    /// Takes each new symptom with its run folder.
-    found: Sender<(String, PathBuf)>,
+    news: Sender<News>,
 }
 
 impl Workers<'_> {
@@ -85,9 +100,9 @@ impl Workers<'_> {
 
     /// Returns whether the run has failed, or `None` if the search is over.
     fn run_trial(&self, job: &SeedJob<'_>) -> Result<Option<bool>, RunError> {
-        let Workers { runner, deadline, first_seed, first, .. } = *self;
+        let Workers { runner, deadline, first_seed, .. } = *self;
         let plan = runner.plan;
-        if runner.stop.is_set() || (job.seed > first && Instant::now() + lock(self.state).mean_run_time() >= deadline) {
+        if self.is_over(job) {
             return Ok(None);
         }
         let trial = if job.seed == 0 {
@@ -99,15 +114,52 @@ impl Workers<'_> {
             runner.run_with_control(case, job.worker, &|| job.is_obsolete())?
         };
         let Some(trial) = trial else { return Ok(None) };
-        if let (0, Outcome::Error(error)) = (job.seed, &trial.outcome) {
-            let hint = if plan.is_traced { "\nif it cannot run in virtual time, add `--real-time`" } else { "" };
-            return Err(RunError::Unavailable(format!("the plan does not run even without faults: {error}{hint}")));
+        if job.seed == 0 {
+            self.check_first_run(&trial, job)?;
         }
         let _ = runner.first_run.set(trial.work_of_whole_load(plan));
-        let run = runner.runs.join(trial.run.clone().unwrap_or_default());
+        self.store(Trial { number: job.seed, ..trial }, job).map(Some)
+    }
+
+    fn is_over(&self, job: &SeedJob<'_>) -> bool {
+        let state = lock(self.state);
+        let is_late = job.seed > self.first && Instant::now() + state.mean_run_time() >= self.deadline;
+        self.runner.stop.is_set() || is_late || !state.stop_reasons.is_empty()
+    }
+
+    /// Unless it has passed, ends the search or says why.
+    fn check_first_run(&self, trial: &Trial, job: &SeedJob<'_>) -> Result<(), RunError> {
+        match trial.outcome {
+            Outcome::Passed => return Ok(()),
+            Outcome::Error(_) => return Err(diagnosis::start_error(self.runner, trial)),
+            _ if diagnosis::points_to_plan(self.runner, trial) => self.stop_if_plan_is_undecided(job)?,
+            _ => {}
+        }
+        if lock(self.state).stop_reasons.is_empty() {
+            let reasons = diagnosis::explain(self.runner, trial).join("\n");
+            let _ =
+                self.news.send(News::Warning(format!("the first run has no faults, and does not pass:\n{reasons}")));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the trial counts as a failure.
+    fn store(&self, trial: Trial, job: &SeedJob<'_>) -> Result<bool, RunError> {
         let mut state = lock(self.state);
-        let new_symptoms = state.add(Trial { number: job.seed, ..trial }, runner)?;
-        new_symptoms.into_iter().for_each(|symptom| _ = self.found.send((symptom, run.clone())));
-        Ok(state.trials.last().map(|trial| trial.symptoms().next().is_some()))
+        state.add(trial, self.runner)?.into_iter().for_each(|news| _ = self.news.send(news));
+        let has_failed = state.trials.last().is_some_and(|trial| trial.symptoms().next().is_some());
+        let mut drawn = state.trials.iter().filter(|trial| trial.number >= self.first.max(1));
+        let is_stuck = drawn.clone().count() == MAX_UNDECIDED_RUNS && !drawn.any(Trial::has_verdict);
+        drop(state);
+        if is_stuck {
+            self.stop_if_plan_is_undecided(job)?;
+        }
+        Ok(has_failed)
+    }
+
+    fn stop_if_plan_is_undecided(&self, job: &SeedJob<'_>) -> Result<(), RunError> {
+        let reasons = diagnosis::run_control(self.runner, self.first_seed.wrapping_add(job.seed + 1), job.worker)?;
+        lock(self.state).stop_reasons = reasons;
+        Ok(())
     }
 }

@@ -2,12 +2,14 @@
 //!
 //! - `read`: makes a [`BasePlan`], with its `failure_model` and what may change in its `load`.
 //! - `render`: the plain plan of a case.
+//! - `saved`: the case of a plan that is a saved failure.
 //! - `stored`: whether a stored search had the same plan.
 
 mod failure_model;
 mod load;
 mod read;
 mod render;
+mod saved;
 mod stored;
 
 use std::collections::BTreeMap;
@@ -34,6 +36,14 @@ pub(crate) struct BasePlan {
     common: Vec<(String, String)>,
     pub name: String,
     pub is_traced: bool,
+    /// About settings that are probably unintended.
+    pub warnings: Vec<String>,
+    /// Set if the plan is a saved failure.
+    pub saved_case: Option<Case>,
+    /// `objectives.recovery`, which the plans of cases lack.
+    pub recovery_objective: Option<Duration>,
+    /// The `recovery.timeout` of a plain run, if cases get a longer one and wait for nothing else.
+    pub plain_recovery_timeout: Option<Duration>,
     /// Without the spared nodes.
     pub node_count: usize,
     /// The spared nodes: applications or proxies in front of the others.
@@ -127,8 +137,12 @@ impl BasePlan {
     /// Sets how long the nodes get to converge after a case's faults, if the model needs that.
     pub(crate) fn set_settle_time(&self, case: &mut Case) {
         if self.needs_convergence && !case.faults.is_empty() {
-            case.settings.insert("phases.settle".into(), format!("{}ms", self.settle_ms + 2 * case.longest_fault_ms()));
+            case.settings.insert("phases.settle".into(), format!("{}ms", self.settle_ms_of(case)));
         }
+    }
+
+    pub(crate) fn settle_ms_of(&self, case: &Case) -> u64 {
+        self.settle_ms + if self.needs_convergence { 2 * case.longest_fault_ms() } else { 0 }
     }
 }
 

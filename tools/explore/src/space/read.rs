@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use base::NodeId;
 use fault::{KnownFailure, SearchSpace, SettingRange};
-use plan::{Diagnostics, Document, FromValue};
+use plan::{Diagnostics, Document, EffectivePlan, FromValue};
 use report::FindingKind;
 use run::{PlanSource, REGISTRY, RunError, RunPlan};
 
-use super::{REPLACED_SETTINGS, load, millis};
+use super::{REPLACED_SETTINGS, load, millis, saved};
 use crate::case::Case;
 use crate::space::BasePlan;
 use crate::space::failure_model::FailureModel;
@@ -26,7 +26,7 @@ impl BasePlan {
         if !real_time {
             set.push(("testbed".into(), virtual_backend::NAME.into()));
         }
-        let (mut plan, scheduled) = read_without_schedule(&PlanSource { set: &set, seed: Some(1), ..source.clone() })?;
+        let (mut plan, written) = read_without_schedule(&PlanSource { set: &set, seed: None, ..source.clone() })?;
         let (document, space): (_, SearchSpace) =
             (plan.settings.document(), plan.extensions.take().unwrap_or_default());
         let (root, is_traced) = (document.root(), plan.testbed == virtual_backend::NAME);
@@ -40,14 +40,18 @@ impl BasePlan {
         let task_wait: Duration = root.section("tasks").get("within").unwrap_or_default();
         let longest_wait = task_wait + plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT) + Duration::from_secs(20);
         let roles = roles(&plan);
-        let failure_model = FailureModel::from_plan(&plan, &space, &scheduled, &roles);
-        let base = BasePlan {
+        let failure_model = FailureModel::from_plan(&plan, &space, &scheduled_kinds(&written), &roles);
+        let mut base = BasePlan {
             file: source.name.into(),
             text: source.text.into(),
             set,
             common: common_settings(&plan),
             name: plan.name.clone(),
             is_traced,
+            warnings: plan.warnings.clone(),
+            saved_case: None,
+            recovery_objective: root.section("objectives").get("recovery"),
+            plain_recovery_timeout: plain_recovery_timeout(&plan),
             node_count: plan.system.nodes() - spared.len(),
             applications: spared.iter().map(NodeId::to_string).collect(),
             load_targets: load_targets(&plan),
@@ -85,6 +89,11 @@ impl BasePlan {
             has_preload: plan.settings.has("workload.preload"),
             has_posix_disk: root.section("virtual").get::<String>("disk").is_some_and(|disk| disk == "posix"),
         };
+        base.saved_case = saved::read(&written).filter(|case| is_traced && base.render(case).is_ok());
+        if base.saved_case.is_none() && written.has(virtual_backend::versions::SETTING) {
+            base.warnings
+                .push("the saved faults do not fit these settings, so the search does not start from them".into());
+        }
         base.check_ranges()?;
         check_known_failures(&base.known_failures)?;
         Ok(base)
@@ -106,20 +115,31 @@ impl BasePlan {
     }
 }
 
-/// The plan, and the kinds of faults in its own schedule. Only those count, so its times need not fit.
-fn read_without_schedule(source: &PlanSource<'_>) -> Result<(RunPlan, Vec<String>), Diagnostics> {
-    let scheduled = RefCell::new(Vec::new());
+/// The plan, and its settings as they were written. Its schedule is replaced, so those times need not fit.
+fn read_without_schedule(source: &PlanSource<'_>) -> Result<(RunPlan, EffectivePlan), Diagnostics> {
+    let written = RefCell::default();
     let without_schedule = |document: &mut Document| {
-        document.edit_strings(&mut |setting, _, text| {
-            let is_kind = setting.starts_with("faults.random.kinds[")
-                || (setting.starts_with("faults.at[") && setting.ends_with("].kind"));
-            scheduled.borrow_mut().extend(is_kind.then(|| text.clone()));
-        });
+        written.replace(document.effective_plan());
         REPLACED_SETTINGS.iter().for_each(|path| document.remove(path));
         Ok(())
     };
     let plan = REGISTRY.read_plan_with(source, &without_schedule, &[])?;
-    Ok((plan, scheduled.into_inner()))
+    Ok((plan, written.into_inner()))
+}
+
+/// The kinds of faults in the plan's own schedule.
+fn scheduled_kinds(written: &EffectivePlan) -> Vec<String> {
+    let is_kind = |setting: &str| {
+        setting.starts_with("faults.random.kinds[")
+            || (setting.starts_with("faults.at[") && setting.ends_with("].kind"))
+    };
+    written.texts().into_iter().filter(|(setting, _)| is_kind(setting)).map(|(_, kind)| kind).collect()
+}
+
+fn plain_recovery_timeout(plan: &RunPlan) -> Option<Duration> {
+    let is_raised = !plan.settings.has("recovery.timeout") && plan.recovery.timeout < MIN_RECOVERY_TIMEOUT;
+    let has_other_waits = plan.settings.has("tasks") || plan.settings.has("tests");
+    (is_raised && plan.recovery.required && !has_other_waits).then_some(plan.recovery.timeout)
 }
 
 fn load_targets(plan: &RunPlan) -> Vec<String> {

@@ -11,17 +11,18 @@ use super::REPLACED_SETTINGS;
 use crate::case::Case;
 use crate::space::BasePlan;
 
-/// Speed is not what is tested, so the other objectives are dropped.
+/// Speed is not what is tested, so the other objectives are dropped. That on recovery counts from the
+/// start of a fault, so a long drawn one would miss it: `running::warnings` counts from the heal instead.
 const SAFETY_OBJECTIVES: [&str; 3] = ["model", "other_models", "lost_writes"];
 
 impl BasePlan {
     /// The plan of a case, with all its settings.
     pub(crate) fn render(&self, case: &Case) -> Result<String, Diagnostics> {
-        Ok(self.read_case(case, &|_| {})?.effective)
+        Ok(self.read_case(case, &|document| document.remove("explore"))?.effective)
     }
 
     /// The plan of a case as a regression test. It has no defaults and no paths of this machine, and
-    /// it cannot pass without the faults that had an effect.
+    /// it cannot pass without the faults that had an effect. It keeps `[explore]`, for a search around it.
     pub(crate) fn render_for_saving(&self, case: &Case, found_with: &RunVersions) -> Result<String, Diagnostics> {
         let mut case = Case { records_functions: false, ..case.clone() };
         for idle in case.faults.iter_mut().filter(|fault| fault.began_ms.is_none()) {
@@ -43,10 +44,10 @@ impl BasePlan {
         Ok(document.effective())
     }
 
-    /// Reads the plan of a case. `inspect` sees its settings before any default is added.
-    fn read_case(&self, case: &Case, inspect: &dyn Fn(&Document)) -> Result<RunPlan, Diagnostics> {
+    /// Reads the plan of a case. `finish` gets its settings before any default is added.
+    fn read_case(&self, case: &Case, finish: &dyn Fn(&mut Document)) -> Result<RunPlan, Diagnostics> {
         let edit = |document: &mut Document| {
-            REPLACED_SETTINGS.iter().chain(&["explore", "security"]).for_each(|path| document.remove(path));
+            REPLACED_SETTINGS.iter().chain(&["security"]).for_each(|path| document.remove(path));
             let objectives = document.root().section("objectives").keys().into_iter();
             let dropped = objectives.filter(|key| !SAFETY_OBJECTIVES.contains(key));
             Vec::from_iter(dropped.map(|key| format!("objectives.{key}")))
@@ -68,7 +69,7 @@ impl BasePlan {
                     document.set(setting, "true")?;
                 }
             }
-            inspect(document);
+            finish(document);
             Ok(())
         };
         let source = PlanSource { name: &self.file, text: &self.text, set: &self.set, seed: Some(case.seed) };

@@ -42,37 +42,44 @@ struct Aim {
 
 impl Strategy for Aim {
     fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case> {
-        let plan = context.plan;
-        let points = &mut context.coverage.points;
-        let (point, Witness { case, occurrence, .. }) = points.next_target(self.is_in_load, rng)?;
-        let mut case = Case { is_aimed: true, ..case.up_to(occurrence.at_ms) };
-        let event_ms = occurrence.at_ms.unwrap_or(0);
-        let target = aimed_fault(plan, &case, &point, &occurrence, rng)?;
-        if case.takes_shortcuts && case.load_ms().is_some() {
-            end_with_round(plan, &mut case, event_ms);
-        }
-        let load_ms = case.load_ms().unwrap_or(plan.load_ms);
-        let needed_ms = event_ms + 1 + target.lasts_ms + plan.recover_ms;
-        if needed_ms > load_ms {
-            case.set_load_ms(needed_ms.next_multiple_of(1000));
-        }
-        points.count_try(&point);
-        if plan.min_gap_ms.is_none() && self.is_in_load && !target.kind.is_exclusive() && rng.chance(0.75) {
-            case.faults.extend(further_faults(
-                plan,
-                points,
-                event_ms + 2..=load_ms.saturating_sub(plan.recover_ms),
-                rng,
-            ));
-        }
-        case.faults.push(target);
-        case.sort_faults();
-        Some(case)
+        let (point, witness) = context.coverage.points.next_target(self.is_in_load, rng)?;
+        case_at(context, &point, &witness, self.is_in_load, rng)
     }
 
     fn has_yield(&self, novelty: &Novelty) -> bool {
         novelty.has_hit_new_point
     }
+}
+
+/// A case that repeats the witness, and has its last fault at the point.
+pub(super) fn case_at(
+    context: &mut DrawContext<'_>,
+    point: &Failpoint,
+    witness: &Witness,
+    is_in_load: bool,
+    rng: &mut Rng,
+) -> Option<Case> {
+    let plan = context.plan;
+    let points = &mut context.coverage.points;
+    let Witness { case, occurrence, .. } = witness;
+    let mut case = Case { is_aimed: true, ..case.up_to(occurrence.at_ms) };
+    let event_ms = occurrence.at_ms.unwrap_or(0);
+    let target = aimed_fault(plan, &case, point, occurrence, rng)?;
+    if case.takes_shortcuts && case.load_ms().is_some() {
+        end_with_round(plan, &mut case, event_ms);
+    }
+    let load_ms = case.load_ms().unwrap_or(plan.load_ms);
+    let needed_ms = event_ms + 1 + target.lasts_ms + plan.recover_ms;
+    if needed_ms > load_ms {
+        case.set_load_ms(needed_ms.next_multiple_of(1000));
+    }
+    points.count_try(point);
+    if plan.min_gap_ms.is_none() && is_in_load && !target.kind.is_exclusive() && rng.chance(0.75) {
+        case.faults.extend(further_faults(plan, points, event_ms + 2..=load_ms.saturating_sub(plan.recover_ms), rng));
+    }
+    case.faults.push(target);
+    case.sort_faults();
+    Some(case)
 }
 
 /// The fault at the crash point; `None` if the failure model has none for it.

@@ -1,6 +1,7 @@
 //! The ways to draw a case. Each is one file with a [`Strategy`], and an entry in [`STRATEGIES`].
 
 mod aim;
+mod around;
 mod mutate;
 mod races;
 mod swarm;
@@ -16,7 +17,7 @@ use crate::space::BasePlan;
 
 /// Of two whose turn it is, the earlier one draws.
 static STRATEGIES: &[StrategyKind] =
-    &[sweep::SWEEP, aim::AIM, aim::AIM_AT_START, swarm::SWARM, races::RACES, mutate::MUTATE];
+    &[around::AROUND, sweep::SWEEP, aim::AIM, aim::AIM_AT_START, swarm::SWARM, races::RACES, mutate::MUTATE];
 
 /// A way to draw cases. It does no I/O, and reads no clock.
 pub(crate) trait Strategy: Send {
@@ -46,7 +47,8 @@ pub(crate) struct StrategyKind {
     pub new: fn() -> Box<dyn Strategy>,
 }
 
-/// A strategy's share of the work, for each shape of system.
+/// A strategy's share of the work, for each shape of system. With an infinite one it draws first, for as
+/// long as it has cases.
 pub(crate) struct Weights {
     pub one_node: f64,
     pub cluster: f64,

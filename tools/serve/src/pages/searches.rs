@@ -10,22 +10,21 @@ pub fn list(site: Site<'_>) -> Page {
     Page::new(
         "Searches",
         "Searches",
-        or_else(table(site, &site.index.searches), "No search has ended yet. `assize explore PLAN` starts one."),
+        or_else(table(site, &site.index.searches), "There is no search yet. `assize explore PLAN` starts one."),
     )
 }
 
 pub fn table(site: Site<'_>, searches: &[IndexedSearch]) -> Markup {
     let row = |search: &IndexedSearch| {
-        let word = [("valid", "passed"), ("invalid", "failed")].into_iter().find(|it| it.0 == search.verdict);
         markup!(
             "<tr><td>{}</td><td class=\"name\">{}</td><td class=\"number\" data-name=\"runs\">{}</td><td class=\"wide\">{}</td></tr>\n",
-            status(word.map_or("unknown", |it| it.1)),
+            status(search.status.name()),
             link(site, search),
             search.runs,
-            search.failures.iter().map(|it| markup!("<div>{}</div>", html::prose(it.headline()))).collect::<Markup>(),
+            search.findings().map(|it| markup!("<div>{}</div>", html::prose(it))).collect::<Markup>(),
         )
     };
-    html::table("searches", &["status", "search", "runs", "failures"], searches.iter().map(row).collect())
+    html::table("searches", &["status", "search", "runs", "findings"], searches.iter().map(row).collect())
 }
 
 pub fn link(site: Site<'_>, search: &IndexedSearch) -> Markup {

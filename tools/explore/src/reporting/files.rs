@@ -1,0 +1,45 @@
+//! Writes the summary and the page of a search, also while it runs. Others may read them at any time.
+
+use std::path::Path;
+use std::{fs, io};
+
+use run_index::IndexedSearch;
+
+use crate::reporting::summary::ExploreSummary;
+use crate::reporting::{failure, page};
+use crate::running::TrialRunner;
+use crate::trial::Trial;
+
+/// Writes what is known so far, which stays if the search is killed.
+pub(crate) fn write_progress(
+    mut summary: ExploreSummary,
+    trials: &[Trial],
+    runner: &TrialRunner<'_>,
+    folder: &Path,
+) -> io::Result<()> {
+    summary.mark_unfinished();
+    summary.failures = failure::so_far(runner, trials);
+    replace(folder, "report.html", &page::render(&summary, trials, &runner.runs))?;
+    replace(folder, IndexedSearch::PROGRESS_FILE, &summary.to_json())
+}
+
+pub(crate) fn write_result(
+    summary: &ExploreSummary,
+    trials: &[Trial],
+    runner: &TrialRunner<'_>,
+    folder: &Path,
+) -> io::Result<()> {
+    replace(folder, "report.html", &page::render(summary, trials, &runner.runs))?;
+    replace(folder, "summary.json", &summary.to_json())?;
+    match fs::remove_file(folder.join(IndexedSearch::PROGRESS_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+fn replace(folder: &Path, name: &str, content: &str) -> io::Result<()> {
+    // The redactor goes by the extension.
+    let draft = folder.join(format!(".new.{name}"));
+    plan::secret::write_file(&draft, content)?;
+    fs::rename(draft, folder.join(name))
+}

@@ -1,0 +1,80 @@
+//! Why a run without faults does not pass, in its own words, and whether any run can have a verdict.
+
+use report::{Finding, FindingCategory, FindingKind, RunResults};
+use run::record::RunRecord;
+use run::{Folder, RunError};
+use virtual_backend::REAL_TIME_HINT;
+
+use crate::case::Case;
+use crate::running::TrialRunner;
+use crate::trial::{Outcome, Trial};
+
+/// Faults, a longer load or a lower rate may decide a run that has only these.
+const DEPENDS_ON_DRAWS: [FindingKind; 5] = [
+    FindingKind::ModelUndecided,
+    FindingKind::TasksUndecided,
+    FindingKind::TestNotRun,
+    FindingKind::TestsMetNoFault,
+    FindingKind::TestsShowNoRecovery,
+];
+
+/// All reasons of a trial, what its findings add to them, and its notes.
+pub(crate) fn explain(runner: &TrialRunner<'_>, trial: &Trial) -> Vec<String> {
+    let results = results(runner, trial);
+    let mut lines = match &trial.outcome {
+        Outcome::Error(error) => Vec::from_iter(error.lines().map(String::from)),
+        _ => results.reasons,
+    };
+    for finding in results.findings.iter().filter(|finding| !finding.is_failure()) {
+        if !lines.iter().any(|line| line.contains(&finding.detail)) {
+            lines.push(finding.sentence());
+        }
+        if is_undecided(finding) {
+            lines.extend(finding.evidence.iter().map(ToString::to_string));
+        }
+    }
+    let record: RunRecord = folder(runner, trial).and_then(|run| run.read_json("run.json")).unwrap_or_default();
+    let notes = if results.notes.is_empty() { record.notes } else { results.notes };
+    // In virtual time, the first note only describes the testbed.
+    let notes = notes.into_iter().skip(usize::from(runner.plan.is_traced));
+    lines.extend(notes.filter(|note| !runner.plan.warnings.contains(note)).map(|note| format!("note: {note}")));
+    lines
+}
+
+/// The error of a search whose first run has ended with one.
+pub(crate) fn start_error(runner: &TrialRunner<'_>, first: &Trial) -> RunError {
+    let mut lines = explain(runner, first);
+    // In all other cases the run itself knows whether that can help.
+    if runner.plan.is_traced && first.seconds > runner.timeout.as_secs_f64() {
+        lines.push(REAL_TIME_HINT.into());
+    }
+    RunError::Unavailable(format!("the plan does not run even without faults: {}", lines.join("\n")))
+}
+
+/// Whether a trial lacks a verdict for a reason that no draw changes.
+pub(crate) fn points_to_plan(runner: &TrialRunner<'_>, trial: &Trial) -> bool {
+    let is_lasting = |finding: &Finding| is_undecided(finding) && !DEPENDS_ON_DRAWS.contains(&finding.kind);
+    !trial.has_verdict() && results(runner, trial).findings.iter().any(is_lasting)
+}
+
+/// Runs the plan as it is, without faults. If that has no verdict either, returns why.
+pub(crate) fn run_control(runner: &TrialRunner<'_>, seed: u64, worker: usize) -> Result<Vec<String>, RunError> {
+    let Some(mut control) = runner.run(Case { seed, ..Case::default() }, worker, &|| false)? else {
+        return Ok(Vec::new());
+    };
+    let reasons = if control.has_verdict() { Vec::new() } else { explain(runner, &control) };
+    runner.remove_run(&mut control);
+    Ok(reasons)
+}
+
+fn is_undecided(finding: &Finding) -> bool {
+    finding.kind.category() == FindingCategory::Undecided
+}
+
+fn results(runner: &TrialRunner<'_>, trial: &Trial) -> RunResults {
+    folder(runner, trial).and_then(|run| run.read_json("results.json")).unwrap_or_default()
+}
+
+fn folder(runner: &TrialRunner<'_>, trial: &Trial) -> Option<Folder> {
+    Folder::open(&runner.runs.join(trial.run.as_ref()?)).ok()
+}

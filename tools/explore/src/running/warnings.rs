@@ -1,0 +1,170 @@
+//! What a plain run would name, and no symptom of a trial does: above all, losses and missed recoveries.
+//! The texts have nothing that differs between runs, so that a summary can count them.
+
+use std::collections::BTreeSet;
+
+use base::Time;
+use base::units::show_duration;
+use report::{Finding, FindingCategory, FindingKind, RecoveryState, RunResults};
+use run::record::RunRecord;
+use runner::EndRecord;
+
+use crate::case::Case;
+use crate::space::BasePlan;
+use crate::trial::{Outcome, Trial};
+
+const ALLOWED_LOSS: &str =
+    "acknowledged writes are lost, which the plan allows; to fail on that, set `objectives.lost_writes = 0`";
+const SLOW_RECOVERY: &str = "the service had not recovered from a fault when the load ended";
+/// In less time after a heal, one slow request can look like a missed recovery.
+const MIN_WATCHED_SECONDS: f64 = 2.0;
+
+/// The warnings of a trial that has its outcome.
+pub(super) fn collect(
+    trial: &Trial,
+    plan: &BasePlan,
+    results: &RunResults,
+    record: &RunRecord,
+    end: &EndRecord,
+) -> BTreeSet<String> {
+    let mut warnings = BTreeSet::from_iter(results.findings.iter().filter_map(|it| of_finding(it, trial)));
+    if is_down(trial) {
+        return warnings;
+    }
+    let load_start = Time(record.load_start_ns.unwrap_or(0)).seconds();
+    let load_end = load_start + Time(record.load_length_ns).seconds();
+    if stays_degraded(results, load_end) {
+        warnings.insert(SLOW_RECOVERY.into());
+    }
+    if let Some(limit) = plan.recovery_objective
+        && recovery_seconds(results, &trial.case, load_end).any(|seconds| seconds > limit.as_secs_f64())
+    {
+        let limit = show_duration(limit);
+        warnings.insert(format!(
+            "`objectives.recovery` is missed: the recovery took more than {limit} after its cause was gone"
+        ));
+    }
+    // Any run waits for the nodes to settle, for a slow restart, and for lost writes.
+    let usual_wait = plan.settle_ms_of(&trial.case) as f64 / 1e3 + load_start;
+    if let Some(limit) = plan.plain_recovery_timeout
+        && trial.outcome == Outcome::Passed
+        && !results.faults.is_empty()
+        && !warnings.contains(ALLOWED_LOSS)
+        && Time(end.ended_ns).seconds() > load_end + usual_wait + limit.as_secs_f64()
+    {
+        let limit = show_duration(limit);
+        warnings.insert(format!(
+            "the recovery took more than the {limit} that a plain run allows; to fail on that, set `recovery.timeout`"
+        ));
+    }
+    warnings
+}
+
+fn of_finding(finding: &Finding, trial: &Trial) -> Option<String> {
+    match finding.kind {
+        FindingKind::LostWrites => {
+            let is_symptom =
+                trial.has_symptom(FindingKind::ModelViolated) || trial.has_symptom(FindingKind::LostWrites);
+            (!is_symptom).then(|| ALLOWED_LOSS.into())
+        }
+        // See `stays_degraded`.
+        FindingKind::SlowRecovery => None,
+        FindingKind::LoadEndsInFailures
+        | FindingKind::RecoveryNotShown
+        | FindingKind::FinalReadsFailed
+        | FindingKind::NodeServesNoReads => {
+            let is_reason = matches!(&trial.outcome, Outcome::Undecided(reason) if reason.contains(&finding.title()));
+            (!is_reason && !is_down(trial)).then(|| finding.signature().text)
+        }
+        // Faults cause these in sound systems.
+        FindingKind::Exception | FindingKind::NodeDown => None,
+        kind if kind.category() == FindingCategory::Warning => Some(finding.signature().text),
+        _ => (finding.is_failure() && trial.symptoms().next().is_none()).then(|| finding.signature().text),
+    }
+}
+
+/// Whether its failures already say that the system has stopped working.
+fn is_down(trial: &Trial) -> bool {
+    trial.findings.iter().any(|it| it.kind == FindingKind::NoRecovery || it.kind.category() == FindingCategory::Crash)
+}
+
+/// Whether the load has ended in an outage, or long after a heal that brought no recovery.
+fn stays_degraded(results: &RunResults, load_end: f64) -> bool {
+    let is_reported = results.findings.iter().any(|finding| finding.kind == FindingKind::SlowRecovery);
+    let watched = load_end - results.faults.iter().map(|fault| fault.end).fold(0.0, f64::max);
+    let recoveries = results.faults.iter().filter_map(|fault| fault.recovery.as_ref());
+    let mut missed = recoveries.filter(|recovery| recovery.state == RecoveryState::NotRecovered);
+    is_reported && (watched >= MIN_WATCHED_SECONDS || missed.any(|recovery| recovery.longest_gap_seconds >= watched))
+}
+
+/// How long each recovery took at least, from the heal of its last fault or the end of an overload.
+fn recovery_seconds(results: &RunResults, case: &Case, load_end: f64) -> impl Iterator<Item = f64> {
+    // Drawn latencies vary so much that only an outage says anything.
+    let is_noisy = ["virtual.sync", "virtual.latency"].iter().any(|setting| case.settings.contains_key(*setting));
+    let after_faults = results.faults.iter().filter_map(move |fault| {
+        let recovery = fault.recovery.as_ref()?;
+        let group = results.faults.iter().filter(|other| recovery.shared_by.contains(&other.id));
+        let healed = group.map(|other| other.end).fold(fault.end, f64::max);
+        let recovered = match recovery.state {
+            RecoveryState::NotRecovered => load_end,
+            _ => recovery.start + recovery.seconds?,
+        };
+        Some(if is_noisy { recovery.longest_gap_seconds.min(recovered - healed) } else { recovered - healed })
+    });
+    let overload = results.stress.as_ref().and_then(|stress| stress.overload.as_ref());
+    let undisturbed = overload.filter(|_| results.faults.is_empty() && !is_noisy);
+    after_faults.chain(undisturbed.and_then(|overload| match overload.recovery {
+        Some(RecoveryState::NotRecovered) => Some(load_end - overload.end),
+        _ => overload.recovery_seconds,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{cluster, passed_run};
+
+    /// The warnings of a run that has passed, and has had a fault from second 1 to 9 of 12.
+    fn warnings(plan: &str, findings: &[FindingKind], recovered_at: f64, waited_seconds: u64) -> String {
+        let recovery = report::Recovery {
+            state: RecoveryState::Recovered,
+            start: 1.0,
+            seconds: Some(recovered_at - 1.0),
+            ..Default::default()
+        };
+        let mut results = RunResults::default();
+        results.findings.extend(findings.iter().copied().map(Finding::new));
+        results.faults.push(report::Fault { start: 1.0, end: 9.0, recovery: Some(recovery), ..Default::default() });
+        let record = RunRecord { load_length_ns: 12_000_000_000, ..RunRecord::default() };
+        let mut end = EndRecord::default();
+        end.ended_ns = (12 + waited_seconds) * 1_000_000_000;
+        String::from_iter(collect(&passed_run(), &cluster(plan), &results, &record, &end))
+    }
+
+    #[test]
+    fn a_pass_names_its_losses_and_slow_recoveries() {
+        assert_eq!(warnings("", &[FindingKind::LostWrites], 9.0, 0), ALLOWED_LOSS);
+        assert_eq!(warnings("", &[FindingKind::SlowRecovery], 9.0, 0), SLOW_RECOVERY);
+        assert_eq!(warnings("", &[FindingKind::Exception], 9.0, 0), "");
+    }
+
+    #[test]
+    fn slow_requests_right_after_a_heal_are_no_missed_recovery() {
+        let mut results = RunResults::default();
+        results.findings.push(Finding::new(FindingKind::SlowRecovery));
+        results.faults.push(report::Fault { end: 9.0, ..Default::default() });
+        assert_eq!([10.0, 12.0].map(|load_end| stays_degraded(&results, load_end)), [false, true]);
+    }
+
+    #[test]
+    fn the_objective_on_recovery_counts_from_the_heal() {
+        assert_eq!(warnings("objectives.recovery = '2s'", &[], 10.0, 0), "");
+        assert!(warnings("objectives.recovery = '2s'", &[], 12.0, 0).contains("is missed"));
+    }
+
+    #[test]
+    fn the_longer_timeout_of_a_search_hides_no_late_recovery() {
+        assert!(warnings("", &[], 9.0, 55).contains("a plain run allows"));
+        assert_eq!(warnings("recovery.timeout = '58s'", &[], 9.0, 55), "");
+    }
+}

@@ -1,0 +1,78 @@
+//! Reads the case of a plan that is a saved failure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use plan::{EffectivePlan, FromValue, Table};
+use virtual_backend::versions;
+
+use super::millis;
+use crate::case::{Case, DrawnFault, Failpoint};
+use crate::kinds::{self, FaultOptions};
+
+/// The keys of a fault that are not among its options.
+const OWN_KEYS: [&str; 12] = [
+    "at",
+    "lasts",
+    "kind",
+    "from_start",
+    "functions",
+    "before",
+    "after",
+    "nth",
+    "matching",
+    "pattern",
+    "following",
+    "optional",
+];
+
+/// `None` unless a search has saved these settings.
+pub(super) fn read(settings: &EffectivePlan) -> Option<Case> {
+    if !settings.has(versions::SETTING) {
+        return None;
+    }
+    let mut literals = settings.values();
+    literals.extend(settings.texts().into_iter().map(|(path, text)| (path, text.literal())));
+    let document = settings.document();
+    let root = document.root();
+    let entries = root.section("faults").tables("at");
+    let mut case = Case {
+        seed: root.get("seed")?,
+        faults: entries.iter().map(|entry| fault(entry, &literals)).collect::<Option<_>>()?,
+        takes_shortcuts: root.section("virtual").get("shortcuts") == Some(true),
+        uses_saved_start: root.section("virtual").get("saved_start") == Some(true),
+        ..Case::default()
+    };
+    // A search shortens this for a short load, and the run would then end earlier than the saved one.
+    if let Some(recover) = root.section("faults").get("recover") {
+        case.settings.insert("faults.recover".into(), format!("{}ms", millis(recover)));
+    }
+    case.sort_faults();
+    Some(case)
+}
+
+fn fault(entry: &Table<'_>, literals: &BTreeMap<String, String>) -> Option<DrawnFault> {
+    let kind = kinds::find(&entry.get::<String>("kind")?)?;
+    let at: Duration = entry.get("at").unwrap_or_default();
+    let mut options = FaultOptions::new();
+    for key in entry.keys().into_iter().filter(|key| !OWN_KEYS.contains(key)) {
+        options.insert(key.into(), literals.get(&format!("{}.{key}", entry.path()))?.clone());
+    }
+    Some(DrawnFault {
+        options,
+        trigger: failpoint(entry).map(|point| (point, entry.get("nth").unwrap_or(1))),
+        from_start: entry.get("from_start") == Some(true),
+        functions: entry.get("functions").unwrap_or_default(),
+        ..DrawnFault::new(kind, millis(at), millis(entry.get("lasts")?))
+    })
+}
+
+fn failpoint(entry: &Table<'_>) -> Option<Failpoint> {
+    let before: Option<String> = entry.get("before");
+    Some(Failpoint {
+        before: before.is_some(),
+        event: before.or_else(|| entry.get("after"))?,
+        matching: entry.get("matching").or_else(|| entry.get("pattern")).unwrap_or_default(),
+        following: entry.get("following"),
+    })
+}
