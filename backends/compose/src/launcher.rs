@@ -90,6 +90,11 @@ impl NodeLauncher for ComposeLauncher<'_> {
         self.failure(&self.inspect())
     }
 
+    fn process_ids(&self, node: NodeId) -> Vec<u32> {
+        let service = &self.nodes.system.selection.nodes[node.index()];
+        Vec::from_iter(self.inspect().get(service).and_then(ContainerState::local_pid))
+    }
+
     fn start_error(&self, node: NodeId, what: &str) -> RunError {
         self.error(&self.nodes.system.selection.nodes[node.index()], what)
     }

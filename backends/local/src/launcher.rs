@@ -66,6 +66,10 @@ impl NodeLauncher for LocalLauncher<'_> {
         nodes.find_map(|node| Some(self.start_error(node, &describe(node)?)))
     }
 
+    fn process_ids(&self, node: NodeId) -> Vec<u32> {
+        self.deployed.testbed().map(|mut testbed| testbed.nodes().process_ids(node)).unwrap_or_default()
+    }
+
     fn start_error(&self, node: NodeId, what: &str) -> RunError {
         match self.deployed.is_attached() {
             true => RunError::Unavailable(format!("{node} {what}")),

@@ -95,6 +95,10 @@ impl NodeLauncher for VirtualRun<'_, '_> {
         self.nodes.start_error(node, &format!("{what}{}", cause.map(|cause| format!("; {cause}")).unwrap_or_default()))
     }
 
+    fn process_ids(&self, node: NodeId) -> Vec<u32> {
+        self.nodes.shared.borrow().world.world().map(|world| world.process_ids(node.index())).unwrap_or_default()
+    }
+
     fn sync_disks(&mut self) -> Result<(), RunError> {
         let program = self.nodes.helper_program("/bin/sh".into(), vec!["-c".into(), "sync".into()], "ready.log");
         for node in 0..self.nodes.nodes() {

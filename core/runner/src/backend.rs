@@ -2,7 +2,7 @@
 //!
 //! - [`interface`]: the traits.
 //! - [`journal`]: records the run, and the [`machine`]; [`stop`] ends it early.
-//! - Before the load: [`fault_support`], [`snapshot_cache`], [`startup`], [`fixture`], [`tls`].
+//! - Before the load: [`fault_support`], [`snapshot_cache`], [`startup`] with [`listeners`], [`fixture`], [`tls`].
 //! - During it: [`leader`], [`log_follower`], [`online`].
 //! - After it: [`logs`].
 
@@ -11,6 +11,7 @@ pub mod fixture;
 pub(crate) mod interface;
 pub(crate) mod journal;
 pub mod leader;
+mod listeners;
 pub(crate) mod log_follower;
 pub mod logs;
 pub mod machine;

@@ -30,12 +30,20 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     let _names = parsed.system.use_node_names();
     let nodes = NodeId::all(parsed.system.info().serving_nodes()).map(|node| node.to_string());
     let servers = Vec::from_iter(nodes.chain(parsed.system.further_hosts.iter().map(|host| host.authority.clone())));
+    let warnings = parsed.warnings.clone();
     let (stop, runs) = (stop_on_signals()?, runs.join("try"));
     let trial = runner::trial::execute(&run::REGISTRY, RunRequest::new(parsed, &runs, &stop), &mut show_event)?;
     trial.exchanges.iter().for_each(|exchange| show_exchange(exchange, &servers));
     for problem in &trial.problems {
         println!("\n{} {}", problem.node, problem.text);
         problem.evidence.iter().for_each(|line| println!("  {}", printable(line)));
+    }
+    // The notes at the start have scrolled away by now.
+    warnings.iter().for_each(|warning| println!("\nwarning: {}", printable(warning)));
+    if let Some(mistake) = &trial.mistake {
+        show_logs(&trial);
+        println!("\nthe plan is not ready for a run: {}", printable(&mistake.detail));
+        return Ok(Exit::Unknown);
     }
     let unanswered = trial.exchanges.iter().filter(|exchange| !exchange.is_success()).count();
     if unanswered == 0 && trial.problems.iter().all(|problem| problem.survived) {

@@ -17,6 +17,7 @@ use testbed::{User, is_root};
 use crate::reference::COMMAND;
 use crate::roles::{self, NodeSettings};
 use crate::software::Software;
+use crate::spelling;
 use crate::tls::TlsFiles;
 
 struct CommandSystem {
@@ -130,38 +131,18 @@ impl CommandSystem {
 
     /// Warns of misspelt placeholders, and of a plan that cannot tell a node where to listen.
     fn check_start(&self, system: &Table<'_>, client: Option<&Table<'_>>) {
-        const KNOWN: [&str; 13] = [
-            "{addr}",
-            "{port}",
-            "{peers}",
-            "{ip}",
-            "{node}",
-            "{dir}",
-            "{bin}",
-            "{index}",
-            "{role}",
-            "{nodes}",
-            "{majority}",
-            "{first_start}",
-            "{end}",
-        ];
         let commands: Vec<&String> = self.roles.iter().flat_map(|role| &role.programs).map(|(_, it)| it).collect();
-        let words = commands.iter().flat_map(|command| plan::template::placeholders(command));
-        // `${dir}` is the shell's, and dotted names are checked as templates.
-        let mut unknown = words
-            .filter(|word| !word.before().ends_with('$') && !word.name().contains('.'))
-            .map(|word| word.as_str())
-            .filter(|word| !KNOWN.contains(word));
+        let init = self.init.iter().map(|init| ("init", init));
+        let templates = BTreeSet::from_iter(self.roles.iter().flat_map(NodeSettings::templates).chain(init));
+        let mut is_misspelt = false;
+        for (key, template) in templates {
+            is_misspelt |= spelling::warn(system, key, template);
+        }
         let kind = client.and_then(|client| client.get::<String>("kind"));
         let has_address =
             |command: &&String| ["{addr", "{port", "{peers}"].iter().any(|placeholder| command.contains(placeholder));
         let can_listen = kind.as_deref() == Some("stdio") || self.has_config() || commands.iter().any(has_address);
-        // By its spelling, `{host}` is nearest to `{port}`.
-        let suggest = |word: &str| if word == "{host}" { Some("{ip}") } else { plan::nearest(word, KNOWN) };
-        if let Some((suggestion, word)) = unknown.find_map(|word| Some((suggest(word)?, word))) {
-            let message = format!("`{word}` is not a placeholder, so the shell gets it as it is");
-            system.warning("start", message, format!("did you mean `{suggestion}`?"));
-        } else if !can_listen && !commands.is_empty() {
+        if !is_misspelt && !can_listen && !commands.is_empty() {
             let message = "`start` has no `{addr}`, so a node is not told where to listen";
             system.warning("start", message, "write it like `./server --listen {addr}`");
         }

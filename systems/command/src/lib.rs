@@ -31,6 +31,7 @@ mod probes;
 mod reference;
 mod roles;
 mod software;
+mod spelling;
 mod tls;
 
 pub use probes::NodeProbes;

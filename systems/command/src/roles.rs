@@ -124,17 +124,21 @@ impl NodeSettings {
         commands.chain(self.vars.values()).any(|text| text.contains(placeholder))
     }
 
-    /// Reports mistakes in the templates of this node. Each is reported where it is written: in the
-    /// role's table if that has the setting.
-    pub fn check_templates(&self, system: &Table<'_>, role: &Table<'_>, info: &DeploymentInfo, node: NodeId) {
+    /// Each template, with the key of its setting.
+    pub fn templates(&self) -> impl Iterator<Item = (&'static str, &String)> {
         let programs = self.programs.iter().map(|(_, command)| ("start", command));
         let files = self.files.values().map(|text| ("files", text));
         let env = self.env.iter().map(|(_, value)| ("env", value));
         let others = [("first_start", &self.first_start), ("setup", &self.setup), ("stop", &self.stop)];
         let others = others.into_iter().chain([("after_start", &self.after_start)]);
         let others = others.filter_map(|(key, text)| Some((key, text.as_ref()?)));
-        let probes = self.probes.templates();
-        for (key, template) in programs.chain(files).chain(env).chain(others).chain(probes) {
+        programs.chain(files).chain(env).chain(others).chain(self.probes.templates())
+    }
+
+    /// Reports mistakes in the templates of this node. Each is reported where it is written: in the
+    /// role's table if that has the setting.
+    pub fn check_templates(&self, system: &Table<'_>, role: &Table<'_>, info: &DeploymentInfo, node: NodeId) {
+        for (key, template) in self.templates() {
             if let Err(error) = NodeTemplates::check(template, info, node) {
                 (if role.keys().contains(&key) { role } else { system }).error(key, error.message, error.help);
             }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use sut::{CLIENT_PORT, InitOutput, NodeCall, Probe, ReadinessProbe, RunError, Site, StartContext, System};
 
-use crate::backend::fixture;
+use crate::backend::{fixture, listeners};
 use crate::run_folder::secrets;
 
 /// The pause between two probes. They back off, because each may start a program.
@@ -75,6 +75,11 @@ pub trait NodeLauncher {
     /// The error for a node that does not come up, with the end of its log.
     fn start_error(&self, node: NodeId, what: &str) -> RunError;
 
+    /// The node's processes on this machine. A start error says where they listen.
+    fn process_ids(&self, _node: NodeId) -> Vec<u32> {
+        Vec::new()
+    }
+
     /// Makes all that the nodes have written durable, if the backend can lose unsynced writes.
     ///
     /// # Errors
@@ -107,7 +112,7 @@ impl NotReady {
 /// Which node does not come up, why, and the end of its log.
 pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLauncher) -> Result<(), RunError> {
     let (info, nodes) = (system.info(), Vec::from_iter(NodeId::all(system.nodes())));
-    let mut startup = Startup { launcher, deadline: Time::ZERO };
+    let mut startup = Startup { system, site, launcher, deadline: Time::ZERO };
     // Otherwise the next node would wait for one that cannot get ready.
     let has_early_hooks = info.starts_sequentially && system.lifecycle().cluster_init(site).is_none();
     for group in nodes.chunks(if info.starts_sequentially { 1 } else { nodes.len().max(1) }) {
@@ -116,7 +121,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
         startup.launcher.start(group, startup.deadline)?;
         startup.deadline += startup.launcher.extra_start_time();
         if info.starts_sequentially {
-            startup.run_after_start(system, site, if has_early_hooks { group } else { &[] })?;
+            startup.run_after_start(if has_early_hooks { group } else { &[] })?;
             startup.wait_ready(group[0])?;
         }
     }
@@ -131,7 +136,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
             false => startup.capture_init(command, &info.init_output)?,
         }
     }
-    startup.run_after_start(system, site, if has_early_hooks { &[] } else { &nodes })?;
+    startup.run_after_start(if has_early_hooks { &[] } else { &nodes })?;
     nodes.iter().try_for_each(|node| startup.wait_ready(*node))?;
     // It belongs to the workload, so each run has its own. Only a fixture or a preload needs it earlier.
     let writes_data = !system.fixture.setup.is_empty() || system.fixture.preloaded_keys > 0;
@@ -153,6 +158,8 @@ fn is_installed(code: i32) -> bool {
 }
 
 struct Startup<'a> {
+    system: &'a System,
+    site: &'a Site,
     launcher: &'a mut dyn NodeLauncher,
     deadline: Time,
 }
@@ -174,7 +181,8 @@ impl Startup<'_> {
         self.wait(node, &probe, &format!("runs, but {name} fails"), is_transient)
     }
 
-    fn run_after_start(&mut self, system: &System, site: &Site, nodes: &[NodeId]) -> Result<(), RunError> {
+    fn run_after_start(&mut self, nodes: &[NodeId]) -> Result<(), RunError> {
+        let Startup { system, site, .. } = *self;
         let mut commands = nodes.iter().filter_map(|node| Some((*node, system.lifecycle().after_start(*node, site)?)));
         commands.try_for_each(|(node, command)| self.run(node, &command, "`system.after_start`", &is_installed))
     }
@@ -199,6 +207,17 @@ impl Startup<'_> {
         self.retry(node, &|launcher| launcher.probe(node, probe()), failure, is_transient)
     }
 
+    fn address_hint(&self, node: NodeId) -> Option<String> {
+        if node.index() >= self.system.info().serving_nodes() {
+            return None;
+        }
+        let found = listeners::addresses(&self.launcher.process_ids(node));
+        if self.system.deployment.containers().is_some() {
+            return listeners::hint_for_container(&found);
+        }
+        listeners::hint_for_process(&found, self.site.layout.address(node, CLIENT_PORT)?)
+    }
+
     fn retry<T>(
         &mut self,
         node: NodeId,
@@ -218,7 +237,8 @@ impl Startup<'_> {
                 return Err(error);
             }
             if self.launcher.now() >= self.deadline || code.is_some_and(|code| !is_transient(code)) {
-                return Err(self.launcher.start_error(node, &format!("{failure}: {reason}")));
+                let hint = self.address_hint(node).map(|hint| format!("; {hint}")).unwrap_or_default();
+                return Err(self.launcher.start_error(node, &format!("{failure}: {reason}{hint}")));
             }
             self.launcher.sleep(pause)?;
             pause = MAX_POLL_INTERVAL.min(pause + pause / 2);

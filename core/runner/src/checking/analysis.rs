@@ -310,9 +310,19 @@ impl StoredRun {
 
     /// A reason, if the online checker stopped the run and the offline checker disagrees.
     fn unexplained_stop(&self, check: &check::Report) -> Option<Finding> {
-        let explained = check.verdict == check::Verdict::Invalid || self.checker.hides_values(&self.history);
+        let is_explained = || check.verdict == check::Verdict::Invalid || self.has_plan_mistake();
         let reason = "a violation ended the run that the check of the whole history does not find (a bug in assize)";
-        (self.was_stopped_by_checker() && !explained).then(|| Finding::new(FindingKind::CheckerBug).with_detail(reason))
+        (self.was_stopped_by_checker() && !is_explained())
+            .then(|| Finding::new(FindingKind::CheckerBug).with_detail(reason))
+    }
+
+    /// Whether a mistake in the plan would explain anomalies and lost writes.
+    fn has_plan_mistake(&self) -> bool {
+        let checker = &self.checker;
+        if self.uses_registers() {
+            return checker.hides_values(&self.history) || checker.mistake_of_registers(&self.history).is_some();
+        }
+        self.events().is_ok_and(|events| checker.hides_elements(events) || checker.mistake_of_objects(events).is_some())
     }
 
     /// Otherwise a run is stopped only by the failure of a node.

@@ -4,6 +4,7 @@
 //! was dead or got no requests. So these checks run in addition:
 //!
 //! - [`recovery`]: the nodes are ready, and each function and scenario works at the end;
+//! - [`under_load`]: as a part of that, the system has served its load again after each heal;
 //! - [`final_reads`]: acknowledged writes were looked for, and none stays unreadable;
 //! - [`preload`]: a sample of the preloaded keys is intact;
 //! - [`tasks`]: background tasks were done in time, and not too often;
@@ -40,6 +41,7 @@ mod replicas;
 mod steps;
 mod tasks;
 mod tested_faults;
+mod under_load;
 mod unreadable_keys;
 
 /// The parts of a finished run that evidence is drawn from.

@@ -8,6 +8,7 @@ use check::{AnomalyType, CheckError, CheckRequest, Model, Options, Report, Verdi
 use history::event::{EventKind, Events, Value};
 use history::{Columns, Function, History, NIL, Outcome, Phase};
 
+use self::plan_mistakes::PlanRisks;
 use crate::checking::evidence::answers;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
@@ -16,7 +17,9 @@ use crate::run_folder::folder::Folder;
 use crate::run_folder::record::RunRecord;
 
 mod corrupt_values;
+mod data_flow;
 mod gaps;
+pub(crate) mod plan_mistakes;
 mod request;
 
 /// The hint for when values are not read back as they were written.
@@ -42,6 +45,7 @@ pub struct HistoryChecker {
     has_tasks: bool,
     /// The run folder, which has the bytes of damaged values.
     folder: Option<PathBuf>,
+    risks: PlanRisks,
 }
 
 impl HistoryChecker {
@@ -53,7 +57,12 @@ impl HistoryChecker {
             plan.initial,
             plan.system.driver_properties().is_user_defined,
         );
-        HistoryChecker { lacks_end: !plan.phases.final_reads, has_tasks: plan.tasks.is_some(), ..checker }
+        HistoryChecker {
+            lacks_end: !plan.phases.final_reads,
+            has_tasks: plan.tasks.is_some(),
+            risks: PlanRisks::from_plan(plan),
+            ..checker
+        }
     }
 
     /// The checker for a workload, its objectives and its initial value.
@@ -144,14 +153,15 @@ impl HistoryChecker {
             // Lost tasks have a finding that counts them, so one counterexample is enough.
             report.anomalies.dedup_by_key(|anomaly| anomaly.anomaly_type());
         }
-        if let Some(reason) = nothing_removed(events).filter(|_| self.described && report.verdict == Verdict::Invalid) {
+        let unread = self.described.then(|| self.nothing_came_out(events)).flatten();
+        if let Some(reason) = unread.clone().filter(|_| report.verdict == Verdict::Invalid) {
             // The client does not read what the system holds.
             return Ok(Report::new(report.model, Verdict::unknown(reason), report.operations));
         }
-        if let Some(reason) = answers::malformed_objects(events).or_else(|| never_ok(events)) {
+        if let Some(reason) = answers::malformed_objects(events).or_else(|| never_ok(events)).or(unread) {
             report.verdict = report.verdict.merge(Verdict::unknown(reason));
         }
-        Ok(corrupt_values::add_objects(report, events))
+        Ok(self.unless_mistaken(corrupt_values::add_objects(report, events), || self.unwritten_objects(events)))
     }
 
     /// The checker for a run folder; the default if the folder has no plan.
@@ -165,7 +175,9 @@ impl HistoryChecker {
 
     /// Checks a history of registers.
     pub fn check(&self, history: &History, model: &Model, options: &Options) -> Report {
-        corrupt_values::add_registers(self.check_model(history, model, options), history, self.folder.as_deref())
+        let report = self.check_model(history, model, options);
+        let report = corrupt_values::add_registers(report, history, self.folder.as_deref());
+        self.unless_mistaken(report, || self.unwritten_registers(history))
     }
 
     fn check_model(&self, history: &History, model: &Model, options: &Options) -> Report {
@@ -220,9 +232,9 @@ impl HistoryChecker {
         self.described && self.never_read_reason(&history.operations).is_some()
     }
 
-    /// Like [`hides_values`](Self::hides_values), for queues and sets.
+    /// Like [`hides_values`](Self::hides_values), for other objects than registers.
     pub(crate) fn hides_elements(&self, events: &Events) -> bool {
-        self.described && nothing_removed(events).is_some()
+        self.described && self.nothing_came_out(events).is_some()
     }
 
     /// The reason for `unknown` if no written value was ever read.
@@ -260,23 +272,6 @@ fn never_ok(events: &Events) -> Option<String> {
     let explained = reasons(events).find(|(function, _, _)| never_succeeded.contains(function));
     let because = explained.map(|(_, _, reason)| format!(": {reason}")).unwrap_or_default();
     (!never_succeeded.is_empty()).then(|| format!("no {} was ever ok{because}", never_succeeded.join(" and no ")))
-}
-
-/// The reason for `unknown` if values were put into a queue or set and none ever came out.
-fn nothing_removed(events: &Events) -> Option<String> {
-    let ok = || events.iter().filter(|event| event.kind() == EventKind::Ok);
-    let check_pair = |(put, take): &(&str, &str)| {
-        let added_count = ok().filter(|event| event.function() == *put).count();
-        let mut takes = ok().filter(|event| [*take, "drain"].contains(&event.function())).peekable();
-        let nothing = takes.peek().is_some() && takes.all(|event| is_nothing(event.value()));
-        (added_count > 0 && nothing).then(|| {
-            format!(
-                "none of the {added_count} values of `client.{put}` ever came out; look at `client.{take}` in the plan: `request` must \
-                 name the same place, and `missing` has only the status of an empty one"
-            )
-        })
-    };
-    [("enqueue", "dequeue"), ("add", "read")].iter().find_map(check_pair)
 }
 
 fn is_nothing(value: Value<'_>) -> bool {

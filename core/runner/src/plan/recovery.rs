@@ -46,7 +46,7 @@ pub(crate) const SECTION: Section = Section {
             "timeout",
             "duration",
             "`system.start_limit`; `\"5s\"` for endpoints",
-            "how long nodes may take to get ready, final reads and probes to succeed, and late writes to appear",
+            "how long nodes may take to get ready, final reads and probes to succeed, late writes to appear, and a steady load to be served again",
         ),
         field(
             "nodes",

@@ -33,8 +33,6 @@ mod setup;
 mod tasks;
 mod trial;
 
-/// How long to wait for outstanding responses when the load phase ends.
-const LOAD_DRAIN: Duration = Duration::from_secs(1);
 /// The time limit for sending one batch of reads or probes.
 const BATCH_LIMIT: Duration = Duration::from_secs(5);
 
@@ -131,7 +129,9 @@ impl<'a> PhaseRunner<'a> {
             // The bytes of the setup belong to no operation.
             tap.take_transfers();
             let targets = self.targets(self.system.info().serving_nodes());
-            return trial::TrialSender::new(self.generator, stages, tap, targets, self.client.timeout).send_all();
+            let read_back = self.read_back();
+            let mut sender = trial::TrialSender::new(self.generator, stages, tap, targets, self.client.timeout);
+            return sender.send_all(read_back.as_ref());
         }
         let runs_jobs = self.system.driver_properties().runs_jobs;
         if self.has_load {
@@ -141,7 +141,7 @@ impl<'a> PhaseRunner<'a> {
         }
         stages.begin_load()?;
         self.hooks.request(HookStage::During);
-        self.load(Phase::Load, self.phases.load, if runs_jobs { self.client.timeout } else { LOAD_DRAIN }, stages)?;
+        self.load(Phase::Load, self.phases.load, stages)?;
         stages.wait_healed()?;
         self.run_hooks(HookStage::Drain, stages)?;
         self.run_end(stages)?;
@@ -171,7 +171,7 @@ impl<'a> PhaseRunner<'a> {
         }
         if !self.phases.warmup.is_zero() {
             stages.enter("warm-up")?;
-            self.load(Phase::Warmup, self.phases.warmup, self.client.timeout, stages)?;
+            self.load(Phase::Warmup, self.phases.warmup, stages)?;
         }
         Ok(())
     }
@@ -209,16 +209,10 @@ impl<'a> PhaseRunner<'a> {
         Ok(())
     }
 
-    fn load(
-        &mut self,
-        phase: Phase,
-        length: Duration,
-        drain: Duration,
-        stages: &mut dyn Stages,
-    ) -> Result<(), RunError> {
+    fn load(&mut self, phase: Phase, length: Duration, stages: &mut dyn Stages) -> Result<(), RunError> {
         let shape = Some(self.shape).filter(|shape| phase == Phase::Load && **shape != LoadShape::default());
         let work = Work::load(self.profile, &mut *self.generator, Limit::Time(length), shape);
-        stages.run(Stage { phase, work, drain }).map(drop)
+        stages.run(Stage { phase, work, drain: self.client.timeout }).map(drop)
     }
 
     /// Sends reads until all have succeeded, or none has for `recovery.timeout`.

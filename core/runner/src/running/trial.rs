@@ -1,10 +1,13 @@
 //! A trial (`assize try`): starts the system, sends each kind of operation once, and returns the
-//! bytes that were exchanged and how the driver understood them. It has no load, faults or checks.
+//! bytes that were exchanged and how the driver understood them. It has no load or faults, and
+//! checks only the plan.
 
 use std::path::PathBuf;
 
-use sut::RunError;
+use report::Finding;
+use sut::{Launch, RunError};
 
+use crate::checking::history_check::{HistoryChecker, plan_mistakes};
 use crate::plan::tap::Tap;
 pub use crate::plan::tap::{Exchange, Transfer};
 use crate::registry::Registry;
@@ -21,6 +24,8 @@ pub struct Trial {
     pub exchanges: Vec<Exchange>,
     /// The nodes that ended by themselves or logged a panic.
     pub problems: Vec<NodeProblem>,
+    /// A mistake in the plan that the operations have shown.
+    pub mistake: Option<Finding>,
     /// The run folder, which has the logs.
     pub folder: PathBuf,
 }
@@ -37,13 +42,23 @@ pub fn execute(
     let (plan, tap) = (&mut request.plan, Tap::default());
     (plan.faults, plan.admin, plan.tap) = (Vec::new(), Vec::new(), Some(tap.clone()));
     (plan.client.processes, plan.client.threads, plan.check.online, plan.check.stop) = (1, 1, false, false);
+    let checker = HistoryChecker::from_plan(plan);
+    let is_attached = matches!(plan.system.info().launch, Launch::Attached(_));
     let _names = plan.system.use_node_names();
     let (journal, result) = run_backend(&*request.take_backend(registry)?, request, emit)?;
     journal.folder().close();
     result?;
     let problems = as_stored(journal.metrics.problems.clone());
-    let trial = Trial { exchanges: tap.take_exchanges(), problems, folder: journal.folder().path().into() };
-    if trial.problems.is_empty() && trial.exchanges.iter().all(Exchange::is_success) {
+    let exchanges = tap.take_exchanges();
+    let is_answered = exchanges.iter().all(Exchange::is_success);
+    let mistake = if is_answered {
+        checker.mistake_of_trial(journal.folder().path())
+    } else {
+        let errors = exchanges.iter().filter_map(|exchange| Some(exchange.answer.as_ref()?.completion.error));
+        plan_mistakes::unreachable_nodes(errors).filter(|_| !is_attached && problems.is_empty())
+    };
+    let trial = Trial { exchanges, problems, mistake, folder: journal.folder().path().into() };
+    if is_answered && trial.problems.is_empty() && trial.mistake.is_none() {
         journal.folder().remove_data();
     }
     Ok(trial)

@@ -107,7 +107,7 @@ finding_kinds! {
     // The end of a run.
 
     /// A function, scenario, test command or readiness probe that worked before the faults still fails
-    /// after `recovery.timeout`.
+    /// after `recovery.timeout`. Or the system does not serve its steady load again by then.
     NoRecovery = "no-recovery", Failure {
         fields: [function, scenario, test, node],
         title: [
@@ -139,7 +139,8 @@ finding_kinds! {
             "not known whether the system works at the end",
         ],
     }
-    /// A function or step kept failing until the load ended, and no probe has shown that it works.
+    /// A function or step kept failing until the load ended, and no probe has shown that it works. Or the
+    /// system stayed overloaded after a fault, and may have been catching up.
     LoadEndsInFailures = "load-ends-in-failures", Undecided {
         fields: [operation],
         title: ["did not recover while the load ran"],
@@ -488,6 +489,19 @@ finding_kinds! {
             "not known whether tasks are done",
         ],
         signature: ["not known whether tasks are done"],
+    }
+
+    // Mistakes in the plan.
+
+    /// The system held data before the run wrote it, so its anomalies prove nothing.
+    OldData = "old-data", Undecided {
+        fields: [],
+        title: ["the system did not start empty"],
+    }
+    /// A request does not tell the workload's keys apart, so anomalies prove nothing.
+    MissingKey = "missing-key", Undecided {
+        fields: [setting],
+        title: ["`{setting}` names no key"],
     }
 }
 

@@ -1,5 +1,6 @@
 //! Starts and ends programs and containers.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -116,6 +117,12 @@ impl World {
     pub fn processes(&self, running: ProgramId) -> usize {
         let all = self.processes.of_program(running);
         all.into_iter().filter(|process| self.processes.live_thread(*process).is_some()).count()
+    }
+
+    /// The ids that the live processes of a node have on this machine.
+    pub fn process_ids(&self, node: usize) -> Vec<u32> {
+        let ids = self.processes.live_threads_on(NodeIndex(node)).map(|thread| i32::from(thread.process) as u32);
+        BTreeSet::from_iter(ids).into_iter().collect()
     }
 
     /// Kills a program and all its descendants at once. Returns how many processes there were.

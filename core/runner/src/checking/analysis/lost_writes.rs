@@ -35,6 +35,9 @@ impl StoredRun {
         let (register_writes, losses) = (self.lost_writes(), self.losses());
         let count = register_writes.as_ref().map(|lost| lost.len() as u64);
         let count = count.or(losses.as_ref().map(|losses| losses.iter().map(|loss| loss.writes).sum()));
+        if count.is_some_and(|count| count > 0) && self.has_plan_mistake() {
+            return LostWrites { count: None, register_writes: Vec::new(), examples: Vec::new(), lost_tasks: None };
+        }
         let register_writes = register_writes.unwrap_or_default();
         let described = register_writes.iter().map(|lost| self.describe_lost(lost));
         let examples = described.chain(losses.into_iter().flatten().map(|loss| loss.description));

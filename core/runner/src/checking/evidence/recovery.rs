@@ -7,9 +7,11 @@ use base::{NodeId, Time};
 use history::{Function, Outcome};
 use report::checks::RECOVERY;
 use report::{EvidenceLine, Finding, FindingKind};
+use sut::Launch;
 
-use super::{Evidence, EvidenceSource, failure_streaks};
+use super::{Evidence, EvidenceSource, failure_streaks, under_load};
 use crate::backend::logs::STACKS_FILE;
+use crate::checking::history_check::plan_mistakes;
 use crate::checking::operation_tally::{is_pending_poll, is_success};
 use crate::run_folder::end_record::{EndRecord, ProbeRecord, StepOutcome, StepProbeRecord, UnreadyNode};
 use crate::run_folder::node_text::excerpt;
@@ -32,8 +34,14 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             }
         }
     }
+    if findings.is_empty() {
+        findings.extend(under_load::finding(run));
+    }
     if findings.is_empty() && end.probes.is_empty() {
         findings.extend(failure_streaks::finding(run));
+    }
+    if !matches!(run.plan.system.info().launch, Launch::Attached(_)) {
+        findings.extend(plan_mistakes::unreachable_nodes(run.history.iter().map(|it| it.completion.error)));
     }
     if !findings.is_empty() || !end.probes.is_empty() || !end.steps.is_empty() {
         evidence.report(RECOVERY, findings);

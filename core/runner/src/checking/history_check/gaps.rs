@@ -7,13 +7,13 @@ use history::event::{EventKind, Events};
 use history::{History, Outcome};
 use report::{Finding, FindingKind};
 
-use super::{HistoryChecker, nothing_removed};
+use super::HistoryChecker;
 use crate::checking::evidence::answers;
 
 impl HistoryChecker {
     pub(crate) fn gaps_of_registers(&self, history: &History) -> Vec<Finding> {
         let columns = &history.operations;
-        let mut findings = Vec::new();
+        let mut findings = Vec::from_iter(self.mistake_of_registers(history));
         if answers::malformed_registers(columns).is_some() {
             findings.push(Finding::new(FindingKind::MalformedAnswers));
         }
@@ -26,12 +26,12 @@ impl HistoryChecker {
     }
 
     pub(crate) fn gaps_of_events(&self, events: &Events) -> Vec<Finding> {
-        let mut findings = Vec::new();
+        let mut findings = Vec::from_iter(self.mistake_of_objects(events));
         let of_transactions = self.workload.and_then(|it| answers::malformed_transactions(events, it.name));
         if of_transactions.is_some() || answers::malformed_objects(events).is_some() {
             findings.push(Finding::new(FindingKind::MalformedAnswers));
         }
-        if nothing_removed(events).is_some() {
+        if self.nothing_came_out(events).is_some() {
             findings.push(Finding::new(FindingKind::NothingRead));
         }
         findings.extend(never_ok(events.iter().map(|event| (event.function(), event.kind() == EventKind::Ok))));

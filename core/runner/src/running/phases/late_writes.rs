@@ -69,11 +69,14 @@ impl PhaseRunner<'_> {
         }
     }
 
+    pub(super) fn model_allows_lag(&self) -> bool {
+        self.checker.model.as_deref().is_some_and(|model| !MODELS_WITHOUT_LAG.contains(&model))
+    }
+
     pub(super) fn reads_may_lag(&self, reads: &[Invocation]) -> bool {
-        let is_strict = self.checker.model.as_deref().is_none_or(|model| MODELS_WITHOUT_LAG.contains(&model));
         // The final polls of a log wait for its last acknowledged record themselves, and a new id reads nothing.
         let has_reads = reads.iter().any(|read| !matches!(read.request.function, Function::Poll | Function::Generate));
-        has_reads && !is_strict && !self.system.driver_properties().runs_jobs
+        has_reads && self.model_allows_lag() && !self.system.driver_properties().runs_jobs
     }
 
     /// Sends the final reads outside the history. `None` if some stay unanswered.
@@ -116,6 +119,9 @@ impl PhaseRunner<'_> {
         };
         let events = history::recorded::events_with(folder.path(), trial);
         let events = events.map_err(|error| RunError::History(error.to_string()))?;
+        if self.checker.hides_elements(&events) {
+            return Ok(true);
+        }
         let has_losses = check::losses(&events, workload.name).map(|losses| !losses.is_empty());
         Ok(decide(has_losses, &|| self.checker.check_events(&events, &CheckRequest::default()).ok()))
     }

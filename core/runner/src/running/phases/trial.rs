@@ -1,25 +1,48 @@
 //! The only phase of a trial: chooses one operation of each kind, and sends them one at a time.
+//! Then it looks for a write, so that the history shows whether the plan can read what it writes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base::Time;
-use history::{Answer, Function, Invocation, Outcome, Phase};
+use history::{Answer, Datum, Function, Invocation, Outcome, Phase};
 use load::{Stage, Work};
 use proto::Target;
 use sut::RunError;
 use workload::scenario::Sessions;
 use workload::{Access, Continuation, Generator, PROBE_SPACING};
 
+use super::PhaseRunner;
+use super::late_writes::Backoff;
 use crate::backend::interface::Stages;
+use crate::checking::history_check::HistoryChecker;
 use crate::plan::tap::{Exchange, Tap};
 use crate::reading::sessions;
+use crate::run_folder::folder::Folder;
 
 /// For how long after the start an operation is retried: a cluster may still be electing a leader.
 const RETRY_SPAN: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// A workload whose operations depend on responses is followed for at most this many.
 const MAX_SESSION_OPERATIONS: usize = 100;
+
+/// How a trial waits for a write to appear.
+pub(crate) struct ReadBack {
+    checker: HistoryChecker,
+    folder: Folder,
+    timeout: Duration,
+}
+
+impl PhaseRunner<'_> {
+    /// `None` if the plan has no reads of its own that return what was written.
+    pub(super) fn read_back(&self) -> Option<ReadBack> {
+        let folder = self.folder.clone().filter(|_| self.checker.expects_read_back())?;
+        // A write that comes later than the model allows is no mistake in the plan either.
+        let lag = if self.model_allows_lag() { self.recovery.timeout } else { RETRY_SPAN };
+        let timeout = lag + self.tasks.map_or(Duration::ZERO, |tasks| tasks.within);
+        Some(ReadBack { checker: self.checker.clone(), folder, timeout })
+    }
+}
 
 /// Sends the operations of a trial.
 pub(crate) struct TrialSender<'a> {
@@ -34,6 +57,9 @@ pub(crate) struct TrialSender<'a> {
     notes: Vec<String>,
     /// The keys of the steps that were sent.
     sent_steps: BTreeSet<u32>,
+    /// The last write that was acknowledged.
+    last_write: Option<Invocation>,
+    has_failed: bool,
 }
 
 /// The kind of an operation: its function, whether it writes, and its scenario step.
@@ -56,10 +82,12 @@ impl<'a> TrialSender<'a> {
             timeout,
             notes: Vec::new(),
             sent_steps: BTreeSet::new(),
+            last_write: None,
+            has_failed: false,
         }
     }
 
-    pub(crate) fn send_all(&mut self) -> Result<(), RunError> {
+    pub(crate) fn send_all(&mut self, read_back: Option<&ReadBack>) -> Result<(), RunError> {
         self.stages.enter("try")?;
         let mut sent = BTreeSet::new();
         if !self.run_setup()? {
@@ -74,11 +102,46 @@ impl<'a> TrialSender<'a> {
             self.follow_session(&mut sent)?;
         } else {
             for invocation in self.samples() {
+                if is_delete(&invocation) {
+                    self.wait_for_write(read_back)?;
+                }
                 self.send(&invocation, true)?;
                 sent.insert(self.kind(&invocation));
             }
         }
-        self.generator.last().iter().try_for_each(|invocation| self.send_once(invocation, &mut sent))
+        self.generator.last().iter().try_for_each(|invocation| self.send_once(invocation, &mut sent))?;
+        self.wait_for_write(read_back)
+    }
+
+    /// Reads the key of the last write until some write has been seen, or the time is over.
+    fn wait_for_write(&mut self, read_back: Option<&ReadBack>) -> Result<(), RunError> {
+        let (Some(read_back), Some(write)) = (read_back, self.last_write.take()) else { return Ok(()) };
+        let reads = self.reads_of(&write);
+        let start = self.stages.now();
+        let mut backoff = Backoff::until(start + read_back.timeout);
+        let mut has_waited = false;
+        while !self.has_failed {
+            reads.iter().try_for_each(|read| self.send(read, false).map(drop))?;
+            let is_seen = read_back.checker.unread_writes_of_trial(read_back.folder.path()).is_none();
+            if is_seen && has_waited {
+                let seconds = self.stages.now().since(start).as_secs_f64();
+                self.tap.add_notes(&mut vec![format!("a later read has found a write, after {seconds:.1} s")]);
+            }
+            if is_seen || !backoff.wait(self.stages)? {
+                break;
+            }
+            has_waited = true;
+        }
+        Ok(())
+    }
+
+    fn reads_of(&self, write: &Invocation) -> Vec<Invocation> {
+        if write.request.function != Function::Txn {
+            return self.generator.last().into_iter().filter(|read| read.request.key == write.request.key).collect();
+        }
+        let keys = write.body.items().iter().filter_map(|step| step.items().get(1));
+        let reads = Datum::list(keys.map(|key| ["r".into(), key.clone(), Datum::Nil].into()));
+        vec![Invocation::new(write.object, Function::Txn, 0, reads)]
     }
 
     /// One operation of each kind, writes first, and on one key where the workload allows. Before
@@ -90,7 +153,7 @@ impl<'a> TrialSender<'a> {
         let order = |invocation: &Invocation| match Access::of(invocation) {
             Some(Access::Write) => 0,
             // A delete comes last, so that the read finds the value.
-            None if invocation.request.function == Function::Write => 3,
+            None if is_delete(invocation) => 3,
             None => 1,
             Some(_) => 2,
         };
@@ -209,9 +272,17 @@ impl<'a> TrialSender<'a> {
             self.stages.idle(if is_round_over { RETRY_PAUSE } else { Duration::ZERO })?;
         }
         let answer = exchange.answer.clone();
+        self.has_failed |= !exchange.is_answered();
+        if Access::of(invocation) == Some(Access::Write) && answer.as_ref().is_some_and(Answer::is_ok) {
+            self.last_write = Some(invocation.clone());
+        }
         if is_shown || !exchange.is_answered() {
             self.tap.add_exchange(exchange);
         }
         Ok(answer)
     }
+}
+
+fn is_delete(invocation: &Invocation) -> bool {
+    invocation.request.function == Function::Write && Access::of(invocation).is_none()
 }

@@ -7,7 +7,7 @@ pub(super) const ADVICE: &[Advice] = &[
     Advice {
         kinds: &[NoRecovery],
         causes: "A connection pool keeps dead connections, a call has no timeout, or a worker has died and nothing \
-                 starts it again.",
+                 starts it again. If it fails only under load, retries or stale requests keep it overloaded.",
         next: "Read the first error that the nodes logged after the fault. If the system is only slow to recover, \
                and you accept that, raise `recovery.timeout`.",
     },
@@ -32,8 +32,7 @@ pub(super) const ADVICE: &[Advice] = &[
     Advice {
         kinds: &[LoadEndsInFailures],
         causes: "The last fault ended shortly before the load did, the system has not recovered, or it is overloaded.",
-        next: "Make `phases.load` longer, so that requests are sent well after the last fault. \
-               If steps of scenarios were `abandoned`, set `load.graceful_stop`, so that the run waits for their answers.",
+        next: "Make `phases.load` longer, so that requests are sent well after the last fault.",
     },
     Advice {
         kinds: &[FinalReadsFailed],
@@ -180,6 +179,16 @@ pub(super) const ADVICE: &[Advice] = &[
         causes: "Reads and writes name different keys, tables or paths, or the plan looks for the value in the wrong \
                  field.",
         next: "Run `assize try PLAN`, and check that the read returns what the write has sent.",
+    },
+    Advice {
+        kinds: &[OldData],
+        causes: "The nodes keep their files in a fixed folder, or the system was running before.",
+        next: "Pass `{dir}` to each node as its data folder, or remove the data in `fixture.setup`.",
+    },
+    Advice {
+        kinds: &[MissingKey],
+        causes: "The request, command or statement lacks `{key}`.",
+        next: "Write `{key}` where the key belongs. If the system has only one, set `workload.keys = 1`.",
     },
     Advice {
         kinds: &[NeverOk],

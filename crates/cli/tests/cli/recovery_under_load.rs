@@ -1,0 +1,53 @@
+//! Tests that a system must recover while its load goes on, and that the last requests get their time.
+
+use crate::bench::{Bench, CommandOutput, with_settings};
+
+const PLAN: &str = r#"
+testbed = "virtual"
+seed = 1
+system.kind = "command"
+system.start = "/usr/bin/python3 -S server.py {ip} {port} {vars.costs}"
+client = { timeout = "2s", processes = 50 }
+workload = { kind = "scenario", scenario = [{ step = [{ request = "GET /" }] }] }
+load.rate = "5/s"
+phases = { warmup = "0s", load = "20s", settle = "15s" }
+recovery.timeout = "8s"
+faults.at = [{ at = "4s", lasts = "2s", kind = "pause", target = "n1" }]
+"#;
+
+fn run(settings: &[&str]) -> CommandOutput {
+    let bench = Bench::new();
+    bench.write("server.py", include_str!("recovery_under_load.py"));
+    bench.write("plan.toml", PLAN);
+    bench.assize(&with_settings(&["run", "plan.toml"], settings))
+}
+
+#[test]
+fn an_overload_that_outlasts_its_fault_fails() {
+    testkit::require!(virtual time);
+    let costs = "system.vars.costs=0.1 0.3";
+    run(&[costs]).expect(1).says(&["did not recover: under the load"]);
+    run(&[costs, "client.timeout=20s"]).expect(1).says(&["backlog"]);
+    run(&[costs, "phases.load=10s"]).expect(0);
+}
+
+#[test]
+fn only_errors_of_the_server_show_an_overload() {
+    testkit::require!(virtual time);
+    run(&["system.vars.costs=0.1 0.2 500"]).expect(1).says(&["did not recover: under the load"]);
+    run(&["system.vars.costs=0.1 0.2 401"]).expect(0);
+}
+
+#[test]
+fn a_shrinking_backlog_and_an_intended_overload_pass() {
+    testkit::require!(virtual time);
+    run(&["system.vars.costs=0.19 0.19", "client.timeout=5s"]).expect(0);
+    run(&["system.vars.costs=0.25 0.25"]).expect(0);
+}
+
+#[test]
+fn the_last_requests_get_their_whole_timeout() {
+    testkit::require!(virtual time);
+    run(&["system.vars.costs=1 1", "faults={}", "phases.load=1s", "client.timeout=9s", "objectives.error_share=0%"])
+        .expect(0);
+}
