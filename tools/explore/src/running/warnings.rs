@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use base::Time;
 use base::units::show_duration;
-use report::{Finding, FindingCategory, FindingKind, RecoveryState, RunResults};
+use report::{Finding, FindingCategory, FindingKind, RecoveryState, RunResults, Series};
 use run::record::RunRecord;
 use runner::EndRecord;
 
@@ -18,6 +18,8 @@ const ALLOWED_LOSS: &str =
 const SLOW_RECOVERY: &str = "the service had not recovered from a fault when the load ended";
 /// In less time after a heal, one slow request can look like a missed recovery.
 const MIN_WATCHED_SECONDS: f64 = 2.0;
+/// A backlog shrinks if this many operations complete for each new one.
+const CATCH_UP_FACTOR: f64 = 1.1;
 
 /// The warnings of a trial that has its outcome.
 pub(super) fn collect(
@@ -33,7 +35,7 @@ pub(super) fn collect(
     }
     let load_start = Time(record.load_start_ns.unwrap_or(0)).seconds();
     let load_end = load_start + Time(record.load_length_ns).seconds();
-    if stays_degraded(results, load_end) {
+    if stays_degraded(results, load_end) && !is_catching_up(&results.series, load_end) {
         warnings.insert(SLOW_RECOVERY.into());
     }
     if let Some(limit) = plan.recovery_objective
@@ -97,6 +99,14 @@ fn stays_degraded(results: &RunResults, load_end: f64) -> bool {
     is_reported && (watched >= MIN_WATCHED_SECONDS || missed.any(|recovery| recovery.longest_gap_seconds >= watched))
 }
 
+/// Whether the load has ended with every operation answered, and a backlog that shrinks.
+fn is_catching_up(series: &Series, load_end: f64) -> bool {
+    let last = || series.windows.iter().filter(|window| window.start >= load_end - MIN_WATCHED_SECONDS);
+    let asked: u64 = last().map(|window| window.asked).sum();
+    let completed: u64 = last().map(|window| window.completed).sum();
+    last().all(|window| window.answered == window.asked) && completed as f64 > CATCH_UP_FACTOR * asked as f64
+}
+
 /// How long each recovery took at least, from the heal of its last fault or the end of an overload.
 fn recovery_seconds(results: &RunResults, case: &Case, load_end: f64) -> impl Iterator<Item = f64> {
     // Drawn latencies vary so much that only an outage says anything.
@@ -154,6 +164,15 @@ mod tests {
         results.findings.push(Finding::new(FindingKind::SlowRecovery));
         results.faults.push(report::Fault { end: 9.0, ..Default::default() });
         assert_eq!([10.0, 12.0].map(|load_end| stays_degraded(&results, load_end)), [false, true]);
+    }
+
+    #[test]
+    fn a_system_catches_up_only_if_it_answers_all_and_gains() {
+        let catches_up = |(answered, completed)| {
+            let window = report::Window { start: 11.0, asked: 20, answered, completed, ..Default::default() };
+            is_catching_up(&Series { window_seconds: 1.0, windows: vec![window] }, 12.0)
+        };
+        assert_eq!([(20, 30), (20, 21), (10, 30)].map(catches_up), [true, false, false]);
     }
 
     #[test]
