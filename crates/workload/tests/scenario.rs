@@ -594,3 +594,20 @@ fn a_step_without_a_response_sets_its_defaults_only_if_the_plan_says_so() {
         assert_eq!(users.invocation(0, 0).body.get("send").unwrap().items()[1].text(), Some(path));
     }
 }
+
+#[test]
+fn a_plans_own_value_wins_over_a_built_in_one() {
+    let path = |plan: &str| sent(&read(plan).unwrap().invocation(0, 0)).split(" | ").nth(1).unwrap().to_string();
+    for name in ["user", "unique", "uuid", "now", "iteration", "loop"] {
+        for definition in [format!("draw.{name} = ['own']"), format!("vars.{name} = 'own'")] {
+            assert_eq!(
+                path(&format!("{definition}\nscenario = [{{ step = [{{ request = 'GET /{{{name}}}' }}] }}]")),
+                "/own"
+            );
+        }
+    }
+    assert_eq!(
+        path("scenario = [{ step = [{ if = '1 == 2', set.uuid = 'own' }, { request = 'GET /a{uuid}' }] }]"),
+        "/a"
+    );
+}

@@ -22,6 +22,8 @@ const CONSISTENT: &str = "consistent";
 /// The model that checks only the responses, for plans whose steps declare no operations.
 const ANSWERS: &str = "expected-answers";
 
+const AUDIT_HINT: &str = "`[[workload.audit]]` reads at both ends of the run";
+
 pub(super) static SCENARIO: Workload = Workload {
     name: "scenario",
     aliases: &[],
@@ -32,8 +34,7 @@ pub(super) static SCENARIO: Workload = Workload {
 };
 
 fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report, CheckError> {
-    let steps: Vec<Step> =
-        (0..).zip(events.operations()?.iter()).map(|(index, pair)| Step::new(events, index, pair)).collect();
+    let steps = Step::all_from_events(events)?;
     let mut found = unexpected(&steps);
     let mut verdicts = Vec::new();
     if !steps.iter().any(|step| step.pair.outcome == Outcome::Ok) {

@@ -19,6 +19,7 @@ mod object_costs;
 mod objects;
 mod planted;
 mod scenario;
+mod scenario_objects;
 mod simulated;
 mod stream;
 mod timed;

@@ -36,7 +36,7 @@ fn files_agree() {
     });
 }
 
-/// Some opening balance explains each read.
+/// Some opening balance explains each read, and a credit of unknown outcome stays once it is seen.
 #[test]
 fn accounts_agree() {
     let fields = |access: &Access| {
@@ -53,7 +53,13 @@ fn accounts_agree() {
             let possible = writes.iter().filter(|write| write.sent <= read.done).count();
             (opening + certain..=opening + possible).contains(&(read.value as usize + 10))
         };
-        (0..20).any(|opening| reads.iter().all(|read| explains(opening, read)))
+        let stays = |first: &Access, later: &Access| {
+            let acknowledged = writes.iter().filter(|write| write.outcome == Outcome::Ok && write.sent <= first.done);
+            let certain = writes.iter().filter(|write| write.done < later.sent);
+            later.value as usize + acknowledged.count() >= first.value as usize + certain.count()
+        };
+        let is_kept = |first: &&Access| reads.iter().all(|later| later.sent <= first.done || stays(first, later));
+        reads.iter().all(is_kept) && (0..20).any(|opening| reads.iter().all(|read| explains(opening, read)))
     });
 }
 

@@ -18,7 +18,7 @@ use super::scope::{PlaceholderScope, check_calls};
 use super::secrets::SecretPlaceholders;
 use super::step::Step;
 use super::template::{Replacement, StepTemplate, Term, Values, plain_text, typed};
-use super::values::{Calendar, between, virtual_calendar};
+use super::values::{BuiltIn, Calendar, between, virtual_calendar};
 
 /// The scenario settings of `[workload]`.
 #[derive(Clone, Debug)]
@@ -56,6 +56,8 @@ pub(super) struct Scenario {
     pub pacing: Option<DurationRange>,
     /// The values that a user keeps over its iterations.
     pub kept_values: Vec<String>,
+    /// The built-in values whose names its steps take or set.
+    pub shadowed: Vec<String>,
     /// The data sets whose row a user keeps across iterations, because a `once` step uses it.
     pub kept_data: Vec<usize>,
     /// The data sets from which each iteration needs a row.
@@ -118,6 +120,10 @@ impl Script {
     /// Reads the section. If the result is `None`, an error has been reported.
     pub(super) fn from_plan(section: &Table<'_>, seed: Seed) -> Option<Script> {
         let data = read_data(section);
+        if section.keys().contains(&"initial") {
+            let help = "take it out: the first read of each key shows what it held";
+            section.warning("initial", "`initial` has no effect on scenarios", help);
+        }
         // Each value is escaped for its position when a request is made.
         let section = &section.unexpanded();
         let variables = if data.iter().any(|data| data.name == "env") { Values::new() } else { variables(section) };
@@ -153,6 +159,12 @@ impl Script {
     /// The index of the setup in `scenarios`.
     pub(super) fn setup(&self) -> usize {
         self.scenarios.len() - 1
+    }
+
+    /// The blocks of the setup. They follow the root of the last scenario before it.
+    pub(super) fn setup_blocks(&self) -> &[Block] {
+        let first = self.scenarios[..self.setup()].last().map_or(0, |scenario| scenario.root + 1);
+        &self.blocks[first..]
     }
 
     /// Picks a scenario by weight, given a random number in `[0, 1)`.
@@ -288,6 +300,7 @@ impl ScriptReader<'_> {
         let may_vary = |step: &Step| step.schedule.is_optional || step.poll.is_some() || step.continues_on_error;
         let mut data = data_of(self.data, steps.clone().flat_map(Step::placeholders).chain(in_blocks));
         data.retain(|data| !blocks.iter().any(|block| block.next_row.contains(data)));
+        let defined = flow::defined_values(tables).into_iter().map(|(name, _)| name);
         let scenario = Scenario {
             weight: 0.0,
             users: None,
@@ -297,6 +310,7 @@ impl ScriptReader<'_> {
             keeps_cookies: blocks.iter().any(|block| block.once),
             pacing: None,
             kept_values,
+            shadowed: defined.filter(|name| BuiltIn::from_name(name).is_some()).collect(),
             kept_data: data_of(self.data, used_once.iter().map(String::as_str)),
             data,
         };

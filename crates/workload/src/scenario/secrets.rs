@@ -87,7 +87,12 @@ impl SecretPlaceholders {
 
     /// The recorded form of a `means` field: a pseudonym if its role is hidden.
     pub(super) fn recorded(&self, role: FieldRole, value: Datum) -> Datum {
-        if self.hides(role) { value.pseudonymized(&|value| pseudonym(&self.key, value)) } else { value }
+        if !self.hides(role) {
+            return value;
+        }
+        // A number equals its text, here and in the values that the client takes.
+        let as_text = value.map_scalars(&|scalar| Datum::from(&*plain_text(scalar)));
+        as_text.pseudonymized(&|value| pseudonym(&self.key, value))
     }
 }
 

@@ -129,7 +129,7 @@ impl Sessions {
     pub fn end_setup(&mut self) -> Datum {
         self.end_iteration(0);
         let User { values, redacted, .. } = std::mem::take(&mut self.users[0]);
-        let blocks = &self.script.blocks;
+        let blocks = self.script.setup_blocks();
         let steps = &self.script.steps[self.script.scenarios[self.script.setup()].steps.clone()];
         let is_extracted = |name: &String| steps.iter().any(|step| step.takes.contains(name));
         let is_set = |name: &String| blocks.iter().flat_map(|block| block.assignments()).any(|(key, _)| key == name);
@@ -199,9 +199,11 @@ impl Sessions {
         }
         let mut values = self.script.values(mix(self.seed ^ 1, index), &rows);
         let unique = (self.seed % MAX_UNIQUE_BASE + 1).wrapping_add(index) as i64;
-        for (name, value) in [("user", process as i64), ("unique", unique)] {
+        let built_in = [("user", Datum::from(process as i64)), ("unique", unique.into())];
+        let not_yet_taken = scenario.shadowed.iter().map(|name| (name.as_str(), Datum::Nil));
+        for (name, value) in built_in.into_iter().chain(not_yet_taken) {
             if !self.script.shared.contains_key(name) {
-                values.insert(name.to_string(), value.into());
+                values.entry(name.to_string()).or_insert(value);
             }
         }
         user.now = due;

@@ -55,7 +55,12 @@ impl<'a> Redactor<'a> {
     pub(super) fn taken(&self, name: &Datum, value: &Datum) -> Datum {
         let means = self.step.get("means").map_or(&[][..], Datum::items);
         match self.hidden(name).map(Datum::text) {
-            Some(Some(key)) => value.pseudonymized(&|value| secret::pseudonym(key, value)),
+            Some(Some(key)) => {
+                // A number equals its text, as in the fields of `means`.
+                let as_text =
+                    |it: &Datum| it.integer().map_or_else(|| it.clone(), |number| Datum::from(&*number.to_string()));
+                value.map_scalars(&as_text).pseudonymized(&|value| secret::pseudonym(key, value))
+            }
             Some(None) => REDACTED.into(),
             // A checker needs the value unmodified.
             None if means.iter().any(|meaning| meaning.get("answer") == Some(name)) => value.clone(),

@@ -1,13 +1,18 @@
 //! Checks that every step of every HTTP scenario succeeded at least once in the load phase, so that
 //! each of the plan's assertions has run. A `once` step may have done so in the warm-up. A step that
-//! conditions skipped every time gets a note.
+//! conditions skipped every time gets a note, and one whose failures faults explain is undecided.
 
+use base::Time;
 use history::{ErrorKind, Outcome, Phase};
 use report::checks::STEPS;
 use report::{Finding, FindingKind};
 use workload::scenario::POLL_PENDING;
 
 use super::{Evidence, EvidenceSource};
+use crate::checking::operation_tally::is_success;
+
+/// Fewer failures after a fault may be its aftermath, such as a broken connection in a pool.
+const MIN_FAILURES_AFTER_FAULT: usize = 3;
 
 #[derive(Clone, Copy, Default)]
 struct StepCounts {
@@ -57,6 +62,9 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             }
             StepCounts { sent: 0, .. } => untested,
             StepCounts { sent, pending, .. } if pending == sent => untested.with("polls", sent),
+            StepCounts { sent, refused: 0, .. } if faults_explain_failures(run, step) => {
+                untested.with("attempts", sent).with_detail("a fault may have caused that")
+            }
             StepCounts { sent, refused: 0, .. } => Finding::new(on_failure).with("attempts", sent),
             StepCounts { sent, refused, .. } => untested.with("attempts", sent).with("refused", refused),
         };
@@ -68,4 +76,30 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             .push(format!("conditional steps that were never sent, and so not checked: {}", skipped.join(", ")));
     }
     evidence.report(STEPS, findings);
+}
+
+/// Whether a step that never succeeded has failed only under faults. A fault counts until a request
+/// that is sent after its heal is answered.
+fn faults_explain_failures(run: &EvidenceSource<'_>, step: usize) -> bool {
+    let recovered = |healed: Time| {
+        let answered = run.history.iter().find(|it| it.sent >= healed && it.completion.is_answer());
+        answered.map_or(Time::MAX, |operation| operation.done)
+    };
+    let faults = run.faults.iter().filter(|fault| fault.has_begun());
+    let outages = Vec::from_iter(faults.map(|fault| Time(fault.start_ns)..recovered(Time(fault.end_ns))));
+    let mut failures_after_fault = 0;
+    for attempt in run.history.iter().filter(|it| it.request.key as usize == step) {
+        if is_success(&attempt.completion) {
+            continue;
+        }
+        // The history has no end for an unknown outcome, such as status 500.
+        let end = attempt.done.min(attempt.sent + run.plan.client.timeout);
+        if outages.iter().all(|outage| end < outage.start) {
+            return false;
+        }
+        if outages.iter().all(|outage| end < outage.start || outage.end <= attempt.sent) {
+            failures_after_fault += 1;
+        }
+    }
+    !outages.is_empty() && failures_after_fault < MIN_FAILURES_AFTER_FAULT
 }

@@ -2,19 +2,24 @@
 //!
 //! Let an account start at `c`. A read of `v` means that `v - c` is the sum of all changes that
 //! ended before it began, plus any that overlap it or have unknown outcome. That bounds `c`. If the
-//! bounds of two reads are disjoint, money was created or lost between them. Stock must also never
-//! fall below zero.
+//! bounds of two reads are disjoint, money was created or lost between them (`bounds`). Stock must
+//! also never fall below zero (`stock`), and a transfer is done whole or not at all (`total`).
 
 use std::collections::BTreeMap;
 
-use check_object::counter::PrefixSums;
 use check_report::Anomaly;
 use check_types::AnomalyType;
-use check_types::sort::sort_by_key;
 use history::event::Value;
 
-use super::anomaly;
+use super::AUDIT_HINT;
 use super::step::{Step, StepOperation};
+
+mod bounds;
+mod explain;
+mod stock;
+mod total;
+
+use bounds::AccountBounds;
 
 /// Whether this module checks the operations on `object`.
 pub(super) fn handles(object: &str) -> bool {
@@ -66,6 +71,9 @@ pub(super) fn decide(operations: &[StepOperation<'_>]) -> LedgerReport {
             Some(found) => ledger.found.push(found),
             None => ledger.undecided.extend(account.undecided_reason(&name)),
         }
+    }
+    if ledger.found.is_empty() {
+        total::check(operations, &accounts, &mut ledger);
     }
     // Report only the first reason, and count the others.
     let more = ledger.undecided.len().saturating_sub(1);
@@ -128,113 +136,30 @@ fn show(amount: Amount) -> String {
     format!("{}{whole}{part}", if amount < 0 { "-" } else { "" })
 }
 
-/// The bounds that one read puts on the initial balance.
-#[derive(Clone, Copy)]
-struct Bound<'a> {
-    read: Read<'a>,
-    lower: Amount,
-    upper: Amount,
-}
-
 impl<'a> Account<'a> {
     fn contradiction(&self, is_stock: bool, name: &str) -> Option<Anomaly> {
-        let bounds = self.bounds();
-        // The initial amount is at least `lower` by one read, and at most `upper` by the other.
-        let lower = bounds.iter().max_by_key(|bound| bound.lower)?;
-        let upper = bounds.iter().min_by_key(|bound| bound.upper)?;
-        if is_stock && let Some(found) = self.oversold(upper, name) {
-            return Some(found);
+        let bounds = AccountBounds::from_account(self);
+        if is_stock && let Some(explanation) = stock::oversold(self, &bounds) {
+            return Some(explanation.into_anomaly(AnomalyType::Oversold, name));
         }
-        if lower.lower <= upper.upper {
-            return None;
+        if let Some(mismatch) = bounds.first_mismatch() {
+            let kind = match (is_stock, mismatch.gap > 0) {
+                (true, true) => AnomalyType::StockTooHigh,
+                (true, false) => AnomalyType::StockTooLow,
+                (false, true) => AnomalyType::MoneyMade,
+                (false, false) => AnomalyType::MoneyLost,
+            };
+            return Some(explain::mismatch(self, &mismatch).into_anomaly(kind, name));
         }
-        let is_surplus = lower.read.step.sent > upper.read.step.sent;
-        let (first, last) = if is_surplus { (upper.read, lower.read) } else { (lower.read, upper.read) };
-        let (changed, gap) = (last.value - first.value, lower.lower - upper.upper);
-        let explained = if is_surplus { changed - gap } else { changed + gap };
-        let kind = match (is_stock, is_surplus) {
-            (true, true) => AnomalyType::StockTooHigh,
-            (true, false) => AnomalyType::StockTooLow,
-            (false, true) => AnomalyType::MoneyMade,
-            (false, false) => AnomalyType::MoneyLost,
-        };
-        let limit = if is_surplus { "at most" } else { "at least" };
-        let mut story = vec![
-            format!("{} was read: {}", show(first.value), first.step.describe()),
-            format!("{} was read: {}", show(last.value), last.step.describe()),
-            format!(
-                "between them it changed by {}; what was done explains {limit} {}, which is {} {}",
-                show(changed),
-                show(explained),
-                show(gap),
-                if is_surplus { "too much" } else { "too little" }
-            ),
-        ];
-        let mut steps = vec![first.step, last.step];
-        self.explain_overlap(if is_surplus { -gap } else { gap }, &mut story, &mut steps);
-        Some(anomaly(kind, name.to_string(), story, &steps))
+        if is_stock && let Some(explanation) = stock::negative_read(self, &bounds) {
+            return Some(explanation.into_anomaly(AnomalyType::Oversold, name));
+        }
+        None
     }
 
-    /// Sums the credits or the debits: by completion (acknowledged only), or by invocation.
-    fn change_sums(&self, credits: bool, completed: bool) -> PrefixSums {
-        let selected = self.changes.iter().filter(|change| (change.amount > 0) == credits && (change.ok || !completed));
-        let timed = selected.map(|change| (if completed { change.step.done } else { change.step.sent }, change.amount));
-        PrefixSums::from_additions(timed.collect())
-    }
-
-    fn bounds(&self) -> Vec<Bound<'a>> {
-        let [credits_begun, credits_ended] = [false, true].map(|ended| self.change_sums(true, ended));
-        let [debits_begun, debits_ended] = [false, true].map(|ended| self.change_sums(false, ended));
-        let bound = |read: &Read<'a>| {
-            let (sent, done) = (read.step.sent, read.step.done);
-            let low = credits_ended.before(sent) + debits_begun.until(done);
-            let high = credits_begun.until(done) + debits_ended.before(sent);
-            Bound { read: *read, lower: read.value - high, upper: read.value - low }
-        };
-        self.reads.iter().map(bound).collect()
-    }
-
-    /// Finds the sale at which the total sold exceeds the maximum possible stock.
-    fn oversold(&self, upper: &Bound<'a>, name: &str) -> Option<Anomaly> {
-        let (credits_begun, debits_ended) = (self.change_sums(true, false), self.change_sums(false, true));
-        let mut sales: Vec<&Change> = self.changes.iter().filter(|change| change.ok && change.amount < 0).collect();
-        sort_by_key(&mut sales, |sale| sale.step.done);
-        let available = |sale: &Change| upper.upper + credits_begun.until(sale.step.done);
-        let sold = |sale: &Change| -debits_ended.until(sale.step.done);
-        let over = sales.iter().position(|sale| sold(sale) > available(sale))?;
-        let sale = sales[over];
-        let last = sales[sales.len() - 1];
-        let mut story = vec![
-            format!("{} was read: {}", show(upper.read.value), upper.read.step.describe()),
-            format!("there were never more than {} to sell, and {} were sold", show(available(last)), show(sold(last))),
-            format!("the first that was sold although none was left: {}", sale.step.describe()),
-        ];
-        let mut steps = vec![upper.read.step, sale.step];
-        self.explain_overlap(sale.amount, &mut story, &mut steps);
-        Some(anomaly(AnomalyType::Oversold, name.to_string(), story, &steps))
-    }
-
-    /// Mentions two concurrent changes, of which one may have overwritten the other.
-    fn explain_overlap(&self, amount: Amount, story: &mut Vec<String>, steps: &mut Vec<&'a Step<'a>>) {
-        let Some(pair) = self.overlapping_changes(amount) else { return };
-        story.push("these two were done at the same time, and one may have undone the other:".to_string());
-        story.extend(pair.map(|change| format!("{}: {}", show(change.amount), change.step.describe())));
-        let is_new = |step: &&Step| !steps.iter().any(|old| std::ptr::eq(*old, *step));
-        let new: Vec<_> = pair.iter().map(|change| change.step).filter(is_new).collect();
-        steps.extend(new);
-    }
-
-    /// Two concurrent changes. Prefers a pair with a change of `amount`, which may be the lost one.
-    fn overlapping_changes(&self, amount: Amount) -> Option<[Change<'a>; 2]> {
-        let mut changes: Vec<Change> = self.changes.iter().copied().filter(|change| change.ok).collect();
-        sort_by_key(&mut changes, |change| change.step.sent);
-        let pairs = || {
-            changes.iter().enumerate().flat_map(|(at, one)| {
-                let later = changes[at + 1..].iter().take_while(|other| other.step.sent < one.step.done);
-                later.map(|other| [*one, *other])
-            })
-        };
-        pairs().find(|pair| pair.iter().any(|change| change.amount == amount)).or_else(|| pairs().next())
+    /// The changes that may have taken effect in this period, in order of invocation.
+    fn changes_between(&self, start: u64, end: u64) -> Vec<Change<'a>> {
+        self.changes.iter().copied().filter(|change| start <= change.step.done && change.step.sent <= end).collect()
     }
 
     /// Why the account is undecided: some changes are not enclosed by two reads.
@@ -250,7 +175,6 @@ impl<'a> Account<'a> {
             (true, false) => "after its last change",
             (false, false) => "before and after its changes",
         };
-        let hint = "`[[workload.audit]]` reads at both ends of the run";
-        Some(format!("nobody knows what {name} held {what}; {hint}"))
+        Some(format!("nobody knows what {name} held {what}; {AUDIT_HINT}"))
     }
 }
