@@ -103,7 +103,7 @@ pub(crate) struct ReplicasRecord {
     pub differing: u64,
     /// Some of those, each with its values and their nodes.
     pub examples: Vec<String>,
-    /// Why a copy could not be read in the last round.
+    /// Why the copies could not be compared in the last round.
     pub error: Option<String>,
 }
 

@@ -1,7 +1,7 @@
 //! Compares the nodes' own copies of the data at the end of a run. Replicas may lag, so they are read
 //! again until each key has been the same on all of them at some moment.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::NodeId;
@@ -12,14 +12,17 @@ use crate::plan::RecoverySettings;
 use crate::run_folder::end_record::ReplicasRecord;
 use crate::run_folder::node_text::excerpt;
 
+mod comparison;
+mod listing;
+
+use comparison::ReplicaComparison;
+use listing::{Listing, parse};
+
 /// The pause before the second round. It doubles after each.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// How many differing keys are described, and how much of each value.
 const MAX_EXAMPLES: usize = 10;
 const MAX_VALUE_CHARACTERS: usize = 80;
-
-/// The values by key.
-type Copy = BTreeMap<String, String>;
 
 /// Reads the replicas until they agree or `recovery.timeout` has passed. `None` if fewer than two
 /// nodes are replicas.
@@ -29,8 +32,7 @@ pub(super) fn compare(
     stages: &mut dyn Stages,
 ) -> Result<Option<ReplicasRecord>, RunError> {
     let (deadline, mut pause) = (stages.now() + recovery.timeout, FIRST_PAUSE);
-    // The keys that have differed in every complete round.
-    let mut differing: Option<BTreeSet<String>> = None;
+    let mut comparison = ReplicaComparison::default();
     let (mut record, mut most_copies) = (ReplicasRecord::default(), 2);
     loop {
         let (mut copies, mut errors) = (Vec::new(), Vec::new());
@@ -49,13 +51,8 @@ pub(super) fn compare(
         errors.retain(|_| recovery.every_node || copies.len() < most_copies);
         record.error = errors.into_iter().next();
         if record.error.is_none() {
-            let keys: BTreeSet<&String> = copies.iter().flat_map(|(_, copy)| copy.keys()).collect();
-            let differs = |key: &&String| copies.iter().any(|(_, copy)| copy.get(*key) != copies[0].1.get(*key));
-            let is_old = |key: &&String| differing.as_ref().is_none_or(|earlier| earlier.contains(*key));
-            let left: BTreeSet<String> = keys.iter().copied().filter(differs).filter(is_old).cloned().collect();
-            (record.keys, record.differing) = (keys.len() as u64, left.len() as u64);
-            record.examples = left.iter().take(MAX_EXAMPLES).map(|key| describe(key, &copies)).collect();
-            differing = Some(left);
+            comparison.add_round(copies);
+            record = summarize(&comparison);
         }
         if (record.error.is_none() && record.differing == 0) || stages.now() >= deadline || stages.is_stopped() {
             return Ok(Some(record));
@@ -68,25 +65,19 @@ pub(super) fn compare(
     }
 }
 
-/// Reads a JSON object, or lines whose key ends at the first tab, or else at the first space.
-fn parse(text: &str) -> Copy {
-    if let Ok(serde_json::Value::Object(object)) = serde_json::from_str(text) {
-        let canonical = |(key, mut value): (String, serde_json::Value)| {
-            value.sort_all_objects();
-            (key, value.to_string())
-        };
-        return object.into_iter().map(canonical).collect();
+fn summarize(comparison: &ReplicaComparison) -> ReplicasRecord {
+    let ReplicaComparison { copies, keys, differing, successors } = comparison;
+    let changing = successors.first().filter(|_| differing.is_empty());
+    ReplicasRecord {
+        keys: *keys as u64,
+        differing: differing.len() as u64,
+        examples: differing.iter().take(MAX_EXAMPLES).map(|key| describe(key, copies)).collect(),
+        error: changing.map(|key| format!("the copies differ in keys that keep changing; {}", describe(key, copies))),
     }
-    let mut copy = Copy::new();
-    for line in text.lines().filter(|line| !line.is_empty()) {
-        let (key, value) = line.split_once('\t').or_else(|| line.split_once(' ')).unwrap_or((line, ""));
-        copy.entry(key.into()).and_modify(|earlier| earlier.extend([", ", value])).or_insert_with(|| value.into());
-    }
-    copy
 }
 
 /// ``key `a`: `1` on n1, n2; missing on n3``. Long values are shown from near their first difference.
-fn describe(key: &str, copies: &[(NodeId, Copy)]) -> String {
+fn describe(key: &str, copies: &[(NodeId, Listing)]) -> String {
     let mut nodes: BTreeMap<Option<String>, Vec<String>> = BTreeMap::new();
     for (node, copy) in copies {
         nodes.entry(copy.get(key).map(|value| plan::secret::redact(value))).or_default().push(node.to_string());
@@ -113,7 +104,7 @@ mod tests {
     fn a_difference_names_its_key_its_nodes_and_the_part_that_differs() {
         let long = "x".repeat(50);
         let texts = [format!("a b\t{long}1\r\nc 2\nc 3"), format!("a b\t{long}2"), r#"{"c": 2}"#.into()];
-        let copies: Vec<(NodeId, Copy)> = NodeId::all(3).zip(texts.iter().map(|text| parse(text))).collect();
+        let copies: Vec<(NodeId, Listing)> = NodeId::all(3).zip(texts.iter().map(|text| parse(text))).collect();
         assert_eq!(describe("c", &copies), "key `c`: `2, 3` on n1; `2` on n3; missing on n2");
         let end = &long[..40];
         assert_eq!(describe("a b", &copies), format!("key `a b`: `...{end}2` on n2; `...{end}1` on n1; missing on n3"));
