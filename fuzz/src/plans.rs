@@ -156,7 +156,7 @@ fn secret(bytes: &[u8]) {
 }
 
 fn unit(bytes: &[u8]) {
-    drop(base::text::decode(bytes.to_vec()));
+    drop(runner::TextFile::decode(bytes.to_vec()));
     with_text(bytes, |text| {
         let _ = (units::parse_duration(text).map(units::show_duration), units::parse_rate(text));
         let _ =

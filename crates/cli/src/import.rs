@@ -1,12 +1,12 @@
 //! `assize import`: writes a plan from a HAR file, curl commands or a JMeter test plan.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use ::import::{ImportOptions, ImportedPlan, MAX_INPUT_BYTES};
 
 use crate::exit::{CliResult, Exit};
+use crate::input;
 
 /// The arguments of `assize import`.
 #[derive(Debug, clap::Args)]
@@ -40,9 +40,10 @@ fn property(text: &str) -> Result<(String, String), String> {
 
 pub fn command(arguments: &ImportArguments) -> CliResult {
     let (file, dash) = (arguments.file.as_path(), Path::new("-"));
-    let limit = MAX_INPUT_BYTES as u64 + 1;
-    let text = if file == dash { read(io::stdin(), limit) } else { File::open(file).and_then(|it| read(it, limit)) };
-    let text = text.map_err(|error| {
+    // A file that is cut off must be too long also without its byte order mark.
+    let limit = MAX_INPUT_BYTES as u64 + 4;
+    let bytes = if file == dash { read_stdin(limit) } else { input::read_start(file, limit) };
+    let text = bytes.and_then(|bytes| input::decode(file, bytes)).map_err(|error| {
         let exit = if error.kind() == io::ErrorKind::InvalidData { Exit::BadData } else { Exit::NoInput };
         exit.error(base::io_error::at(file, error))
     })?;
@@ -63,10 +64,10 @@ pub fn command(arguments: &ImportArguments) -> CliResult {
     Ok(Exit::Success)
 }
 
-fn read(source: impl Read, limit: u64) -> io::Result<String> {
+fn read_stdin(limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    source.take(limit).read_to_end(&mut bytes)?;
-    base::text::decode(bytes)
+    io::stdin().take(limit).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// A whole data file, or the first line of a long one; empty if it is no text. Only regular files are
@@ -74,9 +75,14 @@ fn read(source: impl Read, limit: u64) -> io::Result<String> {
 fn data_text(path: &Path) -> Option<String> {
     const MAX_BYTES: u64 = 4 << 20;
     let is_whole = path.metadata().ok().filter(|it| it.is_file())?.len() <= MAX_BYTES;
-    let text = read(File::open(path).ok()?, if is_whole { MAX_BYTES } else { 1 << 16 }).unwrap_or_default();
+    let mut bytes = input::read_start(path, if is_whole { MAX_BYTES } else { 1 << 16 }).ok()?;
+    // Half a character at the end would rule out the right encoding.
+    if !is_whole && let Some(end) = bytes.iter().rposition(|byte| matches!(byte, b'\n' | b'\r')) {
+        bytes.truncate(end);
+    }
+    let text = input::decode(path, bytes).unwrap_or_default();
     // Excel for the Mac ends lines with a carriage return alone.
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     Some(if is_whole && !text.is_empty() {
         format!("{}\n", text.strip_suffix('\n').unwrap_or(&text))
     } else {

@@ -40,6 +40,7 @@ mod export;
 mod hashing;
 mod help;
 mod import;
+mod input;
 mod list;
 mod load;
 mod logging;

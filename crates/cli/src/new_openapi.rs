@@ -10,6 +10,9 @@ use crate::exit::{CliResult, Exit, usage};
 /// The sections of a draft that the workload replaces.
 const REPLACED_SECTIONS: [&str; 3] = ["client", "workload", "objectives"];
 
+/// Several times the size of the largest common files, such as GitHub's and Stripe's.
+const MAX_FILE_BYTES: u64 = 64 << 20;
+
 /// The options of `new` that describe an API.
 #[derive(Args, Debug)]
 pub struct OpenApiOptions {
@@ -29,9 +32,13 @@ impl OpenApiOptions {
             return Err(usage("`--openapi` takes a file; save it first, for example with `curl -o openapi.json`"));
         }
         let name = file.display();
-        let bytes =
-            std::fs::read(file).map_err(|error| Exit::NoInput.error(format!("`{name}` cannot be read: {error}")))?;
-        let text = base::text::decode(bytes).map_err(|error| error.to_string());
+        let bytes = crate::input::read_start(file, MAX_FILE_BYTES + 1)
+            .map_err(|error| Exit::NoInput.error(format!("`{name}` cannot be read: {error}")))?;
+        if bytes.len() as u64 > MAX_FILE_BYTES {
+            let limit = format!("an OpenAPI file may have at most {} MiB", MAX_FILE_BYTES >> 20);
+            return Err(Exit::BadData.error(format!("`{name}` is too large: {limit}; keep only the paths to test")));
+        }
+        let text = crate::input::decode(file, bytes).map_err(|error| error.to_string());
         let workload = text.and_then(|text| openapi::draft_workload(&text, self.resource.as_deref()));
         workload.map(Some).map_err(|reason| Exit::BadData.error(format!("`{name}` gives no workload: {reason}")))
     }

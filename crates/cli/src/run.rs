@@ -273,7 +273,7 @@ fn with_program(results: &report::RunResults) -> report::RunResults {
 
 /// Name and text of a plan: a file, or the name of a built-in plan.
 pub fn plan_text(name: &str) -> Result<(String, String), RunError> {
-    match std::fs::read(name).and_then(base::text::decode) {
+    match crate::input::read_text(Path::new(name)) {
         Ok(text) => Ok((name.to_string(), text)),
         Err(error) => match registry::plans::find_text(name) {
             Some((name, text)) => Ok((name, text.to_string())),

@@ -16,7 +16,7 @@ use rustix::net::{RecvFlags, SendFlags};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore, SignatureScheme};
@@ -49,6 +49,16 @@ pub struct Tls {
     plain: Vec<usize>,
     /// The protocol to offer, and to how many of the endpoints.
     alpn: Option<(&'static str, usize)>,
+}
+
+fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
+    CertificateDer::pem_slice_iter(read_pem(file)?.as_bytes()).collect()
+}
+
+/// The text without byte order marks. A bundle may have one from each file that it was joined from.
+fn read_pem(file: &Path) -> Result<String, pem::Error> {
+    let text = std::fs::read(file).and_then(base::text::decode).map_err(pem::Error::Io)?;
+    Ok(text.replace('\u{feff}', ""))
 }
 
 impl Tls {
@@ -87,7 +97,7 @@ impl Tls {
                 builder.with_root_certificates(roots)
             }
             Authorities::File(file) => {
-                let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+                let read = read_certificates(file);
                 let named = read.map_err(|error| invalid(format!("`{}`: {error}", file.display())))?;
                 let mut roots = RootCertStore::empty();
                 if roots.add_parsable_certificates(named.iter().cloned()).0 == 0 {
@@ -140,9 +150,9 @@ impl Tls {
         let invalid = |file: &Path, what: &str, error: &dyn std::fmt::Display| {
             io::Error::new(io::ErrorKind::InvalidInput, format!("`{}` is not {what}: {error}", file.display()))
         };
-        let chain = CertificateDer::pem_file_iter(cert).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+        let chain = read_certificates(cert);
         let chain = chain.map_err(|error| invalid(cert, "a certificate in PEM", &error))?;
-        let private = PrivateKeyDer::from_pem_file(key);
+        let private = read_pem(key).and_then(|text| PrivateKeyDer::from_pem_slice(text.as_bytes()));
         let private = private.map_err(|error| invalid(key, "an unencrypted private key in PEM", &error))?;
         let signer = provider().key_provider.load_private_key(private);
         let certified = CertifiedKey::new(chain, signer.map_err(|error| invalid(key, "a supported key", &error))?);

@@ -112,8 +112,8 @@ impl Registry {
     /// Like [`register`](Self::register), but adds a suffix if a live run has this name. Two runs
     /// of one plan and seed can start in the same second.
     pub fn register_unique(&self, run: &str, run_dir: &Path) -> Result<Guard> {
-        // The name of a folder may be longer than a run's, and have dots.
-        let run: String = run.replace('.', "_").chars().take(60).collect();
+        // The name of a folder may be longer than a run's, and have dots and letters of any script.
+        let run: String = run.replace(|c: char| c == '.' || !c.is_ascii(), "_").chars().take(60).collect();
         let (mut name, mut copy) = (run.clone(), 1);
         loop {
             match reserve_name(&name) {

@@ -139,8 +139,8 @@ impl Draft {
     fn sections(&self, name: &str, origins: &[String], edit: Edit<'_>) -> String {
         let (main_origin, hosts) = origins.split_first().map_or(("", origins), |(main, hosts)| (main, hosts));
         let mut writer = PlanWriter { out: String::new(), main_origin, edit };
-        let name = if name.contains(|c: char| c.is_ascii_alphanumeric()) { name } else { "imported" };
-        let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+        let name = if name.contains(char::is_alphanumeric) { name } else { "imported" };
+        let name = name.replace(|c: char| !c.is_alphanumeric() && c != '_', "-");
         Settings::of("name", name).write(&mut writer.out, edit);
         writer.section("system", &Settings::of("endpoints", Value::list([main_origin])));
         writer.section("client", &self.client);

@@ -19,6 +19,7 @@ pub(crate) struct ApiDocument {
 
 impl ApiDocument {
     pub fn parse(text: &str) -> Result<ApiDocument, String> {
+        let text = text.trim_start_matches('\u{feff}');
         let root: Value = match serde_json::from_str(text) {
             Ok(root) => root,
             Err(error) if text.trim_start().starts_with('{') => {

@@ -309,7 +309,9 @@ pub(crate) fn now() -> String {
 }
 
 fn folder_name(name: &str) -> String {
-    name.chars().map(|c| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' }).take(60).collect()
+    const MAX_BYTES: usize = 60;
+    let start = name.char_indices().take_while(|(offset, _)| *offset < MAX_BYTES);
+    start.map(|(_, c)| if c.is_alphanumeric() || "-.".contains(c) { c } else { '_' }).collect()
 }
 
 /// Creates `parent/20260101-120000-name`, with a number behind it if that exists.

@@ -253,8 +253,11 @@ fn with_path(error: io::Error, path: &Path) -> io::Error {
 }
 
 fn file_name(plan: &str) -> String {
-    let allowed = |c: char| if c.is_ascii_alphanumeric() || c == '-' || c == '.' { c } else { '_' };
-    plan.chars().map(allowed).take(40).collect()
+    // Nodes put Unix sockets below the folder, whose paths must be short.
+    const MAX_BYTES: usize = 60;
+    let allowed = |c: char| if c.is_alphanumeric() || c == '-' || c == '.' { c } else { '_' };
+    let start = plan.char_indices().take(40).take_while(|(offset, _)| *offset < MAX_BYTES);
+    start.map(|(_, c)| allowed(c)).collect()
 }
 
 fn point_latest(runs: &Path, folder: &Folder) -> io::Result<()> {

@@ -26,3 +26,70 @@ fn stock_and_money_are_checked_from_the_same_steps() {
         assert!(code == 1 && found.starts_with(title), "{plan}: {found}, {}", results["reasons"]);
     }
 }
+
+/// Knows one name, and has one coupon, which it never takes back.
+const COUPON_SERVER: &str = r#"
+import os, socket, sys
+server = socket.create_server((sys.argv[1], int(sys.argv[2])))
+while True:
+    with server.accept()[0] as client:
+        request = client.recv(4096)
+        status = 200 if b"/%E6%B5%8B%E8%AF%95%E7%94%A8%E6%88%B7 " in request else 500
+        if b"/redeem" in request:
+            status = 409 if os.path.exists(sys.argv[3] + "/used") else 200
+            os.makedirs(sys.argv[3] + "/used", exist_ok=True)
+        if request:
+            client.sendall(b"HTTP/1.1 %d -\r\nConnection: close\r\nContent-Length: 0\r\n\r\n" % status)
+"#;
+
+fn coupon_bench(settings: &str) -> Bench {
+    let common = "testbed = 'virtual'\nseed = 1\nload.rate = '5/s'\nphases = { warmup = '0s', load = '4s' }\n\
+        system = { kind = 'command', start = 'python3 -S server.py {ip} {port} {dir}' }\nworkload.kind = 'scenario'";
+    let bench = Bench::new();
+    bench.write("server.py", COUPON_SERVER);
+    bench.write("plan.toml", &format!("{common}\n{settings}"));
+    bench
+}
+
+#[test]
+fn a_step_that_failed_only_under_a_fault_is_undecided() {
+    testkit::require!(virtual time);
+    let steps = "{ request = 'POST /redeem', refused = 409, think = '1s' }, { request = 'POST /refund' }";
+    let bench = coupon_bench(&format!("workload.scenario = [{{ step = [{steps}] }}]"));
+    let run_with_kill = |at: &str| {
+        let fault = format!("faults.at=[{{ at = '{at}', lasts = '1s', kind = 'kill', target = 'n1' }}]");
+        bench.assize(&["run", "plan.toml", "--set", &fault, "--set", "client.timeout=200ms"])
+    };
+    run_with_kill("500ms").expect(2).says(&["a fault may have caused that"]);
+    run_with_kill("1500ms").expect(1).says(&["never succeeded"]);
+}
+
+#[test]
+fn chinese_names_reach_the_server_and_the_run_folder() {
+    testkit::require!(virtual time);
+    let bench = coupon_bench(
+        "name = '注册'\nworkload.data.people = { file = 'people.csv', share = true }\n\
+         workload.scenario = [{ step = [{ request = 'GET /{people.name}' }] }]",
+    );
+    std::fs::write(bench.path("people.csv"), b"name\r\n\xb2\xe2\xca\xd4\xd3\xc3\xbb\xa7\r\n").unwrap();
+    let ended = bench.assize(&["run", "plan.toml"]).expect(0);
+    assert!((ended.out + &ended.err).contains("`people.csv` is not UTF-8, and is read as GBK"));
+    assert!(bench.path("runs/latest").read_link().unwrap().to_string_lossy().ends_with("-注册-1"));
+}
+
+#[test]
+fn legacy_encodings_are_guessed_and_marks_are_dropped() {
+    let read = |bytes: &[u8]| {
+        let content = runner::TextFile::decode(bytes.to_vec()).unwrap();
+        (content.warning("a.csv").is_some(), content.text)
+    };
+    assert_eq!(read(b"\xef\xbb\xbfa"), (false, "a".into()));
+    assert_eq!(read(b"\xff\xfe\x4b\x6d"), (false, "测".into()));
+    assert_eq!(read(b"M\xfcller,5 \x80\n"), (true, "Müller,5 €\n".into()));
+    assert_eq!(read(b"\xcc\xee\xf1\xea\xe2\xe0\n"), (true, "Москва\n".into()));
+    assert_eq!(read(b"\x82\xb3\x82\xad\x82\xe7\x82\xb3\x82\xf1\n"), (true, "さくらさん\n".into()));
+    assert_eq!(
+        read(b"\xb3\xaf\xa4\x70\xa9\xfa\x2c\xa5\x78\xa5\x5f\xa5\xab\xa4\xa4\xa5\xbf\xb0\xcf\n"),
+        (true, "陳小明,台北市中正區\n".into())
+    );
+}

@@ -11,6 +11,8 @@ use plan::{Diagnostics, Document, Table};
 use workload::records::Dataset;
 use workload::{Arrivals, Profile, scenario, trace};
 
+use crate::reading::text_file::TextFile;
+
 /// Seconds added to the load phase for the response to a trace's last operation.
 const LAST_RESPONSE_SECONDS: f64 = 0.1;
 
@@ -149,8 +151,11 @@ fn generate(dataset: &Dataset) -> Result<String, String> {
 /// as written.
 fn read_file(plan: &str, name: &str, section: &Table<'_>) -> (Result<String, String>, String) {
     let file = find(plan, name);
-    let text =
-        std::fs::read(&file).and_then(base::text::decode).map_err(|error| base::io_error::at(&file, error).to_string());
+    let content = std::fs::read(&file).and_then(TextFile::decode);
+    if let Some(warning) = content.as_ref().ok().and_then(|content| content.warning(name)) {
+        section.warning("file", warning, TextFile::HINT);
+    }
+    let text = content.map(|content| content.text).map_err(|error| base::io_error::at(&file, error).to_string());
     let file = std::fs::canonicalize(&file).unwrap_or(file);
     let unexpanded = section.unexpanded().get::<String>("file").filter(|unexpanded| unexpanded != name);
     (text, plan::toml_text::string(&unexpanded.unwrap_or_else(|| file.display().to_string())))
