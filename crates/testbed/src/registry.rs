@@ -13,7 +13,7 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::Duration;
 
 use rustix::fs::FlockOperation;
@@ -35,6 +35,17 @@ const NAMESPACES: &str = "/run/netns";
 const FORMAT: u32 = 1;
 /// How long processes may take to end after SIGKILL.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Our user id on the machine. In the user namespace of a run, every user has the same id. It is read
+/// once, because a process may later nest several of those.
+static MACHINE_UID: LazyLock<u32> = LazyLock::new(|| {
+    let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    let outside = match Vec::from_iter(map.split_whitespace())[..] {
+        [_inside, outside, "1"] => outside.parse().ok(),
+        _ => None,
+    };
+    outside.unwrap_or(rustix::process::geteuid().as_raw())
+});
 
 /// Cleans up after killed runs on this machine, with a `note` for each, and registers the run in
 /// `folder`. Its changes are undone when the guard is dropped, or by the next run after a `kill
@@ -61,7 +72,7 @@ pub struct Registry {
 impl Registry {
     /// The registry of this user: `$XDG_RUNTIME_DIR/assize`, else `/tmp/assize-<uid>`.
     pub fn open() -> Result<Self> {
-        let uid = rustix::process::geteuid().as_raw();
+        let uid = *MACHINE_UID;
         let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
         let runtime = runtime.filter(|dir| is_own_folder(dir));
         let fallback = PathBuf::from(format!("/tmp/assize-{uid}"));
