@@ -1,7 +1,7 @@
 //! The run folder, and the formats of its files.
 //!
 //! - [`folder`]: creates, reads and writes it; [`prune`] removes old ones.
-//! - [`record`], [`end_record`], [`event`], [`commit`]: what a run writes about itself.
+//! - [`record`], [`end_record`], [`event`], [`commit`], [`origin`]: what a run writes about itself.
 //! - [`output_line`], [`assertion_files`], [`node_text`]: what the nodes write.
 //! - [`test_runs`], [`test_cases`]: what the test commands did.
 //! - [`secrets`]: what must stay out of it.
@@ -12,6 +12,7 @@ pub(crate) mod end_record;
 pub(crate) mod event;
 pub mod folder;
 pub(crate) mod node_text;
+pub(crate) mod origin;
 pub(crate) mod output_line;
 pub mod prune;
 pub mod record;

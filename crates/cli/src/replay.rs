@@ -16,7 +16,7 @@ use crate::status_line::StatusLine;
 pub const HELP: &str = "\
 The replay gets a run folder of its own. With `--until`, `nodes/NAME` there has the node's files and logs as they were \
 at that moment, its latest system calls in `syscalls.txt`, and its threads in `stacks.txt`. Times are those of the report. Start it in the folder \
-where the run was started. The exit code is 2 if the replay differs from the run.
+where the run was started, or in another checkout of it. The exit code is 2 if the replay differs from the run.
 
 Examples:
   assize replay runs/latest --until 12.3s

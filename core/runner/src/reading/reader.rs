@@ -29,6 +29,7 @@ use crate::registry::{BackendKind, Registry};
 use crate::run_folder::secrets::{self, Redact};
 
 mod agent;
+mod checkout;
 mod files;
 mod fixture;
 mod generated;
@@ -103,6 +104,7 @@ impl Registry {
         let attach = |document: &mut Document, name: &str| {
             edit(document)?;
             secrets::read_environment(document, &self.sections_with_secrets(), &|name| std::env::var(name).ok());
+            checkout::relocate(document, name, self);
             paths::resolve(document, name, self);
             if let Some(kind) = self.named_system(&document.root()) {
                 (kind.attach)(document);

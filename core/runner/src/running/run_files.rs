@@ -10,12 +10,14 @@ use crate::backend::startup;
 use crate::plan::RunPlan;
 use crate::run_folder::commit::GitCommit;
 use crate::run_folder::folder::Folder;
+use crate::run_folder::origin;
 
 /// Creates the folder with the plan, the commit, the client files, and the generated data that
 /// fixture commands read.
 pub(crate) fn create_folder(runs: &Path, plan: &RunPlan) -> io::Result<Folder> {
     let folder = Folder::create(runs, &plan.name, plan.seed.0)?;
     folder.write("plan.toml", plan.effective.as_bytes())?;
+    origin::write(&folder)?;
     if let Some(commit) = sut::memo::remember("the commit", GitCommit::current) {
         folder.write_json(GitCommit::FILE, &commit)?;
     }

@@ -13,7 +13,7 @@ use crate::extension::interface::TextKind;
 use crate::registry::Registry;
 
 const PLAN_DIR: &str = "{plan_dir}";
-const CURRENT_DIR: &str = "{current_dir}";
+pub(super) const CURRENT_DIR: &str = "{current_dir}";
 
 /// The settings that are shell commands, or tables of them.
 const COMMANDS: [&str; 11] = [
@@ -104,7 +104,7 @@ fn fill_current_dir(text: &str, current: &Path, kind: Option<TextKind>) -> Strin
 }
 
 /// The reverse of [`fill_current_dir`], for the paths below `folder`.
-fn relative_to(text: &str, folder: &Path, current: &Path, kind: Option<TextKind>) -> String {
+pub(super) fn relative_to(text: &str, folder: &Path, current: &Path, kind: Option<TextKind>) -> String {
     let steps_up = current.strip_prefix(folder).map_or(0, |below| below.components().count());
     let (mut out, mut index) = (String::new(), 0);
     while let Some(next) = text[index..].chars().next() {
@@ -130,7 +130,7 @@ fn may_name_files(setting: &str, text: &str, kind: Option<TextKind>) -> bool {
     }
 }
 
-fn is_name_character(c: char) -> bool {
+pub(super) fn is_name_character(c: char) -> bool {
     c.is_alphanumeric() || "._-".contains(c)
 }
 
@@ -146,16 +146,25 @@ impl Registry {
         let current = std::env::current_dir().unwrap_or_default();
         let shared = folder_of(plan).and_then(|folder| current.ancestors().find(|it| folder.starts_with(it)));
         let folders = [Some(&*current), shared].into_iter().flatten().filter(|folder| folder.parent().is_some());
-        let is_in_service = settings_in_services(document);
         for folder in folders {
-            document.edit_strings(&mut |setting, _, text| {
-                let kind = kind_of(setting, self);
-                if may_name_files(setting, text, kind) && !is_in_service(setting) {
-                    *text = relative_to(text, folder, &current, kind);
-                }
-            });
+            edit_paths(document, self, |_, text, kind| *text = relative_to(text, folder, &current, kind));
         }
     }
+}
+
+/// Calls `edit` with the source, the text and the kind of each setting that may name files of this machine.
+pub(super) fn edit_paths(
+    document: &mut Document,
+    registry: &Registry,
+    mut edit: impl FnMut(&str, &mut String, Option<TextKind>),
+) {
+    let is_in_service = settings_in_services(document);
+    document.edit_strings(&mut |setting, source, text| {
+        let kind = kind_of(setting, registry);
+        if may_name_files(setting, text, kind) && !is_in_service(setting) {
+            edit(source, text, kind);
+        }
+    });
 }
 
 /// The full path of a plan's folder; `None` for a plan that is no file.
