@@ -189,7 +189,6 @@ impl VirtualProject {
 
     /// Tells a new world of the files and the networks. Returns why the images were copied, if they were.
     pub fn enter(&self, world: &mut World) -> std::io::Result<Option<std::io::Error>> {
-        world.isolate_from_caller();
         let mut refusal = None;
         for (machine, disk) in self.disks.iter().enumerate() {
             refusal = disk.attach(machine, world)?.or(refusal);

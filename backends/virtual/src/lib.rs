@@ -572,6 +572,7 @@ fn world(
             || plan.faults.iter().any(|injection| injection.spec().effect.cuts_power()),
     });
     let mut world = world.map_err(|error| setup_error(&error))?;
+    world.isolate_from_caller();
     world.set_disk_model(all.disk);
     if all.stop_at.is_some() {
         world.record_calls();

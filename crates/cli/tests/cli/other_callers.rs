@@ -1,4 +1,4 @@
-//! Tests that a seed of a Compose project repeats for another caller, and what its digest covers.
+//! Tests that a seed repeats for another caller, and what its digest covers.
 
 use std::process::Command;
 
@@ -39,7 +39,11 @@ fn run_checkout(bench: &Bench, image: &TestImage, folder: &str, word: &str, setu
     }
     bench.write(&format!("{folder}/compose.yaml"), &SERVICES.replace("IMAGE", image.name()));
     bench.write(&format!("{folder}/plan.toml"), PLAN);
-    let assize = bench.command(&["run", "plan.toml", "--runs"]);
+    call_in(bench, folder, setup, &["run", "plan.toml"])
+}
+
+fn call_in(bench: &Bench, folder: &str, setup: &str, arguments: &[&str]) -> CommandOutput {
+    let assize = bench.command(&[arguments, &["--runs"]].concat());
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("{setup} exec \"$@\""), "sh"]).current_dir(bench.path(folder));
     shell.arg(assize.get_program()).args(assize.get_args()).arg(bench.path("runs"));
@@ -68,4 +72,59 @@ fn a_digest_depends_on_texts_and_not_on_the_caller() {
     run_checkout(&bench, &image, "shop", "elm\n", found_with)
         .says(&["the release of assize differs", "the image of `store` differs"]);
     assert_ne!(read("digest"), first[2]);
+}
+
+const COMMAND_PLAN: &str = r#"
+seed = 1
+testbed = "virtual"
+virtual.threads = "drawn"
+phases = { warmup = "0s", load = "100ms", settle = "100ms" }
+system = { kind = "command", start = "sh {plan_dir}/node.sh {dir}", ready = "sleep 1" }
+tests.clock = { when = "after", command = "env date +%N" }
+"#;
+
+const NODE: &str = "ulimit -Sa; ulimit -Ha; id; stat -c '%a %u' $1 /etc/hosts /usr; wc -l /proc/self/mounts; \
+    mktemp; env date +%H.%N; exec sleep 1000";
+
+fn write_command_project(bench: &Bench, folder: &str, node: &str) {
+    std::fs::create_dir_all(bench.path(folder)).expect("a folder");
+    bench.write(&format!("{folder}/plan.toml"), COMMAND_PLAN);
+    bench.write(&format!("{folder}/node.sh"), node);
+}
+
+fn read_latest(bench: &Bench, name: &str) -> String {
+    std::fs::read_to_string(bench.path("runs/latest").join(name)).expect(name)
+}
+
+#[test]
+fn commands_do_not_see_the_caller() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    let observe = |folder: &str, setup: &str| {
+        write_command_project(&bench, folder, NODE);
+        call_in(&bench, folder, setup, &["run", "plan.toml"]);
+        ["nodes/n1/log", "trail", "digest"].map(|name| read_latest(&bench, name))
+    };
+    let first = observe("shop", "");
+    assert!(first[0].contains("65536"), "{}", first[0]);
+    assert_eq!(observe("my work/deep/copy", &format!("{OTHER_CALLER} ulimit -n 1000; PATH=/etc:$PATH;")), first);
+}
+
+#[test]
+fn a_stored_plan_runs_the_code_of_the_current_checkout() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    for checkout in ["ci", "mine"] {
+        write_command_project(&bench, checkout, &format!("echo code of {checkout}; exec sleep 1000"));
+        std::fs::create_dir(bench.path(checkout).join("tests")).expect("a folder");
+    }
+    for (subfolder, plan) in [("", "plan.toml"), ("/tests", "../plan.toml")] {
+        call_in(&bench, &format!("ci{subfolder}"), "", &["run", plan]);
+        let stored = bench.path("runs/latest/plan.toml").canonicalize().expect("a stored plan");
+        for (folder, expected) in [(format!("mine{subfolder}"), "code of mine"), ("runs".into(), "code of ci")] {
+            call_in(&bench, &folder, "", &["run", &stored.to_string_lossy()]);
+            let log = read_latest(&bench, "nodes/n1/log");
+            assert!(log.contains(expected), "in {folder}: {log}");
+        }
+    }
 }

@@ -19,6 +19,8 @@ use crate::scheduler::{Scheduler, Watchdog};
 use crate::time::{Clock, RepeatBudget};
 
 const MAX_VDSO_PAGES: u64 = 4;
+/// More than the usual arguments and variables, and half of the stack that `exec` maps below them.
+const STACK_ALIGNMENT: u64 = 64 << 10;
 const POINTER_BYTES: u64 = size_of::<usize>() as u64;
 
 /// `Elf64_auxv_t`: what the kernel passes to a new program, see getauxval(3).
@@ -112,6 +114,24 @@ pub(crate) fn prepare_program(
             _ => {}
         }
         address += size_of::<AuxiliaryEntry>() as u64;
+    }
+}
+
+/// Lets a new program's stack begin at an address that the length of `PATH` and of its arguments does
+/// not change. Programs use such addresses as random numbers, as `mkstemp` does in some versions of glibc.
+pub(crate) fn align_stack(thread: &Thread) {
+    let Some(registers) = Registers::read(thread.tid) else { return };
+    let memory = thread.memory();
+    let start = registers.frame().stack_pointer;
+    let mut last = auxiliary_vector(memory, start);
+    while memory.read::<AuxiliaryEntry>(last).is_ok_and(|entry| entry.key != libc::AT_NULL) {
+        last += size_of::<AuxiliaryEntry>() as u64;
+    }
+    // Only the pointers move. The strings stay where `/proc/PID/cmdline` reads them.
+    let Ok(vectors) = memory.read_bytes(start, (last - start) as usize + size_of::<AuxiliaryEntry>()) else { return };
+    let aligned = start - start % STACK_ALIGNMENT;
+    if memory.write_bytes(aligned, &vectors).is_ok() {
+        registers.with_stack_pointer(aligned).write(thread.tid);
     }
 }
 

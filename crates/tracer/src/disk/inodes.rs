@@ -10,7 +10,9 @@ use super::model::pages::PAGE;
 use super::open_file::file_type;
 use super::{Caller, DiskEnv, Storage};
 use crate::data::{FileOwner, name};
+use crate::identity::USER;
 use crate::ids::NodeIndex;
+use crate::kernel::terminals::TERMINAL_MAJOR;
 use crate::kernel::{FileId, file_id};
 use crate::time::SECOND;
 
@@ -23,9 +25,8 @@ const OTHER_MINOR: u32 = 902;
 /// `grep` prints nothing to it.
 const TERMINALS_MINOR: u32 = 903;
 
-/// The major number of pseudo-terminals. glibc buffers what it writes to one only up to the end
-/// of a line.
-pub(super) const TERMINAL_MAJOR: u32 = 136;
+/// The group `tty`, with which Docker mounts `/dev/pts`.
+const TERMINAL_GROUP: u32 = 5;
 
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
@@ -175,9 +176,10 @@ impl Storage {
         let is_new = modified >= self.started.into();
         match file_type(stat) {
             FileType::Fifo | FileType::Socket => Inode { owner: caller.owner, ..self.next_inode(caller) },
-            FileType::RegularFile if is_new && (self.is_on_device(stat) || stat.st_nlink == 0) => {
-                self.next_inode(caller)
+            FileType::RegularFile if is_new && stat.st_nlink == 0 => {
+                Inode { owner: caller.owner, ..self.next_inode(caller) }
             }
+            FileType::RegularFile if is_new && self.is_on_device(stat) => self.next_inode(caller),
             _ if is_new => Inode::new(InodeNumber(stat.st_ino), caller.file_time()),
             _ => Inode::new(InodeNumber(stat.st_ino), modified),
         }
@@ -210,6 +212,24 @@ impl Storage {
         if caller.owner.is_some() {
             let creator = self.creator_in(caller, folder);
             self.create_inode(creator, stat, Location::Elsewhere);
+        }
+    }
+
+    /// Records the owner of a new terminal. It may have the real numbers of an earlier one.
+    pub fn adopt_terminal(&mut self, stat: &Stat, user: u32) {
+        self.terminal_owners.insert(file_id(stat), [user, TERMINAL_GROUP]);
+    }
+
+    /// Records a POSIX message queue that the caller has just created.
+    pub fn adopt_queue(&mut self, caller: Caller, stat: &Stat) {
+        self.create_inode(caller, stat, Location::Elsewhere);
+    }
+
+    /// The tracer does not see who creates a pipe, a socket or a memfd. It belongs to the first caller
+    /// who looks at it, changes it, or has it open while becoming another user.
+    pub fn adopt_if_anonymous(&mut self, caller: Caller, stat: &Stat) {
+        if matches!(file_type(stat), FileType::Fifo | FileType::Socket) || stat.st_nlink == 0 {
+            self.inode(caller, stat);
         }
     }
 
@@ -252,16 +272,14 @@ impl Storage {
     /// The status that the caller sees in place of a real one, and the inode that has its times.
     pub(super) fn virtual_stat(&mut self, caller: Caller, real: &Stat) -> (Stat, Inode) {
         if file_type(real) == FileType::CharacterDevice && libc::major(real.st_rdev) == TERMINAL_MAJOR {
-            return terminal_stat(caller, real);
+            return self.terminal_stat(caller, real);
         }
         let inode = *self.inode(caller, real);
         let mut stat = *real;
         stat.st_dev = self.virtual_device(caller.node, real.st_dev);
         stat.st_ino = inode.number.0;
         stat.st_nlink = self.link_count(real) as _;
-        if caller.owner.is_some() {
-            [stat.st_uid, stat.st_gid] = self.owner(real);
-        }
+        [stat.st_uid, stat.st_gid] = self.visible_owner(caller, real);
         // The real mode of a container's log follows our umask. Under Docker it is a private pipe.
         if caller.owner.is_some() && matches!(inode.location, Location::Scratch(_)) {
             stat.st_mode &= !(libc::S_IRWXG | libc::S_IRWXO);
@@ -280,6 +298,20 @@ impl Storage {
         (stat, inode)
     }
 
+    /// A terminal gets no inode, because the kernel reuses its real numbers for that of a later container.
+    fn terminal_stat(&mut self, caller: Caller, real: &Stat) -> (Stat, Inode) {
+        let mut stat = *real;
+        stat.st_dev = libc::makedev(0, TERMINALS_MINOR);
+        [stat.st_uid, stat.st_gid] = self.visible_owner(caller, real);
+        (stat, Inode::new(InodeNumber(real.st_ino), caller.file_time()))
+    }
+
+    /// Outside containers, all files appear as the user's. The kernel would show root's files so only
+    /// if root runs assize.
+    fn visible_owner(&mut self, caller: Caller, real: &Stat) -> FileOwner {
+        if caller.owner.is_some() { self.owner(real) } else { [USER; 2] }
+    }
+
     fn virtual_device(&self, node: NodeIndex, real: u64) -> u64 {
         if real == self.device || self.is_overlay(real) {
             libc::makedev(0, DISK_MINOR)
@@ -291,16 +323,6 @@ impl Storage {
             real
         }
     }
-}
-
-/// A terminal gets no record, because the kernel reuses its real numbers for that of a later container.
-fn terminal_stat(caller: Caller, real: &Stat) -> (Stat, Inode) {
-    let mut stat = *real;
-    stat.st_dev = libc::makedev(0, TERMINALS_MINOR);
-    if let Some(owner) = caller.owner {
-        [stat.st_uid, stat.st_gid] = owner;
-    }
-    (stat, Inode::new(InodeNumber(real.st_ino), caller.file_time()))
 }
 
 pub(crate) fn real_modification_time(stat: &Stat) -> i128 {

@@ -68,6 +68,7 @@ pub(crate) struct Storage {
     started: i64,
     /// Our ids outside the user namespace.
     real_owner: FileOwner,
+    terminal_owners: BTreeMap<FileId, FileOwner>,
     /// The files that bypass the disks.
     exempt_files: BTreeSet<FileId>,
     aio: AioContexts,
@@ -124,6 +125,7 @@ impl Storage {
             file_system: rustix::fs::statfs(&nodes)?.f_type,
             started: started.tv_sec * SECOND + started.tv_nsec,
             real_owner,
+            terminal_owners: BTreeMap::new(),
             exempt_files: BTreeSet::new(),
             aio: AioContexts::default(),
             requests: DueQueue::default(),

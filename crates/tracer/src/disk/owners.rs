@@ -15,6 +15,7 @@ use crate::data::{ContainerMount, FileOwner};
 use crate::identity::{CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER, Credentials, UNCHANGED, USER};
 use crate::ids::NodeIndex;
 use crate::kernel::file_id;
+use crate::kernel::terminals::is_terminal;
 use crate::time::Clock;
 
 pub(crate) const ROOT: FileOwner = [0, 0];
@@ -78,6 +79,11 @@ impl Storage {
 
     /// The owner that a container sees. Our own files outside it show our real ids, as in a bind mount.
     pub(super) fn owner(&mut self, stat: &Stat) -> FileOwner {
+        if is_terminal(stat)
+            && let Some(owner) = self.terminal_owners.get(&file_id(stat))
+        {
+            return *owner;
+        }
         let is_ours = stat.st_uid == USER && (libc::major(stat.st_dev) != 0 || self.is_on_device(stat));
         let outside = if is_ours { self.real_owner } else { ROOT };
         self.known_inode(stat).and_then(|inode| inode.owner).unwrap_or(outside)
@@ -91,6 +97,7 @@ impl Storage {
         stat: &Stat,
         wanted: FileOwner,
     ) -> Result<(), Errno> {
+        self.adopt_if_anonymous(caller, stat);
         let [old_user, old_group] = self.owner(stat);
         let [user, group] = wanted;
         let user = if user == UNCHANGED { old_user } else { user };
@@ -100,13 +107,17 @@ impl Storage {
         if !is_allowed && !credentials.has(CAP_CHOWN) && wanted != [UNCHANGED; 2] {
             return Err(Errno::PERM);
         }
+        if is_terminal(stat) {
+            self.terminal_owners.insert(file_id(stat), [user, group]);
+            return Ok(());
+        }
         self.inode(caller, stat).owner = Some([user, group]);
         self.touch_status(caller, stat);
         Ok(())
     }
 
     /// Whether the caller has the rights of a file's owner, such as to change its mode.
-    pub(super) fn acts_as_owner(&mut self, credentials: &Credentials, stat: &Stat) -> bool {
+    pub fn acts_as_owner(&mut self, credentials: &Credentials, stat: &Stat) -> bool {
         let [user, _] = self.owner(stat);
         credentials.has(CAP_FOWNER) || is_user(credentials, user)
     }
@@ -126,7 +137,7 @@ impl Storage {
     }
 
     /// Whether the mode of a file grants these of `R_OK`, `W_OK` and `X_OK`.
-    pub(super) fn grants(&mut self, credentials: &Credentials, stat: &Stat, wanted: i32) -> bool {
+    pub fn grants(&mut self, credentials: &Credentials, stat: &Stat, wanted: i32) -> bool {
         let [user, group] = self.owner(stat);
         let class = if is_user(credentials, user) {
             libc::S_IRWXU

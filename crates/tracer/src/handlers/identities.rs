@@ -33,7 +33,6 @@ pub(crate) fn read_credentials(call: &Syscall) -> CallResult {
         nr::SYS_getegid | nr::SYS_setfsgid => own.ids(IdKind::Group).effective,
         nr::SYS_getresuid => return write_ids(call, own, IdKind::User),
         nr::SYS_getresgid => return write_ids(call, own, IdKind::Group),
-        nr::SYS_getgroups => return getgroups(call, own),
         nr::SYS_capget => return capget(call, own),
         other => unreachable!("call {other} has another handler"),
     };
@@ -106,13 +105,15 @@ fn set_ids(call: &Syscall, own: &mut Credentials, kind: IdKind) -> CallResult {
     Ok(Outcome::Return(0))
 }
 
-fn getgroups(call: &Syscall, own: &Credentials) -> CallResult {
+/// Outside containers there are none, whichever groups assize's user is in.
+pub(crate) fn getgroups(call: &Syscall) -> CallResult {
+    let groups = call.credentials().map(Credentials::groups).unwrap_or_default();
     let [capacity, output, ..] = call.args;
-    let count = own.groups().len() as i64;
+    let count = groups.len() as i64;
     match i64::from(capacity as i32) {
         0 => {}
         capacity if capacity < count => return Err(Errno::INVAL),
-        _ => call.memory().write_array(output, own.groups())?,
+        _ => call.memory().write_array(output, groups)?,
     }
     Ok(Outcome::Return(count))
 }

@@ -1,4 +1,4 @@
-//! Emulates the calls that read or change resource limits in containers.
+//! Emulates the calls that read or change resource limits.
 
 use rustix::io::Errno;
 

@@ -7,11 +7,13 @@
 pub(crate) mod clocks;
 pub(crate) mod futex;
 pub(crate) mod identities;
+pub(crate) mod ipc;
 pub(crate) mod limits;
 pub(crate) mod machine;
 pub(crate) mod open;
 pub(crate) mod poll;
 pub(crate) mod processes;
+pub(crate) mod pty;
 pub(crate) mod signals;
 pub(crate) mod sockets;
 pub(crate) mod terminal;

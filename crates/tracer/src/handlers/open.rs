@@ -39,6 +39,10 @@ pub(crate) struct OpenCall {
 pub(crate) enum OpenTarget {
     Log,
     MachineFile,
+    /// In a container, the master of a new terminal.
+    NewTerminal,
+    /// In a container, a list of System V objects.
+    IpcList,
     Fifo(Fifo),
     Disk,
 }
@@ -81,6 +85,12 @@ impl OpenCall {
     pub fn target(&self, call: &Syscall) -> OpenTarget {
         if self.is_log(call) {
             return OpenTarget::Log;
+        }
+        if call.credentials().is_some() && self.is_below(&["/dev/ptmx", "/dev/pts/ptmx"]) {
+            return OpenTarget::NewTerminal;
+        }
+        if call.credentials().is_some() && self.path.parent() == Some(Path::new("/proc/sysvipc")) {
+            return OpenTarget::IpcList;
         }
         if self.is_below(&["/proc", "/sys"]) && !self.flags.contains(OFlags::PATH) && changed_root(call.tid).is_none() {
             return OpenTarget::MachineFile;

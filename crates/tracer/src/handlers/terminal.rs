@@ -7,13 +7,12 @@ use std::os::fd::{AsRawFd, OwnedFd};
 
 use rustix::io::Errno;
 
+use crate::kernel::terminals::{CONTROLLING, TERMINAL_MAJOR, is_terminal};
 use crate::process::Processes;
 use crate::syscall::{CallResult, CopyArguments, Outcome, Syscall, buffers};
 
 /// `/dev/pts/0`, the first terminal of a container.
-const CONSOLE: libc::dev_t = libc::makedev(136, 0);
-/// `/dev/tty`, which stands for the controlling terminal of whoever has opened it.
-const CONTROLLING: libc::dev_t = libc::makedev(5, 0);
+const CONSOLE: libc::dev_t = libc::makedev(TERMINAL_MAJOR, 0);
 
 const CHUNK_BYTES: u64 = 1 << 16;
 
@@ -29,9 +28,10 @@ pub(crate) fn log_behind<'a>(call: &Syscall, fd: u64, processes: &'a Processes) 
     (device == CONSOLE).then_some(log)
 }
 
-/// Whether a `sendfile` or a `splice` goes to the terminal.
-pub(crate) fn is_copy_target(call: &Syscall, processes: &Processes) -> bool {
-    log_behind(call, CopyArguments::decode(call).target.fd, processes).is_some()
+/// Whether a `sendfile` or a `splice` goes to any terminal.
+pub(crate) fn is_copy_target(call: &Syscall) -> bool {
+    let target = call.copy_fd(CopyArguments::decode(call).target.fd as i32);
+    target.is_some_and(|file| rustix::fs::fstat(file).is_ok_and(|stat| is_terminal(&stat)))
 }
 
 pub(crate) fn write(call: &Syscall, mut log: &File) -> CallResult {

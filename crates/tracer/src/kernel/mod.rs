@@ -4,6 +4,7 @@
 //! - [`Memory`], [`Plain`]: the structures in a thread's memory.
 //! - [`ThreadPath`]: paths as a thread sees them.
 //! - [`descriptors`], [`signals`], [`procfs`]: what else the tracer asks about a thread.
+//! - [`terminals`]: pseudo-terminals.
 
 mod descriptors;
 mod memory;
@@ -13,6 +14,7 @@ pub(crate) mod ptrace;
 pub(crate) mod results;
 pub(crate) mod signals;
 mod structures;
+pub(crate) mod terminals;
 
 pub(crate) use descriptors::{
     FileId, PidFd, file_id, get_socket_option, is_ready, poll_now, set_socket_option, set_timerfd_ticks,

@@ -21,7 +21,7 @@ impl SignalSet {
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub(crate) struct SignalInfo {
-    signal: i32,
+    pub signal: i32,
     error: i32,
     code: i32,
     _padding: i32,

@@ -165,6 +165,11 @@ fn renumber_mounts(mountinfo: &str) -> String {
 fn is_shown_mount(point: &Path, working: &Path) -> bool {
     let is_of_system = ["/proc", "/sys", "/dev", "/etc", HOME].iter().any(|folder| point.starts_with(folder));
     let is_top_level = point.components().count() <= 2;
+    // These are the folders of the project and of `PATH` that happen to lie there.
+    let is_temporary = |folder: &Path| ["/tmp", "/dev/shm", ".tmp", ".shm"].iter().any(|name| folder.ends_with(name));
+    if point.ancestors().skip(1).any(is_temporary) {
+        return false;
+    }
     (is_of_system || is_top_level || working.starts_with(point)) && !point.starts_with("/sys/fs/cgroup")
 }
 
@@ -182,5 +187,6 @@ mod tests {
         assert_eq!(["/", "/home", "/dev/shm", "/srv/nodes/n1/.shm", "/mnt/disk"].map(is_shown), [true; 5]);
         let others = ["/run/docker/netns/1f", "/var/lib/docker/overlay2/1f/merged", "/mnt/usb", "/sys/fs/cgroup/cpu"];
         assert_eq!(others.map(is_shown), [false; 4]);
+        assert!(!is_shown("/srv/nodes/n1/.tmp/project"));
     }
 }

@@ -1,4 +1,4 @@
-//! The resource limits of a process in a container.
+//! The resource limits of a process.
 //!
 //! Only root can raise a hard limit, and the limits of assize's caller must not change a run. So
 //! programs see these, and the kernel gets real soft limits that come as close as it allows.

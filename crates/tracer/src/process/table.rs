@@ -240,10 +240,7 @@ impl Processes {
         // It still has the executable of its parent.
         let executable = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
         let is_worker = self.program(program).has_begun && !SHELLS.iter().any(|shell| executable.ends_with(shell));
-        let limits = match parent {
-            Some(parent) => self.processes[&parent].limits,
-            None => self.program(program).container.as_ref().map(|it| ResourceLimits::with_defaults(&it.limits)),
-        };
+        let limits = parent.and_then(|parent| self.processes[&parent].limits);
         let process = Process {
             own_pid,
             parent,
@@ -255,6 +252,10 @@ impl Processes {
             exited_cpu_ns: 0,
         };
         self.processes.insert(pid, process);
+    }
+
+    pub fn set_limits(&mut self, process: Pid, limits: Option<ResourceLimits>) {
+        self.process_mut(process).limits = limits;
     }
 
     pub fn limits_mut(&mut self, process: Pid) -> Option<&mut ResourceLimits> {

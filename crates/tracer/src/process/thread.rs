@@ -91,7 +91,7 @@ pub(crate) struct Process {
     pub parent: Option<Pid>,
     /// Its parent is a program, and no shell. A shell's child is usually the server itself.
     pub is_worker: bool,
-    /// Set in a container.
+    /// `None` if it has inherited ours.
     pub limits: Option<ResourceLimits>,
     /// The true time at which it was forked.
     pub started: i64,

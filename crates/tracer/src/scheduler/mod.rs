@@ -5,10 +5,10 @@
 //! - [`Task`]: the time slice of one thread, and how far its call has got.
 //! - [`WakeOn`], [`Activity`]: what ends a wait.
 //! - [`PollingLimit`]: slows down tests that poll without sleeping.
-//! - [`lookups`]: the calls that take no time, because their number depends on assize's caller.
+//! - [`free_calls`]: the calls that take no time, such as those whose number depends on assize's caller.
 //! - [`Watchdog`]: takes the processor back from a thread that makes no system call.
 
-mod lookups;
+mod free_calls;
 mod polling;
 mod queues;
 mod spin_loops;

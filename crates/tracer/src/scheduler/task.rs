@@ -2,7 +2,7 @@
 
 use std::os::fd::OwnedFd;
 
-use super::lookups::FreeLookups;
+use super::free_calls::FreeCalls;
 use super::waits::WakeOn;
 use crate::ids::NodeIndex;
 use crate::time::{Deadline, MILLISECOND, NEVER, RepeatBudget};
@@ -65,7 +65,7 @@ pub(crate) enum CallProgress {
 
 /// Only the scheduler changes a task's state, because its queues depend on that.
 pub(crate) struct Task {
-    pub free_lookups: FreeLookups,
+    pub free_calls: FreeCalls,
     pub(super) node: NodeIndex,
     pub(super) state: ThreadState,
     /// The true time at which the state ends by itself.
@@ -92,7 +92,7 @@ pub(crate) struct Task {
 impl Task {
     pub(super) fn new(node: NodeIndex) -> Task {
         Task {
-            free_lookups: FreeLookups::default(),
+            free_calls: FreeCalls::default(),
             node,
             state: ThreadState::Ready,
             due: NEVER,

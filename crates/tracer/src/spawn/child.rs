@@ -158,7 +158,6 @@ impl ChildSetup<'_> {
     fn fill_namespaces(&self) -> Result<(), ChildFailure> {
         // SAFETY: system calls on numbers, and on strings that live on.
         unsafe {
-            libc::umask(0o022);
             for (step, mount) in (0..).zip(&self.mounts) {
                 check(step, mount.run())?;
             }

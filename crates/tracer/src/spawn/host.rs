@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
@@ -22,6 +23,11 @@ pub(crate) fn become_ordinary() -> io::Result<FileOwner> {
     static REAL_IDS: OnceLock<FileOwner> = OnceLock::new();
     let user = rustix::process::geteuid().as_raw();
     let group = rustix::process::getegid().as_raw();
+    // The soft limits of its creator bind all processes of a user namespace together.
+    for resource in [Resource::Nproc, Resource::Sigpending, Resource::Msgqueue, Resource::Memlock] {
+        let maximum = getrlimit(resource).maximum;
+        let _ = setrlimit(resource, Rlimit { current: maximum, maximum });
+    }
     // SAFETY: takes a number. The kernel refuses it if there are other threads.
     if unsafe { libc::unshare(libc::CLONE_NEWUSER) } != 0 {
         return Err(SetupStep::User.refused(io::Error::last_os_error()));
@@ -33,7 +39,7 @@ pub(crate) fn become_ordinary() -> io::Result<FileOwner> {
         .map_err(|error| SetupStep::Identity.refused(error))
 }
 
-/// The descriptor limit with which this process started, and which programs get.
+/// The descriptor limit with which this process started, and which programs get unless they are isolated.
 static DESCRIPTOR_LIMIT: OnceLock<Rlimit> = OnceLock::new();
 
 /// Raises the tracer's descriptor limit to the maximum. It needs two for each connection.
@@ -45,6 +51,24 @@ pub(crate) fn raise_descriptor_limit() {
 pub(super) fn restore_descriptor_limit() {
     if let Some(limit) = DESCRIPTOR_LIMIT.get() {
         let _ = setrlimit(Resource::Nofile, *limit);
+    }
+}
+
+/// Gives this process and its programs the usual umask until it is dropped, because programs see the
+/// modes of the files that we make for them. The run folder exists already, and keeps its mode.
+pub(crate) struct UmaskGuard {
+    previous: Mode,
+}
+
+impl UmaskGuard {
+    pub fn set_usual() -> UmaskGuard {
+        UmaskGuard { previous: rustix::process::umask(Mode::WGRP | Mode::WOTH) }
+    }
+}
+
+impl Drop for UmaskGuard {
+    fn drop(&mut self) {
+        rustix::process::umask(self.previous);
     }
 }
 

@@ -50,7 +50,7 @@ impl MountCall {
             Mount::Bind(from, to) => (mount(c_string(from)?, libc::MS_BIND | libc::MS_REC, c"", false), c_string(to)?),
             Mount::Proc => (mount(c"proc".into(), atime_flags(c"/proc"), c"", false), c"/proc".into()),
             Mount::Sysfs => (mount(c"sysfs".into(), libc::MS_RDONLY | atime_flags(c"/sys"), c"", true), c"/sys".into()),
-            Mount::Terminals => (mount(c"devpts".into(), 0, c"ptmxmode=0666", true), c"/dev/pts".into()),
+            Mount::Terminals => (mount(c"devpts".into(), 0, c"mode=0620,ptmxmode=0666", true), c"/dev/pts".into()),
             Mount::Tmpfs(path) => {
                 // In a sticky folder, `O_CREAT` is refused for devices of another user.
                 let options = if path == Path::new("/dev") { c"mode=755" } else { c"" };

@@ -62,6 +62,9 @@ pub(crate) fn mounts(
         mounts.push(Mount::Root(root));
     }
     mounts.push(Mount::Proc);
+    if can_replace_terminals() {
+        mounts.push(Mount::Terminals);
+    }
     mounts.extend(["hosts", "passwd", "group"].map(|name| Mount::Bind(about.join(name), Path::new("/etc").join(name))));
     if Path::new(CONTROL_GROUPS).is_dir() {
         std::fs::create_dir_all(about.join("empty"))?;
@@ -80,6 +83,12 @@ pub(crate) fn mounts(
         mounts.push(Mount::Bind(home.join(private), shared.into()));
     }
     Ok(mounts)
+}
+
+/// A `/dev/ptmx` that is a mount, as under LXC, would go on making terminals in the old `/dev/pts`.
+fn can_replace_terminals() -> bool {
+    let device = |path: &str| rustix::fs::lstat(path).map(|stat| stat.st_dev);
+    device("/dev/ptmx") == device("/dev")
 }
 
 /// Shows the run folder at [`HOME`], beside whatever the machine has there.

@@ -31,7 +31,8 @@ pub(crate) struct Sandbox {
     pub(super) pid: Option<u32>,
     /// The process whose namespaces it joins, instead of getting its own.
     pub(super) joins: Option<PidFd>,
-    is_isolated: bool,
+    /// Set for a program outside containers that does not inherit our limits and groups.
+    pub is_isolated: bool,
 }
 
 impl Sandbox {
@@ -48,14 +49,14 @@ impl Sandbox {
         Sandbox { pid: Some(FIRST_PID + programs_before as u32 * PID_STEP % PID_RANGE), ..self }
     }
 
-    /// Gives the program the time zone and the soft limits of a container, instead of ours.
+    /// Gives the program the time zone and the limits of a container, instead of ours.
     pub fn isolated(mut self) -> Sandbox {
-        self.environment.insert("TZ".into(), "UTC".into());
+        self.environment.entry("TZ".into()).or_insert("UTC".into());
         Sandbox { is_isolated: true, ..self }
     }
 
     /// `None` if the program inherits ours.
-    pub(super) fn limits(&self) -> Option<ResourceLimits> {
+    pub fn limits(&self) -> Option<ResourceLimits> {
         match &self.container {
             Some(container) => Some(ResourceLimits::with_defaults(&container.limits)),
             None => self.is_isolated.then(|| ResourceLimits::with_defaults(&[])),

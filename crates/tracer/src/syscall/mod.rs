@@ -16,7 +16,9 @@ mod waiting;
 pub(crate) use call::{CallEffects, Syscall};
 pub(crate) use copy::{CopyArguments, CopyEnd};
 pub(crate) use outcome::{CallResult, Outcome};
-pub(crate) use transfer::{Transfer, buffers, read_iovecs, socket_deadline, stream_transfer, total_length};
+pub(crate) use transfer::{
+    Transfer, buffers, first_unfinished, read_iovecs, socket_deadline, stream_transfer, total_length,
+};
 pub(crate) use waiting::{Wait, Waited, opaque_call};
 
 pub(crate) use crate::kernel::results::{ERESTARTSYS, failure};

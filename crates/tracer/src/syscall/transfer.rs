@@ -140,7 +140,8 @@ fn request_for_rest(call: &Syscall, transfer: &Transfer, buffers: &[IoVec]) -> R
     Request::new(number, [fd, rest.address, rest.length, flags as u64, 0, 0])
 }
 
-fn first_unfinished(buffers: &[IoVec], mut transferred: u64) -> IoVec {
+/// What is left of the first buffer that so many bytes have not filled.
+pub(crate) fn first_unfinished(buffers: &[IoVec], mut transferred: u64) -> IoVec {
     for buffer in buffers {
         if transferred < buffer.length {
             return IoVec { address: buffer.address + transferred, length: buffer.length - transferred };

@@ -24,12 +24,13 @@ use crate::disk::Storage;
 use crate::identity::Identities;
 use crate::ids::NodeIndex;
 use crate::inspect::Inspection;
+use crate::kernel::terminals::TerminalBarrier;
 use crate::machine::Machine;
 use crate::network::Network;
 use crate::process::Processes;
 use crate::scheduler::{Scheduler, Watchdog};
 use crate::spawn::Environment;
-use crate::spawn::host::{self, CorePin};
+use crate::spawn::host::{self, CorePin, UmaskGuard};
 use crate::time::Clock;
 use crate::time::timers::Timers;
 
@@ -55,11 +56,13 @@ pub struct World {
     machine: Machine,
     network: Network,
     storage: Storage,
+    terminals: TerminalBarrier,
     inspection: Inspection,
 
     watchdog: Rc<Watchdog>,
     processor: Processor,
     _core: CorePin,
+    _umask: UmaskGuard,
 }
 
 impl World {
@@ -79,6 +82,7 @@ impl World {
         let real_owner = host::become_ordinary()?;
         host::raise_descriptor_limit();
         let core = CorePin::to_current_core()?;
+        let umask = UmaskGuard::set_usual();
         let storage = Storage::new(&options, real_owner)?;
         host::describe_machine(&options.folder, options.nodes)?;
         let with_clients = options.nodes + 1;
@@ -95,10 +99,12 @@ impl World {
             machine: Machine::new(with_clients, options.seed),
             network: Network::new(&options)?,
             storage,
+            terminals: TerminalBarrier::default(),
             inspection: Inspection::new(with_clients),
             watchdog: Rc::new(Watchdog::start(options.nodes)?),
             processor,
             _core: core,
+            _umask: umask,
             options,
         })
     }

@@ -29,8 +29,8 @@ impl World {
         self.machine.set_processors(2);
     }
 
-    /// From now on, programs outside containers have UTC and fixed soft limits, and look files up in no
-    /// time. So the length of our `PATH` and the depth of our working folder change nothing.
+    /// From now on, programs outside containers have UTC and fixed limits, and look up this machine's
+    /// files in no time. So the length of our `PATH` and the depth of our working folder change nothing.
     pub fn isolate_from_caller(&mut self) {
         self.is_isolated = true;
     }
@@ -71,6 +71,10 @@ impl World {
             if let Some(root) = self.open_in(id, &mount.target) {
                 self.storage.adopt_tmpfs(node, &root, &mount, &self.clock)?;
             }
+        }
+        if let Some(terminal) = self.open_in(id, Path::new("/dev/pts/0")) {
+            let [user, _] = container.user.ids;
+            self.storage.adopt_terminal(&rustix::fs::fstat(terminal)?, user);
         }
         // The mount points and the working folder may be new.
         self.storage.adopt_new_files(node, &self.clock);
@@ -178,9 +182,9 @@ impl World {
         let programs_before = self.processes.programs().len();
         let sandbox = match &self.inherited {
             Some(inherited) => Sandbox::on_host(folder, host, program, inherited)?.with_distinct_pid(programs_before),
-            None if self.is_isolated => Sandbox::on_host(folder, host, program, &Environment::new())?.isolated(),
             None => Sandbox::on_host(folder, host, program, &Environment::new())?,
         };
+        let sandbox = if self.is_isolated { sandbox.isolated() } else { sandbox };
         self.spawn(node, program, &sandbox, streams)
     }
 
@@ -201,6 +205,7 @@ impl World {
         let id = self.processes.add_program(node, process, file_id(&log), container.cloned());
         self.machine.add_program(id, node);
         let thread = self.processes.add_thread(process.into(), id, None, self.clock.now());
+        self.processes.set_limits(process, sandbox.limits());
         self.scheduler.add(thread, node);
         self.identities.start(thread, container.map(|container| &container.user));
         self.inspection.add_thread(thread);

@@ -203,10 +203,12 @@ impl World {
         self.scheduler[thread].enter_call();
         self.inspection.stats.calls += 1;
         let is_restart = self.scheduler[thread].has_pending_call();
-        if self.is_isolated && self.identities.of(thread).is_none() {
-            self.scheduler[thread].free_lookups.note_call(registers.request().number);
+        if self.identities.of(thread).is_some() {
+            self.scheduler[thread].free_calls.note_call_in_container(&self.processes[thread]);
+        } else if self.is_isolated {
+            self.scheduler[thread].free_calls.note_call_on_host(&self.processes[thread], &self.processes);
         }
-        if !is_restart && !self.scheduler[thread].free_lookups.covers_call() {
+        if !is_restart && !self.scheduler[thread].free_calls.covers_call() {
             self.inspection.checkpoints.note(node, registers.request().number as u64, self.clock.now());
             self.charge_call(thread);
             if self.processes.is_under_test(&self.processes[thread])
@@ -270,6 +272,7 @@ impl World {
                 ProcessEvent::ProgramExited(program) => self.events.push_back(Event::Ended(program)),
                 ProcessEvent::ProgramReaped(program) => {
                     self.timers.forget_program(program);
+                    self.identities.ipc.remove(&program);
                     self.processes.set_console(program, None);
                 }
                 ProcessEvent::DescriptorsLost(node) => {
@@ -284,6 +287,9 @@ impl World {
         match self.identities.of_mut(thread.id) {
             Some(credentials) => credentials.exec(),
             None => self.inspection.host_files.note_executable(thread.tid),
+        }
+        if self.is_isolated && self.identities.of(thread.id).is_none() {
+            exec::align_stack(thread);
         }
         self.timers.delete_posix_timers(thread.process);
         self.inspection.functions.forget_code(thread.process);

@@ -13,9 +13,10 @@ use crate::arch::nr::*;
 use crate::disk::{Caller, handlers as disk};
 use crate::handlers::open::{self, OpenCall, OpenTarget};
 use crate::handlers::{
-    clocks, futex, identities, limits, machine, poll, processes, signals, sockets, terminal, timers,
+    clocks, futex, identities, ipc, limits, machine, poll, processes, pty, signals, sockets, terminal, timers,
 };
 use crate::ids::ThreadId;
+use crate::kernel::terminals::{MASTER, is_terminal};
 use crate::machine::ProcessView;
 use crate::network::handlers as network;
 use crate::process::Thread;
@@ -65,8 +66,9 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_unlink, SYS_unlinkat, SYS_rmdir], Always, |w, call| w.disk_call(call, disk::remove_name)),
     (&[SYS_rename, SYS_renameat, SYS_renameat2], Always, |w, call| w.disk_call(call, disk::rename)),
     (&[SYS_getdents64], Always, |w, call| disk::list_directory(call, &mut w.storage, &w.clock)),
-    (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat], Always, |w, call| disk::stat(call, &mut w.storage, &w.clock)),
-    (&[SYS_statx], Always, |w, call| disk::statx(call, &mut w.storage, &w.clock)),
+    (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat],
+        Always, |w, call| disk::stat(call, &mut w.storage, &w.clock, &w.processes, &w.identities)),
+    (&[SYS_statx], Always, |w, call| disk::statx(call, &mut w.storage, &w.clock, &w.processes, &w.identities)),
     (&[SYS_statfs, SYS_fstatfs], Always, |w, call| disk::statfs(call, &w.storage)),
     (&[SYS_utime, SYS_utimes, SYS_futimesat, SYS_utimensat],
         Always, |w, call| disk::set_times(call, &mut w.storage, &w.clock)),
@@ -122,8 +124,8 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
         Always, |w, call| signals::send_signal(call, &mut w.processes, &mut w.scheduler, &w.identities)),
     (&[SYS_signalfd, SYS_signalfd4], Always, |w, call| signals::signalfd(call, &mut w.processes)),
     (&[SYS_rt_sigsuspend, SYS_rt_sigtimedwait, SYS_pause], Always, |w, call| opaque_call(call, &w.clock)),
-    (&[SYS_semop, SYS_semtimedop, SYS_msgrcv, SYS_msgsnd, SYS_mq_timedsend, SYS_mq_timedreceive],
-        Always, |w, call| opaque_call(call, &w.clock)),
+    (&[SYS_semop, SYS_semtimedop, SYS_msgrcv, SYS_msgsnd], Always, World::route_ipc),
+    (&[SYS_mq_timedsend, SYS_mq_timedreceive], Always, |w, call| opaque_call(call, &w.clock)),
 
     // The machine
     (&[SYS_getrandom], Always, |w, call| machine::getrandom(call, &mut w.machine)),
@@ -144,17 +146,25 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_ptrace], Always, |_, call| call.refuse("`ptrace`")),
 ];
 
+/// The calls that would show assize's caller. They are intercepted in containers and isolated programs.
+#[rustfmt::skip]
+const CALLER_CALLS: &[(&[i64], Condition, Route)] = &[
+    (&[SYS_getrlimit, SYS_setrlimit, SYS_prlimit64], Always, |w, call| limits::prlimit(call, &mut w.processes)),
+    (&[SYS_getgroups], Always, |_, call| identities::getgroups(call)),
+];
+
 /// The further calls that are intercepted in containers.
 #[rustfmt::skip]
 const CONTAINER_CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_getuid, SYS_geteuid, SYS_getresuid, SYS_setfsuid, SYS_getgid, SYS_getegid, SYS_getresgid, SYS_setfsgid,
-        SYS_getgroups, SYS_capget],
+        SYS_capget],
         Always, |_, call| identities::read_credentials(call)),
-    (&[SYS_setuid, SYS_setreuid, SYS_setresuid, SYS_setgid, SYS_setregid, SYS_setresgid, SYS_setgroups, SYS_capset],
-        Always, |w, call| identities::change_credentials(call, &mut w.identities)),
+    (&[SYS_setuid, SYS_setreuid, SYS_setresuid, SYS_setgid, SYS_setregid, SYS_setresgid], Always, World::route_set_ids),
+    (&[SYS_setgroups, SYS_capset], Always, |w, call| identities::change_credentials(call, &mut w.identities)),
     (&[SYS_prctl],
         OneOf(0, identities::PRCTL_OPTIONS), |w, call| identities::change_credentials(call, &mut w.identities)),
-    (&[SYS_getrlimit, SYS_setrlimit, SYS_prlimit64], Always, |w, call| limits::prlimit(call, &mut w.processes)),
+    (&[SYS_semget, SYS_shmget, SYS_msgget, SYS_semctl, SYS_shmctl, SYS_msgctl, SYS_shmat, SYS_mq_open, SYS_mq_unlink],
+        Always, World::route_ipc),
     (&[SYS_mlock, SYS_mlock2, SYS_mlockall], Always, |w, call| limits::lock_memory(call, &w.processes)),
     (&[SYS_chroot], Always, |_, call| identities::chroot(call)),
     (&[SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_removexattr, SYS_lremovexattr, SYS_fremovexattr,
@@ -168,6 +178,7 @@ const CONTAINER_CALLS: &[(&[i64], Condition, Route)] = &[
 static ROUTES: [Option<Route>; 512] = {
     let mut routes = [None; 512];
     add_routes(&mut routes, CALLS);
+    add_routes(&mut routes, CALLER_CALLS);
     add_routes(&mut routes, CONTAINER_CALLS);
     routes
 };
@@ -186,7 +197,8 @@ const fn add_routes(routes: &mut [Option<Route>], mut rows: &[(&[i64], Condition
 
 pub(super) fn seccomp_filter(sandbox: &Sandbox) -> Vec<sock_filter> {
     let further = if sandbox.container.is_some() { CONTAINER_CALLS } else { &[] };
-    compile(CALLS.iter().chain(further).map(|&(calls, condition, _)| (calls, condition)))
+    let of_caller = if sandbox.container.is_some() || sandbox.is_isolated { CALLER_CALLS } else { &[] };
+    compile(CALLS.iter().chain(of_caller).chain(further).map(|&(calls, condition, _)| (calls, condition)))
 }
 
 /// The way from a call to its handler, and back.
@@ -284,7 +296,7 @@ impl World {
         }
         self.scheduler.count_call(thread, progress, self.clock.now());
         let task = &mut self.scheduler[thread];
-        if !is_emulated || task.free_lookups.covers_call() {
+        if !is_emulated || task.free_calls.covers_call() {
             return task.is_ready();
         }
         // Others may run between an emulated call and the code after it.
@@ -317,15 +329,25 @@ impl World {
             FileType::CharacterDevice if !writes && machine::is_random_device(&transfer.stat) => {
                 machine::read_random_device(call, &mut self.machine)
             }
+            FileType::CharacterDevice if is_terminal(&transfer.stat) => self.route_terminal(call, transfer),
             FileType::Directory | FileType::BlockDevice => Ok(Outcome::Run),
             FileType::Socket => self.socket_transfer(call, transfer),
             _ => stream_transfer(call, &self.clock, transfer),
         }
     }
 
+    fn route_terminal(&mut self, call: &mut Syscall, transfer: Transfer) -> CallResult {
+        let is_input = transfer.writes && transfer.stat.st_rdev == MASTER;
+        let outcome = pty::transfer(call, &self.clock, &mut self.terminals, transfer)?;
+        if is_input {
+            pty::follow_signal_keys(call, &mut self.processes, &mut self.scheduler);
+        }
+        Ok(outcome)
+    }
+
     fn route_splice(&mut self, call: &mut Syscall) -> CallResult {
         // As for a log. Programs then fall back on `write`.
-        if terminal::is_copy_target(call, &self.processes) { Err(Errno::INVAL) } else { self.splice(call) }
+        if terminal::is_copy_target(call) { Err(Errno::INVAL) } else { self.splice(call) }
     }
 
     fn route_connect(&mut self, call: &mut Syscall) -> CallResult {
@@ -341,6 +363,9 @@ impl World {
         match open.target(call) {
             OpenTarget::Log => open::reopen_log(call, &open),
             OpenTarget::MachineFile => self.route_machine_file(call, &open),
+            OpenTarget::NewTerminal => pty::open_master(call, &mut self.storage),
+            // It has the real owners. Without it, `ipcs` asks for the status of each object.
+            OpenTarget::IpcList => Err(Errno::NOENT),
             OpenTarget::Fifo(fifo) => open::open_fifo(call, &open, &fifo, &self.clock),
             OpenTarget::Disk => self.observed_disk_call(call, |call, storage, env, observer| {
                 disk::open_on_disk(call, storage, env, observer, open.path)
@@ -359,6 +384,16 @@ impl World {
         let Some(text) = self.machine.file(call, &open.path, view, &self.clock)? else { return Ok(Outcome::Run) };
         let caller = Caller::from_call(call, &self.clock);
         open::open_generated(call, open, &text, run_folder, |file| self.storage.generated_file(caller, file))
+    }
+
+    fn route_ipc(&mut self, call: &mut Syscall) -> CallResult {
+        let namespace = self.identities.ipc.entry(self.processes.program(call.program).namespace).or_default();
+        ipc::handle(call, namespace, &mut self.storage, &self.clock)
+    }
+
+    fn route_set_ids(&mut self, call: &mut Syscall) -> CallResult {
+        disk::adopt_open_files(call, &mut self.storage, &self.clock)?;
+        identities::change_credentials(call, &mut self.identities)
     }
 
     fn route_fcntl(&mut self, call: &mut Syscall) -> CallResult {

@@ -105,6 +105,7 @@ fn in_virtual_time(program: &str, argument: &str, seed: u64) -> String {
         power_cuts: seed.is_multiple_of(2),
     };
     let mut world = World::new(options).expect("this machine allows virtual time");
+    world.isolate_from_caller();
     std::fs::create_dir_all(folder.path().join("nodes/n1/data")).expect("a data folder");
     let (dir, log) = (Path::new(HOME).join("nodes/n1/data"), folder.path().join("nodes/n1/log"));
     // The shell stays, so that the program is not process 1.

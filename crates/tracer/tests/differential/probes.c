@@ -569,6 +569,47 @@ PROBE(listings_survive_removals) {
   SHOW(listed), SHOW(removed), lseek(directory, 0, SEEK_SET), SHOW(getdents64(directory, buffer, 200));
 }
 
+// Terminals
+
+static void open_raw_terminal(void) {
+  struct termios settings;
+  ends[0] = posix_openpt(O_RDWR | O_NOCTTY);
+  unlockpt(ends[0]);
+  ends[1] = open(ptsname(ends[0]), O_RDWR | O_NOCTTY);
+  tcgetattr(ends[1], &settings);
+  cfmakeraw(&settings);
+  tcsetattr(ends[1], TCSANOW, &settings);
+}
+PROBE(large_writes_cross_a_terminal_in_both_directions) {
+  open_raw_terminal();
+  for (int from = 0; from < 2; from++) {
+    struct iovec parts[] = {{buffer, 5000}, {buffer, 95000}};
+    struct epoll_event event = {EPOLLIN};
+    int epoll = epoll_create1(0), arrived = 0;
+    epoll_ctl(epoll, EPOLL_CTL_ADD, ends[!from], &event);
+    pid_t writer = CHILD(_exit(writev(ends[from], parts, 2) != 100000));
+    while (arrived < 100000 && epoll_wait(epoll, &event, 1, 5000) == 1) arrived += read(ends[!from], buffer, 65536);
+    SHOW(arrived), SHOW(status_of(writer));
+  }
+}
+PROBE(ctrl_c_wakes_the_foreground_job) {
+  int master = posix_openpt(O_RDWR | O_NOCTTY);
+  unlockpt(master);
+  pid_t job = CHILD(setsid(); signal(SIGINT, SIG_DFL); write(open(ptsname(master), O_RDWR), "x", 1); pause());
+  read(master, buffer, 1);
+  usleep(10000);
+  write(master, "\3", 1);
+  SHOW(status_of(job));
+}
+PROBE(a_signal_ends_a_write_to_a_full_terminal) {
+  open_raw_terminal();
+  alarms(count_signal, 0);
+  long written = write(ends[1], buffer, sizeof buffer);
+  SHOW(written > 0 && written < sizeof buffer);
+  while (write(ends[1], buffer, 1000) > 0);
+  SHOW(errno == EINTR);
+}
+
 // The machine
 
 PROBE(randomness) {

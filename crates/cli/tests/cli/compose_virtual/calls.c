@@ -3,9 +3,16 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
+#include <mqueue.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/msg.h>
+#include <sys/sem.h>
+#include <sys/shm.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -51,6 +58,56 @@ static void as_other_user(void) {
   dprintf(1, "setxattrat: %ld\n", syscall(SETXATTRAT, AT_FDCWD, "of-root", 0, "user.note", no_value, sizeof no_value));
 }
 
+static void show_owner_of(const char *name, int fd) {
+  struct stat file = {0};
+  SHOW(fstat(fd, &file));
+  dprintf(1, "%s belongs to %d:%d\n", name, file.st_uid, file.st_gid);
+}
+
+static int semaphores, memory, messages, pipe_of_root[2];
+
+static void make_objects_as_root(void) {
+  semaphores = semget(IPC_PRIVATE, 1, 0600);
+  memory = shmget(7, 4096, IPC_CREAT | 0604);
+  messages = msgget(IPC_PRIVATE, 0600);
+  struct semid_ds given = {.sem_perm = {.uid = OTHER, .gid = 72, .mode = 0600}};
+  SHOW(semctl(semaphores, 0, IPC_SET, &given));
+  SHOW(mq_open("/of-root", O_CREAT | O_RDWR, 0600, NULL));
+  SHOW(shm_open("/of-root", O_CREAT | O_RDWR, 0600));
+  SHOW(pipe(pipe_of_root));
+  SHOW(mkfifo("fifo", 0600));
+  SHOW(symlink("fifo", "link"));
+  SHOW(lchown("link", OTHER, OTHER));
+}
+
+static void use_objects_as_other_user(void) {
+  struct semid_ds status = {0};
+  SHOW(semctl(semaphores, 0, IPC_STAT, &status));
+  dprintf(1, "semaphores of %d:%d, by %d\n", status.sem_perm.uid, status.sem_perm.gid, status.sem_perm.cuid);
+  SHOW(semop(semaphores, &(struct sembuf){.sem_op = 1}, 1));
+  SHOW(semctl(semaphores, 0, IPC_RMID));
+  SHOW(shmget(7, 0, 0600));
+  SHOW((long)shmat(memory, NULL, 0));
+  SHOW((long)shmat(memory, NULL, SHM_RDONLY));
+  SHOW(msgsnd(messages, &(long){1}, 0, 0));
+  SHOW(msgctl(messages, IPC_RMID, NULL));
+  SHOW(mq_open("/of-root", O_RDONLY));
+  SHOW(mq_unlink("/of-root"));
+  SHOW(shm_open("/of-root", O_RDONLY, 0));
+  SHOW(open("fifo", O_RDWR));
+  SHOW(fchmod(socket(AF_UNIX, SOCK_STREAM, 0), 0600));
+  show_owner_of("a queue", mq_open("/own", O_CREAT | O_RDWR, 0600, NULL));
+  show_owner_of("a memfd", memfd_create("own", 0));
+  show_owner_of("an inherited pipe", pipe_of_root[0]);
+  show_owner_of("a link", open("link", O_PATH | O_NOFOLLOW));
+  show_owner("/proc/self");
+  const char *terminal = ptsname(posix_openpt(O_RDWR | O_NOCTTY));
+  show_owner(terminal);
+  SHOW(chmod(terminal, 0600));
+  SHOW(chown(terminal, OTHER, 0));
+  show_owner(terminal);
+}
+
 static void in_jail(void) {
   SHOW(chroot("."));
   SHOW(open("/proc/uptime", O_RDONLY));
@@ -68,8 +125,10 @@ int main(void) {
   SHOW(chmod(".", S_ISVTX | S_ISGID | 0777));
   SHOW(close(creat("of-root", 0700)));
   SHOW(mkdir("closed", 0700));
+  make_objects_as_root();
   if (fork() == 0) {
     as_other_user();
+    use_objects_as_other_user();
   } else {
     wait(NULL);
     in_jail();

@@ -109,6 +109,10 @@ impl Registers {
         Registers { general: GeneralRegisters { pc: address, ..self.general }, ..*self }
     }
 
+    pub fn with_stack_pointer(&self, address: u64) -> Registers {
+        Registers { general: GeneralRegisters { sp: address, ..self.general }, ..*self }
+    }
+
     pub fn frame(&self) -> StackFrame {
         StackFrame {
             instruction_pointer: self.general.pc,

@@ -82,6 +82,10 @@ impl Registers {
         Registers(user_regs_struct { rip: address, ..self.0 })
     }
 
+    pub fn with_stack_pointer(&self, address: u64) -> Registers {
+        Registers(user_regs_struct { rsp: address, ..self.0 })
+    }
+
     pub fn frame(&self) -> StackFrame {
         StackFrame {
             instruction_pointer: self.0.rip,

@@ -11,7 +11,7 @@ use super::initial_files::ContainerFiles;
 use crate::arch::nr;
 use crate::disk::{Caller, DiskEnv, Storage};
 use crate::identity::UNCHANGED;
-use crate::kernel::Plain;
+use crate::kernel::{Plain, procfs};
 use crate::syscall::{CallResult, Outcome, Syscall};
 use crate::time::{Clock, SECOND};
 
@@ -78,14 +78,24 @@ fn resolve_time(time: timespec, now: i128) -> Option<i128> {
     }
 }
 
+/// Call before a thread changes its ids, so that its pipes and sockets keep their owner.
+pub(crate) fn adopt_open_files(call: &Syscall, storage: &mut Storage, clock: &Clock) -> Result<(), Errno> {
+    for file in procfs::open_fds(call.tid).into_iter().filter_map(|fd| call.copy_fd(fd)) {
+        storage.adopt_if_anonymous(Caller::from_call(call, clock), &rustix::fs::fstat(file)?);
+    }
+    Ok(())
+}
+
 /// `chmod` and its variants.
 pub(crate) fn chmod(call: &mut Syscall, storage: &mut Storage, clock: &Clock) -> CallResult {
     let file = changed_file(call);
     if let Some(stat) = &file
         && let Some(credentials) = call.credentials()
-        && !storage.acts_as_owner(credentials, stat)
     {
-        return Err(Errno::PERM);
+        storage.adopt_if_anonymous(Caller::from_call(call, clock), stat);
+        if !storage.acts_as_owner(credentials, stat) {
+            return Err(Errno::PERM);
+        }
     }
     change_status(call, storage, clock, file)
 }

@@ -19,7 +19,7 @@ mod syncs;
 
 pub(crate) use self::aio::{announce_aio_event, io_cancel, io_destroy, io_getevents, io_setup};
 pub(crate) use self::aio_submit::io_submit;
-pub(crate) use self::attributes::{chmod, chown, set_times};
+pub(crate) use self::attributes::{adopt_open_files, chmod, chown, set_times};
 pub(crate) use self::content::{fallocate, file_transfer, truncate};
 pub(crate) use self::extended_attributes::change_extended_attribute;
 pub(crate) use self::initial_files::ContainerFiles;

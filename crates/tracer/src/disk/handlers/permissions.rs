@@ -15,6 +15,8 @@ use crate::kernel::ThreadPath;
 use crate::syscall::Syscall;
 
 const UNCHECKED: [&str; 3] = ["/proc", "/sys", "/dev"];
+/// POSIX shared memory and named semaphores are checked like other files.
+const SHARED_MEMORY: &str = "/dev/shm";
 const READABLE: [&str; 2] = ["/usr", "/lib"];
 
 /// What a call does with a path.
@@ -91,7 +93,8 @@ fn socket_path(call: &Syscall) -> Option<PathArgument> {
 fn allows(storage: &mut Storage, credentials: &Credentials, path: &ThreadPath, path_use: PathUse) -> Option<bool> {
     let is_below = |folders: &[&str]| folders.iter().any(|folder| path.path.starts_with(folder));
     let only_reads = matches!(path_use, PathUse::Access(bits) if bits & W_OK == 0);
-    if is_below(&UNCHECKED) || (only_reads && is_below(&READABLE)) {
+    let is_unchecked = is_below(&UNCHECKED) && !is_below(&[SHARED_MEMORY]);
+    if is_unchecked || (only_reads && is_below(&READABLE)) {
         return None;
     }
     let name = path.name()?;

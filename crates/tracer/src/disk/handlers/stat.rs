@@ -3,11 +3,16 @@
 
 use rustix::fs::Stat;
 
+use super::arguments::PathArgument;
 use crate::arch::nr;
-use crate::disk::inodes::TERMINAL_MAJOR;
+use crate::data::FileOwner;
 use crate::disk::model::pages::PAGE;
 use crate::disk::{Caller, Storage};
+use crate::identity::Identities;
+use crate::ids::OwnTid;
 use crate::kernel::Plain;
+use crate::kernel::terminals::TERMINAL_MAJOR;
+use crate::process::Processes;
 use crate::syscall::{CallResult, Syscall};
 use crate::time::{Clock, SECOND};
 
@@ -28,7 +33,7 @@ unsafe impl Plain for libc::statfs {}
 pub(crate) fn statfs(call: &mut Syscall, storage: &Storage) -> CallResult {
     let is_in_container = call.credentials().is_some();
     let [_, output, ..] = call.args;
-    execute_and_edit(call, output, |system: &mut libc::statfs| {
+    execute_and_edit(call, output, |_, system: &mut libc::statfs| {
         if is_in_container && [libc::OVERLAYFS_SUPER_MAGIC, storage.file_system].contains(&system.f_type) {
             system.f_type = libc::EXT4_SUPER_MAGIC;
         }
@@ -43,13 +48,19 @@ pub(crate) fn statfs(call: &mut Syscall, storage: &Storage) -> CallResult {
 }
 
 /// `stat`, `lstat`, `fstat` and `newfstatat`.
-pub(crate) fn stat(call: &mut Syscall, storage: &mut Storage, clock: &Clock) -> CallResult {
+pub(crate) fn stat(
+    call: &mut Syscall,
+    storage: &mut Storage,
+    clock: &Clock,
+    processes: &Processes,
+    identities: &Identities,
+) -> CallResult {
     let [_, second, third, flags, ..] = call.args;
     let is_at = call.number == nr::SYS_newfstatat;
     let output = if is_at { third } else { second };
     let by_descriptor = if is_at { flags as i32 & libc::AT_EMPTY_PATH != 0 } else { call.number == nr::SYS_fstat };
     let caller = Caller::from_call(call, clock);
-    execute_and_edit(call, output, |real: &mut Stat| {
+    execute_and_edit(call, output, |call, real: &mut Stat| {
         let (mut stat, inode) = storage.virtual_stat(caller, real);
         (stat.st_atime, stat.st_atime_nsec) = split_time(inode.accessed);
         (stat.st_mtime, stat.st_mtime_nsec) = split_time(inode.modified);
@@ -58,22 +69,31 @@ pub(crate) fn stat(call: &mut Syscall, storage: &mut Storage, clock: &Clock) -> 
             stat.st_mode = (stat.st_mode & !libc::S_IFMT) | libc::S_IFCHR;
             stat.st_rdev = libc::makedev(TERMINAL_MAJOR, 0);
         }
+        if let Some(owner) = process_owner(call, &stat, processes, identities) {
+            [stat.st_uid, stat.st_gid] = owner;
+        }
         *real = stat;
     })
 }
 
-pub(crate) fn statx(call: &mut Syscall, storage: &mut Storage, clock: &Clock) -> CallResult {
+pub(crate) fn statx(
+    call: &mut Syscall,
+    storage: &mut Storage,
+    clock: &Clock,
+    processes: &Processes,
+    identities: &Identities,
+) -> CallResult {
     let [.., output, _] = call.args;
     let caller = Caller::from_call(call, clock);
-    execute_and_edit(call, output, |statx: &mut libc::statx| {
+    execute_and_edit(call, output, |call, statx: &mut libc::statx| {
         let (stat, inode) = storage.virtual_stat(caller, &stat_from_statx(statx));
         statx.stx_dev_major = libc::major(stat.st_dev);
         statx.stx_dev_minor = libc::minor(stat.st_dev);
         statx.stx_ino = stat.st_ino;
         statx.stx_mode = stat.st_mode as u16;
         statx.stx_nlink = stat.st_nlink as _;
-        statx.stx_uid = stat.st_uid;
-        statx.stx_gid = stat.st_gid;
+        let owner = process_owner(call, &stat, processes, identities);
+        [statx.stx_uid, statx.stx_gid] = owner.unwrap_or([stat.st_uid, stat.st_gid]);
         statx.stx_size = stat.st_size as u64;
         statx.stx_blocks = stat.st_blocks as u64;
         set_timestamp(&mut statx.stx_atime, inode.accessed);
@@ -85,13 +105,32 @@ pub(crate) fn statx(call: &mut Syscall, storage: &mut Storage, clock: &Clock) ->
     })
 }
 
+/// In a container, a folder in `/proc/PID` belongs to the user of that process. `ps` relies on it.
+fn process_owner(call: &Syscall, stat: &Stat, processes: &Processes, identities: &Identities) -> Option<FileOwner> {
+    if call.credentials().is_none() || stat.st_mode != libc::S_IFDIR | 0o555 {
+        return None;
+    }
+    let [first, second, ..] = call.args;
+    let argument = match call.number {
+        nr::SYS_stat | nr::SYS_lstat => PathArgument::in_cwd(first),
+        nr::SYS_fstat => PathArgument::descriptor(first),
+        _ => PathArgument::at(first, second),
+    };
+    let path = argument.read(call)?.without_descriptor()?;
+    let thread = match path.strip_prefix("/proc").ok()?.iter().next()?.to_str()? {
+        "self" | "thread-self" => call.thread,
+        id => processes.find_own(call.program, OwnTid(id.parse().ok()?))?.id,
+    };
+    Some(identities.of(thread)?.owner())
+}
+
 /// Executes a call, and changes the structure that it has written to `output`.
-fn execute_and_edit<T: Plain>(call: &mut Syscall, output: u64, edit: impl FnOnce(&mut T)) -> CallResult {
+fn execute_and_edit<T: Plain>(call: &mut Syscall, output: u64, edit: impl FnOnce(&Syscall, &mut T)) -> CallResult {
     let result = call.execute();
     if result == Some(0)
         && let Ok(mut value) = call.memory().read(output)
     {
-        edit(&mut value);
+        edit(call, &mut value);
         call.memory().write(output, &value)?;
     }
     Ok(result.into())
