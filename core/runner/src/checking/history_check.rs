@@ -19,7 +19,7 @@ use crate::run_folder::record::RunRecord;
 mod corrupt_values;
 mod data_flow;
 mod gaps;
-pub(crate) mod plan_mistakes;
+mod plan_mistakes;
 mod request;
 
 /// The hint for when values are not read back as they were written.

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use report::Finding;
 use sut::{Launch, RunError};
 
-use crate::checking::history_check::{HistoryChecker, plan_mistakes};
+use crate::checking::evidence::answers;
+use crate::checking::history_check::HistoryChecker;
 use crate::plan::tap::Tap;
 pub use crate::plan::tap::{Exchange, Transfer};
 use crate::registry::Registry;
@@ -55,7 +56,7 @@ pub fn execute(
         checker.mistake_of_trial(journal.folder().path())
     } else {
         let errors = exchanges.iter().filter_map(|exchange| Some(exchange.answer.as_ref()?.completion.error));
-        plan_mistakes::unreachable_nodes(errors).filter(|_| !is_attached && problems.is_empty())
+        answers::unreachable_nodes(errors).filter(|_| !is_attached && problems.is_empty())
     };
     let trial = Trial { exchanges, problems, mistake, folder: journal.folder().path().into() };
     if is_answered && trial.problems.is_empty() && trial.mistake.is_none() {

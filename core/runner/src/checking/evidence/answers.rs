@@ -6,6 +6,16 @@ use std::collections::BTreeSet;
 use base::NodeId;
 use history::event::{EventPair, Events, Value};
 use history::{Columns, ErrorKind, Function, NIL, Operation, Outcome};
+use report::{Finding, FindingKind};
+
+/// The finding if no operation has reached a node, although the nodes' own probes have passed.
+pub(crate) fn unreachable_nodes(errors: impl Iterator<Item = ErrorKind>) -> Option<Finding> {
+    let mut errors = errors.peekable();
+    let is_unreachable = errors.peek().is_some() && errors.all(|error| error == ErrorKind::Unreachable);
+    let detail = "no client could ever connect; a node must listen on `{addr}`, or on 0.0.0.0 and `{port}`, by the \
+        time that it counts as ready";
+    is_unreachable.then(|| Finding::new(FindingKind::RecoveryNotShown).with_detail(detail))
+}
 
 /// The reason for `unknown` if deletes of registers were sent, and none succeeded.
 pub(crate) fn failed_deletes(columns: &Columns) -> Option<String> {

@@ -9,9 +9,8 @@ use report::checks::RECOVERY;
 use report::{EvidenceLine, Finding, FindingKind};
 use sut::Launch;
 
-use super::{Evidence, EvidenceSource, failure_streaks, under_load};
+use super::{Evidence, EvidenceSource, answers, failure_streaks, under_load};
 use crate::backend::logs::STACKS_FILE;
-use crate::checking::history_check::plan_mistakes;
 use crate::checking::operation_tally::{is_pending_poll, is_success};
 use crate::run_folder::end_record::{EndRecord, ProbeRecord, StepOutcome, StepProbeRecord, UnreadyNode};
 use crate::run_folder::node_text::excerpt;
@@ -41,7 +40,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         findings.extend(failure_streaks::finding(run));
     }
     if !matches!(run.plan.system.info().launch, Launch::Attached(_)) {
-        findings.extend(plan_mistakes::unreachable_nodes(run.history.iter().map(|it| it.completion.error)));
+        findings.extend(answers::unreachable_nodes(run.history.iter().map(|it| it.completion.error)));
     }
     if !findings.is_empty() || !end.probes.is_empty() || !end.steps.is_empty() {
         evidence.report(RECOVERY, findings);

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use base::Time;
 use check::{Report, Verdict};
+use history::History;
 use history::event::Events;
-use history::{ErrorKind, History};
 use report::{Finding, FindingKind};
 use sut::Launch;
 
@@ -183,15 +183,6 @@ impl HistoryChecker {
         let faults: Vec<FaultRecord> = folder.map(|folder| folder.read_lines("faults.jsonl")).unwrap_or_default();
         FaultPeriod::from_faults(&faults).map_or(Time::MAX, |faults| faults.start)
     }
-}
-
-/// The finding if no operation has reached a node, although the nodes' own probes have passed.
-pub(crate) fn unreachable_nodes(errors: impl Iterator<Item = ErrorKind>) -> Option<Finding> {
-    let mut errors = errors.peekable();
-    let is_unreachable = errors.peek().is_some() && errors.all(|error| error == ErrorKind::Unreachable);
-    let detail = "no client could ever connect; a node must listen on `{addr}`, or on 0.0.0.0 and `{port}`, by the \
-        time that it counts as ready";
-    is_unreachable.then(|| Finding::new(FindingKind::RecoveryNotShown).with_detail(detail))
 }
 
 fn storage(plan: &RunPlan, settings: &[(String, String)]) -> Storage {
