@@ -10,7 +10,8 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use sut::{CLIENT_PORT, InitOutput, NodeCall, Probe, ReadinessProbe, RunError, Site, StartContext, System};
 
-use crate::backend::{fixture, listeners};
+use crate::backend::fixture;
+use crate::backend::listeners;
 use crate::run_folder::secrets;
 
 /// The pause between two probes. They back off, because each may start a program.
