@@ -34,6 +34,17 @@ fn a_search_stops_if_no_run_can_have_a_verdict() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_search_does_not_blame_the_data_of_its_earlier_runs() {
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
+    let store = root().join("examples/compaction/store.py");
+    let start = format!("system.start=python3 -S '{}' {{addr}} .", store.display());
+    explore(&bench, "12", &[&start]).expect(2).says(&["no verdict even without faults", "{dir}"]);
+}
+
+#[test]
 fn real_time_is_advised_only_where_it_can_help() {
     testkit::require!(virtual time);
     let bench = Bench::new();

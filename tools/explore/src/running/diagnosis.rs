@@ -57,12 +57,21 @@ pub(crate) fn points_to_plan(runner: &TrialRunner<'_>, trial: &Trial) -> bool {
     !trial.has_verdict() && results(runner, trial).findings.iter().any(is_lasting)
 }
 
-/// Runs the plan as it is, without faults. If that has no verdict either, returns why.
-pub(crate) fn run_control(runner: &TrialRunner<'_>, seed: u64, worker: usize) -> Result<Vec<String>, RunError> {
+pub(crate) fn has_old_data(runner: &TrialRunner<'_>, trial: &Trial) -> bool {
+    !trial.has_verdict() && results(runner, trial).findings.iter().any(|it| it.kind == FindingKind::OldData)
+}
+
+/// Runs the plan as it is, without faults. If that confirms a suspicion, returns its reasons.
+pub(crate) fn run_control(
+    runner: &TrialRunner<'_>,
+    seed: u64,
+    worker: usize,
+    confirms: impl Fn(&Trial) -> bool,
+) -> Result<Vec<String>, RunError> {
     let Some(mut control) = runner.run(Case { seed, ..Case::default() }, worker, &|| false)? else {
         return Ok(Vec::new());
     };
-    let reasons = if control.has_verdict() { Vec::new() } else { explain(runner, &control) };
+    let reasons = if confirms(&control) { explain(runner, &control) } else { Vec::new() };
     runner.remove_run(&mut control);
     Ok(reasons)
 }

@@ -125,6 +125,7 @@ impl<'a> Exploration<'a> {
         let (timeout, first_run) = (self.run_timeout, OnceLock::new());
         let runner = TrialRunner { plan: &plan, runs, timeout, stop, cores, spark, first_run, memo };
         let mut state = workers::search(self, &runner, state, &folder, emit)?;
+        state.withdraw_disturbed_runs();
         let mut on_progress = |symptom: &str, case: &Case| {
             emit(ExploreEvent::Minimizing { symptom, faults: case.effective_faults().count() });
         };

@@ -17,7 +17,7 @@ use crate::reporting::summary::{ExploreSummary, reason_signature};
 use crate::running::TrialRunner;
 use crate::search::scheduler::Scheduler;
 use crate::space::BasePlan;
-use crate::trial::Trial;
+use crate::trial::{Outcome, Trial};
 
 const TRIALS_FILE: &str = IndexedSearch::TRIALS_FILE;
 
@@ -37,6 +37,8 @@ pub(super) struct SearchState {
     pub repeats: RepeatRecord,
     /// Why no run can have a verdict; empty unless that has stopped the search.
     pub stop_reasons: Vec<String>,
+    /// Whether the runs have turned out to see the data of other runs.
+    pub shares_data: bool,
     /// The symptoms, warnings and undecided reasons seen so far. One run folder is kept for each.
     seen: BTreeSet<String>,
     is_resumed: bool,
@@ -61,6 +63,7 @@ impl SearchState {
             log,
             repeats: RepeatRecord::read(folder),
             stop_reasons: Vec::new(),
+            shares_data: false,
             seen: BTreeSet::new(),
             is_resumed: !lines.is_empty(),
         };
@@ -93,6 +96,16 @@ impl SearchState {
 
     pub(super) fn summary(&self, plan: &BasePlan, folder: &Path) -> ExploreSummary {
         ExploreSummary::new(plan, folder, &self.trials, &self.coverage, &self.stop_reasons)
+    }
+
+    /// Runs that share their data disturb each other, so their failures prove nothing.
+    pub(super) fn withdraw_disturbed_runs(&mut self) {
+        for trial in self.trials.iter_mut().filter(|trial| self.shares_data && trial.number > 0) {
+            trial.warnings.clear();
+            if trial.symptoms().next().is_some() {
+                trial.outcome = Outcome::Undecided("it has shared its data with other runs".into());
+            }
+        }
     }
 
     /// Stores a trial, and returns its symptoms and warnings that are new.

@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use base::thread::lock;
+use report::FindingKind;
 use run::RunError;
 use runner::seeds::{self, SeedJob};
 
@@ -116,6 +117,10 @@ impl Workers<'_> {
         let Some(trial) = trial else { return Ok(None) };
         if job.seed == 0 {
             self.check_first_run(&trial, job)?;
+        } else if self.may_have_old_data(&trial)
+            && self.stop_if(job, |control| diagnosis::has_old_data(runner, control))?
+        {
+            lock(self.state).shares_data = true;
         }
         let _ = runner.first_run.set(trial.work_of_whole_load(plan));
         self.store(Trial { number: job.seed, ..trial }, job).map(Some)
@@ -157,9 +162,25 @@ impl Workers<'_> {
         Ok(has_failed)
     }
 
+    /// Only the first anomaly of a search is worth another run.
+    fn may_have_old_data(&self, trial: &Trial) -> bool {
+        let has_anomaly = |trial: &Trial| trial.has_symptom(FindingKind::ModelViolated);
+        let is_first_anomaly = has_anomaly(trial) && !lock(self.state).trials.iter().any(has_anomaly);
+        (is_first_anomaly && self.runner.plan.may_share_data) || diagnosis::has_old_data(self.runner, trial)
+    }
+
     fn stop_if_plan_is_undecided(&self, job: &SeedJob<'_>) -> Result<(), RunError> {
-        let reasons = diagnosis::run_control(self.runner, self.first_seed.wrapping_add(job.seed + 1), job.worker)?;
-        lock(self.state).stop_reasons = reasons;
-        Ok(())
+        self.stop_if(job, |control| !control.has_verdict()).map(drop)
+    }
+
+    /// Stops the search if a run without faults confirms a suspicion, and returns whether it did.
+    fn stop_if(&self, job: &SeedJob<'_>, confirms: impl Fn(&Trial) -> bool) -> Result<bool, RunError> {
+        let seed = self.first_seed.wrapping_add(job.seed + 1);
+        let reasons = diagnosis::run_control(self.runner, seed, job.worker, confirms)?;
+        let is_confirmed = !reasons.is_empty();
+        if is_confirmed {
+            lock(self.state).stop_reasons = reasons;
+        }
+        Ok(is_confirmed)
     }
 }

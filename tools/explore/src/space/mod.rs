@@ -74,6 +74,8 @@ pub(crate) struct BasePlan {
     /// Whether its system is a Compose project, whose first start is no part of the test.
     pub has_containers: bool,
     pub has_tests: bool,
+    /// Whether the command of its nodes names no `{dir}`, so that all runs may use one folder.
+    pub may_share_data: bool,
     /// The services in which test commands run.
     pub test_services: Vec<String>,
     /// The nodes whose addresses can change.

@@ -69,6 +69,7 @@ impl BasePlan {
             beyond_quorum: plan.fault_policy.beyond_quorum,
             ranges: space.settings.clone(),
             has_containers: plan.system.transport() == sut::Transport::Containers,
+            may_share_data: root.section("system").get::<String>("start").is_some_and(|it| !it.contains("{dir}")),
             has_tests: plan.settings.has("tests"),
             test_services: plan.test_services().into_iter().map(String::from).collect(),
             movable_nodes: virtual_backend::movable_nodes(&plan).iter().map(NodeId::to_string).collect(),
