@@ -84,7 +84,7 @@ tests.clock = { when = "after", command = "env date +%N" }
 "#;
 
 const NODE: &str = "ulimit -Sa; ulimit -Ha; id; stat -c '%a %u' $1 /etc/hosts /usr; wc -l /proc/self/mounts; \
-    mktemp; env date +%H.%N; exec sleep 1000";
+    mktemp; echo ${#PATH}; env date +%H.%N; exec sleep 1000";
 
 fn write_command_project(bench: &Bench, folder: &str, node: &str) {
     std::fs::create_dir_all(bench.path(folder)).expect("a folder");

@@ -19,6 +19,9 @@ const PID_STEP: u32 = 101;
 /// Ids wrap around below the smallest usual `pid_max`, 32768.
 const PID_RANGE: u32 = 30_000;
 
+/// More than the usual `PATH`, and well below `PATH_MAX`.
+const PADDED_PATH_BYTES: usize = 2048;
+
 #[derive(Default)]
 pub(crate) struct Sandbox {
     /// Set if the program starts or joins a container.
@@ -52,6 +55,7 @@ impl Sandbox {
     /// Gives the program the time zone and the limits of a container, instead of ours.
     pub fn isolated(mut self) -> Sandbox {
         self.environment.entry("TZ".into()).or_insert("UTC".into());
+        self.environment.entry("PATH".into()).and_modify(pad_path);
         Sandbox { is_isolated: true, ..self }
     }
 
@@ -83,6 +87,14 @@ impl Sandbox {
 /// Our environment, without the variables of the log and of a search: those must not change a run.
 pub(crate) fn inherited_environment() -> Environment {
     std::env::vars_os().filter(|(name, _)| name != "ASSIZE_LOG" && name != "ASSIZE_SEARCH").collect()
+}
+
+/// Gives `PATH` a fixed length, by a last folder that does not exist. Programs copy their variables to
+/// the heap, and its layout decides when an allocator such as jemalloc wakes its threads.
+fn pad_path(path: &mut OsString) {
+    path.push(":/nonexistent");
+    let missing = path.len().next_multiple_of(PADDED_PATH_BYTES) - path.len();
+    path.push("/".repeat(missing));
 }
 
 fn default_environment(host: &str) -> Environment {
