@@ -45,7 +45,7 @@ impl PhaseRunner<'_> {
             return self.repeat_final_reads(&mut backoff, stages);
         }
         while let Some(trial) = self.try_final_reads(stages)? {
-            if !self.misses_writes(&trial)? || !backoff.wait(stages)? {
+            if !self.misses_writes(&trial, &backoff)? || !backoff.wait(stages)? {
                 break;
             }
         }
@@ -63,7 +63,7 @@ impl PhaseRunner<'_> {
     ) -> Result<FinalReadsRecord, RunError> {
         loop {
             let record = self.send_final_reads(stages)?;
-            if record.unanswered > 0 || !self.misses_writes(&[])? || !backoff.wait(stages)? {
+            if record.unanswered > 0 || !self.misses_writes(&[], backoff)? || !backoff.wait(stages)? {
                 return Ok(record);
             }
         }
@@ -99,11 +99,15 @@ impl PhaseRunner<'_> {
 
     /// Whether the history, followed by these reads, lacks writes that may yet appear. Finding losses
     /// is cheap, so the model is checked only if that leaves a doubt.
-    fn misses_writes(&self, trial: &[UnrecordedOperation]) -> Result<bool, RunError> {
+    fn misses_writes(&self, trial: &[UnrecordedOperation], backoff: &Backoff) -> Result<bool, RunError> {
         let Some(folder) = &self.folder else { return Ok(false) };
         let decide = |has_losses: Option<bool>, check: &dyn Fn() -> Option<Report>| {
             if has_losses == Some(false) && nodes_agree(trial) {
                 return false;
+            }
+            // The first round has shown that waiting may help.
+            if has_losses == Some(true) && backoff.has_waited() {
+                return true;
             }
             let anomalies = check().map(|report| report.anomalies).unwrap_or_default();
             if anomalies.is_empty() {
@@ -146,12 +150,16 @@ impl Backoff {
         self.deadline = deadline;
     }
 
+    pub(super) fn has_waited(&self) -> bool {
+        self.pause > FIRST_PAUSE
+    }
+
     /// Waits for the next round. Returns false if there is none.
     pub(super) fn wait(&mut self, stages: &mut dyn Stages) -> Result<bool, RunError> {
         if stages.now() >= self.deadline || stages.is_stopped() {
             return Ok(false);
         }
-        if self.pause == FIRST_PAUSE {
+        if !self.has_waited() {
             stages.enter("waiting for late writes")?;
         }
         stages.idle(self.pause.min(self.deadline.since(stages.now())))?;

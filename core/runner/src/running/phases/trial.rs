@@ -119,18 +119,16 @@ impl<'a> TrialSender<'a> {
         let reads = self.reads_of(&write);
         let start = self.stages.now();
         let mut backoff = Backoff::until(start + read_back.timeout);
-        let mut has_waited = false;
         while !self.has_failed {
             reads.iter().try_for_each(|read| self.send(read, false).map(drop))?;
             let is_seen = read_back.checker.unread_writes_of_trial(read_back.folder.path()).is_none();
-            if is_seen && has_waited {
+            if is_seen && backoff.has_waited() {
                 let seconds = self.stages.now().since(start).as_secs_f64();
                 self.tap.add_notes(&mut vec![format!("a later read has found a write, after {seconds:.1} s")]);
             }
             if is_seen || !backoff.wait(self.stages)? {
                 break;
             }
-            has_waited = true;
         }
         Ok(())
     }
