@@ -206,6 +206,8 @@ fn request_without_key(plan: &RunPlan, settings: &[(String, String)]) -> Option<
     }
     let requests: &[&str] = match plan.workload.object {
         "register" | "cas-register" => &["put", "write", "get", "read"],
+        // An element is then its own key, so `{value}` names it too.
+        "set" if values_below(settings, "workload.by_element").any(|it| it == "true") => &["read"],
         "set" | "counter" => &["add", "read"],
         "queue" => &["enqueue", "dequeue"],
         "txn" => &["read"],
