@@ -74,6 +74,10 @@ pub(crate) struct Failpoint {
 
 /// The setting that a case has if its load is not as long as the plan's.
 pub(crate) const LOAD: &str = "phases.load";
+/// The setting that it has if it leaves another time between the last heal and the end of the load.
+const RECOVER: &str = "faults.recover";
+/// The settings that only say how long a run lasts.
+pub(crate) const LENGTHS: [&str; 3] = [LOAD, RECOVER, "phases.settle"];
 
 impl Case {
     pub(crate) fn sort_faults(&mut self) {
@@ -98,6 +102,15 @@ impl Case {
 
     pub(crate) fn set_load_ms(&mut self, load_ms: u64) {
         self.settings.insert(LOAD.into(), format!("{load_ms}ms"));
+    }
+
+    /// How long its load goes on after the last heal, if it sets that.
+    pub(crate) fn recover_ms(&self) -> Option<u64> {
+        self.settings.get(RECOVER)?.strip_suffix("ms")?.parse().ok()
+    }
+
+    pub(crate) fn set_recover_ms(&mut self, recover_ms: u64) {
+        self.settings.insert(RECOVER.into(), format!("{recover_ms}ms"));
     }
 
     /// The value of `faults.at`.

@@ -16,7 +16,9 @@ use crate::coverage::is_reached;
 use crate::coverage::services::Link;
 use crate::running::first_run::SavedStartUse;
 use crate::running::symptoms;
+use crate::running::warnings::SLOW_RECOVERY;
 use crate::space::BasePlan;
+use crate::strategies::longer_load::LONGER_LOAD;
 
 /// One run of a search: a line of `trials.jsonl`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -204,7 +206,20 @@ impl Trial {
 
     /// Whether its run is worth repeating with one more fault: a failure would only come again.
     pub(crate) fn is_repeatable(&self) -> bool {
-        self.outcome == Outcome::Passed
+        self.outcome == Outcome::Passed && !self.has_longer_load()
+    }
+
+    /// Whether its load has ended without a recovery, later than a backoff or a backlog explains.
+    pub(crate) fn may_stay_overloaded(&self) -> bool {
+        let is_long_over = |fault: &DrawnFault| fault.end_ms() + fault.lasts_ms <= self.load_ms;
+        self.warnings.contains(SLOW_RECOVERY)
+            && self.symptoms().next().is_none()
+            && !self.has_longer_load()
+            && self.case.effective_faults().all(is_long_over)
+    }
+
+    fn has_longer_load(&self) -> bool {
+        self.case.strategy.kind().name == LONGER_LOAD.name
     }
 
     /// Whether the aimed fault began at its crash point; `None` if the run had none, or no verdict.

@@ -10,16 +10,20 @@ system.start = "/usr/bin/python3 -S server.py {ip} {port} {vars.costs}"
 client = { timeout = "2s", processes = 50 }
 workload = { kind = "scenario", scenario = [{ step = [{ request = "GET /" }] }] }
 load.rate = "5/s"
-phases = { warmup = "0s", load = "20s", settle = "15s" }
+phases = { warmup = "0s", load = "20s", settle = "4s" }
 recovery.timeout = "8s"
 faults.at = [{ at = "4s", lasts = "2s", kind = "pause", target = "n1" }]
 "#;
 
-fn run(settings: &[&str]) -> CommandOutput {
+fn bench() -> Bench {
     let bench = Bench::new();
     bench.write("server.py", include_str!("recovery_under_load.py"));
     bench.write("plan.toml", PLAN);
-    bench.assize(&with_settings(&["run", "plan.toml"], settings))
+    bench
+}
+
+fn run(settings: &[&str]) -> CommandOutput {
+    bench().assize(&with_settings(&["run", "plan.toml"], settings))
 }
 
 #[test]
@@ -43,6 +47,24 @@ fn a_shrinking_backlog_and_an_intended_overload_pass() {
     testkit::require!(virtual time);
     run(&["system.vars.costs=0.19 0.19", "client.timeout=5s"]).expect(0);
     run(&["system.vars.costs=0.25 0.25"]).expect(0);
+}
+
+#[test]
+fn timeouts_that_hide_a_shrinking_backlog_are_undecided() {
+    testkit::require!(virtual time);
+    run(&["system.vars.costs=0.195 0.195", "client.timeout=1s"]).expect(2).says(&["while the load ran"]);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_search_follows_an_overload_until_the_recovery_timeout() {
+    testkit::require!(virtual time);
+    let search = |costs| {
+        let command = ["explore", "plan.toml", "--seed=1", "--times=8", "--until-invalid", "--minimize-for=0s"];
+        bench().assize(&with_settings(&command, &[costs, "explore.faults=['pause']", "recovery.timeout=20s"]))
+    };
+    search("system.vars.costs=0.1 0.33 500").expect(1).says(&["did not recover: under the load"]);
+    search("system.vars.costs=0.1 0.1 500").expect(0);
 }
 
 #[test]

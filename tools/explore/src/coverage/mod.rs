@@ -38,6 +38,8 @@ pub(crate) struct Coverage {
     pub functions: HoldPlaces,
     pub services: ServiceGraph,
     pub corpus: Corpus,
+    /// The cases whose load has ended before the system served it again.
+    pub unrecovered: Vec<Case>,
     /// By type and message.
     assertions: BTreeMap<(String, String), AssertionRecord>,
     /// For each value of a setting, the runs without and with a verdict.
@@ -72,6 +74,9 @@ impl Coverage {
         });
         self.functions.add(trial);
         self.corpus.add(trial, plan);
+        if trial.may_stay_overloaded() {
+            self.unrecovered.push(trial.case.clone());
+        }
         self.dropped_sizes.extend(trial.dropped_size.clone());
         let is_decided = matches!(trial.outcome, Outcome::Passed | Outcome::Failed(_));
         for (key, value) in &trial.case.settings {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::case::{Case, DrawnFault, Failpoint, LOAD};
+use crate::case::{Case, DrawnFault, Failpoint, LENGTHS};
 
 /// Makes smaller cases, the most promising first.
 type ShrinkRule = fn(&Case) -> Vec<Case>;
@@ -130,8 +130,7 @@ fn with_earlier_faults(case: &Case) -> Vec<Case> {
 /// Goes back to the plan's own settings: all of them, then each.
 fn without_settings(case: &Case) -> Vec<Case> {
     // A shorter settle phase could make the run fail for a reason that is no bug.
-    let keys: Vec<&String> =
-        case.settings.keys().filter(|key| ![LOAD, "phases.settle"].contains(&key.as_str())).collect();
+    let keys: Vec<&String> = case.settings.keys().filter(|key| !LENGTHS.contains(&key.as_str())).collect();
     let without = |keys: &[&String]| {
         let mut case = case.clone();
         case.settings.retain(|key, _| !keys.contains(&key));

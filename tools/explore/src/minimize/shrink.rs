@@ -71,7 +71,8 @@ fn candidates(mut cases: Vec<Case>, seed_offset: u64, plan: &BasePlan) -> Vec<Ca
     for case in &mut cases {
         (case.seed, case.records_functions) = (case.seed.wrapping_add(seed_offset), false);
         if let Some(end_ms) = case.faults.iter().map(DrawnFault::end_ms).max() {
-            let load_ms = (end_ms + plan.recover_ms).next_multiple_of(1000).min(case.load_ms().unwrap_or(plan.load_ms));
+            let recover_ms = case.recover_ms().unwrap_or(plan.recover_ms);
+            let load_ms = (end_ms + recover_ms).next_multiple_of(1000).min(case.load_ms().unwrap_or(plan.load_ms));
             case.set_load_ms(load_ms);
         }
     }

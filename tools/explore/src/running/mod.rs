@@ -13,7 +13,7 @@ mod results;
 pub(crate) mod spark;
 pub(crate) mod symptoms;
 pub(crate) mod value_size;
-mod warnings;
+pub(crate) mod warnings;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ use sut::memo::SearchMemo;
 use testbed::child::StopReason;
 use virtual_backend::cost::CostPart;
 
-use crate::case::{Case, LOAD};
+use crate::case::{Case, LENGTHS};
 use crate::running::results::read_run;
 use crate::running::spark::SparkExecutors;
 use crate::space::BasePlan;
@@ -141,7 +141,7 @@ impl TrialRunner<'_> {
         let Some(trial) = run(case)? else { return Ok(None) };
         let Some(mut trial) = value_size::drop_if_unsupported(self, trial, &run)? else { return Ok(None) };
         if !trial.has_symptom(FindingKind::NoRecovery)
-            || trial.case.settings.keys().all(|key| [LOAD, "phases.settle"].contains(&key.as_str()))
+            || trial.case.settings.keys().all(|key| LENGTHS.contains(&key.as_str()))
         {
             return Ok(Some(trial));
         }

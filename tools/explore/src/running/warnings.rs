@@ -15,7 +15,7 @@ use crate::trial::{Outcome, Trial};
 
 const ALLOWED_LOSS: &str =
     "acknowledged writes are lost, which the plan allows; to fail on that, set `objectives.lost_writes = 0`";
-const SLOW_RECOVERY: &str = "the service had not recovered from a fault when the load ended";
+pub(crate) const SLOW_RECOVERY: &str = "the service had not recovered from a fault when the load ended";
 /// In less time after a heal, one slow request can look like a missed recovery.
 const MIN_WATCHED_SECONDS: f64 = 2.0;
 /// A backlog shrinks if this many operations complete for each new one.

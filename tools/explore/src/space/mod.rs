@@ -44,6 +44,8 @@ pub(crate) struct BasePlan {
     pub recovery_objective: Option<Duration>,
     /// The `recovery.timeout` of a plain run, if cases get a longer one and wait for nothing else.
     pub plain_recovery_timeout: Option<Duration>,
+    /// The `recovery.timeout` of cases, if they must serve a steady load again by then.
+    pub timeout_under_load_ms: Option<u64>,
     /// Without the spared nodes.
     pub node_count: usize,
     /// The spared nodes: applications or proxies in front of the others.

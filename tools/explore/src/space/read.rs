@@ -52,6 +52,7 @@ impl BasePlan {
             saved_case: None,
             recovery_objective: root.section("objectives").get("recovery"),
             plain_recovery_timeout: plain_recovery_timeout(&plan),
+            timeout_under_load_ms: timeout_under_load(&plan).map(millis),
             node_count: plan.system.nodes() - spared.len(),
             applications: spared.iter().map(NodeId::to_string).collect(),
             load_targets: load_targets(&plan),
@@ -137,8 +138,17 @@ fn scheduled_kinds(written: &EffectivePlan) -> Vec<String> {
     written.texts().into_iter().filter(|(setting, _)| is_kind(setting)).map(|(_, kind)| kind).collect()
 }
 
+fn recovery_timeout(plan: &RunPlan) -> Duration {
+    let timeout = plan.recovery.timeout;
+    if plan.settings.has("recovery.timeout") { timeout } else { timeout.max(MIN_RECOVERY_TIMEOUT) }
+}
+
+fn timeout_under_load(plan: &RunPlan) -> Option<Duration> {
+    (plan.recovery.required && plan.has_load && plan.has_steady_load()).then(|| recovery_timeout(plan))
+}
+
 fn plain_recovery_timeout(plan: &RunPlan) -> Option<Duration> {
-    let is_raised = !plan.settings.has("recovery.timeout") && plan.recovery.timeout < MIN_RECOVERY_TIMEOUT;
+    let is_raised = plan.recovery.timeout < recovery_timeout(plan);
     let has_other_waits = plan.settings.has("tasks") || plan.settings.has("tests");
     (is_raised && plan.recovery.required && !has_other_waits).then_some(plan.recovery.timeout)
 }
@@ -166,7 +176,7 @@ fn common_settings(plan: &RunPlan) -> Vec<(String, String)> {
         settings.push(("faults.max_down".into(), minority.to_string()));
     }
     if !plan.settings.has("recovery.timeout") {
-        settings.push(("recovery.timeout".into(), plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT).literal()));
+        settings.push(("recovery.timeout".into(), recovery_timeout(plan).literal()));
     }
     settings
 }

@@ -45,7 +45,7 @@ pub(super) fn read(settings: &EffectivePlan) -> Option<Case> {
     };
     // A search shortens this for a short load, and the run would then end earlier than the saved one.
     if let Some(recover) = root.section("faults").get("recover") {
-        case.settings.insert("faults.recover".into(), format!("{}ms", millis(recover)));
+        case.set_recover_ms(millis(recover));
     }
     case.sort_faults();
     Some(case)

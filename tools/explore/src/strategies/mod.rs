@@ -2,6 +2,7 @@
 
 mod aim;
 mod around;
+pub(crate) mod longer_load;
 mod mutate;
 mod races;
 mod swarm;
@@ -16,8 +17,16 @@ use crate::drawing::DrawContext;
 use crate::space::BasePlan;
 
 /// Of two whose turn it is, the earlier one draws.
-static STRATEGIES: &[StrategyKind] =
-    &[around::AROUND, sweep::SWEEP, aim::AIM, aim::AIM_AT_START, swarm::SWARM, races::RACES, mutate::MUTATE];
+static STRATEGIES: &[StrategyKind] = &[
+    around::AROUND,
+    longer_load::LONGER_LOAD,
+    sweep::SWEEP,
+    aim::AIM,
+    aim::AIM_AT_START,
+    swarm::SWARM,
+    races::RACES,
+    mutate::MUTATE,
+];
 
 /// A way to draw cases. It does no I/O, and reads no clock.
 pub(crate) trait Strategy: Send {

@@ -192,7 +192,9 @@ fn describe(run: &EvidenceSource<'_>, group: RequestGroup, shortfall: Shortfall,
 fn backlog_may_shrink(run: &EvidenceSource<'_>, period: Span) -> bool {
     let outage: Duration = run.faults.iter().map(|fault| Time(fault.end_ns).since(Time(fault.start_ns))).sum();
     let end = run.end.filter(|_| period.end == run.span.end);
-    end.is_none_or(|end| Time(end.ended_ns).since(run.span.end) < outage)
+    // The run waits so long however short the queue is.
+    let usual_wait = run.plan.client.timeout + run.plan.phases.settle;
+    end.is_none_or(|end| Time(end.ended_ns).since(run.span.end) < usual_wait + outage)
 }
 
 fn earlier(time: Time, by: Duration) -> Time {
