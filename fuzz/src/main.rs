@@ -8,6 +8,11 @@
 
 use std::sync::LazyLock;
 
+#[allow(dead_code)]
+#[path = "../../tools/api/src"]
+mod api {
+    pub mod file;
+}
 mod audit;
 mod clients;
 mod copied;
@@ -69,6 +74,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("compose", tools::COMPOSE),
     ("plan-import", tools::PLAN_IMPORT),
     ("openapi", tools::OPENAPI),
+    ("api-file", tools::API_FILE),
     ("suite", tools::SUITE),
     ("argument", tools::ARGUMENT),
     ("log-text", tools::LOG_TEXT),

@@ -12,8 +12,28 @@ mod condition;
 mod over;
 
 /// An OpenAPI or Swagger file, from which a workload is drafted.
-pub const OPENAPI: Target =
-    (|bytes| with_text(bytes, |text| openapi::draft_workload(text, None)), || files("tools/openapi/testdata", ".yaml"));
+pub const OPENAPI: Target = (
+    |bytes| with_text(bytes, |text| (openapi::draft_workload(text, None), openapi::describe(text))),
+    || files("tools/openapi/testdata", ".yaml"),
+);
+
+/// The file of the workload `api`, and the placeholders in its requests.
+pub const API_FILE: Target = (
+    |bytes| with_text(bytes, api_file),
+    || {
+        texts(&Vec::from_iter(
+            include_str!("../../docs/reference/api.md").split("```").filter_map(|it| it.strip_prefix("toml")),
+        ))
+    },
+);
+
+fn api_file(text: &str) {
+    let Ok(file) = crate::api::file::ApiFile::parse("api.toml", text) else { return };
+    drop(file.to_toml());
+    for operation in file.usable_operations() {
+        drop(operation.request.fill(&|name| Some(name.into())));
+    }
+}
 
 /// The output of `docker compose config`, from which a plan is drafted.
 pub const COMPOSE: Target = (

@@ -439,6 +439,7 @@ impl LocalRun<'_> {
             deployed: self.deployed,
             epoch: self.epoch,
             control: &self.control,
+            stops_gracefully: false,
             meter: &self.meter,
             sender,
             healed,

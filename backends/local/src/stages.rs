@@ -28,6 +28,8 @@ pub(crate) struct LocalStages<'a> {
     pub(crate) deployed: &'a dyn LocalNodes,
     pub(crate) epoch: Instant,
     pub(crate) control: &'a Control,
+    /// See [`Stages::stop_gracefully`].
+    pub(crate) stops_gracefully: bool,
     pub(crate) meter: &'a UsageMeter<'a>,
     pub(crate) sender: &'a Sender<RunMessage>,
     /// Signals that all faults are healed and all admin operations are complete.
@@ -58,6 +60,17 @@ impl LocalStages<'_> {
             }
         };
         let failed = |error| RunError::Unavailable(format!("the load engine failed: {}", explain(&error)));
+        if self.stops_gracefully {
+            let was_stopped = control.is_stopped();
+            let own_control = Control::new();
+            let on_tick = |tick: &load::Tick| {
+                on_tick(tick);
+                if control.is_stopped() && !was_stopped {
+                    own_control.stop();
+                }
+            };
+            return self.engine.run(stage, &own_control, on_tick).map_err(failed);
+        }
         let team = if stage.work.profile().is_some() { self.team()? } else { None };
         let Some(team) = team else { return self.engine.run(stage, control, on_tick).map_err(failed) };
         let report = team.run(stage, control, &mut |progress| match progress {
@@ -158,6 +171,10 @@ impl Stages for LocalStages<'_> {
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
         self.send(RunMessage::Ended(Box::new(record)));
         Ok(())
+    }
+
+    fn stop_gracefully(&mut self) {
+        self.stops_gracefully = true;
     }
 
     fn is_stopped(&self) -> bool {

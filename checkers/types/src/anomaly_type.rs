@@ -208,6 +208,19 @@ anomaly_types! {
     MoneyMade = "money-made", "money made";
     /// An account holds less than its changes explain.
     MoneyLost = "money-lost", "money lost";
+
+    // HTTP APIs.
+
+    /// Two requests at once left a state that neither of their serial orders leaves.
+    RequestRace = "request-race", "race of two requests";
+    /// Two writes with the same `If-Match` both succeeded. In turn, the second is refused.
+    IgnoredPrecondition = "ignored-precondition", "ignored precondition";
+    /// After a read beside a write, later reads go on returning the old state.
+    StaleCache = "stale-cache", "stale cache";
+    /// An object and its entry in a list no longer agree.
+    ListMismatch = "list-mismatch", "list mismatch";
+    /// The effect of an acknowledged request is missing at the end, or is there twice.
+    LostOrRepeatedRequest = "lost-or-repeated-request", "lost or repeated request";
 }
 
 impl AnomalyType {

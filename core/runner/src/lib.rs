@@ -60,6 +60,7 @@ pub use extension::fault_control::{FaultControl, FaultState, FaultStatus};
 pub use extension::fault_settings::FaultRequest;
 pub use extension::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
 pub use extension::interface::{Extension, ExtensionInput, ExtensionSettings, HookInput, TextKind};
+pub use extension::script::{ScriptInput, ScriptOutcome, ScriptStage, WorkloadScript};
 pub use extension::test_server::{TestContext, TestServer, TestStart};
 pub use faults::byzantine::{ByzantineFaults, ByzantineNodes};
 pub use faults::flows::{FlowFaults, FlowNetwork};

@@ -123,6 +123,8 @@ pub struct DriverProperties {
     /// Whether its operations are batch jobs. The workload's first operation, the baseline, then
     /// replaces the warm-up and must succeed, and the load phase waits for its last job.
     pub runs_jobs: bool,
+    /// Whether a script decides its operations, so that the load has no steady rate or fixed length.
+    pub has_script: bool,
     /// The default of `client.target`, if it is not the leader.
     pub default_target: Option<&'static str>,
     /// The default of `client.timeout`, if its operations take longer than requests do.

@@ -9,6 +9,7 @@
 //! - [`interpretations`]: the workloads that a history may belong to; [`recognise()`]: the
 //!   likeliest; [`detect_and_check`] checks a history as each of them.
 
+mod api;
 mod detect;
 mod files;
 mod job;
@@ -146,7 +147,9 @@ pub static WORKLOADS: &[&Workload] = &[
 impl Workload {
     /// The workload of this name.
     pub fn find(name: &str) -> Option<&'static Workload> {
-        WORKLOADS.iter().copied().find(|workload| workload.name == name || workload.aliases.contains(&name))
+        // Only our own runs record histories of `api`, so the list for imports lacks it.
+        let mut all = WORKLOADS.iter().copied().chain([&api::API]);
+        all.find(|workload| workload.name == name || workload.aliases.contains(&name))
     }
 
     /// A note on how an ambiguous history was interpreted, and how to override that.

@@ -39,6 +39,8 @@ examples! {
         "compose.yaml" "etcd.toml" "import-image.sh" "serializable.toml";
     "foca", "Rust: a SWIM library in the simulated world":
         "Cargo.toml" "src/main.rs" "src/member.rs";
+    "forum", "an API with an OpenAPI file, and five mistakes that show without a model":
+        "forum.py" "openapi.yaml" "plan.toml";
     "found", "plans that repeat bugs in PostgreSQL, etcd, Redis, Chroma and PySyncObj":
         "chroma-index-metadata.toml" "chroma_store.py"
         "etcd-first-start.toml" "etcd-unsynced.toml" "postgres-write-skew.toml" "pysyncobj-forgotten-term.toml"

@@ -1,5 +1,7 @@
 //! `assize explore`: reads the options, shows the progress of the search, and prints its failures.
 
+mod openapi;
+
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -10,8 +12,9 @@ use run::PlanSource;
 use runner::folder::shell_word;
 use runner::folder::short_path;
 
+use self::openapi::SearchPlan;
 use crate::arguments::{Setting, setting};
-use crate::exit::{CliResult, Exit, exit_of, stop_on_signals};
+use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 use crate::status_line::StatusLine;
 use crate::trial::printable;
 
@@ -24,6 +27,8 @@ If the plan is such a saved failure, the search begins around it, which tests a 
 The exit code is 1 if a run has failed, 0 if most runs have passed, and 2 otherwise.
 
 Examples:
+  assize explore compose.yaml --openapi /openapi.json
+  assize explore http://127.0.0.1:8000 --openapi openapi.json --set api.token=TOKEN
   assize explore store.toml --for 10m
   assize explore postgres --set 'explore.faults=[\"kill\",\"power-cut\"]'
   assize explore store.toml --for 1h --resume runs/explore/latest";
@@ -31,8 +36,11 @@ Examples:
 /// Options of `explore`.
 #[derive(Args, Debug)]
 pub struct ExploreOptions {
-    /// A plan file, or the name of a built-in plan
+    /// A plan file, or the name of a built-in plan; with `--openapi` also a Compose file or a server's URL
     plan: String,
+    /// Learn and test an HTTP API: its OpenAPI file, the path at which it serves one, or an API file (`.toml`)
+    #[arg(long, value_name = "FILE", conflicts_with = "spark")]
+    openapi: Option<String>,
     /// Start no run that would probably end after this time; minimising comes on top
     #[arg(long = "for", value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
     time: Duration,
@@ -73,12 +81,13 @@ pub struct ExploreOptions {
 }
 
 pub fn command(options: ExploreOptions) -> CliResult {
-    let (name, text) = crate::run::plan_text(&options.plan)?;
-    let source = PlanSource { name: &name, text: &text, set: &options.set, seed: options.seed };
+    let SearchPlan { name, text, mut set } = search_plan(&options)?;
+    set.extend(options.set);
+    let source = PlanSource { name: &name, text: &text, set: &set, seed: options.seed };
     let mut search = Exploration::new(source, options.runs);
     (search.time, search.minimize_time, search.run_timeout) = (options.time, options.minimize_for, options.run_timeout);
     (search.max_runs, search.until_invalid) = (options.times.unwrap_or(u64::MAX), options.until_invalid);
-    (search.resume, search.real_time) = (options.resume, options.real_time);
+    (search.resume, search.real_time) = (options.resume, options.real_time || openapi::is_url(&options.plan));
     search.spark_command = options.spark.as_deref().map(crate::python::explore).transpose()?;
     let (stop, start, mut line) = (stop_on_signals()?, Instant::now(), StatusLine::new());
     let summary = search.run(&stop, &mut |event| {
@@ -97,6 +106,20 @@ pub fn command(options: ExploreOptions) -> CliResult {
         }
     }
     Ok(if stop.is_set() && summary.failed == 0 { Exit::Interrupted } else { exit_of(summary.exit_code()) })
+}
+
+fn search_plan(options: &ExploreOptions) -> CliResult<SearchPlan> {
+    let target = &options.plan;
+    match &options.openapi {
+        Some(description) => openapi::plan(target, description),
+        None if openapi::is_url(target) || openapi::is_compose_file(target) => {
+            Err(usage("to search without a plan, add `--openapi FILE`; or draft a plan with `assize new system`"))
+        }
+        None => {
+            let (name, text) = crate::run::plan_text(target)?;
+            Ok(SearchPlan { name, text, set: Vec::new() })
+        }
+    }
 }
 
 fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
@@ -127,6 +150,7 @@ fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
             let noun = if *faults == 1 { "fault" } else { "faults" };
             line.show(|| format!("{clock}  minimising, {faults} {noun} left: {}", printable(symptom)));
         }
+        ExploreEvent::Learning => line.show(|| format!("{clock}  learning the API")),
         ExploreEvent::Warning(warning) => {
             line.clear();
             println!("warning: {}", Vec::from_iter(warning.lines().map(printable)).join("\n  "));
@@ -143,6 +167,9 @@ fn print_summary(summary: &ExploreSummary) {
         failure.evidence.iter().chain(&failure.cause()).for_each(|line| println!("  {}", printable(line)));
         println!("  kind: {}", failure.kind.name());
         println!("  for its maintainer: {}", failure.report);
+        if let Some(script) = &failure.script {
+            println!("  without assize: python3 {}", shell_word(script));
+        }
         println!("  repeat it: assize run {}", shell_word(&failure.plan));
     }
     println!("\nreport  {}/report.html", summary.folder);

@@ -1,6 +1,6 @@
 //! `assize new system NAME --from compose.yaml --openapi FILE`: puts a checked workload into the draft.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use openapi::WorkloadDraft;
@@ -34,14 +34,19 @@ impl OpenApiOptions {
         let name = file.display();
         let bytes = crate::input::read_start(file, MAX_FILE_BYTES + 1)
             .map_err(|error| Exit::NoInput.error(format!("`{name}` cannot be read: {error}")))?;
-        if bytes.len() as u64 > MAX_FILE_BYTES {
-            let limit = format!("an OpenAPI file may have at most {} MiB", MAX_FILE_BYTES >> 20);
-            return Err(Exit::BadData.error(format!("`{name}` is too large: {limit}; keep only the paths to test")));
-        }
+        check_size(file, bytes.len() as u64)?;
         let text = crate::input::decode(file, bytes).map_err(|error| error.to_string());
         let workload = text.and_then(|text| openapi::draft_workload(&text, self.resource.as_deref()));
         workload.map(Some).map_err(|reason| Exit::BadData.error(format!("`{name}` gives no workload: {reason}")))
     }
+}
+
+pub fn check_size(file: &Path, bytes: u64) -> CliResult<()> {
+    if bytes <= MAX_FILE_BYTES {
+        return Ok(());
+    }
+    let limit = format!("an OpenAPI file may have at most {} MiB", MAX_FILE_BYTES >> 20);
+    Err(Exit::BadData.error(format!("`{}` is too large: {limit}; keep only the paths to test", file.display())))
 }
 
 /// Replaces the client and the workload of a draft. A comment goes with the line below it.

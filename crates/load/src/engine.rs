@@ -389,6 +389,9 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
                     sessions.set_running(number, of_load, all);
                 }
                 if let Some(rest) = generator.prepare(index, number, next.ready) {
+                    if generator.is_finished() {
+                        self.source.stop(next.ready);
+                    }
                     self.source.on_response(next.process, self.engine.network.now(), rest);
                     return Ok(());
                 }

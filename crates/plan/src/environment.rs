@@ -94,9 +94,10 @@ impl Document {
             edit_texts(&mut entry.item, &entry.key, &mut |key, text| {
                 if key == "headers" {
                     hide_header(text, secrets);
-                } else if entry.key == "client"
-                    && ["password", "secret_key", "session_token"].contains(&key)
-                    && !text.contains("{init.")
+                } else if matches!(
+                    (entry.key.as_str(), key),
+                    ("client", "password" | "secret_key" | "session_token") | ("api", "password" | "token")
+                ) && !text.contains("{init.")
                     && !text.is_empty()
                     && variables(text).next().is_none()
                 {

@@ -58,6 +58,7 @@ static DRIVERS: &[DriverKind] = &[
     postgres_driver::DRIVER,
     files_driver::DRIVER,
     job_driver::DRIVER,
+    api_workload::DRIVER,
 ];
 
 /// The client programs that `assize client NAME` runs.
@@ -82,7 +83,7 @@ static BACKENDS: &[BackendKind] = &[
 
 /// The sections of tools.
 static EXTENSIONS: &[Extension] =
-    &[extensions::EXPLORE, extensions::SECURITY, fault_api::EXTENSION, fault_api::TOXIPROXY];
+    &[extensions::EXPLORE, extensions::SECURITY, fault_api::EXTENSION, fault_api::TOXIPROXY, api_workload::EXTENSION];
 
 /// Everything that plans can name.
 pub static REGISTRY: Registry = Registry::from_lists(SYSTEMS, DRIVERS, BACKENDS, EXTENSIONS, plans::load);

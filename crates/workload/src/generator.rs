@@ -129,6 +129,11 @@ pub trait Generator: Send {
         self.heard(process, invoked, answer);
     }
 
+    /// Whether it has nothing more to send, which ends the stage before its time.
+    fn is_finished(&self) -> bool {
+        false
+    }
+
     /// The virtual users, if this is a scenario workload.
     fn sessions(&self) -> Option<&Sessions> {
         None

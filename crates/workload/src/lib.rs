@@ -12,6 +12,7 @@
 
 #![forbid(unsafe_code)]
 
+mod api;
 mod arrivals;
 pub mod bank;
 pub mod cas_register;

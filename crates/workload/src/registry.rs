@@ -9,8 +9,8 @@ use plan::Table;
 use plan::reference::{Field, Section, field};
 
 use crate::{
-    Generator, bank, cas_register, counter, fenced_mutex, fifo_queue, files, guarded_file, job, kafka, list_append,
-    pn_counter, register, rw_register, scenario, set, set_full, total_queue, trace, unique_ids, ycsb,
+    Generator, api, bank, cas_register, counter, fenced_mutex, fifo_queue, files, guarded_file, job, kafka,
+    list_append, pn_counter, register, rw_register, scenario, set, set_full, total_queue, trace, unique_ids, ycsb,
 };
 
 /// Every workload, in the order of lists. Help, docs, `assize list` and plans read this list.
@@ -36,6 +36,7 @@ pub static WORKLOADS: &[&Workload] = &[
     &scenario::SCENARIO,
     &files::FILES,
     &job::JOB,
+    &api::API,
 ];
 
 /// A workload that a plan can name: its description, and how to build its generator.
@@ -92,7 +93,7 @@ impl Workload {
 
     /// Whether only the driver of the same name can run it.
     pub fn has_own_driver(&self) -> bool {
-        [files::FILES.name, job::JOB.name].contains(&self.name)
+        [files::FILES.name, job::JOB.name, api::API.name].contains(&self.name)
     }
 
     /// How many accounts its generator uses; 0 unless its object is a bank.

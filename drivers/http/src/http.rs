@@ -41,7 +41,7 @@ impl Response {
     }
 
     /// The start of the body as one line, without secrets.
-    pub(crate) fn excerpt(&self) -> String {
+    pub fn excerpt(&self) -> String {
         const MAX_CHARACTERS: usize = 200;
         // A secret that begins in the excerpt must be seen whole.
         let start = String::from_utf8_lossy(&self.body[..self.body.len().min(16 << 10)]);
@@ -53,7 +53,7 @@ impl Response {
     }
 
     /// The kind of error for a status of HTTP or gRPC that was not expected.
-    pub(crate) fn error_kind(&self) -> ErrorKind {
+    pub fn error_kind(&self) -> ErrorKind {
         match self.status {
             503 | 14 => ErrorKind::Unavailable,
             429 | 8 => ErrorKind::Overloaded,

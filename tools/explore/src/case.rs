@@ -78,8 +78,19 @@ pub(crate) const LOAD: &str = "phases.load";
 const RECOVER: &str = "faults.recover";
 /// The settings that only say how long a run lasts.
 pub(crate) const LENGTHS: [&str; 3] = [LOAD, RECOVER, "phases.settle"];
+const PAIRS: &str = "api.pairs";
 
 impl Case {
+    /// The names of the operations that the workload `api` sends at once.
+    pub(crate) fn pairs(&self) -> Vec<Vec<String>> {
+        self.settings.get(PAIRS).and_then(|list| serde_json::from_str(list).ok()).unwrap_or_default()
+    }
+
+    pub(crate) fn set_pairs(&mut self, pairs: &[Vec<String>]) {
+        // Such JSON is TOML too.
+        self.settings.insert(PAIRS.into(), serde_json::Value::from(pairs).to_string());
+    }
+
     pub(crate) fn sort_faults(&mut self) {
         self.faults.sort_by_key(|fault| (fault.from_start, fault.at_ms, fault.lasts_ms));
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_workload::ApiFinding;
 use report::signature::Signature;
 use report::{Finding, FindingKind};
 use runner::oracles::AssertionRecord;
@@ -27,6 +28,9 @@ pub(crate) struct Trial {
     pub number: u64,
     pub case: Case,
     pub outcome: Outcome,
+    /// What the workload `api` adds to its findings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub api_findings: Vec<ApiFinding>,
     /// How long it took, by the wall clock.
     pub seconds: f64,
     /// The name of its run folder, if that is kept.
@@ -119,6 +123,7 @@ impl Trial {
             number: 0,
             case,
             outcome,
+            api_findings: Vec::new(),
             seconds: 0.0,
             run: None,
             points: Vec::new(),
@@ -146,6 +151,11 @@ impl Trial {
             latency_us: 0.0,
             saved_start: None,
         }
+    }
+
+    pub(crate) fn api_finding(&self, symptom: &str) -> Option<&ApiFinding> {
+        let location = self.findings.iter().find(|finding| finding.signature().text == symptom)?.field("location")?;
+        self.api_findings.iter().find(|finding| finding.location == location)
     }
 
     pub(crate) fn symptoms(&self) -> impl Iterator<Item = &String> {

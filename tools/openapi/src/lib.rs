@@ -1,7 +1,8 @@
-//! Drafts a checked workload from an OpenAPI 3 or Swagger 2 file. Pure: it opens no file and no URL.
+//! Reads an OpenAPI 3 or Swagger 2 file, and drafts a workload. Pure: it opens no file and no URL.
 //!
 //! - `document`, `yaml`: the file as a tree, and its references.
 //! - `operation`, `schema`: views of that tree that hide the differences between the versions.
+//! - `endpoints`: all requests as data, for the workload `api`.
 //! - `resource`: pairs a request that creates with one that reads, and chooses the best pair.
 //! - `lookup`: how to find a created resource again, by its id or in a list.
 //! - `request`, `sample`, `scalar`, `login`: request templates, with values that fit the schemas.
@@ -12,6 +13,7 @@
 #![forbid(unsafe_code)]
 
 mod document;
+mod endpoints;
 mod login;
 mod lookup;
 mod names;
@@ -24,6 +26,8 @@ mod schema;
 mod sections;
 mod yaml;
 
+pub use endpoints::{ApiDescription, Endpoint, InputField, describe};
+pub use names::{free_text_rank, has_word, is_id, words};
 pub use sections::{WorkloadDraft, draft_workload};
 
 #[cfg(test)]

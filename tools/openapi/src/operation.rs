@@ -82,6 +82,23 @@ impl<'d> ApiOperation<'d> {
         by_name.into_iter().map(field).collect()
     }
 
+    /// The example beside a parameter's schema, or null.
+    pub fn parameter_example(&self, location: &str, name: &str) -> &'d Value {
+        let node = self.parameter_nodes().into_iter().rfind(|node| node["in"] == location && node["name"] == name);
+        node.map_or(&Value::Null, |node| self.example_in(node))
+    }
+
+    /// The example beside the body's schema, or null.
+    pub fn body_example(&self) -> &'d Value {
+        let contents = fields(&self.document.resolve(&self.node["requestBody"])["content"]);
+        contents.min_by_key(|(name, _)| media_rank(name)).map_or(&Value::Null, |(_, content)| self.example_in(content))
+    }
+
+    fn example_in(&self, node: &'d Value) -> &'d Value {
+        let first = fields(&node["examples"]).next().map(|(_, example)| &self.document.resolve(example)["value"]);
+        node.get("example").or(first).unwrap_or(&node["x-example"])
+    }
+
     pub fn has_unknown_parameters(&self) -> bool {
         self.parameter_nodes().iter().any(|node| node["$ref"].is_string())
     }

@@ -11,6 +11,7 @@ pub(crate) const VALUE: &str = "{value}";
 pub(crate) const UUID: &str = "{value.uuid}";
 /// A template must fit with the shortest and the longest value of a run.
 const EXTREME_VALUES: [&str; 2] = ["1", "9999999"];
+const UUID_FORMATS: [&str; 3] = ["uuid", "uuid4", "guid"];
 const MAX_TEXT_BYTES: usize = 1024;
 const MAX_REGEX_BYTES: usize = 1 << 18;
 const STEPS_PER_REGEX: usize = 200;
@@ -19,7 +20,7 @@ const STEPS_PER_REGEX: usize = 200;
 pub(crate) fn unique_text(name: &str, schema: &Schema<'_>) -> Option<String> {
     let format = format_of(name, schema);
     let templates: &[&str] = match format {
-        "uuid" | "uuid4" | "guid" => return Some(UUID.into()),
+        _ if UUID_FORMATS.contains(&format) => return Some(UUID.into()),
         "email" => &["assize{value}@example.com"],
         // The server may fetch a URL, so it must lead nowhere.
         "uri" | "url" => &["http://assize.invalid/{value}"],
@@ -39,12 +40,37 @@ pub(crate) fn unique_text(name: &str, schema: &Schema<'_>) -> Option<String> {
 
 /// A value that is the same in each request. `None` if none is known to fit.
 pub(crate) fn constant(name: &str, schema: &Schema<'_>) -> Option<Value> {
-    example(schema).or_else(|| match schema.kind() {
-        "boolean" => Some(false.into()),
-        "integer" | "number" => Some(number(schema)),
-        "string" | "" => constant_text(name, schema).map(Value::from),
-        _ => None,
-    })
+    example(schema).or_else(|| made_up(name, schema).into_iter().next())
+}
+
+/// Constants that fit the schema, whatever its examples are.
+pub(crate) fn made_up(name: &str, schema: &Schema<'_>) -> Vec<Value> {
+    match schema.kind() {
+        "boolean" => vec![false.into(), true.into()],
+        "integer" | "number" => vec![number(schema, 1.0), number(schema, 3.0)],
+        "string" | "" => Vec::from_iter(constant_text(name, schema).map(Value::from)),
+        _ => Vec::new(),
+    }
+}
+
+/// Like [`unique_text`], with `{unique}` for twelve random letters, or `{uuid}`.
+pub(crate) fn text_with_letters(name: &str, schema: &Schema<'_>) -> Option<String> {
+    const LETTERS: &str = "azqwertyuiop";
+    let format = format_of(name, schema);
+    let template = match format {
+        _ if !matches!(schema.kind(), "string" | "") => return None,
+        _ if UUID_FORMATS.contains(&format) => return Some("{uuid}".into()),
+        _ if format == "binary" || formatted_text(format).is_some() => return None,
+        "email" => "{unique}@example.com",
+        "uri" | "url" => "http://assize.invalid/{unique}",
+        "hostname" => "{unique}.invalid",
+        "password" => "Pass-w0rd-{uuid}",
+        _ => "{unique}",
+    };
+    let rules = TextRules::from_schema(schema)?;
+    let padding = "x".repeat(rules.min_length.saturating_sub(template.replace("{unique}", LETTERS).len()));
+    let padded = format!("{padding}{template}");
+    rules.allow(&padded.replace("{unique}", LETTERS)).then_some(padded)
 }
 
 /// The value of `const`, or one of `enum`.
@@ -62,9 +88,13 @@ pub(crate) fn takes_any_number(schema: &Schema<'_>) -> bool {
 
 pub(crate) fn example(schema: &Schema<'_>) -> Option<Value> {
     let examples = [schema.get("example"), &schema.get("examples")[0], schema.get("default")];
-    let has_type = |value: &Value| value.is_string() == (schema.kind() == "string");
-    let is_url = |value: &Value| text(value).contains("://");
-    examples.into_iter().find(|value| is_small(value) && has_type(value) && !is_url(value)).cloned()
+    examples.into_iter().find_map(|value| fitting_example(value, schema))
+}
+
+/// The example, unless it has the wrong type, or is a URL that the server might fetch.
+pub(crate) fn fitting_example(value: &Value, schema: &Schema<'_>) -> Option<Value> {
+    let has_type = value.is_string() == (schema.kind() == "string");
+    (is_small(value) && has_type && !text(value).contains("://")).then(|| value.clone())
 }
 
 /// The declared format, or the one that the name suggests.
@@ -73,7 +103,7 @@ pub(crate) fn format_of<'d>(name: &str, schema: &Schema<'d>) -> &'d str {
     schema.get("format").as_str().or_else(by_name).unwrap_or_default()
 }
 
-fn is_small(value: &Value) -> bool {
+pub(crate) fn is_small(value: &Value) -> bool {
     value.is_number() || value.is_boolean() || value.as_str().is_some_and(|text| text.len() <= MAX_TEXT_BYTES)
 }
 
@@ -98,11 +128,11 @@ fn formatted_text(format: &str) -> Option<&'static str> {
     })
 }
 
-/// The valid number that is closest to 1.
-fn number(schema: &Schema<'_>) -> Value {
+/// The valid number that is closest to the wanted one.
+fn number(schema: &Schema<'_>, wanted: f64) -> Value {
     let (low, high) = bounds(schema);
     let step = schema.get("multipleOf").as_f64().filter(|step| *step > 0.0).unwrap_or(1.0);
-    let multiple = (low.max(1.0) / step).ceil().min((high / step).floor()) * step;
+    let multiple = (low.max(wanted) / step).ceil().min((high / step).floor()) * step;
     let number = if multiple < low { low.midpoint(high) } else { multiple };
     if number.fract() == 0.0 { (number as i64).into() } else { number.into() }
 }

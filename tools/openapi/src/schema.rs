@@ -75,6 +75,24 @@ impl<'d> Schema<'d> {
         self.parts.iter().any(|part| part["$ref"].is_string() && self.document.target(part).is_none())
     }
 
+    /// The property that says which of the choices a value is, and its value for the one taken.
+    pub fn discriminator(&self) -> Option<(&'d str, Value)> {
+        let discriminator = self.get("discriminator");
+        let name = discriminator.as_str().or(discriminator["propertyName"].as_str())?;
+        let short_name = |reference: &'d str| reference.rsplit('/').next().unwrap_or(reference);
+        let choice = [self.get("oneOf"), self.get("anyOf")].into_iter().find_map(|choices| choices[0]["$ref"].as_str());
+        let taken = choice.or(self.get("$ref").as_str()).map(short_name);
+        if let Some((value, _)) = fields(&discriminator["mapping"]).find(|(_, it)| Some(short_name(text(it))) == taken)
+        {
+            return Some((name, value.into()));
+        }
+        let property = self.properties().into_iter().find(|(other, _)| *other == name).map(|(_, schema)| schema);
+        let allowed = property.iter().flat_map(|it| items(it.get("enum")).iter().chain([it.get("const")]));
+        let allowed: Vec<&str> = allowed.filter_map(Value::as_str).collect();
+        let named = allowed.iter().find(|value| taken.is_some_and(|taken| taken.eq_ignore_ascii_case(value)));
+        Some((name, named.or(allowed.first()).copied().or(taken)?.into()))
+    }
+
     pub fn element(&self) -> Schema<'d> {
         Schema::new(self.document, self.get("items"))
     }

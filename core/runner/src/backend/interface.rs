@@ -335,6 +335,9 @@ pub trait Stages {
     /// Stores the outcome of the final reads and the probes.
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError>;
 
+    /// From now on an interrupt lets the operations in flight finish, and later stages still run.
+    fn stop_gracefully(&mut self) {}
+
     /// Whether the run was stopped early.
     fn is_stopped(&self) -> bool {
         false

@@ -34,6 +34,8 @@ pub struct Journal<'a> {
     violations: usize,
     /// Whether the load ends after a count of operations, and so possibly early.
     ends_by_count: bool,
+    /// Whether the workload may end its load early.
+    has_script: bool,
     has_load: bool,
     on_event: &'a mut dyn FnMut(&Event),
     epoch: Instant,
@@ -86,6 +88,7 @@ impl<'a> Journal<'a> {
             admin,
             in_force,
             violations,
+            has_script: plan.system.driver_properties().has_script,
             ends_by_count: crate::plan::ends_by_count(&plan.shape, Some(&*plan.generator)),
             has_load: plan.has_load,
             on_event,
@@ -177,7 +180,7 @@ impl<'a> Journal<'a> {
         let length = length.as_nanos() as u64;
         if self.ends_by_count && length >= self.record.load_length_ns {
             self.record.notes.push("the load reached `phases.load` before its `count` or `iterations`".into());
-        } else if self.ends_by_count {
+        } else if self.ends_by_count || (self.has_script && length < self.record.load_length_ns) {
             // Intervals are half open, and the last operation may have taken no time.
             self.record.load_length_ns = length + 1;
         }

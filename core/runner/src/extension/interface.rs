@@ -12,6 +12,7 @@ use report::Review;
 use sut::System;
 
 use crate::extension::hook::RunHook;
+use crate::extension::script::{ScriptInput, WorkloadScript};
 use crate::extension::test_server::TestServer;
 use crate::run_folder::folder::Folder;
 
@@ -26,6 +27,9 @@ type StartHook = fn(&HookInput<'_>) -> Option<Box<dyn RunHook>>;
 
 /// Returns the server for the test commands of one run; `None` if the plan wants none.
 type StartTestServer = fn(&HookInput<'_>) -> Option<Box<dyn TestServer>>;
+
+/// Returns the script for one run; `None` if the plan's workload is not the extension's.
+type StartScript = fn(&ExtensionSettings, &ScriptInput<'_>) -> Option<Box<dyn WorkloadScript>>;
 
 /// The registry entry of a top-level section of the plan that the runner does not know.
 #[derive(Clone, Copy)]
@@ -49,6 +53,8 @@ pub struct Extension {
     pub hook: Option<StartHook>,
     /// Lets it answer the requests of the plan's test commands.
     pub test_server: Option<StartTestServer>,
+    /// Lets it decide the operations of its workload.
+    pub script: Option<StartScript>,
 }
 
 impl Extension {
@@ -63,6 +69,7 @@ impl Extension {
             review: None,
             hook: None,
             test_server: None,
+            script: None,
         }
     }
 
@@ -149,6 +156,10 @@ impl ExtensionSettings {
 
     pub(crate) fn test_servers(&self, input: &HookInput<'_>) -> Vec<Box<dyn TestServer>> {
         self.0.iter().filter_map(|(extension, _)| extension.test_server?(input)).collect()
+    }
+
+    pub(crate) fn script(&self, input: &ScriptInput<'_>) -> Option<Box<dyn WorkloadScript>> {
+        self.0.iter().find_map(|(extension, _)| extension.script?(self, input))
     }
 
     /// Stores the results of each extension in the run folder.

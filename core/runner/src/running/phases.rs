@@ -14,6 +14,7 @@ use workload::{Generator, LoadShape, Profile};
 use crate::backend::interface::Stages;
 use crate::checking::history_check::HistoryChecker;
 use crate::extension::hook::{HookStage, RunHooks};
+use crate::extension::script::{ScriptInput, WorkloadScript};
 use crate::faults::scheduler::POLL_INTERVAL;
 use crate::plan::tap::Tap;
 use crate::plan::tasks::TaskSettings;
@@ -29,6 +30,7 @@ mod readiness;
 mod replicas;
 mod scenario_probes;
 mod scenario_progress;
+mod script;
 mod setup;
 mod tasks;
 mod trial;
@@ -50,6 +52,8 @@ pub struct PhaseRunner<'a> {
     profile: &'a Profile,
     shape: &'a LoadShape,
     generator: &'a mut dyn Generator,
+    /// If present, it replaces the generator.
+    script: Option<Box<dyn WorkloadScript>>,
     system: &'a System,
     /// Whether the phase "waiting for recovery" has been announced.
     announced_recovery: bool,
@@ -76,6 +80,10 @@ impl<'a> PhaseRunner<'a> {
         let checker = HistoryChecker::from_plan(plan);
         let checks_end = plan.checks_end();
         let system = &plan.system;
+        let script = plan.folder.as_ref().and_then(|folder| {
+            let recovery_timeout = plan.recovery.timeout;
+            plan.extensions.script(&ScriptInput { seed: plan.seed, system, folder, recovery_timeout })
+        });
         (
             PhaseRunner {
                 seed: plan.seed,
@@ -86,6 +94,7 @@ impl<'a> PhaseRunner<'a> {
                 profile: &plan.profile,
                 shape: &plan.shape,
                 generator: &mut *plan.generator,
+                script,
                 system,
                 announced_recovery: false,
                 tap: plan.tap.clone(),
@@ -132,6 +141,9 @@ impl<'a> PhaseRunner<'a> {
             let read_back = self.read_back();
             let mut sender = trial::TrialSender::new(self.generator, stages, tap, targets, self.client.timeout);
             return sender.send_all(read_back.as_ref());
+        }
+        if self.script.is_some() {
+            return self.run_script(stages);
         }
         let runs_jobs = self.system.driver_properties().runs_jobs;
         if self.has_load {

@@ -51,6 +51,7 @@ impl Shape {
             "fifo-queue" | "at-least-once" | "total-queue" => &QUEUE,
             "stack" => &STACK,
             "files" => &Shape { functions: &["write", "read", "submit"], reads: None },
+            "api" => &Shape { functions: &["visit", "submit"], reads: None },
             "job" => &Shape { functions: &["submit"], reads: None },
             "set" | "set-full" | "comments" | "broadcast" => &ELEMENTS,
             "counter" | "pn-counter" => &COUNTER,

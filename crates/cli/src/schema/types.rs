@@ -51,6 +51,7 @@ const TYPES: &[(&[JsonType], &[&str])] = &[
             "a list of columns",
             "a list of commands",
             "a list of hosts",
+            "a list of lists of names",
             "a list of names",
             "a list of origins",
             "a list of paths",

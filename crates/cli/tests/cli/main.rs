@@ -7,6 +7,7 @@
 
 mod agents;
 mod aiming;
+mod api;
 mod applications;
 mod audit;
 mod audit_proofs;

@@ -146,8 +146,9 @@ fn the_plans_of_the_first_pages_are_read() {
 fn the_settings_in_all_guides_fit_the_schemas() {
     testkit::require!(&[VALIDATOR, "git"]);
     let (bench, mut files) = (Bench::new(), Vec::new());
+    let is_plan = |block: &str| !block.contains("dependencies]") && !block.contains("[[resource]]");
     for page in tracked(&["README.md", "docs/guides/*.md", "docs/reference/*.md", ":!docs/reference/plan-*"]) {
-        for (index, block) in blocks(&page, "toml").iter().enumerate().filter(|(_, it)| !it.contains("dependencies]")) {
+        for (index, block) in blocks(&page, "toml").iter().enumerate().filter(|(_, it)| is_plan(it)) {
             let name = format!("{}-{index}", page.replace('/', "-"));
             bench.write(&name, block);
             files.push(bench.path(&name));

@@ -506,11 +506,22 @@ finding_kinds! {
 }
 
 /// The field `anomaly` is present only where it says more than the title of the type.
+/// The anomalies whose location is a part of an API, so that each location is a bug of its own.
+const API_ANOMALIES: [AnomalyType; 5] = [
+    AnomalyType::RequestRace,
+    AnomalyType::IgnoredPrecondition,
+    AnomalyType::StaleCache,
+    AnomalyType::ListMismatch,
+    AnomalyType::LostOrRepeatedRequest,
+];
+
 fn anomaly_entry(anomaly: AnomalyType) -> KindEntry {
+    let is_of_api = API_ANOMALIES.contains(&anomaly);
+    let is_own_bug = is_of_api || anomaly == AnomalyType::CorruptValue;
     KindEntry {
         name: anomaly.name(),
         about: anomaly.about(),
-        category: if anomaly == AnomalyType::CorruptValue { FindingCategory::Failure } else { FindingCategory::Data },
+        category: if is_own_bug { FindingCategory::Failure } else { FindingCategory::Data },
         fields: &["anomaly", "key", "item", "account", "step", "location"],
         titles: &[
             "{anomaly}, key {key}",
@@ -520,7 +531,7 @@ fn anomaly_entry(anomaly: AnomalyType) -> KindEntry {
             "{anomaly}, {location}",
             "{anomaly}",
         ],
-        signatures: &["{#anomaly}"],
+        signatures: if is_of_api { &["{anomaly}: {location}", "{anomaly}"] } else { &["{#anomaly}"] },
     }
 }
 

@@ -33,6 +33,8 @@ const CHEAP_RUN_CALLS: u64 = 50_000;
 
 #[derive(Default)]
 pub(crate) struct Coverage {
+    /// The pairs of requests that have shown a bug.
+    pub failed_pairs: BTreeSet<Vec<String>>,
     pub points: CrashPoints,
     pub costs: SearchCosts,
     pub functions: HoldPlaces,
@@ -51,6 +53,7 @@ pub(crate) struct Coverage {
 }
 
 /// Where the faults of a trial were among the first.
+#[derive(Default)]
 pub(crate) struct Novelty {
     pub has_hit_new_point: bool,
     /// A node or a link has had its first fault of some kind.
@@ -61,6 +64,12 @@ pub(crate) struct Novelty {
 impl Coverage {
     /// Adds a trial, and removes from it what was known already, so that each is stored once.
     pub(crate) fn add(&mut self, trial: &mut Trial, plan: &BasePlan) -> Novelty {
+        // Its load has no fixed length, so no fault can be aimed at a moment of it.
+        if !trial.case.pairs().is_empty() {
+            self.failed_pairs.extend(trial.api_findings.iter().map(|finding| finding.operations.clone()));
+            trial.points.clear();
+            return Novelty::default();
+        }
         let mut is_new = Vec::from_iter(trial.points.iter().map(|point| !self.points.is_known(point))).into_iter();
         let has_hit_new_point = self.points.add(trial, plan);
         let has_hit_new_target = self.services.add(trial);

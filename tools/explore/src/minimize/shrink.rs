@@ -49,6 +49,19 @@ pub(super) fn shrink(
         return Ok(group(first.clone(), None));
     }
     on_progress(&first.case);
+    if let Some(alone) = with_only_its_pair(first, symptom) {
+        // Only in virtual time is the whole run sure to repeat.
+        for case in [&alone].into_iter().chain(runner.plan.is_traced.then_some(&first.case)) {
+            if let Some(repeated) = shrinker.first_failing(std::slice::from_ref(case), &mut |_, _| {})? {
+                return Ok(group(repeated, Some(true)));
+            }
+        }
+        let repeats = (!shrinker.is_over()).then_some(false);
+        return Ok(FailureGroup {
+            passes_now: repeats.is_some() && has_passed.load(Ordering::Relaxed),
+            ..group(first.clone(), repeats)
+        });
+    }
     let Some(repeated) = shrinker.first_failing(std::slice::from_ref(&first.case), &mut |_, _| {})? else {
         let repeats = if runner.stop.is_set() { None } else { Some(false) };
         return Ok(FailureGroup { passes_now: has_passed.load(Ordering::Relaxed), ..group(first.clone(), repeats) });
@@ -64,6 +77,16 @@ pub(super) fn shrink(
     let rules = (0..SEEDS_PER_RULE)
         .flat_map(|attempt| RULES.map(|rule| move |best: &Trial| candidates(rule(&best.case), attempt, runner.plan)));
     Ok(group(shrinker.shrink(repeated, rules, &mut on_result)?, Some(true)))
+}
+
+/// The case with only the pair of requests that has shown the symptom, if one has.
+fn with_only_its_pair(trial: &Trial, symptom: &str) -> Option<Case> {
+    /// Each has other timings. The run skips those after its finding.
+    const TRIES: usize = 5;
+    let finding = trial.api_finding(symptom).filter(|_| !trial.case.pairs().is_empty())?;
+    let mut case = trial.case.clone();
+    case.set_pairs(&vec![finding.operations.clone(); TRIES]);
+    Some(case)
 }
 
 /// The cases that are valid plans, each with a load that ends soon after its last fault.

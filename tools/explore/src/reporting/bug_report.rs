@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use report::AnomalyType::{IgnoredPrecondition, ListMismatch, RequestRace, StaleCache};
 use report::{FindingCategory, FindingKind, RunResults};
 use run::Folder;
 use runner::folder::shell_word;
@@ -44,6 +45,9 @@ pub(crate) fn render(failure: &Failure, case: &Case, runner: &TrialRunner<'_>) -
         let calls = runner.inspect_at(case, fault.start + AFTER_FAULT_SECONDS, |run| last_calls(run, fault));
         text += &section(&format!("The last system calls before {:.3} s", fault.start), &calls.unwrap_or_default());
     }
+    if let Some(script) = &failure.script {
+        text += &section("Without assize", &[format!("python3 {} URL 'Authorization: ...'", shell_word(script))]);
+    }
     text += &section("Repeating it", &[format!("assize run {}", shell_word(&failure.plan))]);
     if let Some(fault) = moment {
         text += "This then leaves the files of that moment in `runs/replay/latest/nodes/*/data`. They are not\n\
@@ -57,6 +61,10 @@ fn expectation(kind: FindingKind) -> &'static str {
     match (kind, kind.category()) {
         (FindingKind::NoRecovery, _) => "When the faults are over, the system serves requests again.",
         (FindingKind::ReplicasDiffer, _) => "When the faults are over, all replicas come to hold the same data.",
+        (FindingKind::Anomaly(RequestRace | IgnoredPrecondition | StaleCache), _) => {
+            "Two requests at once end as they do one after the other, in either order."
+        }
+        (FindingKind::Anomaly(ListMismatch), _) => "An object and its entry in a list agree.",
         (_, FindingCategory::Crash) => {
             "The program keeps running, and starts again after a crash without manual repair."
         }
@@ -68,6 +76,10 @@ fn expectation(kind: FindingKind) -> &'static str {
 }
 
 fn observations(failure: &Failure, results: &RunResults) -> Vec<String> {
+    // The other findings of its run are other bugs.
+    if failure.script.is_some() {
+        return failure.evidence.clone();
+    }
     let mut lines = Vec::new();
     for finding in symptoms::failures(results).iter().filter(|it| it.is_problem()).take(MAX_FINDINGS) {
         lines.push(finding.title());

@@ -57,6 +57,12 @@ pub struct Failure {
     pub disk: Option<String>,
     /// Its report in Markdown, for somebody who lacks assize.
     pub report: String,
+    /// A script that shows it without assize.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub script: Option<String>,
+    /// Whether it comes from a pair of requests, whose settings are no cause.
+    #[serde(skip)]
+    is_of_pair: bool,
 }
 
 /// Saves the plan and the report of each bug. Those of an earlier part of the search stay.
@@ -76,6 +82,11 @@ pub(crate) fn save_all(
         let report = file.with_extension("md");
         failure.plan = short_path(&file);
         failure.report = short_path(&report);
+        if let Some(text) = group.smallest.api_finding(&group.symptom).and_then(|finding| finding.script.as_ref()) {
+            let script = file.with_extension("py");
+            plan::secret::write_file(&script, text)?;
+            failure.script = Some(short_path(&script));
+        }
         plan::secret::write_file(&report, bug_report::render(&failure, &group.smallest.case, runner))?;
         failures.push(failure);
     }
@@ -147,7 +158,7 @@ impl Failure {
             findings: others
                 .iter()
                 .fold(smallest.findings.clone(), |all, it| [all, it.smallest.findings.clone()].concat()),
-            evidence: smallest.evidence.clone(),
+            evidence: smallest.api_finding(symptom).map_or(&smallest.evidence, |it| &it.explanation).clone(),
             runs: BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| &it.trials)).len(),
             faults: tally(smallest.case.effective_faults().map(DrawnFault::class)),
             targets: smallest.case.effective_faults().flat_map(DrawnFault::targets).collect(),
@@ -160,6 +171,8 @@ impl Failure {
             is_in_first_start: smallest.has_fault_before_load && !smallest.case.uses_saved_start,
             disk: disk_assumption(plan, smallest).map(String::from),
             report: String::new(),
+            script: None,
+            is_of_pair: !smallest.case.pairs().is_empty(),
         }
     }
 
@@ -169,7 +182,7 @@ impl Failure {
         let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let mut lines = vec![format!("faults: {}", if faults.is_empty() { "none".into() } else { faults.join(", ") })];
         lines.extend(listed("targets", self.targets.iter().cloned()));
-        lines.extend((!settings.is_empty()).then(|| format!("settings: {}", settings.join(" "))));
+        lines.extend((!settings.is_empty() && !self.is_of_pair).then(|| format!("settings: {}", settings.join(" "))));
         if self.is_in_first_start {
             lines.push("when: during the first start, before any client has written".into());
         }

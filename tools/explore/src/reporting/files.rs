@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
+use api_workload::ApiRecord;
 use run_index::IndexedSearch;
 
 use crate::reporting::summary::ExploreSummary;
@@ -18,6 +19,8 @@ pub(crate) fn write_progress(
     folder: &Path,
 ) -> io::Result<()> {
     summary.mark_unfinished();
+    summary.add_api(runner);
+    write_api_record(runner, folder)?;
     summary.failures = failure::so_far(runner, trials);
     replace(folder, "report.html", &page::render(&summary, trials, &runner.runs))?;
     replace(folder, IndexedSearch::PROGRESS_FILE, &summary.to_json())
@@ -30,11 +33,19 @@ pub(crate) fn write_result(
     folder: &Path,
 ) -> io::Result<()> {
     replace(folder, "report.html", &page::render(summary, trials, &runner.runs))?;
+    write_api_record(runner, folder)?;
     replace(folder, "summary.json", &summary.to_json())?;
     match fs::remove_file(folder.join(IndexedSearch::PROGRESS_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,
     }
+}
+
+fn write_api_record(runner: &TrialRunner<'_>, folder: &Path) -> io::Result<()> {
+    if !runner.plan.has_api {
+        return Ok(());
+    }
+    replace(folder, ApiRecord::FILE, &serde_json::to_string_pretty(&*base::thread::lock(&runner.api_record))?)
 }
 
 fn replace(folder: &Path, name: &str, content: &str) -> io::Result<()> {

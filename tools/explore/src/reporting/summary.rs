@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use api_workload::ApiRecord;
 use runner::folder::short_path;
 use serde::Serialize;
 
 use crate::coverage::Coverage;
 use crate::coverage::services::TestedPart;
 use crate::reporting::failure::Failure;
+use crate::running::TrialRunner;
 use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
 
@@ -89,6 +91,9 @@ pub struct ExploreSummary {
     /// The runs that had no verdict because of a dropped size or an excused failure.
     #[serde(skip)]
     dropped_runs: usize,
+    /// What the workload `api` has tested, a line each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    api: Vec<String>,
     /// The groups of failed runs.
     pub failures: Vec<Failure>,
 }
@@ -151,9 +156,23 @@ impl ExploreSummary {
                 .iter()
                 .filter(|it| (it.dropped_size.is_some() || !it.excused.is_empty()) && it.symptoms().next().is_none())
                 .count(),
+            api: Vec::new(),
             failures: Vec::new(),
         };
         ExploreSummary { verdict: summary.verdict_name().into(), ..summary }
+    }
+
+    pub(crate) fn add_api(&mut self, runner: &TrialRunner<'_>) {
+        if runner.plan.has_api {
+            let record = base::thread::lock(&runner.api_record);
+            self.api = record.lines();
+            self.api.push(format!("tested {} of {} pairs", record.pairs.len(), runner.plan.api_pairs.len()));
+            self.api.push(format!(
+                "to test more, edit {}/{} and give it to `--openapi`",
+                self.folder,
+                ApiRecord::API_FILE
+            ));
+        }
     }
 
     /// A search cannot pass before it has ended.
@@ -212,10 +231,13 @@ impl ExploreSummary {
         for (warning, runs) in &self.warnings {
             lines.push(format!("warning in {}: {warning}{}", counted(*runs, "run"), self.example(warning)));
         }
+        lines.extend(self.api.iter().cloned());
         lines.push(format!("{faults} with an effect, in {minutes:.1} minutes of runs"));
         lines.extend(listed("by kind", self.faults_by_kind.iter().map(|(kind, count)| format!("{kind} {count}"))));
         let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
-        lines.extend(listed("not yet targeted", untested.map(TestedPart::name)));
+        lines.extend(
+            listed("not yet targeted", untested.map(TestedPart::name)).filter(|_| !self.fault_kinds.is_empty()),
+        );
         lines.extend(self.failed_actions.iter().map(|error| format!("an action is hardly tested: {error}")));
         lines.extend(self.excused.iter().map(|(reason, runs)| format!("{} with {reason}", counted(*runs, "run"))));
         lines.extend(listed("runs", self.runs_by_strategy.iter().map(|(strategy, runs)| format!("{strategy} {runs}"))));

@@ -4,11 +4,13 @@
 //! - `spark`: runs it on another machine instead.
 //! - `results` reads the run folder, and `symptoms` reduces its findings. The rest are `warnings`.
 //! - `diagnosis`: why a run without faults does not pass, and whether any other can.
+//! - `learning`: the run that learns an API, before all others.
 //! - `first_run`: the trial without faults, which also shows how later ones can save work.
 //! - `value_size`: withdraws the failures that an unsupported value size explains.
 
 pub(crate) mod diagnosis;
 pub(crate) mod first_run;
+pub(crate) mod learning;
 mod results;
 pub(crate) mod spark;
 pub(crate) mod symptoms;
@@ -17,9 +19,10 @@ pub(crate) mod warnings;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
+use api_workload::ApiRecord;
 use report::FindingKind;
 use run::{Folder, RunError, Stop};
 use serde::Deserialize;
@@ -62,6 +65,8 @@ pub(crate) struct TrialRunner<'a> {
     /// The seconds and the system calls of the first run, to which the budgets are relative.
     pub first_run: OnceLock<(f64, u64)>,
     pub memo: SearchMemo,
+    /// Of all runs, also those that were interrupted: they may have left objects behind.
+    pub api_record: Mutex<ApiRecord>,
 }
 
 impl TrialRunner<'_> {
@@ -121,6 +126,10 @@ impl TrialRunner<'_> {
         let run = folder.as_ref().map(Folder::id);
         let mut trial = Trial { seconds, run, ..Trial::new(case, Outcome::Error(error)) };
         trial.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
+        if let Some(record) = folder.as_ref().and_then(|folder| folder.read_json::<ApiRecord>(ApiRecord::FILE)) {
+            base::thread::lock(&self.api_record).merge(&record);
+            trial.api_findings = record.findings;
+        }
         if self.stop.is_set() || is_obsolete() {
             self.remove_run(&mut trial);
             return Ok(None);

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+use api_workload::ApiRecord;
 use run::{PlanSource, RunError, Stop};
 use sut::memo::SearchMemo;
 
@@ -23,12 +24,15 @@ use crate::case::Case;
 use crate::minimize;
 use crate::reporting::summary::ExploreSummary;
 use crate::reporting::{failure, files};
-use crate::running::TrialRunner;
 use crate::running::spark::SparkExecutors;
+use crate::running::{TrialRunner, learning};
 use crate::search::state::SearchState;
 use crate::space::BasePlan;
 
 const PLAN_FILE: &str = "search.toml";
+const RUNNING_SERVER_WARNING: &str = "\
+this server runs already. assize creates objects on it, changes only those, and removes them.
+It skips hooks, mail and bulk writes, but that is a guess from their names. Use a test server.";
 
 /// A search for bugs in the system of one plan.
 #[derive(Clone, Debug)]
@@ -87,6 +91,8 @@ pub enum ExploreEvent<'a> {
     },
     /// A warning about the plan, or one that a run has had for the first time. It may have several lines.
     Warning(&'a str),
+    /// Several times a second, while the API is being learnt.
+    Learning,
 }
 
 impl<'a> Exploration<'a> {
@@ -119,11 +125,16 @@ impl<'a> Exploration<'a> {
         let folder = self.open_folder(&plan)?;
         // Parallel real-time runs would disturb each other.
         let cores = if plan.is_traced { run::search::cores() } else { vec![0] };
-        let (state, runs) = (SearchState::load(&folder, &plan)?, folder.join("runs"));
+        let runs = folder.join("runs");
         let spark = self.spark_command.as_ref().map(|command| SparkExecutors::start(command, &runs)).transpose()?;
         let cores = spark.as_ref().map_or(cores, |spark| vec![0; spark.cores]);
         let (timeout, first_run) = (self.run_timeout, OnceLock::new());
-        let runner = TrialRunner { plan: &plan, runs, timeout, stop, cores, spark, first_run, memo };
+        let api_record = learning::stored_record(&folder).into();
+        let runner = TrialRunner { plan: &plan, runs, timeout, stop, cores, spark, first_run, memo, api_record };
+        let learnt = plan.has_api.then(|| self.learn_api(&runner, &folder, emit)).transpose()?;
+        let plan = learnt.as_ref().unwrap_or(&plan);
+        let runner = TrialRunner { plan, ..runner };
+        let state = SearchState::load(&folder, plan)?;
         let mut state = workers::search(self, &runner, state, &folder, emit)?;
         state.withdraw_disturbed_runs();
         let mut on_progress = |symptom: &str, case: &Case| {
@@ -135,10 +146,31 @@ impl<'a> Exploration<'a> {
             state.repeats.write(&folder)?;
             state.trials.iter_mut().for_each(|trial| state.repeats.excuse_fixed(trial));
         }
-        let mut summary = state.summary(&plan, &folder);
+        let mut summary = state.summary(plan, &folder);
+        summary.add_api(&runner);
         summary.failures = failure::save_all(&runner, &folder.join("failures"), groups)?;
         files::write_result(&summary, &state.trials, &runner, &folder)?;
         Ok(summary)
+    }
+
+    /// The plan with the API file that a first run has written.
+    fn learn_api(
+        &self,
+        runner: &TrialRunner<'_>,
+        folder: &Path,
+        emit: &mut dyn FnMut(ExploreEvent<'_>),
+    ) -> Result<BasePlan, RunError> {
+        if runner.plan.is_attached {
+            emit(ExploreEvent::Warning(RUNNING_SERVER_WARNING));
+        }
+        learning::learn(runner, folder, self.source.seed.unwrap_or(1), emit)?;
+        let file = std::path::absolute(folder.join(ApiRecord::API_FILE))?;
+        let learnt = [
+            ("api.file".into(), plan::toml_text::string(&file.to_string_lossy())),
+            ("api.learn".into(), "false".into()),
+        ];
+        let set = Vec::from_iter(self.source.set.iter().filter(|(key, _)| key != "api.openapi").cloned().chain(learnt));
+        BasePlan::read(&PlanSource { set: &set, ..self.source.clone() }, self.real_time)
     }
 
     fn open_folder(&self, plan: &BasePlan) -> Result<PathBuf, RunError> {

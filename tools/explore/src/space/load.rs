@@ -62,6 +62,7 @@ pub(super) fn lower_rates(plan: &RunPlan, rate: Option<Rate>) -> (&'static str, 
     let from = |highest: f64| (0..4).map(move |step| highest / 4f64.powi(step)).take_while(move |rate| *rate >= floor);
     match (&plan.profile, rate) {
         _ if plan.shape != Default::default() || !plan.generator.steps().is_empty() => ("", Vec::new()),
+        _ if plan.system.driver_properties().has_script => ("", Vec::new()),
         (Profile::Closed { processes, think }, _) => {
             let pauses = from(HIGHEST_CLOSED_RATE).map(|rate| (*processes as f64 * 1000.0 / rate).ceil() as u64);
             ("load.think", pauses.filter(|ms| *ms > 2 * millis(*think)).map(|ms| format!("{ms}ms")).collect())

@@ -24,8 +24,16 @@ use crate::kinds::{HOLD, Kind};
 use crate::space::load::WorkloadFreedom;
 
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 7] =
-    ["faults.at", "faults.random", "faults.only", "faults.seed", "phases.until", "check.stop", versions::SETTING];
+const REPLACED_SETTINGS: [&str; 8] = [
+    "faults.at",
+    "faults.random",
+    "faults.only",
+    "faults.seed",
+    "phases.until",
+    "check.stop",
+    "api.pairs",
+    versions::SETTING,
+];
 
 /// The user's plan, and the facts about it from which cases are drawn.
 pub(crate) struct BasePlan {
@@ -36,6 +44,11 @@ pub(crate) struct BasePlan {
     common: Vec<(String, String)>,
     pub name: String,
     pub is_traced: bool,
+    /// Whether its workload is `api`, and the pairs of that, the likeliest bugs first.
+    pub has_api: bool,
+    pub api_pairs: Vec<api_workload::RequestPair>,
+    /// Whether the system runs already.
+    pub is_attached: bool,
     /// About settings that are probably unintended.
     pub warnings: Vec<String>,
     /// Set if the plan is a saved failure.

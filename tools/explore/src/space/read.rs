@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use api_workload::ApiSettings;
 use base::NodeId;
 use fault::{KnownFailure, SearchSpace, SettingRange};
 use plan::{Diagnostics, Document, EffectivePlan, FromValue};
@@ -41,7 +42,12 @@ impl BasePlan {
         let longest_wait = task_wait + plan.recovery.timeout.max(MIN_RECOVERY_TIMEOUT) + Duration::from_secs(20);
         let roles = roles(&plan);
         let failure_model = FailureModel::from_plan(&plan, &space, &scheduled_kinds(&written), &roles);
+        let api = plan.extensions.get::<ApiSettings>();
+        let api_pairs = api.map(ApiSettings::ranked_pairs).transpose().map_err(RunError::Unavailable)?;
         let mut base = BasePlan {
+            has_api: api.is_some(),
+            api_pairs: api_pairs.unwrap_or_default(),
+            is_attached: matches!(plan.system.info().launch, sut::Launch::Attached(_)),
             file: source.name.into(),
             text: source.text.into(),
             set,

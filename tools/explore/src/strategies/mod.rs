@@ -4,6 +4,7 @@ mod aim;
 mod around;
 pub(crate) mod longer_load;
 mod mutate;
+mod pairs;
 mod races;
 mod swarm;
 mod sweep;
@@ -20,6 +21,7 @@ use crate::space::BasePlan;
 static STRATEGIES: &[StrategyKind] = &[
     around::AROUND,
     longer_load::LONGER_LOAD,
+    pairs::PAIRS,
     sweep::SWEEP,
     aim::AIM,
     aim::AIM_AT_START,

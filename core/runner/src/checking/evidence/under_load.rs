@@ -87,7 +87,8 @@ fn baselines(run: &EvidenceSource<'_>, first_fault: Time) -> Option<BTreeMap<Req
 
 /// The time of the load phase from which the load never rises again, if that is known.
 fn end_of_rise(plan: &RunPlan) -> Option<Duration> {
-    if !plan.admin.is_empty() || plan.system.driver_properties().runs_jobs {
+    let driver = plan.system.driver_properties();
+    if !plan.admin.is_empty() || driver.runs_jobs || driver.has_script {
         return None;
     }
     let mut end = end_of_profile_rise(&plan.profile, &plan.shape)?;

@@ -4,7 +4,7 @@
 use plan::Document;
 use sut::{InitOutput, System};
 
-const LATE_SETTINGS: [&str; 13] = [
+const LATE_SETTINGS: [&str; 14] = [
     "system.after_start",
     "system.ready",
     "system.leader",
@@ -16,6 +16,7 @@ const LATE_SETTINGS: [&str; 13] = [
     "client.s3",
     "client.command",
     "client.options",
+    "api",
     "fixture",
     "tests",
 ];

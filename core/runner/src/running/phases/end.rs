@@ -45,14 +45,17 @@ impl PhaseRunner<'_> {
         if settles {
             stages.idle(self.phases.settle)?;
         }
-        if self.phases.final_reads && has_operations {
+        if self.phases.final_reads && self.script.is_some() {
+            stages.enter("final reads")?;
+            self.check_with_script(&mut record, stages)?;
+        } else if self.phases.final_reads && has_operations {
             stages.enter("final reads")?;
             record.final_reads = self.look_for_writes(stages)?;
             if record.final_reads.unanswered == 0 {
                 record.preload = self.read_preload(stages)?;
             }
         }
-        if self.checks_end && has_operations && self.recovery.required {
+        if self.checks_end && has_operations && self.recovery.required && self.script.is_none() {
             stages.stop_recording();
             self.send_probes(faults, &mut record, stages)?;
         }

@@ -178,4 +178,21 @@ pub(super) const ADVICE: &[Advice] = &[
                  users allow.",
         next: "Compare the answer with the step's `expect`, and try the scenario alone with `assize try PLAN`.",
     },
+    Advice {
+        kinds: &[Anomaly(RequestRace), Anomaly(IgnoredPrecondition)],
+        causes: "A handler reads, decides and writes without a lock, saves a whole row to change one column, or \
+                 changes a counter without asking whether its own write had an effect.",
+        next: "Run the script beside the report. Lock the row, or put the condition into the `UPDATE` or `DELETE`.",
+    },
+    Advice {
+        kinds: &[Anomaly(StaleCache), Anomaly(ListMismatch)],
+        causes: "A read fills a cache with what it saw before the write, or a write misses a cache or an index.",
+        next: "If the application needs longer to catch up, raise `api.settle`.",
+    },
+    Advice {
+        kinds: &[Anomaly(LostOrRepeatedRequest)],
+        causes: "The application answers before it commits, ignores an error of its database, or retries a write \
+                 that is not idempotent. The database may not sync.",
+        next: "Look at the fault around the request in the timeline, and at the logs of that moment.",
+    },
 ];

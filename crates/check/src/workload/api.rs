@@ -1,0 +1,52 @@
+//! Checks the history of the workload `api`. Responses are too large to record, so the workload
+//! compares them, and adds the outcome to the result of its next request:
+//!
+//! - `compared`: how many comparisons it has made;
+//! - `found`: those that failed, each with `kind`, `location`, the lines of its `explanation`, and the
+//!   `n` of its `requests`.
+
+use check_report::Report;
+use check_types::AnomalyType;
+use history::event::{Events, Value};
+
+use super::timed::{self, TimedOperation, Violation};
+use super::{CheckError, CheckRequest, Workload};
+
+pub(super) static API: Workload = Workload {
+    name: "api",
+    aliases: &[],
+    summary: "requests to an HTTP API, with how their effects differ from those of serial runs",
+    models: &["serializable"],
+    settings: &[],
+    decide,
+};
+
+fn decide(events: &Events, _model: &str, request: &CheckRequest) -> Result<Report, CheckError> {
+    let requests = TimedOperation::all(events)?;
+    let found = requests.iter().filter_map(|request| request.result("found")).flat_map(Value::items);
+    let violations: Vec<Violation<'_>> = found.map(|found| violation(found, &requests)).collect();
+    let has_compared = requests.iter().any(|request| request.result("compared").is_some());
+    let unknown = (!has_compared).then(|| "no request got far enough to be compared with a serial run".to_string());
+    // Each is a bug of its own.
+    let mut request = request.clone();
+    request.options.anomalies = violations.len();
+    Ok(timed::report(violations, unknown, requests.len(), &request))
+}
+
+fn violation<'h>(found: Value<'h>, requests: &'h [TimedOperation<'h>]) -> Violation<'h> {
+    let text = |name| found.get(name).and_then(Value::word).unwrap_or_default();
+    let list = |name| found.get(name).into_iter().flat_map(Value::items);
+    let kind = AnomalyType::ALL.iter().copied().find(|kind| kind.name() == text("kind"));
+    let numbers: Vec<i64> = list("requests").filter_map(Value::integer).collect();
+    let number = |request: &TimedOperation<'_>| request.pair.invoke.value().get("n")?.integer();
+    let blamed = requests.iter().filter(|request| number(request).is_some_and(|n| numbers.contains(&n)));
+    let witness = blamed.map(|request| (request, describe(request))).collect();
+    let mut violation = Violation::new(kind.unwrap_or(AnomalyType::RequestRace), text("location"), witness);
+    violation.notes = list("explanation").filter_map(Value::word).collect();
+    violation
+}
+
+fn describe(operation: &TimedOperation<'_>) -> String {
+    let [name, request, body] = ["name", "request", "body"].map(|field| operation.argument(field).unwrap_or_default());
+    format!("{name}: {request} {body}").trim_end().into()
+}

@@ -1,0 +1,13 @@
+//! The checks, none of which has an expected value.
+//!
+//! - `views` reads what some operations may change, as a `state`.
+//! - `serial`: the application as its own model. It runs the operations in turn, and compares.
+//! - `races`: two operations at once. `durability`: operations under faults.
+//! - `lists`: an object beside its entry in a list.
+
+pub(crate) mod durability;
+pub(crate) mod lists;
+pub(crate) mod races;
+pub(crate) mod serial;
+pub(crate) mod state;
+pub(crate) mod views;

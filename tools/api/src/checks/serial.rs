@@ -1,0 +1,251 @@
+//! The application as its own model: a state is legal if the same operations leave it in turn.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::state::{ApiState, FieldId};
+use super::views::{self, StateView};
+use crate::file::{ApiOperation, OperationKind};
+use crate::sending::channel::{ApiResponse, Sent};
+use crate::sending::objects::{self, FilledRequest, SetId};
+use crate::sending::session::ApiSession;
+
+/// The pause between two operations in the slow one of the serial runs that confirm a violation.
+const SLOW_PAUSE: Duration = Duration::from_secs(1);
+const CONFIRMING_RUNS: usize = 3;
+
+/// One or two operations, and how to look at their effect.
+pub(crate) struct Experiment {
+    pub operations: Vec<ApiOperation>,
+    /// For each, which `{unique}` it gets.
+    pub variants: Vec<u64>,
+    pub views: Vec<StateView>,
+}
+
+/// The indices of operations. Those that were refused may be left out.
+pub(crate) type Order = Vec<usize>;
+
+/// Some operations that were sent to one set of objects.
+#[derive(Clone)]
+pub(crate) struct Execution {
+    pub set: SetId,
+    pub order: Order,
+    /// By the index of the operation.
+    pub responses: Vec<ApiResponse>,
+    pub state: ApiState,
+}
+
+/// The serial runs so far.
+#[derive(Default)]
+pub(crate) struct SerialModel {
+    pub runs: Vec<Execution>,
+    pub masks: BTreeSet<String>,
+}
+
+/// An execution whose state has stayed wrong.
+pub(crate) struct Violation {
+    pub execution: Execution,
+    /// Not empty.
+    pub fields: Vec<FieldId>,
+    pub model: SerialModel,
+    pub waited: Duration,
+}
+
+impl Experiment {
+    pub fn new(session: &ApiSession, operations: &[ApiOperation]) -> Experiment {
+        let views = views::for_operations(session, operations);
+        Experiment { operations: operations.to_vec(), variants: vec![0; operations.len()], views }
+    }
+
+    /// All requests are filled before any is sent, so that all have the same `{etag}`.
+    pub async fn prepare(&self, session: &mut ApiSession) -> Sent<(Execution, Vec<FilledRequest>)> {
+        let set = objects::prepare(session, &self.operations).await?;
+        let mut requests = Vec::new();
+        for (operation, variant) in self.operations.iter().zip(&self.variants) {
+            requests.push(objects::fill(session, set, operation, *variant).await?);
+        }
+        let responses = vec![ApiResponse::default(); requests.len()];
+        Ok((Execution { set, order: Order::new(), responses, state: ApiState::default() }, requests))
+    }
+
+    pub async fn run_in_turn(&self, session: &mut ApiSession, order: &Order) -> Sent<Execution> {
+        let (mut execution, requests) = self.prepare(session).await?;
+        self.send_in_turn(session, &mut execution, &requests, order, Duration::ZERO).await?;
+        self.observe(session, &mut execution).await?;
+        Ok(execution)
+    }
+
+    pub async fn send_in_turn(
+        &self,
+        session: &mut ApiSession,
+        execution: &mut Execution,
+        requests: &[FilledRequest],
+        order: &Order,
+        pause: Duration,
+    ) -> Sent<()> {
+        for &index in order {
+            if !execution.order.is_empty() {
+                session.channel.sleep(pause).await?;
+            }
+            let operation = &self.operations[index];
+            let response = objects::send(session, execution.set, operation, &requests[index]).await?;
+            if response.is_inconclusive() {
+                return Err(response.failure(&operation.request));
+            }
+            execution.responses[index] = response;
+            execution.order.push(index);
+        }
+        self.recreate_parent(session, execution).await
+    }
+
+    /// The index of the operation that deletes a parent of the other's object.
+    pub fn parent_deletion(&self, session: &ApiSession) -> Option<usize> {
+        self.operations.iter().position(|deletion| {
+            let is_on_child = |other: &ApiOperation| {
+                other.resource != deletion.resource && session.api.needs_resource(&other.request, &deletion.resource)
+            };
+            deletion.kind == OperationKind::Delete && self.operations.iter().any(is_on_child)
+        })
+    }
+
+    /// An orphan shows once its parent exists again.
+    pub async fn recreate_parent(&self, session: &mut ApiSession, execution: &Execution) -> Sent<()> {
+        let deleted = self.parent_deletion(session).filter(|index| execution.responses[*index].is_success());
+        let Some(resource) = deleted.and_then(|index| session.api.resource(&self.operations[index].resource)) else {
+            return Ok(());
+        };
+        let Some(recreate) = resource.recreate.clone() else { return Ok(()) };
+        let name = format!("recreate {}", resource.name);
+        let request = objects::fill_for(session, execution.set, None, &recreate)?;
+        let response = session.send(&name, &request).await?;
+        if response.is_inconclusive() { Err(response.failure(&recreate)) } else { Ok(()) }
+    }
+
+    pub async fn observe(&self, session: &mut ApiSession, execution: &mut Execution) -> Sent<()> {
+        execution.state = views::observe(session, execution.set, &self.views).await?;
+        Ok(())
+    }
+}
+
+impl SerialModel {
+    /// A model with the masks of the API file.
+    pub fn new(session: &ApiSession) -> SerialModel {
+        let mut model = SerialModel::default();
+        for resource in &session.api.resources {
+            for field in &resource.masks {
+                model.masks.extend(
+                    ["", "new ", "listed ", "new listed "].map(|view| format!("{view}{}: {field}", resource.name)),
+                );
+                // A mask may also name its view.
+                model.masks.insert(field.clone());
+            }
+        }
+        model
+    }
+
+    /// What differs between two runs of one order is masked.
+    pub fn add(&mut self, run: Execution) {
+        for earlier in self.runs.iter().filter(|earlier| earlier.order == run.order) {
+            self.masks.extend(earlier.state.unstable_fields(&run.state));
+        }
+        self.runs.push(run);
+    }
+
+    /// Runs each order until the model has `count` runs of it.
+    pub async fn extend(
+        &mut self,
+        session: &mut ApiSession,
+        experiment: &Experiment,
+        orders: &[Order],
+        count: usize,
+    ) -> Sent<()> {
+        for order in orders {
+            while self.runs.iter().filter(|run| run.order == *order).count() < count {
+                let run = experiment.run_in_turn(session, order).await?;
+                objects::remove(session, run.set).await?;
+                self.add(run);
+            }
+        }
+        Ok(())
+    }
+
+    /// How a state differs from the closest of these orders. Empty if it is legal.
+    pub fn differences(&self, state: &ApiState, orders: &[Order]) -> Vec<FieldId> {
+        let runs = self.runs.iter().filter(|run| orders.contains(&run.order));
+        runs.map(|run| state.differences(&run.state, &self.masks)).min_by_key(Vec::len).unwrap_or_default()
+    }
+}
+
+/// Executions whose state is not legal at first sight.
+pub(crate) struct Suspects<'a> {
+    pub executions: Vec<Execution>,
+    pub orders: &'a [Order],
+    pub masks: BTreeSet<String>,
+    /// Whether a field can show a violation.
+    pub is_relevant: &'a (dyn Fn(&FieldId, &ApiState) -> bool + Sync),
+    pub settle: Duration,
+}
+
+/// Gives the application time, and returns the first suspect that stays wrong. New serial runs wait
+/// just as long and are read at the same times, so that background jobs and shared values affect all.
+pub(crate) async fn confirm(
+    session: &mut ApiSession,
+    experiment: &Experiment,
+    mut suspects: Suspects<'_>,
+) -> Sent<Option<Violation>> {
+    let mut runs = confirming_runs(session, experiment, suspects.orders).await?;
+    let mut violation = None;
+    let mut waited = Duration::ZERO;
+    for wait in [suspects.settle / 10, suspects.settle * 3 / 10, suspects.settle * 6 / 10] {
+        session.channel.sleep(wait).await?;
+        waited += wait;
+        let mut model = SerialModel { runs: Vec::new(), masks: suspects.masks.clone() };
+        for (run, is_slow) in &mut runs {
+            experiment.observe(session, run).await?;
+            // What a pause changes is another legal state, and no noise.
+            if *is_slow { model.runs.push(run.clone()) } else { model.add(run.clone()) }
+        }
+        let mut remaining = Vec::new();
+        for mut execution in std::mem::take(&mut suspects.executions) {
+            let earlier = execution.state.clone();
+            experiment.observe(session, &mut execution).await?;
+            // A field that still changes counts reads, or time.
+            if violation.is_some() {
+                model.masks.extend(earlier.unstable_fields(&execution.state));
+            }
+            let mut fields = model.differences(&execution.state, suspects.orders);
+            fields.retain(|field| (suspects.is_relevant)(field, &execution.state));
+            if !fields.is_empty() {
+                suspects.executions.push(execution.clone());
+                remaining.push((execution, fields));
+            }
+        }
+        let Some((execution, fields)) = remaining.into_iter().next() else { return Ok(None) };
+        violation = Some(Violation { execution, fields, model, waited });
+    }
+    Ok(violation)
+}
+
+/// Each with whether it has paused between its operations.
+async fn confirming_runs(
+    session: &mut ApiSession,
+    experiment: &Experiment,
+    orders: &[Order],
+) -> Sent<Vec<(Execution, bool)>> {
+    // All objects exist before any is deleted, so that no two get the same id.
+    let mut prepared = Vec::new();
+    for order in orders {
+        for number in 1..=CONFIRMING_RUNS {
+            prepared.push((experiment.prepare(session).await?, order, number == CONFIRMING_RUNS && order.len() > 1));
+        }
+    }
+    let mut runs = Vec::new();
+    for ((mut execution, requests), order, is_slow) in prepared {
+        let pause = if is_slow { SLOW_PAUSE } else { Duration::ZERO };
+        experiment.send_in_turn(session, &mut execution, &requests, order, pause).await?;
+        // A suspect was read at once too, which may have filled a cache.
+        experiment.observe(session, &mut execution).await?;
+        runs.push((execution, is_slow));
+    }
+    Ok(runs)
+}

@@ -1,0 +1,164 @@
+//! The reads that show what some operations have done: their objects, the parents, and the lists.
+
+use serde_json::Value;
+
+use super::state::{self, ApiState, Fields};
+use crate::file::template::{RequestTemplate, field_at, placeholders, plain_text};
+use crate::file::{ApiOperation, ApiResource, OperationKind};
+use crate::sending::channel::{ApiResponse, Sent};
+use crate::sending::objects::{self, ApiObject, SetId};
+use crate::sending::session::ApiSession;
+
+#[derive(Clone, Debug)]
+pub(crate) struct StateView {
+    pub name: String,
+    pub request: RequestTemplate,
+    /// The resource whose objects it reads; empty for any other read.
+    pub resource: String,
+    /// Whether those are the objects that the operations have created.
+    pub of_results: bool,
+    /// Whether the response is a list, of which only their entries count.
+    pub is_entry: bool,
+}
+
+impl StateView {
+    fn plain(request: &RequestTemplate) -> StateView {
+        StateView {
+            name: request.endpoint(),
+            request: request.clone(),
+            resource: String::new(),
+            of_results: false,
+            is_entry: false,
+        }
+    }
+
+    pub fn item(resource: &ApiResource) -> Option<StateView> {
+        let view = resource.read.as_ref().map(StateView::plain).or_else(|| StateView::entry(resource))?;
+        Some(StateView { name: resource.name.clone(), resource: resource.name.clone(), ..view })
+    }
+
+    pub fn entry(resource: &ApiResource) -> Option<StateView> {
+        let name = format!("listed {}", resource.name);
+        Some(StateView {
+            name,
+            resource: resource.name.clone(),
+            is_entry: true,
+            ..StateView::plain(resource.list.as_ref()?)
+        })
+    }
+
+    fn for_results(self) -> StateView {
+        StateView { name: format!("new {}", self.name), of_results: true, ..self }
+    }
+}
+
+/// Parents come first.
+pub(crate) fn for_operations(session: &ApiSession, operations: &[ApiOperation]) -> Vec<StateView> {
+    let prepared = objects::preparation(session, operations).resources;
+    let mut views = Vec::from_iter(prepared.iter().filter_map(StateView::item));
+    views.extend(prepared.iter().flat_map(|resource| &resource.reads).map(StateView::plain));
+    for operation in operations {
+        let Some(resource) = session.api.resource(&operation.resource) else { continue };
+        let creates = operation.kind == OperationKind::Create;
+        views.extend(StateView::item(resource).filter(|_| creates).map(StateView::for_results));
+        match &resource.list {
+            Some(list) if !list.resource_names().is_empty() => views.push(StateView::plain(list)),
+            Some(_) if creates => views.extend(StateView::entry(resource).map(StateView::for_results)),
+            Some(_) if prepared.contains(resource) => views.extend(StateView::entry(resource)),
+            _ => {}
+        }
+        views.extend(operation.reads.iter().map(StateView::plain));
+    }
+    let mut names = std::collections::BTreeSet::new();
+    views.retain(|view| names.insert(view.name.clone()));
+    views
+}
+
+pub(crate) async fn observe(session: &mut ApiSession, set: SetId, views: &[StateView]) -> Sent<ApiState> {
+    let mut state = ApiState::default();
+    for view in views {
+        if let Some(fields) = read_view(session, set, view).await? {
+            state.0.push((view.name.clone(), fields));
+        }
+    }
+    Ok(state)
+}
+
+async fn read_view(session: &mut ApiSession, set: SetId, view: &StateView) -> Sent<Option<Fields>> {
+    let all = session.objects.in_set(set);
+    let is_replaced = |object: &&ApiObject| session.objects.is_replaced(set, object);
+    let parents = view.request.resource_names();
+    if all.iter().filter(is_replaced).any(|it| it.resource != view.resource && parents.contains(it.resource.as_str())) {
+        return Ok(None);
+    }
+    let own =
+        all.iter().filter(|it| it.resource == view.resource && it.is_result == view.of_results && !is_replaced(it));
+    let own = Vec::from_iter(own.cloned());
+    let is_one_read = view.resource.is_empty() || view.is_entry;
+    let targets = if is_one_read { vec![None] } else { own.iter().map(Some).collect() };
+    let mut found = Vec::new();
+    for object in targets {
+        let request = objects::fill_for(session, set, object, &view.request)?;
+        let response = session.send(&format!("read {}", view.resource), &request).await?;
+        if response.is_inconclusive() {
+            return Err(response.failure(&view.request));
+        }
+        if response.is_missing() {
+            continue;
+        }
+        if !response.is_success() {
+            return Ok(Some(state::with_status(response.status.to_string())));
+        }
+        if view.is_entry {
+            let Some(entries) = own_entries(session, view, &own, &response) else { return Ok(None) };
+            found = entries;
+        } else {
+            found.push(if response.json.is_null() { response.text.trim().into() } else { response.json });
+        }
+    }
+    if !view.resource.is_empty() {
+        found.retain(|value| !session.objects.is_of_other_set(set, &value.to_string()));
+    }
+    Ok(Some(state::flatten(&Vec::from_iter(&found), &session.objects.tag(set))))
+}
+
+/// `None` if one of the objects may be on another page.
+fn own_entries(
+    session: &mut ApiSession,
+    view: &StateView,
+    own: &[ApiObject],
+    response: &ApiResponse,
+) -> Option<Vec<Value>> {
+    let entries = entries(&response.json)?;
+    let key = session.api.resource(&view.resource).and_then(key_field);
+    let has_key = |entry: &Value, object: &ApiObject| {
+        let key = key?;
+        let listed = field_at(entry, key).or_else(|| field_at(entry, key.split_once('.')?.1))?;
+        Some(plain_text(listed) == plain_text(field_at(&object.fields, key)?))
+    };
+    // A duplicate has the marker, but another id.
+    let has_marker =
+        |entry: &Value, object: &ApiObject| object.marker.as_ref().is_some_and(|it| entry.to_string().contains(it));
+    let is_own =
+        |entry: &&Value| own.iter().any(|object| has_key(entry, object) == Some(true) || has_marker(entry, object));
+    let found = Vec::from_iter(entries.iter().filter(is_own).cloned());
+    let longest = session.longest_lists.entry(view.request.path.clone()).or_default();
+    // Only a page that is shorter than another is known to be the last.
+    let is_whole = entries.is_empty() || entries.len() < *longest;
+    *longest = entries.len().max(*longest);
+    (is_whole || found.len() >= own.len()).then_some(found)
+}
+
+/// The field by which the path of an object names it.
+fn key_field(resource: &ApiResource) -> Option<&str> {
+    let Some(item) = resource.item() else { return Some("id") };
+    placeholders(&item.path).filter_map(|name| name.strip_prefix(&resource.name)?.strip_prefix('.')).last()
+}
+
+/// The list in a response, which may be in an envelope like `{"data": {"items": [...]}}`.
+pub(crate) fn entries(response: &Value) -> Option<&Vec<Value>> {
+    const USUAL: [&str; 4] = ["data", "items", "results", "content"];
+    let Value::Object(envelope) = response else { return response.as_array() };
+    let usual = USUAL.iter().find_map(|name| entries(envelope.get(*name)?));
+    usual.or_else(|| envelope.values().filter_map(entries).max_by_key(|list| list.len()))
+}

@@ -1,0 +1,168 @@
+//! The API file: resources and operations, as learnt or as a person has written them.
+//!
+//! - `template`: a request with placeholders.
+//! - `read`, `write`: the TOML.
+
+mod read;
+pub(crate) mod template;
+mod write;
+
+use template::RequestTemplate;
+
+/// Its name in the folder of a run that has learnt it.
+pub(crate) const LEARNT_FILE: &str = "api.toml";
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ApiFile {
+    /// How many writes the OpenAPI file has; 0 without one.
+    pub writes: u64,
+    pub login: LoginMethod,
+    /// Invariant: a resource comes after those that its `create` names.
+    pub resources: Vec<ApiResource>,
+    pub operations: Vec<ApiOperation>,
+    /// The writes that are never sent, each with the reason.
+    pub skipped: Vec<(String, String)>,
+}
+
+/// How credentials become a session. Texts that do not apply are empty.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct LoginMethod {
+    pub sign_up: Option<RequestTemplate>,
+    pub log_in: Option<RequestTemplate>,
+    /// The field of the login's response that has the token.
+    pub token: String,
+    /// A header line with `{token}` or `{basic}`.
+    pub header: String,
+    /// The query parameter for the token.
+    pub query: String,
+    /// The main user's name, if the plan does not give it.
+    pub name: String,
+}
+
+/// A kind of object that can be created.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ApiResource {
+    pub name: String,
+    pub create: RequestTemplate,
+    /// Without it, an object is read as its entry in `list`.
+    pub read: Option<RequestTemplate>,
+    pub list: Option<RequestTemplate>,
+    pub delete: Option<RequestTemplate>,
+    /// Creates a deleted object again under its old path, which shows orphans.
+    pub recreate: Option<RequestTemplate>,
+    /// Further reads that belong to its state.
+    pub reads: Vec<RequestTemplate>,
+    /// The fields that are never compared.
+    pub masks: Vec<String>,
+    /// Why it did not work.
+    pub dropped: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ApiOperation {
+    pub name: String,
+    /// The resource that it creates, changes or reads.
+    pub resource: String,
+    pub kind: OperationKind,
+    pub request: RequestTemplate,
+    /// The operations that must have succeeded before.
+    pub before: Vec<String>,
+    /// Further reads that show its effect.
+    pub reads: Vec<RequestTemplate>,
+    /// The fields that it changes when it is sent alone.
+    pub changes: Vec<String>,
+    /// Why it did not work.
+    pub dropped: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum OperationKind {
+    Create,
+    /// A write to the object's own path.
+    Update,
+    #[default]
+    Action,
+    Delete,
+    Read,
+}
+
+impl ApiFile {
+    pub fn resource(&self, name: &str) -> Option<&ApiResource> {
+        self.resources.iter().find(|resource| resource.name == name)
+    }
+
+    pub fn usable_resources(&self) -> impl Iterator<Item = &ApiResource> {
+        self.resources.iter().filter(|resource| resource.dropped.is_none())
+    }
+
+    /// Those that each resource has, then the listed ones.
+    pub fn usable_operations(&self) -> impl Iterator<Item = ApiOperation> {
+        let listed = self.operations.iter().filter(|operation| operation.dropped.is_none());
+        self.usable_resources().flat_map(ApiResource::operations).chain(listed.cloned())
+    }
+
+    /// Also finds a dropped one: a precondition need not change any read.
+    pub fn operation(&self, name: &str) -> Option<ApiOperation> {
+        let listed = self.operations.iter().find(|operation| operation.name == name).cloned();
+        listed.or_else(|| self.resources.iter().flat_map(ApiResource::operations).find(|it| it.name == name))
+    }
+
+    /// The resources of which a request needs an object, in the order of their creation.
+    pub fn needs(&self, request: &RequestTemplate) -> Vec<&ApiResource> {
+        let mut named = request.resource_names();
+        let mut needed = Vec::new();
+        for resource in self.resources.iter().rev() {
+            if named.contains(resource.name.as_str()) {
+                named.extend(resource.create.resource_names());
+                needed.push(resource);
+            }
+        }
+        needed.reverse();
+        needed
+    }
+
+    pub fn needs_resource(&self, request: &RequestTemplate, name: &str) -> bool {
+        self.needs(request).iter().any(|resource| resource.name == name)
+    }
+}
+
+impl ApiResource {
+    /// A request to the path of one object.
+    pub fn item(&self) -> Option<&RequestTemplate> {
+        self.read.as_ref().or(self.delete.as_ref())
+    }
+
+    pub fn kind_of(&self, request: &RequestTemplate) -> OperationKind {
+        let is_on_item = self.item().is_some_and(|item| item.bare_path() == request.bare_path());
+        match request.method.as_str() {
+            "GET" => OperationKind::Read,
+            "DELETE" if is_on_item => OperationKind::Delete,
+            _ if is_on_item => OperationKind::Update,
+            _ if request.endpoint() == self.create.endpoint() => OperationKind::Create,
+            _ => OperationKind::Action,
+        }
+    }
+
+    pub fn operation(&self, name: String, request: RequestTemplate) -> ApiOperation {
+        ApiOperation {
+            name,
+            resource: self.name.clone(),
+            kind: self.kind_of(&request),
+            request,
+            ..ApiOperation::default()
+        }
+    }
+
+    /// `create NAME`, `delete NAME`, `read NAME` and `list NAME`.
+    fn operations(&self) -> impl Iterator<Item = ApiOperation> {
+        let requests = [
+            ("create", OperationKind::Create, Some(&self.create)),
+            ("delete", OperationKind::Delete, self.delete.as_ref()),
+            ("read", OperationKind::Read, self.read.as_ref()),
+            ("list", OperationKind::Read, self.list.as_ref()),
+        ];
+        requests.into_iter().filter_map(|(verb, kind, request)| {
+            Some(ApiOperation { kind, ..self.operation(format!("{verb} {}", self.name), request?.clone()) })
+        })
+    }
+}

@@ -1,0 +1,158 @@
+//! Reads an API file, with the diagnostics of plans.
+
+use plan::{Document, Table};
+
+use super::template::{ETAG, RequestTemplate};
+use super::{ApiFile, ApiOperation, ApiResource, LoginMethod};
+
+pub(super) const FORMAT: u64 = 1;
+const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
+const BUILT_IN: [&str; 7] = ["unique", "uuid", "word", "login", "email", "password", ETAG];
+
+impl ApiFile {
+    pub fn parse(name: &str, text: &str) -> Result<ApiFile, String> {
+        let document = Document::parse(name, text).map_err(|errors| errors.to_string())?;
+        let root = document.root();
+        if root.get::<u64>("format").is_some_and(|format| format > FORMAT) {
+            return Err(format!("`{name}` is from a newer release of assize"));
+        }
+        let mut api = ApiFile { writes: root.get("writes").unwrap_or(0), ..ApiFile::default() };
+        api.login = api.read_login(&root.section("login"));
+        for table in root.tables("resource") {
+            api.read_resource(&table);
+        }
+        for table in root.tables("operation") {
+            api.read_operation(&table);
+        }
+        let skipped = root.section("skipped");
+        api.skipped = skipped.keys().into_iter().map(|key| (key.into(), text_of(&skipped, key))).collect();
+        document.finish().map_err(|errors| errors.to_string())?;
+        Ok(api)
+    }
+
+    fn read_login(&self, table: &Table<'_>) -> LoginMethod {
+        let [sign_up, log_in] = ["sign_up", "log_in"].map(|key| self.read_request(table, key));
+        let [token, header, query, name] = ["token", "header", "query", "name"].map(|key| text_of(table, key));
+        LoginMethod { sign_up, log_in, token, header, query, name }
+    }
+
+    fn read_resource(&mut self, table: &Table<'_>) {
+        let name: String = table.need("name").unwrap_or_default();
+        if self.resource(&name).is_some() {
+            table.error("name", format!("there are two resources `{name}`"), "rename one");
+        }
+        let create = self.read_request(table, "create");
+        if create.is_none() {
+            table.error("create", "a resource needs `create`", "add `create.request = \"POST /notes\"`");
+        }
+        // Its other requests may name it.
+        self.resources.push(ApiResource { name: name.clone(), ..ApiResource::default() });
+        let [read, list, delete, recreate] =
+            ["read", "list", "delete", "recreate"].map(|key| self.read_request(table, key));
+        if read.is_none() && list.is_none() {
+            table.error(
+                "read",
+                "a resource needs `read` or `list`",
+                format!("add `read = \"GET /notes/{{{name}.id}}\"`"),
+            );
+        }
+        if delete.as_ref().is_some_and(|delete| !delete.resource_names().contains(name.as_str())) {
+            table.error("delete", "this would delete more than the created object", format!("use `{{{name}.id}}`"));
+        }
+        let resource = ApiResource {
+            name,
+            create: create.unwrap_or_default(),
+            read,
+            list,
+            delete,
+            recreate,
+            reads: self.read_reads(table),
+            masks: table.get("masks").unwrap_or_default(),
+            dropped: table.unexpanded().get("dropped"),
+        };
+        self.resources.pop();
+        self.resources.push(resource);
+    }
+
+    fn read_operation(&mut self, table: &Table<'_>) {
+        let request = self.read_request_table(table);
+        let name =
+            table.get("name").unwrap_or_else(|| format!("{} {}", request.line(), request.body).trim().to_string());
+        if self.operation(&name).is_some() {
+            table.error("name", format!("there are two operations `{name}`"), "rename one");
+        }
+        let before: Vec<String> = table.get("before").unwrap_or_default();
+        if let Some(unknown) = before.iter().find(|name| self.operation(name).is_none()) {
+            table.error("before", format!("there is no operation `{unknown}` above this one"), "give its `name`");
+        }
+        let resource = match table.get::<String>("resource") {
+            Some(name) => self.resource(&name),
+            None => self.needs(&request).pop(),
+        };
+        let Some(resource) = resource else {
+            table.give_up();
+            return table.error("request", "the operation has no resource", "name a created object, as in `{note.id}`");
+        };
+        self.operations.push(ApiOperation {
+            before,
+            reads: self.read_reads(table),
+            changes: table.get("changes").unwrap_or_default(),
+            dropped: table.unexpanded().get("dropped"),
+            ..resource.operation(name, request)
+        });
+    }
+
+    fn read_reads(&self, table: &Table<'_>) -> Vec<RequestTemplate> {
+        if table.has_tables("reads") {
+            return table.tables("reads").iter().map(|read| self.read_request_table(read)).collect();
+        }
+        let lines: Vec<String> = table.get("reads").unwrap_or_default();
+        lines.iter().map(|line| self.checked(table, "reads", from_line(line))).collect()
+    }
+
+    /// A request is a line like `GET /notes`, or a table.
+    fn read_request(&self, table: &Table<'_>, key: &str) -> Option<RequestTemplate> {
+        if table.has_tables(key) {
+            return Some(self.read_request_table(&table.section(key)));
+        }
+        Some(self.checked(table, key, from_line(&table.get::<String>(key)?)))
+    }
+
+    fn read_request_table(&self, table: &Table<'_>) -> RequestTemplate {
+        let request = RequestTemplate {
+            headers: table.get("headers").unwrap_or_default(),
+            body: text_of(table, "body"),
+            user: text_of(table, "as"),
+            ..from_line(&table.need("request").unwrap_or("GET /".to_string()))
+        };
+        self.checked(table, "request", request)
+    }
+
+    fn checked(&self, table: &Table<'_>, key: &str, request: RequestTemplate) -> RequestTemplate {
+        let is_path = request.path.starts_with('/') && !request.path.contains(char::is_whitespace);
+        if !METHODS.contains(&request.method.as_str()) || !is_path {
+            table.error(key, "this is not a method and a path", "write it like `POST /notes`");
+        }
+        let is_known = |placeholder: &&str| match placeholder.split_once('.') {
+            Some((name, _)) => name == "login" || self.resource(name).is_some(),
+            None => BUILT_IN.contains(placeholder),
+        };
+        if let Some(unknown) = request.placeholders().find(|placeholder| !is_known(placeholder)) {
+            let help = format!(
+                "there are `{{RESOURCE.FIELD}}` for the resources above, and `{{{}}}`",
+                BUILT_IN.join("}`, `{")
+            );
+            table.error(key, format!("`{{{unknown}}}` is no placeholder"), help);
+        }
+        request
+    }
+}
+
+fn from_line(line: &str) -> RequestTemplate {
+    let (method, path) = line.trim().split_once(' ').unwrap_or_default();
+    RequestTemplate::new(method, path.trim())
+}
+
+fn text_of(table: &Table<'_>, key: &str) -> String {
+    table.unexpanded().get(key).unwrap_or_default()
+}

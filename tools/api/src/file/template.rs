@@ -1,0 +1,179 @@
+//! A request with placeholders, such as `{unique}` or `{repo.owner.login}`.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use regex_lite::Regex;
+use serde_json::Value;
+
+pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
+pub(crate) const ETAG: &str = "etag";
+const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\{[A-Za-z_][\w.@$-]*\}").expect("valid"));
+
+/// Returns the value of a placeholder, given without its braces.
+pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<Value>;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct RequestTemplate {
+    pub method: String,
+    pub path: String,
+    pub headers: Vec<String>,
+    /// JSON, unless a header says otherwise.
+    pub body: String,
+    /// Who sends it; empty for the main user.
+    pub user: String,
+}
+
+impl RequestTemplate {
+    pub fn new(method: &str, path: &str) -> RequestTemplate {
+        RequestTemplate { method: method.into(), path: path.into(), ..RequestTemplate::default() }
+    }
+
+    /// `GET /notes?limit=100`.
+    pub fn line(&self) -> String {
+        format!("{} {}", self.method, self.path)
+    }
+
+    /// `GET /notes`.
+    pub fn endpoint(&self) -> String {
+        format!("{} {}", self.method, self.bare_path())
+    }
+
+    pub fn bare_path(&self) -> &str {
+        self.path.split('?').next().unwrap_or_default()
+    }
+
+    pub fn placeholders(&self) -> impl Iterator<Item = &str> {
+        [&self.path, &self.body].into_iter().chain(&self.headers).flat_map(|text| placeholders(text))
+    }
+
+    pub fn has(&self, placeholder: &str) -> bool {
+        self.placeholders().any(|name| name == placeholder)
+    }
+
+    pub fn has_unique_value(&self) -> bool {
+        self.has("unique") || self.has("uuid")
+    }
+
+    /// The `repo` of each `{repo.name}`.
+    pub fn resource_names(&self) -> BTreeSet<&str> {
+        self.placeholders().filter_map(|name| Some(name.split_once('.')?.0)).filter(|name| *name != "login").collect()
+    }
+
+    /// Replaces the placeholders. A value from the server stays one value: it cannot add a path
+    /// segment, a field or a header.
+    pub fn fill(&self, lookup: Lookup<'_>) -> Result<RequestTemplate, String> {
+        let in_path = |value: &Value| match plain_text(value).as_str() {
+            // These would turn the path of one object into that of all.
+            "" | "." | ".." => None,
+            text => (!value.is_null()).then(|| url_escaped(text)),
+        };
+        let in_header = |value: &Value| Some(plain_text(value).replace(char::is_control, " "));
+        let body = if self.headers.iter().any(|line| line.contains(FORM)) {
+            fill_text(&self.body, lookup, &|value| Some(url_escaped(&plain_text(value))))?
+        } else {
+            fill_json(&self.body, lookup)?
+        };
+        Ok(RequestTemplate {
+            path: fill_text(&self.path, lookup, &in_path)?,
+            headers: self.headers.iter().map(|line| fill_text(line, lookup, &in_header)).collect::<Result<_, _>>()?,
+            body,
+            ..self.clone()
+        })
+    }
+}
+
+/// The names between braces.
+pub(crate) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
+    PLACEHOLDER.find_iter(text).map(|found| found.as_str().trim_matches(['{', '}']))
+}
+
+/// The value at a path like `owner.login`.
+pub(crate) fn field_at<'v>(value: &'v Value, path: &str) -> Option<&'v Value> {
+    path.split('.').try_fold(value, |value, key| value.get(key).or_else(|| value.get(key.parse::<usize>().ok()?)))
+}
+
+/// A string without its quotes, and any other value as JSON.
+pub(crate) fn plain_text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), String::from)
+}
+
+pub(crate) fn url_escaped(text: &str) -> String {
+    utf8_percent_encode(text, URL_ESCAPED).to_string()
+}
+
+/// Escapes the text around the placeholders.
+pub(crate) fn url_escaped_template(text: &str) -> String {
+    url_escaped(text).replace("%7B", "{").replace("%7D", "}")
+}
+
+fn value_of(placeholder: &str, lookup: Lookup<'_>) -> Result<Value, String> {
+    lookup(placeholder.trim_matches(['{', '}'])).ok_or_else(|| format!("`{placeholder}` has no value"))
+}
+
+fn fill_text(text: &str, lookup: Lookup<'_>, encode: &dyn Fn(&Value) -> Option<String>) -> Result<String, String> {
+    let mut filled = String::new();
+    let mut end = 0;
+    for found in PLACEHOLDER.find_iter(text) {
+        let value = value_of(found.as_str(), lookup)?;
+        filled += &text[end..found.start()];
+        filled += &encode(&value).ok_or_else(|| format!("`{}` is {value}", found.as_str()))?;
+        end = found.end();
+    }
+    Ok(filled + &text[end..])
+}
+
+/// A placeholder that is a whole string gets the JSON type of its value.
+fn fill_json(text: &str, lookup: Lookup<'_>) -> Result<String, String> {
+    let mut filled = String::new();
+    let mut end = 0;
+    for found in PLACEHOLDER.find_iter(text) {
+        let value = value_of(found.as_str(), lookup)?;
+        let before = &text[end..found.start()];
+        end = found.end();
+        match before.strip_suffix('"').filter(|before| !before.ends_with('\\') && text[end..].starts_with('"')) {
+            Some(before) => {
+                filled += &format!("{before}{value}");
+                end += 1;
+            }
+            None => {
+                let quoted = Value::from(plain_text(&value)).to_string();
+                filled += &format!("{before}{}", &quoted[1..quoted.len() - 1]);
+            }
+        }
+    }
+    Ok(filled + &text[end..])
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn fill(value: Value) -> Result<RequestTemplate, String> {
+        let mut request = RequestTemplate::new("PUT", "/notes/{note.id}");
+        request.headers = vec!["X-Id: {note.id}".into()];
+        request.body = r#"{"id":"{note.id}","text":"no {note.id}"}"#.into();
+        request.fill(&|_| Some(value.clone()))
+    }
+
+    #[test]
+    fn a_value_stays_one_value() {
+        assert_eq!(fill(json!(7)).unwrap().body, r#"{"id":7,"text":"no 7"}"#);
+        let filled = fill(json!("../\"\n")).unwrap();
+        assert_eq!(filled.path, "/notes/..%2F%22%0A");
+        assert_eq!(filled.headers, ["X-Id: ../\" "]);
+        assert_eq!(filled.body, r#"{"id":"../\"\n","text":"no ../\"\n"}"#);
+    }
+
+    #[test]
+    fn an_empty_id_never_names_the_whole_collection() {
+        for id in [json!(""), json!("."), json!(".."), json!(null)] {
+            assert!(fill(id).is_err());
+        }
+    }
+}

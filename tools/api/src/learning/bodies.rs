@@ -1,0 +1,266 @@
+//! Makes requests for an endpoint: its required parameters, and bodies with values that may fit.
+
+use openapi::{Endpoint, InputField, free_text_rank, has_word, is_id, words};
+use serde_json::{Map, Value, json};
+
+use super::paths::{self, PathMap, USER_WORDS, singular};
+use super::safety;
+use crate::file::ApiFile;
+use crate::file::template::{FORM, RequestTemplate, plain_text, url_escaped, url_escaped_template};
+
+const PAGE_SIZES: [&str; 6] = ["limit", "perpage", "pagesize", "size", "maxresults", "itemsperpage"];
+const NAME_WORDS: [&str; 10] =
+    ["name", "title", "username", "slug", "key", "email", "text", "body", "message", "description"];
+const MAX_VALUES: usize = 5;
+
+/// Which fields a body has, from the fewest to the most.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Fullness {
+    /// The required fields, and a text if none of them is one.
+    Required,
+    /// The same, but a made-up value where that has an example, and the reverse.
+    OtherValues,
+    /// Many files mark nothing as required. This adds the texts and the links to other objects.
+    Texts,
+    All,
+}
+
+pub(super) const FULLNESSES: [Fullness; 4] =
+    [Fullness::Required, Fullness::OtherValues, Fullness::Texts, Fullness::All];
+
+pub(super) struct BodyMaker<'a> {
+    pub api: &'a ApiFile,
+    pub map: &'a PathMap<'a>,
+    /// The resource near which others are looked for.
+    pub near: Option<&'a str>,
+    /// Whether the request creates an object, whose own id may be made up.
+    pub creates: bool,
+}
+
+impl BodyMaker<'_> {
+    /// The request with its required parameters, and `values` for those of its path.
+    pub fn request(
+        &self,
+        endpoint: &Endpoint,
+        values: &[String],
+        body: Option<&Value>,
+    ) -> Result<RequestTemplate, String> {
+        let mut request = RequestTemplate::new(endpoint.method, &paths::filled(&endpoint.path, values));
+        for (place, field) in endpoint.parameters.iter().filter(|(place, it)| it.is_required && *place != "path") {
+            let name = url_escaped(&field.name);
+            if name.eq_ignore_ascii_case("if-match") {
+                request.headers.push("If-Match: {etag}".into());
+            } else if !plan::secret::is_secret_name(&name)
+                && !["accept", "content-type"].contains(&&*name.to_lowercase())
+            {
+                let value = plain_text(&self.parameter_value(place, field)?);
+                match *place {
+                    "query" => add_query(&mut request, &name, &url_escaped_template(&value)),
+                    "cookie" => request.headers.push(format!("Cookie: {name}={}", url_escaped_template(&value))),
+                    _ => request.headers.push(format!("{name}: {value}")),
+                }
+            }
+        }
+        if let (Some(body), Some((media_type, _))) = (body, &endpoint.body) {
+            set_body(&mut request, media_type, body)?;
+        }
+        Ok(request)
+    }
+
+    /// The different requests with each fullness, or why there is none.
+    pub fn requests(&self, endpoint: &Endpoint, values: &[String]) -> Result<Vec<RequestTemplate>, String> {
+        let mut requests = Vec::new();
+        for fullness in FULLNESSES {
+            let body = endpoint.body.as_ref().map(|(_, body)| self.value(body, fullness)).transpose()?;
+            let request = self.request(endpoint, values, body.as_ref())?;
+            if !requests.contains(&request) {
+                requests.push(request);
+            }
+        }
+        Ok(requests)
+    }
+
+    fn parameter_value(&self, place: &str, field: &InputField) -> Result<Value, String> {
+        if place == "query" {
+            return self.value(field, Fullness::Required);
+        }
+        let is_for_one_request = has_word(&field.name, &["idempotency", "request", "correlation", "nonce"]);
+        let unique = field.unique_text.clone().map(Value::from);
+        // A tenant or a version must be the same in all requests.
+        let constant =
+            field.choices.iter().chain(&field.example).chain(&field.constants).find(|value| is_plain(value)).cloned();
+        let fixed_uuid = (unique == Some("{uuid}".into())).then(|| "a5512e00-0000-4000-8000-000000000000".into());
+        let constant =
+            if field.choices.is_empty() && field.example.is_none() { fixed_uuid.or(constant) } else { constant };
+        unique.filter(|_| is_for_one_request).or(constant).ok_or_else(|| format!("no value fits its `{}`", field.name))
+    }
+
+    pub fn value(&self, field: &InputField, fullness: Fullness) -> Result<Value, String> {
+        match field.kind.as_str() {
+            "object" => self.object(field, fullness),
+            "" if field.name.is_empty() => self.object(field, fullness),
+            "array" => match field.children.first().filter(|it| it.is_required || fullness != Fullness::Required) {
+                Some(element) => Ok(self.value(element, fullness).into_iter().collect()),
+                None => Ok(json!([])),
+            },
+            _ => {
+                let values = self.values(field);
+                let takes_other = fullness == Fullness::OtherValues && (field.example.is_some() || !is_name(field));
+                let value = values.get(usize::from(takes_other)).or(values.first());
+                value.cloned().ok_or_else(|| format!("no created object or made-up value fits its `{}`", field.name))
+            }
+        }
+    }
+
+    fn object(&self, object: &InputField, fullness: Fullness) -> Result<Value, String> {
+        if object.children.is_empty() {
+            return Ok(json!({ "name": "{unique}" }));
+        }
+        let mut fields = Map::new();
+        for field in object.children.iter().filter(|field| field.is_required) {
+            fields.insert(field.name.clone(), self.value(field, fullness)?);
+        }
+        let mut optional =
+            Vec::from_iter(object.children.iter().filter(|it| !it.is_required && self.is_optional_input(it)));
+        optional.sort_by_key(|field| (free_text_rank(&field.name), field.kind == "object"));
+        for field in optional {
+            let Ok(value) = self.value(field, fullness) else { continue };
+            let is_wanted = match fullness {
+                Fullness::All if field.kind != "object" => true,
+                Fullness::Texts if field.kind != "object" && field.kind != "array" => value.is_string(),
+                _ => has_unique(&value) && !fields.values().any(has_unique),
+            };
+            if is_wanted {
+                fields.insert(field.name.clone(), value);
+            }
+        }
+        Ok(fields.into())
+    }
+
+    /// Whether a field is worth sending although it is not required.
+    pub fn is_optional_input(&self, field: &InputField) -> bool {
+        let is_of_server = has_word(&field.name, &["created", "updated", "modified", "version", "revision", "etag"]);
+        safety::is_harmless(field) && !is_of_server && !is_own_id(field) && !field.name.contains(['{', '.', '$'])
+    }
+
+    /// The values to try for a field, the likeliest first. None of them is the id of somebody's object.
+    pub fn values(&self, field: &InputField) -> Vec<Value> {
+        if field.kind == "array" {
+            let elements = field.children.iter().flat_map(|element| self.values(element));
+            return elements.map(|element| json!([element])).collect();
+        }
+        if field.kind == "object" {
+            return Vec::from_iter(self.object(field, Fullness::Required));
+        }
+        if !field.choices.is_empty() {
+            return field.choices.iter().filter(|value| is_plain(value)).cloned().collect();
+        }
+        let unique = field.unique_text.clone().map(Value::from);
+        let mut values = self.references(field);
+        if is_id(&field.name) || (self.map.is_noun(&field.name) && matches!(field.kind.as_str(), "integer" | "number"))
+        {
+            values.extend(unique.filter(|_| self.creates));
+            return values;
+        }
+        let is_name = is_name(field);
+        // The example of a name may be the name of somebody's object.
+        let example = field
+            .example
+            .clone()
+            .filter(|it| is_plain(it) && !(it.is_string() && (is_name || self.map.is_noun(&field.name))));
+        values.extend(example);
+        if unique.is_some() && !is_name {
+            values.extend(self.guessed_texts(&field.name));
+        }
+        match unique {
+            Some(unique) => values.push(unique),
+            None => values.extend(field.constants.iter().filter(|it| Some(*it) != field.example.as_ref()).cloned()),
+        }
+        values.truncate(MAX_VALUES);
+        values
+    }
+
+    /// Placeholders for the object that the field's name refers to.
+    pub fn references(&self, field: &InputField) -> Vec<Value> {
+        let Some(resource) = self.map.referred(self.api, &field.name, self.near).filter(|_| field.kind != "boolean")
+        else {
+            return Vec::new();
+        };
+        let id =
+            resource.sample.get("id").filter(|id| field.kind.is_empty() || id.is_string() == (field.kind == "string"));
+        let mut placeholders = Vec::from_iter(id.map(|_| format!("{{{}.id}}", resource.name)));
+        placeholders.extend(resource.keys.last().cloned().filter(|_| id.is_none()));
+        placeholders.into_iter().map(Value::from).collect()
+    }
+
+    /// For a text that the file does not constrain, although the application probably does.
+    fn guessed_texts(&self, name: &str) -> Vec<Value> {
+        if words(name).iter().any(|word| USER_WORDS.contains(&singular(word).as_str())) {
+            return vec!["{login}".into()];
+        }
+        if has_word(name, &["color", "colour"]) {
+            return vec!["#336699".into(), "336699".into()];
+        }
+        let mut choices = Vec::new();
+        for endpoint in self.map.endpoints {
+            let in_body = endpoint.body.iter().flat_map(|(_, body)| &body.children);
+            let namesakes =
+                endpoint.parameters.iter().map(|(_, field)| field).chain(in_body).filter(|it| it.name == name);
+            choices.extend(namesakes.flat_map(|field| &field.choices).filter(|value| is_plain(value)));
+        }
+        let count = |value: &Value| choices.iter().filter(|other| **other == value).count();
+        let mut common = choices.clone();
+        common.sort_by_cached_key(|value| (std::cmp::Reverse(count(value)), value.to_string()));
+        common.dedup();
+        common.into_iter().take(3).cloned().collect()
+    }
+}
+
+/// The same list with larger pages, if it has a parameter for that.
+pub(super) fn with_large_pages(endpoint: &Endpoint, list: &RequestTemplate) -> Option<RequestTemplate> {
+    let is_page_size =
+        |field: &InputField| !field.is_required && PAGE_SIZES.contains(&words(&field.name).concat().as_str());
+    let (_, field) = endpoint.parameters.iter().find(|(place, field)| *place == "query" && is_page_size(field))?;
+    let mut list = list.clone();
+    add_query(&mut list, &url_escaped(&field.name), "100");
+    Some(list)
+}
+
+fn add_query(request: &mut RequestTemplate, name: &str, value: &str) {
+    let separator = if request.path.contains('?') { '&' } else { '?' };
+    request.path += &format!("{separator}{name}={value}");
+}
+
+fn set_body(request: &mut RequestTemplate, media_type: &str, body: &Value) -> Result<(), String> {
+    if media_type.starts_with(FORM) {
+        let field = |(name, value): (&String, &Value)| {
+            format!("{}={}", url_escaped(name), url_escaped_template(&plain_text(value)))
+        };
+        request.body = Vec::from_iter(body.as_object().into_iter().flatten().map(field)).join("&");
+    } else if media_type.contains("json") {
+        request.body = body.to_string();
+    } else {
+        return Err(format!("its body is `{media_type}`"));
+    }
+    if media_type != "application/json" {
+        request.headers.push(format!("Content-Type: {media_type}"));
+    }
+    Ok(())
+}
+
+pub(super) fn is_own_id(field: &InputField) -> bool {
+    is_id(&field.name) && words(&field.name).len() == 1
+}
+
+fn is_name(field: &InputField) -> bool {
+    has_word(&field.name, &NAME_WORDS)
+}
+
+fn has_unique(value: &Value) -> bool {
+    value.to_string().contains("{unique}")
+}
+
+/// A brace from the file must not begin a placeholder.
+fn is_plain(value: &Value) -> bool {
+    !plain_text(value).contains('{') && *value != ""
+}

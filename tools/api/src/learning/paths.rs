@@ -1,0 +1,207 @@
+//! Fills the parameters of an OpenAPI path with the objects of the resources that are known so far.
+
+use std::collections::BTreeSet;
+
+use openapi::{Endpoint, has_word, is_id, words};
+
+use crate::file::ApiFile;
+use crate::file::template::{RequestTemplate, plain_text, url_escaped};
+
+/// Parameters and fields that take a user's name.
+pub(super) const USER_WORDS: [&str; 7] = ["user", "username", "owner", "login", "collaborator", "assignee", "member"];
+/// Names that say nothing about what they identify.
+const GENERIC_NAMES: [&str; 10] = ["id", "uuid", "uid", "pk", "name", "key", "slug", "index", "number", "code"];
+
+/// The endpoints of an OpenAPI file, and where the known resources are among them.
+pub(super) struct PathMap<'a> {
+    pub endpoints: &'a [Endpoint],
+    pub resources: Vec<PlacedResource<'a>>,
+}
+
+pub(super) struct PlacedResource<'a> {
+    pub name: String,
+    /// What the path calls it. Two resources may have one noun.
+    pub noun: String,
+    pub create: &'a Endpoint,
+    /// The path of one object, as in the file.
+    pub item_path: &'a str,
+    /// The placeholder for each parameter of that path.
+    pub keys: Vec<String>,
+    /// One of its objects.
+    pub sample: serde_json::Value,
+}
+
+/// The value of each parameter of a path, as far as it is known.
+pub(super) struct BoundPath<'m> {
+    pub values: Vec<Option<String>>,
+    /// The resource that the path is about.
+    pub subject: Option<&'m PlacedResource<'m>>,
+}
+
+impl<'a> PathMap<'a> {
+    pub fn new(endpoints: &'a [Endpoint]) -> PathMap<'a> {
+        PathMap { endpoints, resources: Vec::new() }
+    }
+
+    pub fn find(&self, method: &str, path: &str) -> Option<&'a Endpoint> {
+        self.endpoints.iter().find(|endpoint| endpoint.method == method && shape(&endpoint.path).eq(shape(path)))
+    }
+
+    /// Binds only the parameters that name the subject: those of a prefix, or those with its names.
+    pub fn bind_subject(&self, path: &str) -> BoundPath<'_> {
+        let names = parameters(path);
+        let mut values = vec![None; names.len()];
+        let by_prefix = self.resources.iter().filter(|it| is_prefix(it.item_path, path));
+        if let Some(subject) = by_prefix.max_by_key(|it| shape(it.item_path).count()) {
+            values.iter_mut().zip(&subject.keys).for_each(|(value, key)| *value = Some(key.clone()));
+            return BoundPath { values, subject: Some(subject) };
+        }
+        let shares_names = |resource: &&PlacedResource<'_>| {
+            let own = parameters(resource.item_path);
+            own.last().is_some_and(|last| !GENERIC_NAMES.contains(last)) && own.iter().all(|name| names.contains(name))
+        };
+        let subject = self.resources.iter().filter(shares_names).max_by_key(|it| it.keys.len());
+        for (name, key) in subject.iter().flat_map(|it| parameters(it.item_path).into_iter().zip(&it.keys)) {
+            names
+                .iter()
+                .position(|other| *other == name)
+                .into_iter()
+                .for_each(|index| values[index] = Some(key.clone()));
+        }
+        BoundPath { values, subject }
+    }
+
+    /// Binds all parameters that it can.
+    pub fn bind(&self, api: &ApiFile, endpoint: &Endpoint) -> BoundPath<'_> {
+        let mut bound = self.bind_subject(&endpoint.path);
+        let segments = Vec::from_iter(endpoint.path.split('/'));
+        for (index, name) in parameters(&endpoint.path).into_iter().enumerate() {
+            if bound.values[index].is_some() {
+                continue;
+            }
+            let before =
+                segments.windows(2).find(|pair| parameters(pair[1]).contains(&name)).map_or("", |pair| pair[0]);
+            let near = bound.subject.map(|subject| subject.name.as_str());
+            // Without a subject, `/other/labels/{id}` need not be about our kind of label.
+            let by_segment = || self.referred(api, before, near).filter(|_| near.is_some());
+            let field =
+                endpoint.parameters.iter().find(|(place, it)| *place == "path" && it.name == name).map(|(_, it)| it);
+            bound.values[index] = if let Some(resource) = self.referred(api, name, near).or_else(by_segment) {
+                bound.subject.get_or_insert(resource);
+                resource.keys.last().cloned()
+            } else if let Some(choice) = field.and_then(|field| field.choices.first()) {
+                Some(url_escaped(&plain_text(choice)))
+            } else if is_id(name) || field.is_some_and(|field| field.kind != "string") {
+                None
+            } else if has_word(name, &USER_WORDS) {
+                Some("{login}".into())
+            } else {
+                near.map(|_| "{word}".into())
+            };
+        }
+        bound
+    }
+
+    /// The resource that a name like `label_ids` refers to. Of several, the one with the most parents in
+    /// common with `near`.
+    pub fn referred(&self, api: &ApiFile, name: &str, near: Option<&str>) -> Option<&PlacedResource<'a>> {
+        let family = |name: &str| {
+            let needs = api.needs(&RequestTemplate::new("GET", &format!("{{{name}.id}}")));
+            BTreeSet::from_iter(needs.into_iter().map(|resource| resource.name.clone()))
+        };
+        let noun = referred_noun(name);
+        let candidates = self
+            .resources
+            .iter()
+            .filter(|it| noun == it.noun || (is_id(name) && noun.ends_with(&format!("_{}", it.noun))));
+        candidates.min_by_key(|it| family(&it.name).difference(&near.map(family).unwrap_or_default()).count())
+    }
+
+    /// Whether a name is that of a collection in the file, so that a number would be somebody's id.
+    pub fn is_noun(&self, name: &str) -> bool {
+        let wanted = referred_noun(name);
+        ["parent", "author", "creator"].contains(&wanted.as_str())
+            || USER_WORDS.contains(&wanted.as_str())
+            || self.endpoints.iter().any(|it| ends_in_parameter(&it.path) && noun(&it.path) == wanted)
+    }
+}
+
+impl BoundPath<'_> {
+    /// The values, or else why one is missing.
+    pub fn all_values(&self, path: &str) -> Result<Vec<String>, String> {
+        let named = parameters(path).into_iter().zip(&self.values);
+        named
+            .map(|(name, value)| value.clone().ok_or_else(|| format!("no created object gives its `{name}`")))
+            .collect()
+    }
+}
+
+pub(super) fn title(endpoint: &Endpoint) -> String {
+    format!("{} {}", endpoint.method, endpoint.path)
+}
+
+pub(super) fn parameters(path: &str) -> Vec<&str> {
+    path.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0)).collect()
+}
+
+/// The path with these values for its parameters.
+pub(super) fn filled(path: &str, values: &[String]) -> String {
+    let path =
+        path.split('#').next().unwrap_or_default().replace(|it: char| it.is_whitespace() || it.is_control(), "%20");
+    let mut parts = path.split('{');
+    let start = parts.next().unwrap_or_default().to_string();
+    parts
+        .zip(values)
+        .fold(start, |path, (part, value)| path + value + part.split_once('}').map_or("", |(_, rest)| rest))
+}
+
+/// The segments of a path, without the names of its parameters.
+pub(super) fn shape(path: &str) -> impl Iterator<Item = &str> {
+    let segments = path.trim_end_matches(".json").split(['/', ':']).filter(|segment| !segment.is_empty());
+    segments.map(|segment| if segment.starts_with('{') && segment.ends_with('}') { "{}" } else { segment })
+}
+
+pub(super) fn is_prefix(prefix: &str, path: &str) -> bool {
+    shape(prefix).eq(shape(path).take(shape(prefix).count()))
+}
+
+pub(super) fn ends_in_parameter(path: &str) -> bool {
+    shape(path).last() == Some("{}")
+}
+
+pub(super) fn parent(path: &str) -> &str {
+    path.trim_end_matches('/').rsplit_once('/').map_or("", |(parent, _)| parent)
+}
+
+/// `label` for `/labels`, `/labels/{id}` and `/labels/new`.
+pub(super) fn noun(path: &str) -> String {
+    let last =
+        shape(path).filter(|segment| !["{}", "new", "create", "add"].contains(segment)).last().unwrap_or_default();
+    let noun = singular(&words(last).join("_"));
+    // It becomes a placeholder.
+    if noun.is_ascii() && noun.starts_with(char::is_alphabetic) && noun != "login" { noun } else { "object".into() }
+}
+
+fn referred_noun(name: &str) -> String {
+    let mut words = words(name);
+    if words.len() > 1 && (is_id(name) || words.last().is_some_and(|last| last == "slug")) {
+        words.pop();
+    }
+    singular(&words.join("_"))
+}
+
+pub(super) fn singular(word: &str) -> String {
+    const ENDINGS: [(&str, &str); 9] = [
+        ("ies", "y"),
+        ("sses", "ss"),
+        ("ches", "ch"),
+        ("shes", "sh"),
+        ("xes", "x"),
+        ("tuses", "tus"),
+        ("ss", "ss"),
+        ("tus", "tus"),
+        ("s", ""),
+    ];
+    let replaced = ENDINGS.iter().find_map(|(plural, single)| Some(format!("{}{single}", word.strip_suffix(plural)?)));
+    replaced.unwrap_or_else(|| word.into())
+}

@@ -1,0 +1,139 @@
+//! What a run of the workload has tested, found, masked and left behind.
+
+use std::collections::BTreeSet;
+
+use report::Review;
+use runner::folder::Folder;
+use serde::{Deserialize, Serialize};
+
+use crate::checks::serial::Experiment;
+use crate::file::{ApiFile, ApiOperation, LEARNT_FILE, OperationKind};
+
+/// The content of [`ApiRecord::FILE`]. A search merges those of its runs.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ApiRecord {
+    /// One for each bug.
+    pub findings: Vec<ApiFinding>,
+    /// The pairs that were tested.
+    pub pairs: BTreeSet<Vec<String>>,
+    pub(crate) learnt: Option<LearntCounts>,
+    /// The method and path of each write that was tested.
+    pub(crate) writes: BTreeSet<String>,
+    pub(crate) masks: BTreeSet<String>,
+    pub(crate) notes: BTreeSet<String>,
+    /// The objects that are still on a server which ran already.
+    pub(crate) left_behind: BTreeSet<String>,
+}
+
+/// What an anomaly has beside its entry in the results.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ApiFinding {
+    /// The field `location` of the run's finding.
+    pub location: String,
+    /// The names of its operations.
+    pub operations: Vec<String>,
+    /// The requests, the wrong field, and its values in the serial orders.
+    pub explanation: Vec<String>,
+    /// A Python script that shows it, unless it takes a fault.
+    pub script: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LearntCounts {
+    resources: usize,
+    operations: usize,
+    dropped: usize,
+    skipped: usize,
+    /// In the OpenAPI file, or else in the API file.
+    writes: usize,
+}
+
+impl ApiRecord {
+    /// Its file in the folder of a run or a search.
+    pub const FILE: &str = "api.json";
+    /// The API file that such a folder has if the API was learnt.
+    pub const API_FILE: &str = LEARNT_FILE;
+
+    /// Adds all but the findings of another run.
+    pub fn merge(&mut self, other: &ApiRecord) {
+        self.learnt = self.learnt.take().or(other.learnt.clone());
+        self.pairs.extend(other.pairs.iter().cloned());
+        self.writes.extend(other.writes.iter().cloned());
+        self.masks.extend(other.masks.iter().cloned());
+        self.notes.extend(other.notes.iter().cloned());
+        self.left_behind.extend(other.left_behind.iter().cloned());
+    }
+
+    /// A few lines for a summary.
+    pub fn lines(&self) -> Vec<String> {
+        const MAX_NOTES: usize = 5;
+        let mut lines = Vec::new();
+        if let Some(LearntCounts { resources, operations, dropped, skipped, writes }) = self.learnt {
+            lines.push(format!("API: {resources} resources and {operations} operations work; {dropped} were dropped, {skipped} writes skipped"));
+            lines.push(format!("tested {} of the file's {writes} writes", self.writes.len().min(writes)));
+        }
+        let masked = shortened(&self.masks, 8).map(|masks| format!(", and {masks}")).unwrap_or_default();
+        lines.push(format!("masked: ids, times, versions, links, secrets{masked}"));
+        lines.extend(self.notes.iter().take(MAX_NOTES).map(|note| format!("note: {note}")));
+        if self.notes.len() > MAX_NOTES {
+            lines.push(format!("{} more notes are in `{}`", self.notes.len() - MAX_NOTES, ApiRecord::FILE));
+        }
+        lines.extend(self.left_behind());
+        lines
+    }
+
+    /// Whether a run has learnt an API in which something can be created.
+    pub fn has_working_resources(&self) -> bool {
+        self.learnt.as_ref().is_some_and(|learnt| learnt.resources > 0)
+    }
+
+    /// A line that lists the objects which could not be removed, if there are any.
+    pub fn left_behind(&self) -> Option<String> {
+        Some(format!("left on the server: {}", shortened(&self.left_behind, 10)?))
+    }
+
+    pub(crate) fn add_learnt(&mut self, api: &ApiFile) {
+        let writes = Vec::from_iter(api.usable_operations().filter(|operation| operation.kind != OperationKind::Read));
+        let endpoints = BTreeSet::from_iter(writes.iter().chain(&api.operations).map(|it| it.request.endpoint()));
+        let reasons = api.resources.iter().map(|it| &it.dropped).chain(api.operations.iter().map(|it| &it.dropped));
+        self.learnt = Some(LearntCounts {
+            resources: api.usable_resources().count(),
+            operations: writes.len(),
+            dropped: reasons.flatten().count(),
+            skipped: api.skipped.len(),
+            writes: if api.writes > 0 { api.writes as usize } else { endpoints.len() },
+        });
+    }
+
+    pub(crate) fn add_tested(&mut self, operations: &[ApiOperation]) {
+        let writes = operations.iter().filter(|operation| operation.kind != OperationKind::Read);
+        self.writes.extend(writes.map(|operation| operation.request.endpoint()));
+    }
+
+    /// Adds the masks that apply to an experiment.
+    pub(crate) fn add_masks(&mut self, masks: &BTreeSet<String>, experiment: &Experiment) {
+        let applies = |mask: &&String| {
+            mask.split_once(": ").is_some_and(|(name, _)| experiment.views.iter().any(|it| it.name == name))
+        };
+        let of_resource = |mask: &String| mask.trim_start_matches("new ").trim_start_matches("listed ").to_string();
+        self.masks.extend(masks.iter().filter(applies).map(of_resource));
+    }
+}
+
+fn shortened(all: &BTreeSet<String>, count: usize) -> Option<String> {
+    let mut shown = Vec::from_iter(all.iter().rev().take(count).cloned());
+    if all.len() > count {
+        shown.push(format!("{} more in `{}`", all.len() - count, ApiRecord::FILE));
+    }
+    (!all.is_empty()).then(|| shown.join("; "))
+}
+
+pub(crate) fn review(folder: &Folder) -> Review {
+    let mut review = Review::default();
+    review.notes = folder.read_json(ApiRecord::FILE).as_ref().map(ApiRecord::lines).unwrap_or_default();
+    review
+}

@@ -1,0 +1,98 @@
+//! What a run does in each of its stages.
+
+use runner::{ScriptInput, ScriptStage, WorkloadScript};
+
+use crate::checks::{durability, lists, races};
+use crate::file::{ApiFile, ApiOperation, LEARNT_FILE};
+use crate::learning;
+use crate::sending::channel::{Abort, RequestChannel, Sent};
+use crate::sending::generator::ApiGenerator;
+use crate::sending::session::ApiSession;
+use crate::settings::{ApiSettings, ApiSource};
+
+pub(crate) fn start(settings: ApiSettings, input: &ScriptInput<'_>) -> Box<dyn WorkloadScript> {
+    let channel = RequestChannel::default();
+    let session = ApiSession::new(channel.clone(), settings, input);
+    Box::new(ApiGenerator::new(channel, run(session)))
+}
+
+async fn run(mut session: ApiSession) {
+    let session = &mut session;
+    let pairs = match prepare(session).await {
+        Ok(pairs) => pairs,
+        Err(why) => {
+            session.channel.fail(why.to_string());
+            Vec::new()
+        }
+    };
+    session.enter(ScriptStage::Load).await;
+    let acknowledged = if pairs.is_empty() { durability::send_load(session).await } else { Vec::new() };
+    for pair in &pairs {
+        test_pair(session, pair).await;
+    }
+    session.enter(ScriptStage::Check).await;
+    durability::check(session, &acknowledged).await;
+    session.flush_results().await;
+    session.enter(ScriptStage::CleanUp).await;
+    session.remove_objects().await;
+    session.save_record();
+}
+
+/// Reads or learns the API, logs in, and returns the pairs to test.
+async fn prepare(session: &mut ApiSession) -> Sent<Vec<Vec<ApiOperation>>> {
+    if session.is_remote && !session.settings.allows_remote {
+        return Err("the server is not on loopback, and this test writes to it; if you may do that, confirm it with \
+                    `--set api.allow_remote=true`"
+            .into());
+    }
+    match session.settings.source.clone() {
+        ApiSource::Unreadable(why) => return Err(why.into()),
+        ApiSource::OpenApi(text) => learning::from_openapi(session, &text).await?,
+        ApiSource::Served(path) => {
+            let text = learning::fetch_openapi(session, &path).await?;
+            learning::from_openapi(session, &text).await?;
+        }
+        ApiSource::File { name, text } => {
+            session.api = ApiFile::parse(&name, &text)?;
+            session.log_in("").await?;
+            if session.settings.learns {
+                learning::from_file(session).await?;
+            }
+        }
+    }
+    if session.settings.learns {
+        session.write(LEARNT_FILE, &session.api.to_toml());
+        session.record.add_learnt(&session.api);
+    }
+    if session.api.usable_resources().next().is_none() {
+        return Err(learning::why_nothing_works(session).into());
+    }
+    let find =
+        |name: &String| session.api.operation(name).ok_or(format!("`api.pairs`: there is no operation `{name}`"));
+    let find_pair = |names: &Vec<String>| match names.len() {
+        1 | 2 => names.iter().map(find).collect(),
+        _ => Err("each of `api.pairs` has one or two names".to_string()),
+    };
+    Ok(session.settings.pairs.iter().map(find_pair).collect::<Result<_, _>>()?)
+}
+
+async fn test_pair(session: &mut ApiSession, pair: &[ApiOperation]) {
+    let names = Vec::from_iter(pair.iter().map(|operation| operation.name.clone()));
+    if session.record.findings.iter().any(|finding| finding.operations == names) {
+        return;
+    }
+    let tested = match pair {
+        [alone] => lists::test(session, alone).await,
+        _ => races::test(session, pair).await,
+    };
+    match tested {
+        Ok(()) => {
+            session.record.add_tested(pair);
+            session.record.pairs.insert(names);
+        }
+        Err(Abort::Failed(why)) => session.note(format!("`{}` was not tested: {why}", names.join("` beside `"))),
+        Err(Abort::StageOver) => return,
+    }
+    session.remove_objects().await;
+    session.save_record();
+}

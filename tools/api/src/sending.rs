@@ -1,0 +1,14 @@
+//! The way of a request, from the script down to the socket.
+//!
+//! - `objects`: creates the fresh objects that an operation needs, and removes them.
+//! - `session`: adds the login, and retries after a 401 or a 429. `account` and `token_command` log in.
+//! - `channel`: where the script waits for responses; `generator` is its other end, at the load engine.
+//! - `driver`: writes and parses HTTP.
+
+pub(crate) mod account;
+pub(crate) mod channel;
+pub(crate) mod driver;
+pub(crate) mod generator;
+pub(crate) mod objects;
+pub(crate) mod session;
+pub(crate) mod token_command;

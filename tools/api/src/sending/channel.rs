@@ -1,0 +1,224 @@
+//! The script's end of its link to the load engine: it leaves requests here, and waits.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::Poll;
+use std::time::Duration;
+
+use base::Time;
+use history::Datum;
+use runner::{ScriptOutcome, ScriptStage};
+use serde_json::Value;
+
+use crate::file::template::RequestTemplate;
+
+/// How often a process without a request looks for one.
+pub(super) const IDLE_POLL: Duration = Duration::from_millis(10);
+/// A pair is due this much later, so that both processes have seen it.
+const PAIR_LEAD: Duration = Duration::from_millis(12);
+
+pub(crate) type Sent<T> = Result<T, Abort>;
+
+/// Why a sequence of requests was given up.
+#[derive(Clone, Debug)]
+pub(crate) enum Abort {
+    /// The run has gone on to a later stage.
+    StageOver,
+    Failed(String),
+}
+
+impl From<String> for Abort {
+    fn from(why: String) -> Abort {
+        Abort::Failed(why)
+    }
+}
+
+impl From<&str> for Abort {
+    fn from(why: &str) -> Abort {
+        Abort::Failed(why.into())
+    }
+}
+
+impl fmt::Display for Abort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Abort::StageOver => f.write_str("the run was stopped"),
+            Abort::Failed(why) => f.write_str(why),
+        }
+    }
+}
+
+/// Keeps a failure as a value, so that `?` passes on only the end of the stage.
+pub(crate) fn attempt<T>(result: Sent<T>) -> Sent<Result<T, String>> {
+    match result {
+        Ok(value) => Ok(Ok(value)),
+        Err(Abort::Failed(why)) => Ok(Err(why)),
+        Err(Abort::StageOver) => Err(Abort::StageOver),
+    }
+}
+
+pub(crate) struct OutgoingRequest {
+    /// The operation's name, for the history.
+    pub name: String,
+    /// Without placeholders.
+    pub request: RequestTemplate,
+    /// The same for the history: without credentials.
+    pub recorded: RequestTemplate,
+    pub delay: Duration,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ApiResponse {
+    /// The request's `n` in the history.
+    pub number: i64,
+    /// 0 without a response.
+    pub status: u16,
+    pub head: String,
+    pub text: String,
+    /// Null if the body is not JSON.
+    pub json: Value,
+    /// The start of an error's body, or why there is no response.
+    pub error: String,
+    /// Whether the request may have had an effect although it has failed.
+    pub is_uncertain: bool,
+    pub took: Duration,
+}
+
+impl ApiResponse {
+    pub fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// Some applications answer 403, so as not to say whether an object exists.
+    pub fn is_missing(&self) -> bool {
+        matches!(self.status, 403 | 404 | 410)
+    }
+
+    /// Whether it says nothing about the object.
+    pub fn is_inconclusive(&self) -> bool {
+        matches!(self.status, 0 | 401 | 408 | 429 | 502..=504)
+    }
+
+    pub fn headers(&self, name: &str) -> impl Iterator<Item = &str> {
+        let lines = self.head.lines().filter_map(|line| line.split_once(':'));
+        lines.filter(move |(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+    }
+
+    /// `422 {"detail": ...}`.
+    pub fn describe(&self) -> String {
+        match self.status {
+            0 => format!("no response ({})", self.error),
+            status => format!("{status} {}", self.error).trim_end().into(),
+        }
+    }
+
+    /// Itself, if it is a success.
+    pub fn success(self, request: &RequestTemplate) -> Sent<ApiResponse> {
+        if self.is_success() { Ok(self) } else { Err(self.failure(request)) }
+    }
+
+    pub fn failure(&self, request: &RequestTemplate) -> Abort {
+        Abort::Failed(format!("`{}` got {}", request.endpoint(), self.describe()))
+    }
+}
+
+/// A request between the script and its response.
+pub(super) struct PendingRequest {
+    pub outgoing: OutgoingRequest,
+    pub due: Time,
+    /// The process that is going to send it.
+    pub process: Option<u32>,
+    pub response: Option<ApiResponse>,
+}
+
+#[derive(Default)]
+pub(super) struct ChannelState {
+    pub now: Time,
+    /// The stage of the run, and the one that the script is in or waits for.
+    pub run_stage: ScriptStage,
+    pub script_stage: ScriptStage,
+    pub pending: Vec<PendingRequest>,
+    pub sleeps_until: Time,
+    /// The results that the history does not have yet.
+    pub compared: u32,
+    pub found: Vec<Datum>,
+    pub outcome: ScriptOutcome,
+    pub error: Option<String>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct RequestChannel(Arc<Mutex<ChannelState>>);
+
+impl RequestChannel {
+    pub(super) fn state(&self) -> MutexGuard<'_, ChannelState> {
+        base::thread::lock(&self.0)
+    }
+
+    pub fn now(&self) -> Time {
+        self.state().now
+    }
+
+    /// Sends one request or two at once, no earlier than `start`.
+    pub async fn exchange(&self, requests: Vec<OutgoingRequest>, start: Time) -> Sent<Vec<ApiResponse>> {
+        self.check_stage()?;
+        let start = start.max(self.now() + if requests.len() > 1 { PAIR_LEAD } else { Duration::ZERO });
+        let pending = |outgoing: OutgoingRequest| PendingRequest {
+            due: start + outgoing.delay,
+            outgoing,
+            process: None,
+            response: None,
+        };
+        self.state().pending = requests.into_iter().map(pending).collect();
+        self.wait_until(|state| state.pending.iter().all(|request| request.response.is_some())).await;
+        Ok(self.state().pending.drain(..).filter_map(|request| request.response).collect())
+    }
+
+    pub async fn sleep(&self, span: Duration) -> Sent<()> {
+        let end = self.now() + span;
+        self.state().sleeps_until = end;
+        self.wait_until(|state| state.now >= end || state.run_stage > state.script_stage).await;
+        self.state().sleeps_until = Time::ZERO;
+        self.check_stage()
+    }
+
+    /// Ends the earlier stages, and waits for this one.
+    pub async fn enter(&self, stage: ScriptStage) {
+        self.state().script_stage = stage;
+        self.wait_until(|state| state.run_stage >= stage).await;
+    }
+
+    /// Ends the run with an error, unless it has left the stage already.
+    pub fn fail(&self, why: String) {
+        if self.check_stage().is_ok() {
+            self.state().error = Some(why);
+        }
+    }
+
+    pub fn count_comparison(&self) {
+        self.state().compared += 1;
+    }
+
+    pub fn add_violation(&self, violation: Datum) {
+        self.state().found.push(violation);
+    }
+
+    pub fn has_unrecorded_results(&self) -> bool {
+        let state = self.state();
+        state.compared > 0 || !state.found.is_empty()
+    }
+
+    pub fn set_outcome(&self, outcome: ScriptOutcome) {
+        self.state().outcome = outcome;
+    }
+
+    fn check_stage(&self) -> Sent<()> {
+        let state = self.state();
+        if state.run_stage > state.script_stage { Err(Abort::StageOver) } else { Ok(()) }
+    }
+
+    /// Needs no waker: the generator polls the script whenever the state changes.
+    async fn wait_until(&self, is_ready: impl Fn(&ChannelState) -> bool) {
+        poll_fn(move |_| if is_ready(&self.state()) { Poll::Ready(()) } else { Poll::Pending }).await;
+    }
+}

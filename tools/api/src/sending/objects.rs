@@ -1,0 +1,368 @@
+//! Creates fresh objects for each trial, fills requests with their ids, and removes them.
+//!
+//! The objects of one trial are a *set*. All texts made up for a set begin with its *tag*: `az`, five
+//! letters of the run and three of the set. So an object can be told from anybody else's, and the
+//! states of two sets can be compared once their tags are taken out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use base::{Fingerprint, Seed};
+use serde_json::{Value, json};
+
+use super::channel::{ApiResponse, Sent, attempt};
+use super::session::ApiSession;
+use crate::file::template::{ETAG, RequestTemplate, field_at, placeholders};
+use crate::file::{ApiOperation, ApiResource, OperationKind};
+
+/// The time for a request that was accepted for later (202).
+pub(crate) const ACCEPTED_WAIT: Duration = Duration::from_secs(1);
+/// After this many removals without a response, the server is taken to be down.
+const MAX_UNANSWERED: usize = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SetId(u64);
+
+#[derive(Clone, Default)]
+pub(crate) struct ApiObject {
+    pub resource: String,
+    /// The response to its creation. Beside its fields are `sent`, `location`, `unique` and `uuid`.
+    pub fields: Value,
+    /// The text that only this object has, if its creation had one.
+    pub marker: Option<String>,
+    /// Its path, if its resource has one.
+    pub path: Option<String>,
+    /// Whether an operation under test has created it, and not the preparation.
+    pub is_result: bool,
+    /// Whether it was created below the path of another object.
+    has_parent: bool,
+}
+
+pub(crate) struct CreatedObjects {
+    run_tag: String,
+    count: u64,
+    sets: BTreeMap<SetId, Vec<ApiObject>>,
+    /// The set that has last created an object at each path. Some databases reuse ids.
+    owners: BTreeMap<String, SetId>,
+    left_behind: BTreeSet<String>,
+}
+
+/// A request of an operation, ready to be sent.
+pub(crate) struct FilledRequest {
+    pub request: RequestTemplate,
+    unique: String,
+}
+
+impl CreatedObjects {
+    pub fn new(random: u64) -> CreatedObjects {
+        CreatedObjects {
+            run_tag: format!("az{}", letters(random, 5)),
+            count: 0,
+            sets: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            left_behind: BTreeSet::new(),
+        }
+    }
+
+    pub fn new_set(&mut self) -> SetId {
+        self.count += 1;
+        SetId(self.count)
+    }
+
+    pub fn tag(&self, set: SetId) -> String {
+        format!("{}{}", self.run_tag, letters(set.0, 3))
+    }
+
+    pub fn in_set(&self, set: SetId) -> &[ApiObject] {
+        self.sets.get(&set).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn prepared(&self, set: SetId, resource: &str) -> Option<&ApiObject> {
+        self.in_set(set).iter().find(|object| object.resource == resource && !object.is_result)
+    }
+
+    /// Whether a text has values of this run, but none of this set.
+    pub fn is_of_other_set(&self, set: SetId, text: &str) -> bool {
+        text.contains(&self.run_tag) && !text.contains(&self.tag(set))
+    }
+
+    /// Whether a later object has got its path.
+    pub fn is_replaced(&self, set: SetId, object: &ApiObject) -> bool {
+        object.path.as_ref().and_then(|path| self.owners.get(path)).is_some_and(|owner| *owner != set)
+    }
+
+    pub fn leave_behind(&mut self, what: String) {
+        self.left_behind.insert(what);
+    }
+
+    /// Forgets the objects of a resource whose paths are wrong, so that nothing is deleted there.
+    pub fn give_up(&mut self, set: SetId, resource: &str) {
+        let lost = self.sets.entry(set).or_default().extract_if(.., |object| object.resource == resource);
+        self.left_behind.extend(lost.map(|object| ApiObject { path: None, ..object }.describe()));
+    }
+
+    /// What would stay on the server if the run were killed now.
+    pub fn remaining(&self) -> BTreeSet<String> {
+        self.sets.values().flatten().map(ApiObject::describe).chain(self.left_behind.iter().cloned()).collect()
+    }
+}
+
+impl ApiObject {
+    fn describe(&self) -> String {
+        let place = self.path.as_ref().or(self.marker.as_ref()).map(|it| format!(" `{it}`")).unwrap_or_default();
+        format!("the {}{place}", self.resource)
+    }
+}
+
+pub(crate) fn letters(number: u64, count: u32) -> String {
+    (0..count).map(|place| char::from(b'a' + (number / 26u64.pow(place) % 26) as u8)).collect()
+}
+
+fn uuid(unique: &str) -> String {
+    let [high, low] = ["high", "low"].map(|half| format!("{:016x}", Seed(Fingerprint::of(&unique)).derive(half).0));
+    format!("{}-{}-4{}-8{}-{}", &high[..8], &high[8..12], &high[13..], &low[..3], &low[4..])
+}
+
+/// Creates what the operations need, and sends their preconditions.
+pub(crate) async fn prepare(session: &mut ApiSession, operations: &[ApiOperation]) -> Sent<SetId> {
+    let set = session.objects.new_set();
+    let steps = preparation(session, operations);
+    for resource in &steps.resources {
+        create(session, set, resource).await?;
+    }
+    for operation in &steps.preconditions {
+        let filled = fill(session, set, operation, 0).await?;
+        send(session, set, operation, &filled).await?.success(&operation.request)?;
+    }
+    Ok(set)
+}
+
+/// What must happen before some operations, in this order.
+pub(crate) struct Preparation {
+    pub resources: Vec<ApiResource>,
+    pub preconditions: Vec<ApiOperation>,
+}
+
+pub(crate) fn preparation(session: &ApiSession, operations: &[ApiOperation]) -> Preparation {
+    fn add_preconditions(session: &ApiSession, operation: &ApiOperation, all: &mut Vec<ApiOperation>) {
+        for earlier in operation.before.iter().filter_map(|name| session.api.operation(name)) {
+            if !all.contains(&earlier) {
+                add_preconditions(session, &earlier, all);
+                all.push(earlier);
+            }
+        }
+    }
+    let mut preconditions = Vec::new();
+    operations.iter().for_each(|operation| add_preconditions(session, operation, &mut preconditions));
+    let requests = operations.iter().chain(&preconditions).flat_map(|it| it.reads.iter().chain([&it.request]));
+    let needed = BTreeSet::from_iter(requests.flat_map(|request| session.api.needs(request)).map(|it| &it.name));
+    let resources = session.api.resources.iter().filter(|it| needed.contains(&it.name)).cloned().collect();
+    Preparation { resources, preconditions }
+}
+
+/// Adds an object to a set that has its parents.
+pub(crate) async fn create(session: &mut ApiSession, set: SetId, resource: &ApiResource) -> Sent<ApiObject> {
+    let operation = resource.operation(format!("prepare {}", resource.name), resource.create.clone());
+    let filled = fill(session, set, &operation, 0).await?;
+    let response = session.send(&operation.name, &filled.request).await?;
+    let object = add_created(session, set, &operation, &filled, &response, false);
+    if response.status == 202 {
+        session.channel.sleep(ACCEPTED_WAIT).await?;
+    }
+    object.ok_or_else(|| response.failure(&resource.create))
+}
+
+/// Requests with the same operation and `variant` get the same `{unique}`.
+pub(crate) async fn fill(
+    session: &mut ApiSession,
+    set: SetId,
+    operation: &ApiOperation,
+    variant: u64,
+) -> Sent<FilledRequest> {
+    for user in Vec::from_iter(operation.request.placeholders().filter_map(|name| name.strip_prefix("login."))) {
+        session.log_in(user).await?;
+    }
+    let mut etag = None;
+    if operation.request.has(ETAG) {
+        let read = session.api.resource(&operation.resource).and_then(|it| it.read.clone());
+        let read = fill_for(session, set, None, &read.ok_or("`{etag}` needs the resource's `read`")?)?;
+        etag =
+            session.send(&format!("read {}", operation.resource), &read).await?.headers(ETAG).next().map(String::from);
+    }
+    let unique = session.objects.tag(set) + &unique_suffix(operation, variant);
+    let request = operation.request.fill(&|name| match name {
+        "unique" => Some(unique.as_str().into()),
+        "uuid" => Some(uuid(&unique).into()),
+        ETAG => etag.as_deref().map(Value::from),
+        _ => lookup(session, set, None, name),
+    })?;
+    Ok(FilledRequest { request, unique })
+}
+
+pub(crate) fn unique_suffix(operation: &ApiOperation, variant: u64) -> String {
+    letters(Fingerprint::of(&operation.name).wrapping_add(variant), 2)
+}
+
+/// Fills a request that makes up no value. `object` stands for its resource.
+pub(crate) fn fill_for(
+    session: &ApiSession,
+    set: SetId,
+    object: Option<&ApiObject>,
+    request: &RequestTemplate,
+) -> Result<RequestTemplate, String> {
+    request.fill(&|name| lookup(session, set, object, name))
+}
+
+fn lookup(session: &ApiSession, set: SetId, object: Option<&ApiObject>, placeholder: &str) -> Option<Value> {
+    match placeholder.split_once('.').unwrap_or((placeholder, "")) {
+        ("login", user) => session.user_name(user).map(Value::from),
+        ("word" | "unique", "") => Some(session.objects.tag(set).into()),
+        ("uuid", "") => Some(uuid(&session.objects.tag(set)).into()),
+        (resource, field) => {
+            let object = object.filter(|it| it.resource == resource).or(session.objects.prepared(set, resource))?;
+            field_at(&object.fields, field).cloned()
+        }
+    }
+}
+
+pub(crate) async fn send(
+    session: &mut ApiSession,
+    set: SetId,
+    operation: &ApiOperation,
+    filled: &FilledRequest,
+) -> Sent<ApiResponse> {
+    let response = session.send(&operation.name, &filled.request).await?;
+    note_response(session, set, operation, filled, &response);
+    Ok(response)
+}
+
+/// Remembers the object that an operation has created.
+pub(crate) fn note_response(
+    session: &mut ApiSession,
+    set: SetId,
+    operation: &ApiOperation,
+    filled: &FilledRequest,
+    response: &ApiResponse,
+) {
+    if operation.kind == OperationKind::Create {
+        add_created(session, set, operation, filled, response, true);
+    }
+}
+
+fn add_created(
+    session: &mut ApiSession,
+    set: SetId,
+    operation: &ApiOperation,
+    FilledRequest { request, unique }: &FilledRequest,
+    response: &ApiResponse,
+    is_result: bool,
+) -> Option<ApiObject> {
+    if !response.is_success() {
+        if response.is_uncertain && response.status != 500 {
+            session
+                .objects
+                .leave_behind(format!("perhaps the {} `{unique}`, whose creation got no answer", operation.resource));
+        }
+        return None;
+    }
+    let location = response.headers("location").next().and_then(|url| url.trim_end_matches('/').rsplit('/').next());
+    let sent: Value = serde_json::from_str(&request.body).unwrap_or_default();
+    let mut fields = json!({ "sent": sent, "location": location, "unique": unique, "uuid": uuid(unique) });
+    match &response.json {
+        Value::Object(own) => own.iter().for_each(|(name, value)| fields[name] = value.clone()),
+        Value::Null => fields["body"] = response.text.trim().into(),
+        other => fields["body"] = other.clone(),
+    }
+    let has_parent = placeholders(&operation.request.path).any(|name| name.contains('.'));
+    let is_sent = |marker: &String| request.body.contains(marker) || request.path.contains(marker);
+    let marker = [unique.clone(), uuid(unique)].into_iter().find(is_sent);
+    let mut object =
+        ApiObject { resource: operation.resource.clone(), fields, marker, path: None, is_result, has_parent };
+    let item = session.api.resource(&operation.resource).and_then(ApiResource::item);
+    let item =
+        item.and_then(|item| fill_for(session, set, Some(&object), &RequestTemplate::new("GET", &item.path)).ok());
+    object.path = item.map(|item| item.path);
+    // The same request twice may return one object twice.
+    let is_known = object.path.clone().and_then(|path| session.objects.owners.insert(path, set)) == Some(set);
+    if !is_known || !session.objects.in_set(set).iter().any(|it| it.is_result && it.path == object.path) {
+        session.objects.sets.entry(set).or_default().push(object.clone());
+    }
+    if session.is_attached {
+        session.save_record();
+    }
+    Some(object)
+}
+
+/// Follows an object whose path an update has changed, so that it can be removed.
+pub(crate) fn follow_move(session: &mut ApiSession, set: SetId, resource: &str, response: &ApiResponse) {
+    let moved = session.objects.sets.entry(set).or_default().iter_mut().filter(|object| object.resource == resource);
+    for object in moved {
+        response.json.as_object().into_iter().flatten().for_each(|(name, value)| object.fields[name] = value.clone());
+    }
+}
+
+pub(crate) async fn remove_all(session: &mut ApiSession) -> Sent<()> {
+    let mut unanswered = 0;
+    for set in Vec::from_iter(session.objects.sets.keys().rev().copied()) {
+        if unanswered < MAX_UNANSWERED && attempt(remove(session, set).await)?.is_err() {
+            unanswered += 1;
+        }
+    }
+    Ok(())
+}
+
+/// Removes children before their parents. On a system that the run has started, this only keeps the
+/// lists of all objects short.
+pub(crate) async fn remove(session: &mut ApiSession, set: SetId) -> Sent<()> {
+    let mut remaining = Vec::new();
+    for object in session.objects.in_set(set).to_vec().into_iter().rev() {
+        let resource = session.api.resource(&object.resource).cloned().unwrap_or_default();
+        let is_listed_by_parent = resource.list.iter().all(|list| !list.resource_names().is_empty());
+        if (session.is_attached || !is_listed_by_parent) && !try_remove(session, set, &resource, &object).await? {
+            remaining.push((resource, object));
+        }
+    }
+    // It may have gone with its parent, or another object may have kept it.
+    for (resource, object) in remaining {
+        let goes_with_parent = object.has_parent && resource.read.is_none();
+        if session.is_attached && !goes_with_parent && !try_remove(session, set, &resource, &object).await? {
+            session.objects.leave_behind(object.describe());
+        }
+    }
+    session.objects.sets.remove(&set);
+    Ok(())
+}
+
+/// Returns whether the object is gone.
+async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource, object: &ApiObject) -> Sent<bool> {
+    if session.objects.is_replaced(set, object) {
+        return Ok(true);
+    }
+    let name = format!("remove {}", resource.name);
+    let mut etag = None;
+    if let Some(Ok(read)) = resource.read.as_ref().map(|read| fill_for(session, set, Some(object), read)) {
+        let response = session.send(&name, &read).await?;
+        if response.is_inconclusive() {
+            return Err(response.failure(&read));
+        }
+        // Somebody else's object may have got the id of one that a test has deleted.
+        let text = response.text.to_lowercase();
+        let is_ours = |marker: &String| {
+            read.path.contains(marker) || text.contains(marker) || text.contains(&session.objects.tag(set))
+        };
+        if response.is_missing() {
+            return Ok(true);
+        }
+        if response.is_success() && !object.marker.as_ref().is_none_or(is_ours) {
+            return Ok(false);
+        }
+        etag = response.headers(ETAG).next().map(Value::from);
+    }
+    let value = |name: &str| if name == ETAG { etag.clone() } else { lookup(session, set, Some(object), name) };
+    let Some(Ok(delete)) = resource.delete.as_ref().map(|delete| delete.fill(&value)) else { return Ok(false) };
+    let response = session.send(&name, &delete).await?;
+    if response.is_inconclusive() {
+        return Err(response.failure(&delete));
+    }
+    Ok(response.is_success() || matches!(response.status, 404 | 410))
+}

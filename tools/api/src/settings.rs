@@ -1,0 +1,173 @@
+//! The section `[api]` of a plan.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use plan::reference::{Section, field};
+use plan::{Rate, Table};
+use runner::{Extension, ExtensionInput, TextKind};
+
+use crate::file::ApiFile;
+use crate::pairs::{self, RequestPair};
+use crate::sending::token_command::{self, TokenCommand};
+use crate::{output, script};
+
+/// The name of the section, the workload and the driver.
+pub(crate) const NAME: &str = "api";
+
+/// The registry entry.
+pub const EXTENSION: Extension = {
+    let mut extension = Extension::new(NAME, |input| match ApiSettings::from_plan(input) {
+        Some(settings) => Box::new(settings),
+        None => Box::new(()),
+    });
+    extension.sections = &[SECTION];
+    extension.takes_secrets = true;
+    extension.text_kind = |keys| match keys {
+        ["openapi" | "file"] => Some(TextKind::Attached),
+        ["token_command"] => Some(TextKind::Command),
+        _ => None,
+    };
+    extension.script = Some(|settings, input| Some(script::start(settings.get::<ApiSettings>()?.clone(), input)));
+    extension.hook =
+        Some(|input| Some(token_command::hook(input.settings.get::<ApiSettings>()?.token_command.clone()?)));
+    extension.review = Some(|_, folder| Ok(output::record::review(folder)));
+    extension
+};
+
+/// The settings of a plan with the workload `api`.
+#[derive(Clone)]
+pub struct ApiSettings {
+    pub(crate) source: ApiSource,
+    pub(crate) base_path: String,
+    pub(crate) learns: bool,
+    pub(crate) pairs: Vec<Vec<String>>,
+    /// By their names in the API file. The main user's is empty.
+    pub(crate) users: BTreeMap<String, Credentials>,
+    pub(crate) token_command: Option<TokenCommand>,
+    pub(crate) headers: Vec<String>,
+    pub(crate) settle: Duration,
+    /// Requests a second.
+    pub(crate) rate: Option<f64>,
+    pub(crate) allows_remote: bool,
+}
+
+/// What describes the API.
+#[derive(Clone)]
+pub(crate) enum ApiSource {
+    File {
+        name: String,
+        text: String,
+    },
+    OpenApi(String),
+    /// The path at which the application serves its OpenAPI file.
+    Served(String),
+    /// Only a run needs the file. Its report can be made without.
+    Unreadable(String),
+}
+
+/// Each is empty if the plan does not give it.
+#[derive(Clone, Default)]
+pub(crate) struct Credentials {
+    pub user: String,
+    pub password: String,
+    pub token: String,
+}
+
+impl ApiSettings {
+    fn from_plan(input: &ExtensionInput<'_>) -> Option<ApiSettings> {
+        let api = &input.section;
+        if !input.system?.driver_properties().has_script {
+            if api.is_present() {
+                api.give_up();
+                input.root.error(
+                    NAME,
+                    "`[api]` needs its workload",
+                    "set `workload.kind` and `client.kind` to \"api\"",
+                );
+            }
+            return None;
+        }
+        let others = api.section("users");
+        let others = others.keys().into_iter().map(|name| (name.to_string(), read_credentials(&others.section(name))));
+        let source = read_source(api);
+        Some(ApiSettings {
+            learns: api.get("learn").unwrap_or(false) || !matches!(source, ApiSource::File { .. }),
+            source,
+            base_path: api.get("base_path").unwrap_or_default(),
+            pairs: api.unexpanded().get("pairs").unwrap_or_default(),
+            users: others.chain([(String::new(), read_credentials(api))]).collect(),
+            token_command: api.unexpanded().get("token_command").map(TokenCommand::new),
+            headers: api.get("headers").unwrap_or_default(),
+            settle: api.or_declared(SECTION.fields, "settle"),
+            rate: api.get("rate").map(|Rate(rate)| rate).filter(|rate| *rate > 0.0),
+            allows_remote: api.get("allow_remote").unwrap_or(false),
+        })
+    }
+
+    /// The pairs of `api.file`, the likeliest bugs first. None if the API has yet to be learnt.
+    ///
+    /// # Errors
+    /// What is wrong with that file.
+    pub fn ranked_pairs(&self) -> Result<Vec<RequestPair>, String> {
+        match &self.source {
+            ApiSource::File { name, text } => Ok(pairs::ranked(&ApiFile::parse(name, text)?)),
+            ApiSource::Unreadable(why) => Err(why.clone()),
+            ApiSource::OpenApi(_) | ApiSource::Served(_) => Ok(Vec::new()),
+        }
+    }
+}
+
+fn read_source(api: &Table<'_>) -> ApiSource {
+    let content = |key| api.attached(key).unwrap_or(Err("the file was not read"));
+    match (api.get::<String>("file"), api.get::<String>("openapi")) {
+        (Some(name), _) => match content("file") {
+            Ok(text) => ApiSource::File { name, text: text.into() },
+            Err(why) => ApiSource::Unreadable(why.into()),
+        },
+        (None, Some(name)) => match content("openapi") {
+            Ok(text) => ApiSource::OpenApi(text.into()),
+            Err(_) if name.starts_with('/') => ApiSource::Served(name),
+            Err(why) => ApiSource::Unreadable(format!("{why}; a path that the application serves begins with `/`")),
+        },
+        (None, None) => {
+            api.error("openapi", "nothing describes the API", "set `api.openapi` or `api.file`");
+            ApiSource::Unreadable(String::new())
+        }
+    }
+}
+
+fn read_credentials(table: &Table<'_>) -> Credentials {
+    let [user, password, token] = ["user", "password", "token"].map(|key| table.get::<String>(key).unwrap_or_default());
+    if user.is_empty() && !password.is_empty() {
+        table.error("password", "a password needs its user", "add `user`");
+    }
+    Credentials { user, password, token }
+}
+
+const SECTION: Section = Section {
+    path: NAME,
+    when: None,
+    about: "The API that the workload `api` [tests](api.md). `assize explore --openapi` fills this section in.",
+    fields: &[
+        field("openapi", "text", "none", "an OpenAPI file, or else the path at which the application serves it"),
+        field("base_path", "text", "none", "goes in front of the paths of `openapi` that do not begin with it"),
+        field("file", "a file", "none", "an [API file](api.md#the-api-file), which replaces `openapi`"),
+        field("learn", "`true` or `false`", "`false`", "first tries the new and the dropped operations of `file`"),
+        field("user", "text", "none", "who logs in; without a login, assize signs up where it can"),
+        field("password", "text", "none", "that user's password"),
+        field("token", "text", "none", "a token or key, in place of a password"),
+        field("token_command", "text", "none", "a shell command whose last line is a token; it runs again after a 401"),
+        field("users", "a table", "none", "further logins by name, each with `user` and `password`, or `token`"),
+        field("headers", "list of texts", "none", "header lines for every request"),
+        field(
+            "pairs",
+            "a list of lists of names",
+            "none",
+            "the operations to send at once. Without any, the load sends single operations, which must survive the faults",
+        ),
+        field("settle", "a duration", "\"10s\"", "how long a wrong state must remain"),
+        field("rate", "a rate", "none", "the most requests a second, in place of [the usual limits](api.md#limits)"),
+        field("allow_remote", "`true` or `false`", "`false`", "confirms writes to a server that is not on loopback"),
+    ],
+};

@@ -1,0 +1,64 @@
+//! For the workload `api`: one run learns the API, and all others read what it has learnt.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use api_workload::ApiRecord;
+use run::RunError;
+
+use crate::case::Case;
+use crate::running::{TrialRunner, diagnosis};
+use crate::search::ExploreEvent;
+
+/// The load is not what this run is for.
+const LOAD_MS: u64 = 1;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Leaves the API file and the record of that run in the folder of the search, unless it has them.
+pub(crate) fn learn(
+    runner: &TrialRunner<'_>,
+    folder: &Path,
+    seed: u64,
+    emit: &mut dyn FnMut(ExploreEvent<'_>),
+) -> Result<(), RunError> {
+    if folder.join(ApiRecord::API_FILE).exists() {
+        return Ok(());
+    }
+    let mut case = Case { seed, ..Case::default() };
+    case.set_load_ms(LOAD_MS);
+    case.settings
+        .extend([("api.learn", "true"), ("faults.recover", "0s")].map(|(key, value)| (key.into(), value.into())));
+    let trial = base::thread::scope(|scope| {
+        let run = scope.spawn(|| runner.run(case, 0, &|| false));
+        while !run.is_finished() {
+            emit(ExploreEvent::Learning);
+            std::thread::sleep(PROGRESS_INTERVAL);
+        }
+        run.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })?;
+    let record = base::thread::lock(&runner.api_record).clone();
+    plan::secret::write_file(
+        &folder.join(ApiRecord::FILE),
+        serde_json::to_string(&record).map_err(std::io::Error::from)?,
+    )?;
+    let run = runner.runs.join(trial.as_ref().and_then(|trial| trial.run.clone()).unwrap_or_default());
+    let has_learnt = record.has_working_resources();
+    record.left_behind().iter().filter(|_| !has_learnt).for_each(|line| emit(ExploreEvent::Warning(line)));
+    match trial {
+        None => Err(RunError::Interrupted { folder: folder.display().to_string() }),
+        Some(trial) if !has_learnt => Err(RunError::Unavailable(format!(
+            "the API was not learnt: {}",
+            diagnosis::explain(runner, &trial).join("\n")
+        ))),
+        Some(_) => Ok(fs::copy(run.join(ApiRecord::API_FILE), folder.join(ApiRecord::API_FILE)).map(drop)?),
+    }
+}
+
+/// What the earlier parts of the search have recorded.
+pub(crate) fn stored_record(folder: &Path) -> ApiRecord {
+    fs::read(folder.join(ApiRecord::FILE))
+        .ok()
+        .and_then(|bytes| serde_json::from_slice(&bytes).ok())
+        .unwrap_or_default()
+}

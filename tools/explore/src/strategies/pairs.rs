@@ -1,0 +1,102 @@
+//! For the workload `api`: sends pairs of requests at once, without faults, many in one run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::Rng;
+
+use crate::case::Case;
+use crate::coverage::Novelty;
+use crate::drawing::DrawContext;
+use crate::drawing::settings::{SettingsPolicy, Variation};
+use crate::strategies::{Strategy, StrategyKind, Weights};
+
+pub(super) const PAIRS: StrategyKind = StrategyKind {
+    name: "pairs",
+    description: "pairs of requests",
+    // Most bugs of applications need no fault.
+    weights: Weights { one_node: 30.0, cluster: 30.0, application: 20.0 },
+    late_factor: 1.0,
+    repeats_failpoints: false,
+    new: || Box::new(Pairs::default()),
+};
+
+const PAIRS_PER_BOOT: usize = 10;
+/// Without a boot to pay for, short runs show their findings sooner.
+const PAIRS_WITHOUT_BOOT: usize = 4;
+/// The pair at index i is tried again when the search reaches index (i + OFFSET) * FACTOR - OFFSET.
+const RETRY_OFFSET: usize = 30;
+const RETRY_FACTOR: usize = 4;
+/// The load ends with its last pair.
+const MAX_LOAD_MS: u64 = 600_000;
+const SETTINGS: SettingsPolicy = SettingsPolicy { variation: Variation::Never, needs_overlapping_requests: true };
+
+#[derive(Default)]
+struct Pairs {
+    tries: BTreeMap<Vec<String>, usize>,
+}
+
+impl Strategy for Pairs {
+    fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case> {
+        let all = &context.plan.api_pairs;
+        let failed = all.iter().filter(|pair| context.coverage.failed_pairs.contains(&pair.operations));
+        let failed_groups = BTreeSet::from_iter(failed.map(|pair| &pair.group));
+        let mut open = Vec::from_iter(all.iter().enumerate().filter(|(_, pair)| !failed_groups.contains(&pair.group)));
+        open.sort_by_key(|(index, pair)| {
+            let tries = self.tries.get(&pair.operations).copied().unwrap_or(0);
+            (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1))
+        });
+        let count = if context.plan.is_attached { PAIRS_WITHOUT_BOOT } else { PAIRS_PER_BOOT };
+        let chosen = Vec::from_iter(open.into_iter().take(count).map(|(_, pair)| pair.operations.clone()));
+        if chosen.is_empty() {
+            return None;
+        }
+        let mut case = context.complete(Case::default(), SETTINGS, rng);
+        case.takes_shortcuts = false;
+        case.set_pairs(&chosen);
+        case.set_load_ms(MAX_LOAD_MS);
+        if context.plan.is_traced {
+            case.settings.insert("virtual.threads".into(), "drawn".into());
+        }
+        Some(case)
+    }
+
+    fn count_draw(&mut self, case: &Case) {
+        case.pairs().into_iter().for_each(|pair| *self.tries.entry(pair).or_default() += 1);
+    }
+
+    fn has_yield(&self, _novelty: &Novelty) -> bool {
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api_workload::RequestPair;
+    use base::Seed;
+
+    use super::*;
+    use crate::coverage::Coverage;
+
+    #[test]
+    fn untried_pairs_come_first_and_a_group_ends_with_its_first_finding() {
+        let mut plan = crate::testing::services("");
+        for number in 0..30 {
+            let mut pair = RequestPair::default();
+            pair.operations = vec![number.to_string()];
+            pair.group = (number % 2).to_string();
+            plan.api_pairs.push(pair);
+        }
+        let mut strategy = Pairs::default();
+        let mut draw = |coverage: &mut Coverage| {
+            let mut context = DrawContext { plan: &plan, coverage, seed: 1, rounds: 1, is_resumed: false };
+            let case = strategy.draw(&mut context, &mut Seed(1).rng()).unwrap();
+            strategy.count_draw(&case);
+            case.pairs().concat().join(" ")
+        };
+        let mut coverage = Coverage::default();
+        assert_eq!(draw(&mut coverage), "0 1 2 3 4 5 6 7 8 9");
+        coverage.failed_pairs.insert(vec!["3".into()]);
+        assert_eq!(draw(&mut coverage), "10 12 14 16 18 20 22 24 26 28");
+        assert!(draw(&mut coverage).starts_with("0 2 4"));
+    }
+}
