@@ -117,6 +117,10 @@ impl Templates {
         self.call(function).or_else(|| self.call(instead?))
     }
 
+    fn list(&self) -> Option<&RequestTemplate> {
+        self.elements.as_ref()?.list.as_ref()
+    }
+
     pub(crate) fn can_delete(&self) -> bool {
         self.delete.is_some()
     }
@@ -200,6 +204,8 @@ pub struct TemplateExchange {
     version: Option<String>,
     cas: VersionedCas,
     element_headers: ElementHeaders,
+    /// The result of a read, while `client.list` is searched for a duplicate.
+    found_element: Option<Answer>,
     /// Whether the last request deletes a register.
     is_deleting: bool,
     padding: Padding,
@@ -230,6 +236,7 @@ impl TemplateExchange {
             version,
             cas,
             element_headers: ElementHeaders::default(),
+            found_element: None,
             is_deleting: false,
             padding: Padding::default(),
         }
@@ -250,6 +257,7 @@ impl TemplateExchange {
     fn next_call(&self, function: Function) -> Option<&RequestTemplate> {
         match self.cas.step {
             _ if self.is_deleting => self.templates.delete.as_ref(),
+            _ if self.found_element.is_some() => self.templates.list(),
             CasStep::Read => self.templates.call(Function::Read),
             CasStep::Create => self.templates.versions.as_ref()?.create.as_ref(),
             _ => self.templates.template_for(function),
@@ -363,6 +371,10 @@ impl TemplateExchange {
     }
 }
 
+fn has_elements(answer: &Answer) -> bool {
+    answer.is_ok() && matches!(answer.value(), Datum::List(items) if !items.is_empty())
+}
+
 /// Quotes what a response has where a number belongs.
 fn not_a_value(call: &RequestTemplate, response: &Response) -> String {
     let body = response.body.trim_ascii();
@@ -423,6 +435,7 @@ impl Exchange for TemplateExchange {
     }
 
     fn begin(&mut self, invocation: &Invocation) {
+        self.found_element = None;
         let cas = Some(&invocation.request).filter(|it| it.function == Function::Cas && invocation.is_plain());
         self.templates.versions.iter().for_each(|settings| self.cas.begin(cas, settings));
     }
@@ -475,6 +488,11 @@ impl Exchange for TemplateExchange {
         let Some(call) = self.templates.template_for(function) else {
             return Some(Completion::fail(ErrorKind::Other).into());
         };
+        if let Some((found, list)) = self.found_element.take().zip(self.templates.list()) {
+            // A list may be partial or unavailable, so it proves no loss.
+            let listed = self.answer_of_object(list, invocation, response);
+            return Some(if has_elements(&listed) { listed } else { found });
+        }
         if function == Function::Drain && self.templates.call(function).is_none() {
             let dequeue = Invocation::new(invocation.object, Function::Dequeue, invocation.request.key, Datum::Nil);
             let answer = self.answer_of_object(call, &dequeue, response);
@@ -488,6 +506,10 @@ impl Exchange for TemplateExchange {
             };
         }
         let answer = self.answer_of_object(call, invocation, response);
+        if function == Function::Read && self.templates.list().is_some() && has_elements(&answer) {
+            self.found_element = Some(answer);
+            return None;
+        }
         self.turn += 1;
         if function == Function::Acquire && answer.is_ok() {
             self.token = answer.value();

@@ -13,6 +13,8 @@ pub(crate) struct ApiLogin {
     pub headers: Vec<String>,
     /// Pairs like `name=value`.
     pub query: Vec<String>,
+    /// The same.
+    pub cookies: Vec<String>,
     /// What the user must supply; `None` if no login is needed.
     pub credential: Option<&'static str>,
 }
@@ -51,7 +53,7 @@ impl ApiLogin {
         let name = url_escaped(name);
         match location {
             "query" => self.query.push(format!("{name}={TOKEN}")),
-            "cookie" => self.headers.push(format!("Cookie: {name}={TOKEN}")),
+            "cookie" => self.cookies.push(format!("{name}={TOKEN}")),
             _ if self.headers.iter().any(|line| line.starts_with(&format!("{name}:"))) => {}
             _ => self.headers.push(format!("{name}: {TOKEN}")),
         }

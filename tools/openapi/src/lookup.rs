@@ -89,18 +89,26 @@ pub(crate) fn in_object(schema: &Schema<'_>, sent: &[UniqueField<'_>]) -> Result
 /// The same for a list, which must be complete.
 pub(crate) fn in_list(read: &ApiOperation<'_>, sent: &[UniqueField<'_>]) -> Result<Expectation, &'static str> {
     let response = read.response();
-    let (lists, envelope): (Vec<_>, Vec<_>) =
-        response.response_fields().into_iter().partition(|field| field.schema.kind() == "array");
-    let (pointer, list) = match &lists[..] {
-        [] if response.kind() == "array" => (String::new(), &response),
-        [list] => (list.pointer.clone(), &list.schema),
-        _ => return Err("it has no read by id, and its `GET` is not described as a list"),
-    };
+    let (pointer, list) =
+        find_list(&response).ok_or("it has no read by id, and its `GET` is not described as a list")?;
+    let mut envelope = response.response_fields();
+    envelope.retain(|field| field.schema.kind() != "array");
     let texts = Vec::from_iter(sent.iter().filter(|field| field.template != VALUE).cloned());
     if may_be_partial(read, &envelope) || response.is_incomplete() || list.get("maxItems").is_number() {
         return Err("it has no read by id, and its list may be paged or filtered");
     }
     Ok(Expectation { pointer, ..in_object(&list.element(), &texts)? })
+}
+
+/// The only list in a response, and the pointer to it.
+pub(crate) fn find_list<'d>(response: &Schema<'d>) -> Option<(String, Schema<'d>)> {
+    let mut lists = response.response_fields();
+    lists.retain(|field| field.schema.kind() == "array");
+    match &lists[..] {
+        [] if response.kind() == "array" => Some((String::new(), response.clone())),
+        [list] => Some((list.pointer.clone(), list.schema.clone())),
+        _ => None,
+    }
 }
 
 fn may_be_partial(read: &ApiOperation<'_>, envelope: &[ResponseField<'_>]) -> bool {

@@ -77,7 +77,7 @@ impl<'d> ApiOperation<'d> {
         let field = |(name, node): (&'d str, &'d Value)| RequestField {
             name,
             is_required: node["required"] == true,
-            schema: Schema::new(self.document, node.get("schema").unwrap_or(node)),
+            schema: Schema::new(self.document, node.get("schema").unwrap_or(node)).with_example(self.example_in(node)),
         };
         by_name.into_iter().map(field).collect()
     }
@@ -114,7 +114,8 @@ impl<'d> ApiOperation<'d> {
             let media_types = items(self.inherited("consumes")).iter().map(text);
             return Some((media_types.min_by_key(|it| media_rank(it)).unwrap_or(JSON), parameter.schema));
         }
-        self.content(self.document.resolve(&self.node["requestBody"]))
+        let (media_type, schema) = self.content(self.document.resolve(&self.node["requestBody"]))?;
+        Some((media_type, schema.with_example(self.body_example())))
     }
 
     /// The declared statuses from 200 to 299.

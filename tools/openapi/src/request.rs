@@ -17,6 +17,8 @@ pub(crate) struct RequestDraft<'d> {
     /// Pairs like `name=value`.
     query: Vec<String>,
     pub headers: Vec<String>,
+    /// Pairs like `name=value`, without those of the login.
+    pub cookies: Vec<String>,
     pub body: Option<String>,
 }
 
@@ -30,7 +32,14 @@ impl<'d> RequestDraft<'d> {
             query.push(SampleValue::Object(sampler.all(&parameters, 0)).to_url_text());
         }
         let path = fill_path(&operation, id, sampler);
-        RequestDraft { operation, path, query, headers: headers(&operation, sampler), body: None }
+        RequestDraft {
+            operation,
+            path,
+            query,
+            headers: headers(&operation, sampler),
+            cookies: cookies(&operation, sampler),
+            body: None,
+        }
     }
 
     pub fn with_body(mut self, sampler: &mut RequestSampler<'d>) -> Result<Self, &'static str> {
@@ -91,9 +100,14 @@ fn headers<'d>(operation: &ApiOperation<'d>, sampler: &mut RequestSampler<'d>) -
         let value = if name.contains("idempoten") || name.ends_with("request-id") {
             crate::scalar::UUID.into()
         } else {
-            sampler.reference(header.name, &header.schema).to_url_text()
+            sampler.header_value(&header)
         };
         lines.push(format!("{}: {value}", url_escaped(header.name)));
     }
     lines
+}
+
+fn cookies<'d>(operation: &ApiOperation<'d>, sampler: &mut RequestSampler<'d>) -> Vec<String> {
+    let required = operation.parameters("cookie").into_iter().filter(|it| it.is_required && !is_secret_name(it.name));
+    required.map(|cookie| format!("{}={}", url_escaped(cookie.name), sampler.header_value(&cookie))).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::document::ApiDocument;
+use crate::document::{ApiDocument, text};
 use crate::login::ApiLogin;
 use crate::lookup::{self, Expectation, IdSource};
 use crate::names::has_word;
@@ -13,6 +13,8 @@ use crate::sample::{RequestSampler, SampleValue, Varied};
 pub(crate) struct ApiResource<'d> {
     pub create: RequestDraft<'d>,
     pub read: RequestDraft<'d>,
+    /// Beside a read by id: a request that would show duplicates, and the pointer to its list.
+    pub list: Option<(RequestDraft<'d>, String)>,
     /// `None` if the read is a list.
     pub id: Option<IdSource>,
     pub expectation: Expectation,
@@ -37,7 +39,7 @@ pub(crate) fn search<'d>(document: &'d ApiDocument, wanted: Option<&str>) -> Res
         reads.entry(collection(&read)).or_default().push(read);
     }
     let posts = ApiOperation::all(document, "POST").into_iter().filter(|it| it.id_parameter().is_none());
-    let puts = ApiOperation::all(document, "PUT").into_iter().filter(|it| it.id_parameter().is_some());
+    let puts = ApiOperation::all(document, "PUT");
     let is_wanted = |path: &str| wanted.is_none_or(|wanted| wanted.trim_matches('/') == path.trim_matches('/'));
     let mut search = ResourceSearch::default();
     for create in posts.chain(puts).filter(|create| is_wanted(create.path) && !document.is_exhausted()) {
@@ -61,22 +63,32 @@ fn collection(operation: &ApiOperation<'_>) -> String {
 }
 
 fn best_pair<'d>(create: ApiOperation<'d>, reads: &[ApiOperation<'d>]) -> Result<ApiResource<'d>, &'static str> {
-    let says_so = has_word(&create.description(), &["create", "creates", "upsert", "upserts"]);
-    if create.method == "PUT" && !create.success_statuses().contains(&201) && !says_so {
+    if create.method == "PUT" && !put_creates(&create) {
         return Err("it seems only to update");
     }
     let mut reads = reads.to_vec();
     reads.sort_by_key(|read| (read.id_parameter().is_none(), !read.path.starts_with(create.path)));
     let mut first_reason = None;
-    for read in reads {
-        for varied in [Varied::Texts, Varied::TextsAndNumbers] {
+    for &read in &reads {
+        for varied in [Varied::FreeTexts, Varied::Texts, Varied::TextsAndNumbers] {
             match ApiResource::new(create, read, varied) {
-                Ok(resource) => return Ok(resource),
+                Ok(resource) => return Ok(resource.with_list(&reads)),
                 Err(reason) => first_reason = first_reason.or(Some(reason)),
             }
         }
     }
     Err(first_reason.unwrap_or("no `GET` reads it back"))
+}
+
+/// A `PUT` on a collection may also replace all of it, or update the object that its body names.
+fn put_creates(put: &ApiOperation<'_>) -> bool {
+    let description = put.description() + text(&put.node["operationId"]);
+    let creates =
+        put.success_statuses().contains(&201) || has_word(&description, &["create", "creates", "upsert", "upserts"]);
+    if put.id_parameter().is_some() {
+        return creates;
+    }
+    (creates || has_word(&description, &["add", "adds"])) && !has_word(&description, &["replace", "replaces"])
 }
 
 impl<'d> ApiResource<'d> {
@@ -99,12 +111,27 @@ impl<'d> ApiResource<'d> {
         Ok(ApiResource {
             create: request,
             read: RequestDraft::new(read, id_template, &mut sampler),
+            list: None,
             id,
             expectation,
             login: logins.find(|login| login.credential.is_some()).unwrap_or_default(),
             unknown: sampler.unknown,
             value_count: sampler.value_count,
         })
+    }
+
+    /// Adds a list that leaves nothing more to the user. With an id of the client, there are no duplicates.
+    fn with_list(mut self, reads: &[ApiOperation<'d>]) -> Self {
+        if matches!(self.id, None | Some(IdSource::Request(_))) || self.expectation.template == crate::scalar::VALUE {
+            return self;
+        }
+        self.list = reads.iter().filter(|read| read.id_parameter().is_none()).find_map(|read| {
+            let (pointer, _) = lookup::find_list(&read.response())?;
+            let mut sampler = RequestSampler::default();
+            let request = RequestDraft::new(*read, "", &mut sampler);
+            sampler.unknown.is_subset(&self.unknown).then_some((request, pointer))
+        });
+        self
     }
 
     /// Whether the server only promises to create it later.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use plan::secret::is_secret_name;
 use serde_json::Value;
 
-use crate::document::plain_text;
+use crate::document::{items, plain_text};
 use crate::names::{free_text_rank, is_id, is_same, words};
 use crate::operation::RequestField;
 use crate::scalar;
@@ -17,6 +17,7 @@ const MAX_DEPTH: usize = 6;
 const MAX_VALUES: usize = 100;
 /// Many files mark nothing as required. Of such an object with few fields, all plain ones are sent.
 const MAX_FIELDS_SENT_UNASKED: usize = 8;
+const HEADER_ESCAPED: &AsciiSet = &CONTROLS.add(b'{').add(b'}');
 const URL_ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/').remove(b':').remove(b'@');
 
@@ -41,6 +42,8 @@ pub(crate) struct UniqueField<'d> {
 pub(crate) enum Varied {
     #[default]
     Nothing,
+    /// Those that do not keep their example.
+    FreeTexts,
     Texts,
     /// The last resort, because a server may refuse a large quantity.
     TextsAndNumbers,
@@ -88,21 +91,37 @@ impl<'d> RequestSampler<'d> {
             return SampleValue::Constant(Value::Null);
         }
         match schema.kind() {
-            "object" => {
-                let required = schema.required();
-                let field = |(name, schema): (&'d str, Schema<'d>)| RequestField {
-                    name,
-                    is_required: required.contains(name),
-                    schema,
-                };
-                SampleValue::Object(self.fields(schema.properties().into_iter().map(field).collect(), depth))
-            }
+            "object" => self.object(schema, depth),
             "array" => {
-                let length = schema.get("minItems").as_u64().unwrap_or(0).min(MAX_VALUES as u64);
-                SampleValue::List((0..length).map(|_| self.value(name, &schema.element(), depth + 1)).collect())
+                let examples = schema.examples().next().map_or(&[][..], items);
+                let min_length = schema.get("minItems").as_u64().unwrap_or(0).min(MAX_VALUES as u64) as usize;
+                let length = min_length.max(usize::from(!examples.is_empty() && !is_id(name)));
+                let element = |index: usize| schema.element().with_example(examples.get(index).unwrap_or(&Value::Null));
+                SampleValue::List((0..length).map(|index| self.value(name, &element(index), depth + 1)).collect())
             }
             _ => self.scalar(name, schema, depth),
         }
+    }
+
+    fn object(&mut self, schema: &Schema<'d>, depth: usize) -> SampleValue<'d> {
+        let required = schema.required();
+        let discriminator = schema.discriminator();
+        // An example of another variant does not fit.
+        let fits = |example: &&Value| {
+            discriminator.iter().all(|(name, value)| example.get(name).is_none_or(|other| other == value))
+        };
+        let example = schema.examples().find(fits).unwrap_or(&Value::Null);
+        let mut fields = Vec::new();
+        for (name, schema) in schema.properties() {
+            // The server may need more than the schema requires.
+            let is_in_example = scalar::fitting_example(&example[name], &schema).is_some() && !is_id(name);
+            let is_required = required.contains(name) || is_in_example;
+            fields.push(RequestField { name, is_required, schema: schema.with_example(&example[name]) });
+        }
+        fields.retain(|field| discriminator.iter().all(|(name, _)| *name != field.name));
+        let mut values = Vec::from_iter(discriminator.map(|(name, value)| (name, SampleValue::Constant(value))));
+        values.extend(self.fields(fields, depth));
+        SampleValue::Object(values)
     }
 
     pub fn is_too_large(&self) -> bool {
@@ -113,8 +132,19 @@ impl<'d> RequestSampler<'d> {
     pub fn reference(&mut self, name: &'d str, schema: &Schema<'d>) -> SampleValue<'d> {
         SampleValue::Constant(scalar::choice(schema).unwrap_or_else(|| {
             self.unknown.insert(name);
-            scalar::example(schema).unwrap_or_else(|| if schema.kind() == "integer" { 1.into() } else { "TODO".into() })
+            let known = scalar::example(schema).or_else(|| scalar::text_in_format(name, schema).map(Value::from));
+            known.unwrap_or_else(|| if schema.kind() == "integer" { 1.into() } else { "TODO".into() })
         }))
+    }
+
+    /// The value of a header or a cookie, without what could end it or begin a placeholder.
+    pub fn header_value(&mut self, field: &RequestField<'d>) -> String {
+        let RequestField { name, schema, .. } = field;
+        let known = scalar::choice(schema).or_else(|| scalar::example(schema));
+        match known.map(|value| plain_text(&value)) {
+            Some(text) => utf8_percent_encode(&text, HEADER_ESCAPED).to_string(),
+            None => self.reference(name, schema).to_url_text(),
+        }
     }
 
     fn scalar(&mut self, name: &'d str, schema: &Schema<'d>, depth: usize) -> SampleValue<'d> {
@@ -139,6 +169,7 @@ impl<'d> RequestSampler<'d> {
         let varies_number = is_own_id || self.varied == Varied::TextsAndNumbers;
         match schema.kind() {
             _ if self.varied == Varied::Nothing => None,
+            _ if self.varied == Varied::FreeTexts && !is_own_id && scalar::keeps_example(name, schema) => None,
             "string" | "" => scalar::unique_text(name, schema),
             _ => (varies_number && scalar::takes_any_number(schema)).then(|| scalar::VALUE.into()),
         }

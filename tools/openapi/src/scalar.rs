@@ -3,8 +3,8 @@
 use regex_lite::{Regex, RegexBuilder};
 use serde_json::Value;
 
-use crate::document::text;
-use crate::names::has_word;
+use crate::document::{items, text};
+use crate::names::{has_word, words};
 use crate::schema::Schema;
 
 pub(crate) const VALUE: &str = "{value}";
@@ -21,10 +21,10 @@ pub(crate) fn unique_text(name: &str, schema: &Schema<'_>) -> Option<String> {
     let format = format_of(name, schema);
     let templates: &[&str] = match format {
         _ if UUID_FORMATS.contains(&format) => return Some(UUID.into()),
-        "email" => &["assize{value}@example.com"],
+        "email" | "idn-email" => &["assize{value}@example.com"],
         // The server may fetch a URL, so it must lead nowhere.
-        "uri" | "url" => &["http://assize.invalid/{value}"],
-        "hostname" => &["assize{value}.invalid"],
+        "uri" | "url" | "iri" => &["http://assize.invalid/{value}"],
+        "hostname" | "idn-hostname" => &["assize{value}.invalid"],
         "password" => &["Pass-w0rd-{value}"],
         "binary" => &[],
         _ if formatted_text(format).is_some() => &[],
@@ -77,7 +77,8 @@ pub(crate) fn text_with_letters(name: &str, schema: &Schema<'_>) -> Option<Strin
 pub(crate) fn choice(schema: &Schema<'_>) -> Option<Value> {
     let first =
         [schema.get("const"), &schema.get("enum")[0], &schema.get("enum")[1]].into_iter().find(|it| is_small(it))?;
-    Some(if is_small(schema.get("default")) { schema.get("default") } else { first }.clone())
+    let example = schema.examples().find(|example| items(schema.get("enum")).contains(example));
+    Some(example.into_iter().chain([schema.get("default")]).find(|it| is_small(it)).unwrap_or(first).clone())
 }
 
 /// Whether every value of a run is a valid number for the schema.
@@ -87,8 +88,7 @@ pub(crate) fn takes_any_number(schema: &Schema<'_>) -> bool {
 }
 
 pub(crate) fn example(schema: &Schema<'_>) -> Option<Value> {
-    let examples = [schema.get("example"), &schema.get("examples")[0], schema.get("default")];
-    examples.into_iter().find_map(|value| fitting_example(value, schema))
+    schema.examples().chain([schema.get("default")]).find_map(|value| fitting_example(value, schema))
 }
 
 /// The example, unless it has the wrong type, or is a URL that the server might fetch.
@@ -107,22 +107,47 @@ pub(crate) fn is_small(value: &Value) -> bool {
     value.is_number() || value.is_boolean() || value.as_str().is_some_and(|text| text.len() <= MAX_TEXT_BYTES)
 }
 
+/// A constant in the format of a string, if it has one.
+pub(crate) fn text_in_format(name: &str, schema: &Schema<'_>) -> Option<String> {
+    match format_of(name, schema) {
+        _ if !matches!(schema.kind(), "string" | "") => None,
+        format if UUID_FORMATS.contains(&format) => Some("00000000-0000-4000-8000-000000000001".into()),
+        "email" => Some("assize@example.com".into()),
+        "uri" | "url" => Some("http://assize.invalid/".into()),
+        format => formatted_text(format).map(String::from),
+    }
+}
+
+/// Whether a string keeps its example, because the server may know only some values, as of a currency.
+/// Free text does not, nor what may have to be unique.
+pub(crate) fn keeps_example(name: &str, schema: &Schema<'_>) -> bool {
+    const VARIED: &str = "alias body comment content description email handle hostname identifier key label login \
+        message name nickname note password reference sku slug subject summary text title username uuid";
+    let last_word = words(name).pop().unwrap_or_default();
+    let is_varied = VARIED.split(' ').any(|word| word == last_word || word == format_of(name, schema));
+    !is_varied && name != "code" && example(schema).is_some_and(|example| example != "" && example != "string")
+}
+
 fn constant_text(name: &str, schema: &Schema<'_>) -> Option<String> {
     let format = format_of(name, schema);
     let rules = TextRules::from_schema(schema).filter(|_| format != "binary")?;
     let repeated = ["a", "A", "1"].map(|letter| letter.repeat(rules.min_length.max(1)));
-    formatted_text(format).map(String::from).into_iter().chain(repeated).find(|text| rules.allow(text))
+    text_in_format(name, schema).into_iter().chain(repeated).find(|text| rules.allow(text))
 }
 
 fn formatted_text(format: &str) -> Option<&'static str> {
     Some(match format {
         "date" => "2020-01-01",
-        "date-time" => "2020-01-01T00:00:00Z",
+        "date-time" | "datetime" => "2020-01-01T00:00:00Z",
         "time" => "12:00:00Z",
         "duration" => "PT1H",
-        "ipv4" => "192.0.2.1",
+        "ipv4" | "ip" | "ipvanyaddress" => "192.0.2.1",
         "ipv6" => "2001:db8::1",
-        "byte" => "YQ==",
+        "color" | "hex-color" => "#336699",
+        "phone" | "e164" => "+12025550100",
+        "cidr" | "ipv4network" | "ipvanynetwork" => "192.0.2.0/24",
+        "json-pointer" => "/a",
+        "byte" | "base64" => "YQ==",
         "decimal" | "int32" | "int64" | "uint64" => "1",
         _ => return None,
     })

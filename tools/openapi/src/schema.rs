@@ -16,6 +16,8 @@ pub(crate) struct Schema<'d> {
     pub document: &'d ApiDocument,
     /// A value must fit all of these.
     parts: Vec<&'d Value>,
+    /// Its part of the example of a parameter, a body or an enclosing object; or null.
+    outer_example: &'d Value,
 }
 
 /// A property at any depth of a response.
@@ -47,7 +49,16 @@ impl<'d> Schema<'d> {
             let mut choices = items(&node["oneOf"]).iter().chain(items(&node["anyOf"]));
             pending.extend(choices.find(|choice| choice["type"] != "null"));
         }
-        Schema { document, parts }
+        Schema { document, parts, outer_example: &Value::Null }
+    }
+
+    pub fn with_example(self, outer_example: &'d Value) -> Self {
+        Schema { outer_example, ..self }
+    }
+
+    /// Its examples, the outermost first.
+    pub fn examples(&self) -> impl Iterator<Item = &'d Value> + use<'d> {
+        [self.outer_example, self.get("example"), &self.get("examples")[0]].into_iter().filter(|it| !it.is_null())
     }
 
     /// The value of a keyword, or null.

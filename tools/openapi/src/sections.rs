@@ -1,5 +1,7 @@
 //! Writes the sections `[client]`, `[workload]` and `[objectives]` for the best resource of a file.
 
+use std::collections::BTreeMap;
+
 use plan::toml_text::{list, readable_string};
 
 use crate::document::ApiDocument;
@@ -46,7 +48,7 @@ pub fn draft_workload(text: &str, resource: Option<&str>) -> Result<WorkloadDraf
         notes.push(one_line(&format!("`--resource` chooses another, such as {}", paths.join(", "))));
     }
     notes.extend(external);
-    let sections = [client(best), add(best), self::read(best), workload(best)].join("\n");
+    let sections = [client(best), add(best), self::read(best) + &duplicates(best), workload(best)].join("\n");
     Ok(WorkloadDraft { sections, notes })
 }
 
@@ -58,8 +60,17 @@ fn client(resource: &ApiResource<'_>) -> String {
             "# Each run has empty volumes. A job or `system.init` can create the user; `{init.NAME}` is its output.\n";
     }
     let mut headers = resource.login.headers.clone();
+    headers.extend(cookie_header(resource));
     headers.push("Accept: application/json, */*;q=0.1".into());
     text + &format!("headers = {}\n", list(&headers))
+}
+
+/// A request has one such header, and that of `[client]` replaces its own.
+fn cookie_header(resource: &ApiResource<'_>) -> Option<String> {
+    let requests = [&resource.create, &resource.read].into_iter().chain(resource.list.iter().map(|(list, _)| list));
+    let pairs = requests.flat_map(|request| &request.cookies).chain(&resource.login.cookies);
+    let by_name = BTreeMap::from_iter(pairs.map(|pair| (pair.split('=').next(), pair.as_str())));
+    (!by_name.is_empty()).then(|| format!("Cookie: {}", Vec::from_iter(by_name.into_values()).join("; ")))
 }
 
 fn add(resource: &ApiResource<'_>) -> String {
@@ -94,6 +105,16 @@ fn read(resource: &ApiResource<'_>) -> String {
         text += &setting("json", &resource.expectation.pointer);
     }
     text + &setting("expect", &resource.expectation.template)
+}
+
+fn duplicates(resource: &ApiResource<'_>) -> String {
+    let Some((list, pointer)) = &resource.list else { return String::new() };
+    let mut text = String::from("\n[client.list]\n# Shows duplicates. If it has pages, ask for a large one.\n");
+    text += &request(list);
+    if !pointer.is_empty() {
+        text += &setting("json", pointer);
+    }
+    text
 }
 
 fn workload(resource: &ApiResource<'_>) -> String {

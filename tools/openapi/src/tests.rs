@@ -1,6 +1,7 @@
 //! Tests the drafts for the files in `testdata`, and for hostile variants of them.
 
 const LIBRARY: &str = include_str!("../testdata/library.yaml");
+const PAYMENTS: &str = include_str!("../testdata/payments.yaml");
 const TEAMS: &str = include_str!("../testdata/teams.yaml");
 
 /// Checks that the draft, or else the error, has these parts.
@@ -54,4 +55,23 @@ fn cycles_and_aliases_are_bounded() {
     let doubling = String::from_iter((1..60).map(|n| format!("- &a{n} [*a{0}, *a{0}]\n", n - 1)));
     check(&format!("- &a0 {}\n{doubling}", "x".repeat(1000)), None, &["aliases expand"]);
     check(&"- ".repeat(1000), None, &["nested more than"]);
+}
+
+#[test]
+fn a_put_on_a_collection_creates_if_it_says_so() {
+    check(PAYMENTS, None, &["PUT /payments", "GET /payments/{add.id}"]);
+    check(&PAYMENTS.replace("Add a", "Change a"), None, &["it seems only to update"]);
+}
+
+#[test]
+fn a_body_follows_its_discriminator_example_and_formats() {
+    let body =
+        r#"{"method": "by-card", "cents": 250, "currency": "EUR", "payer": "+12025550100", "title": "assize{value}"}"#;
+    check(PAYMENTS, None, &[body]);
+}
+
+#[test]
+fn required_headers_and_cookies_are_sent() {
+    let headers = ["X-Client: till 2 %7Benv.HOME%7D", "X-Day: 2020-01-01", "Cookie: shop=north; sid={env.API_TOKEN}"];
+    check(PAYMENTS, None, &headers);
 }

@@ -27,5 +27,9 @@ fn only_a_resource_that_is_gone_is_a_lost_write() {
         run(resource, "none").expect(0);
         run(resource, "reuses-id").expect(1).says(&["missing from the final read"]);
     }
+    for resource in ["/books", "/gifts"] {
+        run(resource, "stores-twice").expect(1).says(&["twice"]);
+    }
+    run("/books", "pages").expect(0);
     run("/gifts", "pages").expect(2).says(&["the list has further pages"]);
 }

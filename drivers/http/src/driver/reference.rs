@@ -45,6 +45,12 @@ const CLIENT: Section = Section {
         field("put", "a section", "none", "writes a register"),
         field("write", "a section", "none", "the same as `put`"),
         field("cas", "a section", "none", "writes a register if it holds what is expected"),
+        field(
+            "list",
+            "a section",
+            "none",
+            "with `workload.by_element`: a list, or a page of it, in which an element that `read` has found must not be twice",
+        ),
         field("create", "a section", "none", "with `client.version`: writes a register if it holds nothing"),
         field("delete", "a section", "none", "deletes a register, for `workload.deletes`"),
         field("txn", "a section", "none", "does several reads and writes as one"),

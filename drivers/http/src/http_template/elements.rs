@@ -2,7 +2,10 @@
 //!
 //! The answer to `add` carries the id that the server chose, and the workload hands it back with each
 //! read. The element is present only if the response has the expected value: a database that has
-//! lost a row may give its id to another.
+//! lost a row may give its id to another. An element that two rows of a list have is returned twice, which
+//! no set allows.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use history::{Datum, Function, Invocation};
 use percent_encoding::percent_decode_str;
@@ -15,11 +18,12 @@ use super::request::{RequestTemplate, at, pointer};
 use crate::http::{self, Response};
 use crate::template::{OperationField, TextTemplate};
 
-/// `client.read.expect` and `client.add.id`.
+/// `client.read.expect`, `client.add.id` and `client.list`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ElementSettings {
     expected: TextTemplate,
     id: Option<IdLocation>,
+    pub list: Option<RequestTemplate>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +50,8 @@ impl ElementSettings {
             })
         });
         let expected: String = client.table("read").or_else(|| client.table("get"))?.get("expect")?;
-        Some(ElementSettings { expected: TextTemplate::text(&expected), id })
+        let list = client.table("list").and_then(|table| RequestTemplate::from_plan(&table));
+        Some(ElementSettings { expected: TextTemplate::text(&expected), id, list })
     }
 
     pub fn read_headers(&self, response: &[u8]) -> ElementHeaders {
@@ -94,7 +99,10 @@ impl ElementSettings {
         self.expected.fill(read, &Padding::default(), &mut expected);
         let returned = call.find(response)?;
         if contains(&returned, &expected) {
-            Ok(Datum::list([Datum::from(read.key())]))
+            // A list within one resource, such as its revisions, may repeat the value.
+            let is_collection = !call.names(OperationField::AddedId);
+            let copies = if is_collection && has_duplicate(&returned, &expected) { 2 } else { 1 };
+            Ok(Datum::list(vec![Datum::from(read.key()); copies]))
         } else if headers.has_next_page {
             Err("the list has further pages; read the element by its id".into())
         } else if returned.is_nil() || is_json(response) {
@@ -133,6 +141,28 @@ fn is_json(response: &Response) -> bool {
     serde_json::from_slice::<serde::de::IgnoredAny>(&response.body).is_ok()
 }
 
+/// Whether two rows of a list have the value in the same field. A number may be there by chance.
+fn has_duplicate(list: &Datum, expected: &str) -> bool {
+    let Datum::List(rows) = list else { return false };
+    let mut counts: BTreeMap<Vec<String>, usize> = BTreeMap::new();
+    for field in rows.iter().flat_map(|row| fields_with(row, expected)) {
+        *counts.entry(field).or_default() += 1;
+    }
+    // Deeper fields belong to other objects that a row refers to.
+    let depth = counts.keys().map(Vec::len).min();
+    expected.parse::<f64>().is_err() && counts.iter().any(|(field, count)| Some(field.len()) == depth && *count > 1)
+}
+
+/// The paths of the fields that have the value.
+fn fields_with(value: &Datum, expected: &str) -> BTreeSet<Vec<String>> {
+    let Datum::Map(pairs) = value else { return contains(value, expected).then(Vec::new).into_iter().collect() };
+    let mut paths = BTreeSet::new();
+    for (name, inner) in pairs.iter() {
+        paths.extend(fields_with(inner, expected).into_iter().map(|rest| [vec![name.to_string()], rest].concat()));
+    }
+    paths
+}
+
 /// Servers may change the case of a name, and write 5 as `5.0`.
 fn contains(value: &Datum, expected: &str) -> bool {
     match value {
@@ -144,5 +174,19 @@ fn contains(value: &Datum, expected: &str) -> bool {
         }
         Datum::List(items) => items.iter().any(|item| contains(item, expected)),
         Datum::Map(pairs) => pairs.iter().any(|(_, value)| contains(value, expected)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duplicate_is_in_the_same_field_of_two_rows() {
+        let check = |list: &str, expected: &str| has_duplicate(&Datum::parse(list).unwrap(), expected);
+        assert!(check(r#"[{"title": "a1", "slug": "a1"}, {"title": "a1", "slug": "a1-2"}]"#, "a1"));
+        assert!(!check(r#"[{"title": "a1", "slug": "a1"}, {"title": "a2", "after": "a1"}]"#, "a1"));
+        assert!(!check(r#"[{"title": "a1", "root": {"title": "a1"}}, {"root": {"title": "a1"}}]"#, "a1"));
+        assert!(!check(r#"[{"count": 1, "owner": 1}, {"count": 2, "owner": 1}]"#, "1"));
     }
 }

@@ -21,12 +21,14 @@ class Handler(BaseHTTPRequestHandler):
             return self.respond(500, "busy")
         if Handler.posts == 8 and BUG == "reuses-id":
             BOOKS.pop()
+        if Handler.posts == 8 and BUG == "stores-twice":
+            BOOKS.append((0, book))
         is_order = self.path.endswith("/orders")
         BOOKS.append((time.time() + ORDER_DELAY if is_order else 0, book))
         return self.respond(202 if is_order else 201, {"id": len(BOOKS) - 1})
 
     def do_GET(self) -> None:
-        if self.path.endswith("/gifts"):
+        if self.path.endswith(("/books", "/gifts")):
             books = [{"title": "An older book"}, *(book for _, book in BOOKS)]
             return self.respond(200, books[:5] if BUG == "pages" else books)
         readable_at, book = BOOKS[int(self.path.split("/")[-1])]
