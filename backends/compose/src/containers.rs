@@ -26,6 +26,7 @@ use crate::engine::{self, ContainerState};
 use crate::filter::NodeFilter;
 use crate::launcher::ComposeLauncher;
 use crate::networks::ProjectNetworks;
+use crate::packets::PacketMeter;
 use crate::restarts::RestartLog;
 use crate::tools::HostTools;
 
@@ -63,6 +64,7 @@ struct TrackedNode {
     addresses: Vec<IpAddr>,
     filter: NodeFilter,
     meter: ProcessTreeMeter,
+    packets: PacketMeter,
     starts: u32,
     /// How often the engine has started it again by itself, after it was ready.
     restarts: u64,
@@ -82,11 +84,13 @@ impl<'a> ComposeNodes<'a> {
         let networks = ProjectNetworks::create(tools.docker, project)?;
         let copied = crate::mounts::redirect_to_copies(&mut isolated, tools)?;
         crate::exec::mount_sdk_folders(&mut isolated, plan, folder)?;
+        let build_notes = crate::mounts::exclude_runs_from_builds(&mut isolated, tools);
         let tag = guard.tag();
         let (layout, published) = crate::addresses::layout(system, project, &networks, &tag)?;
         let compose_file = crate::rewrite::compose_file(system, &isolated, &prefix, &networks, &published);
         let mut notes = vec![format!("the Compose project is `{}`", tools.docker.name())];
         notes.extend(copied.iter().map(|path| format!("`{}` is mounted as a copy, with its files", short_path(path))));
+        notes.extend(build_notes);
         if !networks.is_reachable {
             notes.push("this machine cannot reach the containers' addresses, so clients use published ports".into());
         }
@@ -159,6 +163,14 @@ impl<'a> ComposeNodes<'a> {
         lock(&self.tracked)[node.index()].restarts
     }
 
+    /// The nodes behind the endpoints that have had no traffic.
+    pub fn idle_nodes(&self) -> Vec<String> {
+        let selection = &self.system.selection;
+        let tracked = lock(&self.tracked);
+        let behind = selection.nodes.iter().zip(tracked.iter()).skip(selection.endpoints.len());
+        behind.filter(|(_, node)| node.packets.is_idle()).map(|(name, _)| name.clone()).collect()
+    }
+
     fn save_logs(&self) {
         let states = engine::inspect(self.tools.docker, self.project.services.keys());
         states.keys().for_each(|service| drop(self.save_log(service)));
@@ -228,6 +240,9 @@ impl<'a> ComposeNodes<'a> {
         for node in nodes {
             let node = &mut tracked[node.index()];
             node.starts += 1;
+            if let Some(pid) = node.states[0].local_pid() {
+                node.packets.sample(pid);
+            }
             if (self.has_link_faults || is_requested) && node.states[0].is_up() {
                 failures
                     .extend(node.filter.enter(self.tools, &node.states[0], self.needs_helper || is_requested).err());
@@ -517,6 +532,9 @@ impl TrackedNode {
     /// Samples resource usage; `None` if the node is down or its processes are on another machine.
     fn footprint(&mut self, node: NodeId) -> Option<Footprint> {
         let roots: Vec<u32> = self.states.iter().filter_map(ContainerState::local_pid).collect();
+        if let Some(pid) = roots.first() {
+            self.packets.sample(*pid);
+        }
         self.meter.footprint(node, self.starts, &roots)
     }
 }

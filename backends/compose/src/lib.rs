@@ -25,6 +25,7 @@ mod listener;
 mod lookups;
 mod mounts;
 mod networks;
+mod packets;
 mod restarts;
 mod rewrite;
 mod shell;
@@ -77,6 +78,9 @@ impl Backend for ComposeBackend {
         journal.left_out(left_out)?;
         let result = local_backend::run_nodes(&nodes, plan, stop, journal)
             .and_then(|()| nodes.failed_helpers()?.into_iter().try_for_each(|note| journal.note(note)));
+        if result.is_ok() && system.requires_traffic {
+            journal.folder().write_json(runner::record::IDLE_NODES_FILE, &nodes.idle_nodes())?;
+        }
         if let left @ [_, ..] = &guard.undo().left[..] {
             journal.note(format!("not removed yet, try `assize clean`: {}", left.join(", ")))?;
         }

@@ -3,9 +3,10 @@
 //! The copies keep their relative paths, so services that share a folder, or mount a subfolder of
 //! another's mount, still see each other's files.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use compose_system::{ComposeProject, bound_folder, paths_to_copy, resolve_path};
+use compose_system::{ComposeProject, bound_folder, exclude_runs_from_build, paths_to_copy, resolve_path};
 use sut::RunError;
 
 use crate::tools::HostTools;
@@ -50,4 +51,19 @@ pub(crate) fn redirect_to_copies(
     }
     let has_content = |root: &PathBuf| root.read_dir().is_ok_and(|mut entries| entries.next().is_some());
     Ok(roots.into_iter().filter(has_content).collect())
+}
+
+/// Makes the project build from copies of the contexts that have folders of runs. Returns notes.
+pub(crate) fn exclude_runs_from_builds(project: &mut ComposeProject, tools: &HostTools<'_>) -> Vec<String> {
+    let mut notes = Vec::new();
+    let mut redirected = BTreeMap::new();
+    for build in project.services.values_mut().filter_map(|service| service.spec.get_mut("build")) {
+        let copy = tools.docker.folder().join(format!("build{}", redirected.len()));
+        let shared = redirected.entry(build.to_string()).or_insert_with(|| {
+            notes.extend(exclude_runs_from_build(build, &copy).err());
+            build.clone()
+        });
+        build.clone_from(shared);
+    }
+    notes
 }

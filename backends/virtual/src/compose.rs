@@ -9,6 +9,7 @@
 //! - `disk`: fills those folders, from an `overlay` of the image and a `saved_disk`, and from `host_paths`.
 //! - `source_files`: makes the mounted files look the same in every checkout.
 //! - `supervisor`: starts, health checks and restarts, on the virtual clock.
+//! - `traffic`: which services the requests can have reached.
 //!
 //! Each network namespace of the project is a *machine*: a node of the tracer. The plan's nodes come
 //! first. The others are its jobs, and the services that no fault hits.
@@ -34,6 +35,7 @@ use self::saved_disk::SavedDisk;
 use self::service::ServiceSpec;
 use self::source_files::SourceFiles;
 pub(crate) use self::supervisor::Supervisor;
+pub(crate) use self::traffic::TrafficBaseline;
 use crate::versions::{self, RunVersions};
 
 mod addresses;
@@ -50,6 +52,7 @@ mod saved_disk;
 mod service;
 mod source_files;
 mod supervisor;
+mod traffic;
 
 /// A project whose files are in the run folder.
 pub(crate) struct VirtualProject {
@@ -132,6 +135,7 @@ impl ProjectImages {
             let mut spec = spec.map_err(|why| RunError::Unavailable(format!("the service `{name}` {why}")))?;
             spec.is_job = system.selection.jobs.contains(name);
             spec.restarts_after_success = system.restarts_after_success(name);
+            spec.awaited_ports = system.awaited_ports(name);
             services.push(spec);
         }
         services.sort_by_key(|service| service.machine);

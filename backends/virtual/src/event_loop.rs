@@ -13,6 +13,7 @@ use runner::{Cluster as _, FaultScheduler, Journal, LogFollower, OutputLine, Sto
 use sut::{MessageRecord, RunError, StartContext};
 
 use crate::cluster::VirtualCluster;
+use crate::compose::TrafficBaseline;
 use crate::connections::{ConnectionOwner, SharedState};
 use crate::console::Console;
 use crate::early_end::{EarlyEnd, EndReason, LoadProgress};
@@ -44,6 +45,7 @@ pub(crate) struct VirtualRun<'a, 'j> {
     pub(crate) is_in_fixture: bool,
     /// The node that did not get ready at the start, if one did not.
     pub(crate) late_node: Cell<Option<NodeId>>,
+    traffic: Option<TrafficBaseline>,
     /// The error that ended the run while the load engine was waiting.
     pub(crate) error: Option<RunError>,
 }
@@ -76,6 +78,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             last_fault: None,
             is_in_fixture: false,
             late_node: Cell::new(None),
+            traffic: None,
             error: None,
         })
     }
@@ -277,7 +280,9 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
     pub(crate) fn start_all(&mut self) -> Result<(), RunError> {
         // Entrypoints are not written to survive a crash during their first start, or to sync what it writes.
         self.is_in_fixture = self.nodes.supervisor.is_some();
-        runner::startup::start_cluster(self.nodes.system, self.nodes.site, self)?;
+        runner::startup::start_cluster(self.nodes.system, self.nodes.site, self)
+            .map_err(|error| self.with_start_order(error))?;
+        self.traffic = self.nodes.supervised(|_, world| TrafficBaseline::take(self.nodes.system, world)).flatten();
         if let Some(supervisor) = &mut self.nodes.supervisor {
             (supervisor.is_ready, self.is_in_fixture) = (true, false);
             self.nodes.supervised(|_, world| world.sync_disks());
@@ -285,6 +290,14 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         let now = self.nodes.now();
         self.journal.set_now(now);
         self.journal.emit(runner::Event::Ready { seconds: now.seconds() })
+    }
+
+    fn with_start_order(&self, error: RunError) -> RunError {
+        let hint = self.nodes.supervised(|supervisor, world| supervisor.start_order_hint(world, self.late_node.get()));
+        match (error, hint.flatten()) {
+            (RunError::Unavailable(text), Some(hint)) => RunError::Unavailable(format!("{text}\n{hint}")),
+            (error, _) => error,
+        }
     }
 
     /// Heals the faults that an interrupt has left active, and runs the plan's teardown.
@@ -313,6 +326,9 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         let notes = self.nodes.supervised(|supervisor, world| supervisor.notes(world)).unwrap_or_default();
         let _ = notes.into_iter().try_for_each(|note| self.journal.note(note));
         self.journal.nodes_ended(self.nodes.findings());
+        if let Some((traffic, world)) = self.traffic.as_ref().zip(self.shared.borrow().world.world()) {
+            let _ = self.journal.folder().write_json(runner::record::IDLE_NODES_FILE, &traffic.idle_services(world));
+        }
         let end: Option<runner::EndRecord> = self.journal.folder().read_json(runner::EndRecord::FILE);
         let is_stuck = end.is_some_and(|end| end.probes.iter().any(|probe| !probe.succeeded));
         if let Some(world) = self.shared.borrow().world.world().filter(|_| is_stuck) {

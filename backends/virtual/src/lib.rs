@@ -47,6 +47,7 @@ mod connections;
 mod console;
 pub mod cost;
 mod date;
+mod date_hint;
 mod determinism;
 pub mod digest;
 mod early_end;
@@ -408,6 +409,8 @@ fn run(
     let outcome = run_phases(settings, plan, stop, journal, &site, &shared, recorder);
     let shared = &mut *shared.borrow_mut();
     let recorded = leave_nodes(settings, plan, shared, journal);
+    let has_default_date = !wall_clock && settings.date.is_none();
+    let outcome = if has_default_date { date_hint::add(outcome, plan, journal) } else { outcome };
     outcome.map_err(|error| real_time_hint::add_if_unmodelled(error, shared.world.world())).and(recorded)?;
     if wall_clock || plan.system.fixture.saves_start {
         return Ok(());

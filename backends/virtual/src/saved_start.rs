@@ -2,11 +2,13 @@
 //! those disks.
 //!
 //! That first start has a fixed seed and the default world, so it is the same for every run, and on a
-//! machine without the cache. Its folder has `start.json`, and the disk of each machine by its index.
+//! machine without the cache. Its folder has `start.json`, the disk of each machine by its index, and
+//! the values of `{init.NAME}`, which belong to those disks.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash as _, Hasher as _};
-use std::os::unix::fs::MetadataExt as _;
+use std::io::Write as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
@@ -14,7 +16,7 @@ use std::{fs, io};
 use base::{Fingerprint, NodeId, Seed};
 use runner::{Backend, CachedSnapshot, Event, Folder, InterimCheck, RunPlan, SnapshotCache, Stop};
 use serde::{Deserialize, Serialize};
-use sut::{RunError, Transport};
+use sut::{InitOutput, RunError, Transport};
 use tracer::{HostFileUse, World};
 
 use crate::cluster::VirtualCluster;
@@ -23,6 +25,8 @@ use crate::file_copy::{FileCopier, sorted_names};
 /// Where the run that makes it puts it, in its own folder.
 const FOLDER: &str = "saved";
 const DESCRIPTION: &str = "start.json";
+/// It has secrets, so only its owner can read it.
+const INIT_VALUES: &str = "init-values";
 
 /// The faults that destroy synced data. They need a disk that a first start has written in the same run.
 pub const DESTRUCTIVE_FAULTS: [&str; 3] = ["wipe", "flip-bit", "truncate-file"];
@@ -53,8 +57,8 @@ pub fn obstacle(plan: &RunPlan) -> Option<&'static str> {
     let has_own_values = plan.settings.texts().iter().any(|(path, text)| is_input(path) && differs_in_each_run(text));
     if plan.system.transport() == Transport::Stdio {
         Some("nodes without sockets have no disks")
-    } else if has_own_values || !plan.system.info().init_output.values().is_empty() {
-        Some("`{secret.NAME}`, `{tls.NAME}`, `{init.NAME}` and `{seed}` differ in each run")
+    } else if has_own_values {
+        Some("`{secret.NAME}`, `{tls.NAME}` and `{seed}` differ in each run")
     } else if plan.settings.has("fixture.snapshots") {
         Some("the plan has `fixture.snapshots`")
     } else if plan.faults.iter().any(|fault| DESTRUCTIVE_FAULTS.contains(&fault.spec().kind.name)) {
@@ -83,6 +87,7 @@ pub(crate) fn key(plan: &RunPlan, date: Option<SystemTime>, project: Option<u64>
         credentials.get(&name).cloned().or_else(|| std::env::var(name).ok()).hash(&mut key);
     }
     (inputs, date, project, plan.test_services()).hash(&mut key);
+    plan.system.info().init_output.values().iter().for_each(|(placeholder, _)| placeholder.hash(&mut key));
     plan.settings.only(&["regions", "coverage"]).effective().hash(&mut key);
     plan.settings.document().root().section("check").get::<Vec<String>>("log_patterns").hash(&mut key);
     if !plan.system.fixture.setup.is_empty() || plan.system.fixture.preloaded_keys > 0 {
@@ -165,6 +170,7 @@ pub(crate) fn save(nodes: &VirtualCluster<'_>, run: &Folder) -> Result<(), RunEr
     }
     let folder = run.file(FOLDER);
     fs::create_dir(&folder)?;
+    save_init_values(&nodes.system.info().init_output, &folder)?;
     match &shared.project {
         Some(project) => project.save(world, &folder)?,
         None => {
@@ -180,9 +186,20 @@ pub(crate) fn save(nodes: &VirtualCluster<'_>, run: &Folder) -> Result<(), RunEr
     Ok(fs::write(folder.join(DESCRIPTION), serde_json::to_vec(&description).map_err(io::Error::from)?)?)
 }
 
-/// Sets the clocks to after the first start, and gives nodes that are commands their data.
+/// Writes the values that the plan uses as `init` could have printed them.
+fn save_init_values(output: &InitOutput, folder: &Path) -> io::Result<()> {
+    let mut file = fs::File::options().write(true).create_new(true).mode(0o600).open(folder.join(INIT_VALUES))?;
+    for (placeholder, value) in output.values() {
+        let name = placeholder.trim_start_matches(InitOutput::PREFIX).trim_end_matches('}');
+        writeln!(file, "{name}={value}")?;
+    }
+    Ok(())
+}
+
+/// Sets the clocks and `{init.NAME}` to after the first start, and gives nodes that are commands their data.
 pub(crate) fn restore(folder: &Path, plan: &RunPlan, world: &mut World, run: &Folder) -> io::Result<()> {
     world.set_start_date(world.start_date() + Duration::from_secs(StartDescription::read(folder)?.seconds));
+    plan.system.info().init_output.set(&fs::read_to_string(folder.join(INIT_VALUES))?).map_err(io::Error::other)?;
     if plan.system.transport() == Transport::Containers {
         return Ok(());
     }

@@ -115,6 +115,11 @@ impl ImageCache {
         Ok(image)
     }
 
+    /// A path for temporary files. What a killed process leaves there goes when the cache is emptied.
+    pub fn scratch_path(&self, key: &str) -> PathBuf {
+        self.path_of(&sha256(key.as_bytes())).with_extension("scratch")
+    }
+
     /// Removes all images, and returns their number.
     ///
     /// # Errors

@@ -1,5 +1,7 @@
 //! What a service waits for before it starts.
 
+use std::collections::BTreeSet;
+
 use crate::project::ComposeProject;
 use crate::service::texts;
 
@@ -49,6 +51,18 @@ impl ComposeProject {
             .filter(|other| *other != name)
             .map(dependency)
             .collect()
+    }
+
+    /// The services that this one waits for, directly or through others.
+    pub(crate) fn all_dependencies(&self, name: &str) -> BTreeSet<String> {
+        let mut found = BTreeSet::new();
+        let mut pending = self.dependencies(name);
+        while let Some(ServiceDependency { service, .. }) = pending.pop() {
+            if self.services.contains_key(&service) && found.insert(service.clone()) {
+                pending.extend(self.dependencies(&service));
+            }
+        }
+        found
     }
 
     /// Whether others depend on this service, but none requires it. The project starts even if it fails.

@@ -8,6 +8,7 @@
 //! - [`ComposeProject`]: their services and resources.
 //! - [`AddressPool`]: the addresses of the services in a network.
 //! - [`ServiceDependency`], [`Healthcheck`]: what a service waits for.
+//! - `build_context`: keeps run folders out of built images.
 //! - `attributes`: the table of what virtual time models, ignores and refuses.
 //! - `isolation`: the settings that reach beyond a project, and are refused.
 //! - [`ServiceSelection`]: which services are nodes, and where clients connect.
@@ -19,6 +20,7 @@
 use sut::{SystemKind, Transport};
 
 mod attributes;
+mod build_context;
 mod copies;
 mod dependencies;
 mod draft;
@@ -36,7 +38,8 @@ mod system;
 mod yaml;
 
 pub use attributes::{UnmodelledAttributes, attribute_reference};
-pub use copies::{paths_to_copy, resolve_path};
+pub use build_context::exclude_runs_from_build;
+pub use copies::{holds_runs, paths_to_copy, resolve_path};
 pub use dependencies::{ServiceDependency, StartCondition};
 pub use draft::{draft_from_config, draft_plan, drafted_roles};
 pub use healthcheck::{Healthcheck, ImageHealthchecks};

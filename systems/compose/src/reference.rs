@@ -76,6 +76,18 @@ pub(crate) const COMPOSE: Section = Section {
             "a node in this list is ready only when that port of its container is open; for nodes without a healthcheck",
         ),
         field(
+            "start_first",
+            "list of `\"service:port\"`",
+            "none",
+            "in virtual time, the other services [wait for these ports](compose.md#the-order-of-the-start) before their first start",
+        ),
+        field(
+            "require_traffic",
+            "`true` or `false`",
+            "`false`",
+            "whether a run is `unknown` if [no request has reached](compose.md#drafts) any service that its faults broke",
+        ),
+        field(
             "leader",
             "text or table",
             "none",

@@ -146,12 +146,16 @@ fn read_ports(system: &Table<'_>, key: &str, project: Option<&ComposeProject>) -
     Some(ports)
 }
 
-/// Reads `ready_ports`. An entry of a service that is no node has no effect.
-pub(crate) fn read_ready_ports(system: &Table<'_>, project: Option<&ComposeProject>) -> BTreeMap<String, u16> {
+/// Reads a list that has one port for each of its services.
+pub(crate) fn read_service_ports(
+    system: &Table<'_>,
+    key: &str,
+    project: Option<&ComposeProject>,
+) -> BTreeMap<String, u16> {
     let mut ports = BTreeMap::new();
-    for ServiceEndpoint { service, port } in read_ports(system, "ready_ports", project).unwrap_or_default() {
+    for ServiceEndpoint { service, port } in read_ports(system, key, project).unwrap_or_default() {
         if ports.insert(service.clone(), port).is_some() {
-            system.error("ready_ports", format!("`{service}` has two ports"), "name the one that it opens last");
+            system.error(key, format!("`{service}` has two ports"), "name the one that it opens last");
         }
     }
     ports

@@ -19,7 +19,7 @@ use crate::isolation::violations;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
 use crate::reference::COMPOSE;
-use crate::selection::{ServiceSelection, read_ready_ports};
+use crate::selection::{ServiceSelection, read_service_ports};
 use crate::source::ComposeSource;
 
 /// A container that is still starting may not answer at all.
@@ -44,7 +44,10 @@ pub struct ComposeSystem {
     pub image_archives: Vec<String>,
     /// The plan's `ready` and `leader`.
     pub probes: NodeProbes,
+    /// Whether the backend must record which nodes had no traffic.
+    pub requires_traffic: bool,
     ready_ports: BTreeMap<String, u16>,
+    start_first: BTreeMap<String, u16>,
     info: DeploymentInfo,
     init: Option<String>,
     after_start: Option<String>,
@@ -105,7 +108,9 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     let keeps_restart_policy = system.get_or_declared(COMPOSE.fields, "keep_restart_policy");
     let after_start = system.unexpanded().get("after_start");
     let image_archives = system.get("images").unwrap_or_default();
-    let ready_ports = read_ready_ports(system, project.as_ref());
+    let ready_ports = read_service_ports(system, "ready_ports", project.as_ref());
+    let start_first = read_service_ports(system, "start_first", project.as_ref());
+    let requires_traffic = system.get_or_declared(COMPOSE.fields, "require_traffic");
     let selection = selection?;
     let is_spared = |node: &NodeId| selection.spared.contains(&selection.nodes[node.index()]);
     info.spared_nodes = NodeId::all(selection.nodes.len()).filter(is_spared).collect();
@@ -119,7 +124,9 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         keeps_restart_policy,
         image_archives,
         probes,
+        requires_traffic,
         ready_ports,
+        start_first,
         info,
         init,
         after_start,
@@ -171,6 +178,18 @@ impl ComposeSystem {
         let mut ports = self.ports.clone();
         ports.extend(endpoint.map(|endpoint| (CLIENT_PORT.to_string(), endpoint.port)));
         ports.extend(ready.map(|port| (Self::READY_PORT.to_string(), *port)));
+        ports
+    }
+
+    /// The entries of `start_first` that a service waits for. One that is listed, or that a listed one needs,
+    /// waits only for what it depends on. So there is no circle.
+    pub fn awaited_ports(&self, service: &str) -> BTreeMap<String, u16> {
+        let mut ports = self.start_first.clone();
+        let Some(project) = &self.project else { return ports };
+        if ports.keys().any(|first| first == service || project.all_dependencies(first).contains(service)) {
+            let needed = project.all_dependencies(service);
+            ports.retain(|first, _| needed.contains(first));
+        }
         ports
     }
 

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use compose_system::ComposeProject;
+use compose_system::{ComposeProject, exclude_runs_from_build};
 use images::{ARCHITECTURE, Image, ImageArchive, ImageCache, ImageMatch};
 use runner::Event;
 use serde::{Deserialize, Serialize};
@@ -74,7 +74,7 @@ fn load(
         )));
     }
     let question = ("image", name, build.map(Value::to_string));
-    let image = sut::memo::try_remember(question, || find_in_engine(project, name, build, announce))?;
+    let image = sut::memo::try_remember(question, || find_in_engine(project, name, build, cache, announce))?;
     cache.load_by_key(&image.content, |file| {
         announce("unpacking");
         docker(&["save", "--output", &file.to_string_lossy(), &image.id]).map(drop)
@@ -107,13 +107,11 @@ fn find_in_engine(
     project: &ComposeProject,
     name: Option<&str>,
     build: Option<&Value>,
+    cache: &ImageCache,
     announce: &mut dyn FnMut(&str),
 ) -> io::Result<EngineImage> {
     let name = match build {
-        Some(build) => {
-            announce("building");
-            build_image(project, build)?
-        }
+        Some(build) => build_image(project, build, cache, announce)?,
         None => name.unwrap_or_default().to_string(),
     };
     let inspect = || EngineImage::inspect(&name);
@@ -124,18 +122,36 @@ fn find_in_engine(
 }
 
 /// Lets Compose build an image, and returns its name.
-fn build_image(project: &ComposeProject, build: &Value) -> io::Result<String> {
+fn build_image(
+    project: &ComposeProject,
+    build: &Value,
+    cache: &ImageCache,
+    announce: &mut dyn FnMut(&str),
+) -> io::Result<String> {
     let (mut build, source) = (build.clone(), &project.source);
     build
         .as_object_mut()
         .into_iter()
         .for_each(|build| build.retain(|key, _| !["tags", "cache_to"].contains(&key.as_str())));
     let name = format!("{BUILT_PREFIX}{:016x}", base::Fingerprint::of(&build.to_string()));
-    let mut file = json!({ "services": { "image": { "build": build, "image": name } } });
-    project.resources("secrets").for_each(|(secret, definition)| file["secrets"][secret] = definition.clone());
     // Two first builds at once would give two different images.
     let lock = std::fs::File::open(source.folder())?;
     lock.lock()?;
+    let copy = cache.scratch_path(&format!("{name} {}", source.folder().display()));
+    let _ = std::fs::remove_dir_all(&copy);
+    match exclude_runs_from_build(&mut build, &copy) {
+        Ok(()) => announce("building"),
+        Err(note) => announce(&format!("{note}; building")),
+    }
+    let result = run_build(project, &build, &name);
+    let _ = std::fs::remove_dir_all(&copy);
+    result.map(|()| name)
+}
+
+fn run_build(project: &ComposeProject, build: &Value, name: &str) -> io::Result<()> {
+    let source = &project.source;
+    let mut file = json!({ "services": { "image": { "build": build, "image": name } } });
+    project.resources("secrets").for_each(|(secret, definition)| file["secrets"][secret] = definition.clone());
     let mut command = source.program.command();
     // Otherwise each build would leave one more image on the containerd store.
     command.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
@@ -150,7 +166,7 @@ fn build_image(project: &ComposeProject, build: &Value) -> io::Result<String> {
     let output = child.wait_with_output()?;
     let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     let last = Vec::from_iter(printed.lines().skip(printed.lines().count().saturating_sub(12))).join("\n  | ");
-    if output.status.success() { Ok(name) } else { Err(io::Error::other(format!("its build fails:\n  | {last}"))) }
+    if output.status.success() { Ok(()) } else { Err(io::Error::other(format!("its build fails:\n  | {last}"))) }
 }
 
 fn docker(arguments: &[&str]) -> io::Result<String> {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use base::Fingerprint;
+use compose_system::holds_runs;
 use rustix::fs::Access;
 use tracer::FileOwner;
 
@@ -57,24 +58,6 @@ fn copy_with(copier: &mut FileCopier, from: &Path, to: &Path) -> io::Result<()> 
         }
     }
     fs::set_permissions(to, from.metadata()?.permissions())
-}
-
-/// Whether it is the folder of a run or of runs, or assize's cache.
-pub(super) fn holds_runs(path: &Path) -> bool {
-    if !is_folder(path) {
-        return path.ends_with("latest") && leads_to_run(path);
-    }
-    let has_latest = ["latest", "explore/latest", "suites/latest"].iter().any(|link| leads_to_run(&path.join(link)));
-    has_latest
-        || (path.join("run.json").exists() && path.join("events.jsonl").exists())
-        || (path.ends_with("runs") && sorted_names(path).is_empty())
-        || (path.ends_with("assize") && path.join("images").exists())
-}
-
-/// Whether it is a link to a name like `20261121-104600-plan-1`, which may be gone.
-fn leads_to_run(link: &Path) -> bool {
-    let name = link.read_link().unwrap_or_default().to_string_lossy().replace(|c: char| c.is_ascii_digit(), "0");
-    name.starts_with("00000000-000000-") && name.ends_with('0')
 }
 
 /// Lists the owners of the originals by the paths of their copies.

@@ -23,6 +23,8 @@ pub(super) struct ServiceSpec {
     pub program: Program,
     pub healthcheck: Option<Healthcheck>,
     pub dependencies: Vec<ServiceDependency>,
+    /// The ports of other services that it waits for, by `system.start_first`.
+    pub awaited_ports: BTreeMap<String, u16>,
     pub restart_policy: Option<String>,
     pub restarts_after_success: bool,
     pub is_job: bool,
@@ -88,6 +90,7 @@ impl ServiceSpec {
             program,
             healthcheck,
             dependencies: project.dependencies(name),
+            awaited_ports: BTreeMap::new(),
             restart_policy: service.restart_policy(),
             restarts_after_success: false,
             is_job: false,

@@ -11,13 +11,12 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use base::Fingerprint;
-use compose_system::{ComposeProject, resolve_path};
+use compose_system::{ComposeProject, holds_runs, resolve_path};
 use runner::SdkMount;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
 use tracer::World;
 
 use super::disk::{InitialFile, MachineDisk};
-use super::host_paths::holds_runs;
 use super::service::ServiceSpec;
 use crate::file_copy::{is_folder, sorted_names};
 

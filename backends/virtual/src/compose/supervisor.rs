@@ -10,6 +10,7 @@ use base::{NodeId, Time};
 use compose_system::{Healthcheck, StartCondition};
 use runner::folder::log_tail;
 use runner::logs::log_ending;
+use runner::startup::is_listening;
 use runner::{HostCommand, OutputLine};
 use sut::RunError;
 use tracer::{Exit, ProgramId, World};
@@ -23,6 +24,8 @@ use crate::cluster::describe_exit;
 const FIRST_DELAY: Duration = Duration::from_millis(100);
 const MAX_DELAY: Duration = Duration::from_secs(60);
 const STABLE_AFTER: Duration = Duration::from_secs(10);
+/// A service of `system.start_first` may open its port only once another has started.
+const MAX_PORT_WAIT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Supervisor {
     project: Rc<VirtualProject>,
@@ -299,7 +302,44 @@ impl Supervisor {
             }
             Some((index, self.unmet(index, dependency.condition, world)?))
         });
-        unmet.min_by_key(|(index, _)| self.states[*index].phase == Phase::Waiting)
+        let unmet = unmet.min_by_key(|(index, _)| self.states[*index].phase == Phase::Waiting);
+        unmet.or_else(|| service.awaited_ports.iter().find_map(|(name, port)| self.closed_port(name, *port, world)))
+    }
+
+    /// The index of a service whose port is still worth waiting for, and the reason.
+    fn closed_port(&self, name: &str, port: u16, world: &World) -> Option<(usize, String)> {
+        let index = self.find(name)?;
+        let state = &self.states[index];
+        let is_awaited = match state.phase {
+            Phase::Waiting => true,
+            Phase::Started(program) if world.exit(program).is_none() => {
+                let processes = world.process_ids(self.project.services[index].machine);
+                world.now().since(state.started) < MAX_PORT_WAIT && !is_listening(&processes, port)
+            }
+            _ => false,
+        };
+        is_awaited.then(|| (index, format!("{name}:{port} refuses connections")))
+    }
+
+    /// Explains a failed start, if a service that has ended or is `late` did not wait for one that it has called.
+    pub fn start_order_hint(&self, world: &World, late: Option<NodeId>) -> Option<String> {
+        let has_failed = |(index, service): &(usize, &ServiceSpec)| {
+            let exit = self.program(*index).and_then(|program| world.exit(program));
+            exit.is_some_and(|exit| exit != Exit::Code(0)) || late.is_some_and(|node| node.index() == service.machine)
+        };
+        let (_, service) = self.project.services.iter().enumerate().find(has_failed)?;
+        let was_awaited = |name: &String| {
+            let mut conditions = service.dependencies.iter().filter(|it| it.service == *name).map(|it| it.condition);
+            service.awaited_ports.contains_key(name) || conditions.any(|it| it != StartCondition::Started)
+        };
+        let calls = world.lookups().into_iter().chain(world.used_links());
+        let called = calls.filter(|(from, to)| *from == service.machine && from != to);
+        let other = called.filter_map(|(_, to)| self.project.machines.get(to)).find(|name| !was_awaited(name))?;
+        Some(format!(
+            "`{}` may have called `{other}` too early, because loading a program takes no virtual time. Add \
+             \"{other}:PORT\" to `system.start_first`, or use `depends_on` with `condition: service_healthy`",
+            service.name
+        ))
     }
 
     /// Whether Compose would stop waiting for a service that has not met this condition.

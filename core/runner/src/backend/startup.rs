@@ -153,6 +153,11 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
     if has_setup || init.is_some() || client_setup.is_some() { startup.launcher.sync_disks() } else { Ok(()) }
 }
 
+/// Whether one of these processes of this machine accepts connections of other hosts on a port.
+pub fn is_listening(processes: &[u32], port: u16) -> bool {
+    listeners::addresses(processes).iter().any(|it| it.port() == port && !it.ip().to_canonical().is_loopback())
+}
+
 /// The shell has these exit codes for a program that is missing or not executable.
 fn is_installed(code: i32) -> bool {
     !matches!(code, 126 | 127)

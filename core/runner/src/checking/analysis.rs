@@ -16,6 +16,7 @@ use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
 use self::lost_writes::LostWrites;
 use self::steps::StepStats;
+use crate::checking::evidence::credentials::{EXPIRY_HINT, FixedCredential};
 use crate::checking::evidence::{self, Evidence};
 use crate::checking::history_check::HistoryChecker;
 use crate::checking::oracles::OracleFindings;
@@ -304,7 +305,7 @@ impl StoredRun {
     fn objectives(&self, steps: &StepStats<'_>, inputs: &ObjectiveInputs) -> Vec<report::Objective> {
         let plan_results = self.plan.objectives.iter().map(|objective| self.evaluate(objective, inputs));
         let step_results = steps.evaluate(inputs, self.clients.error_bar.as_ref(), self.timed_history());
-        let step_results = step_results.into_iter().map(|it| self.unless_cut_short(it));
+        let step_results = step_results.into_iter().map(|it| self.unless_token_expired(self.unless_cut_short(it)));
         plan_results.chain(step_results).map(report::Objective::from).collect()
     }
 
@@ -540,12 +541,33 @@ impl StoredRun {
         let result = evidence::load::evaluate(objective, inputs, self.clients.error_bar.as_ref(), measured);
         let is_safety = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
         let disk_was_full = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
-        let result = if is_safety { result } else { self.unless_cut_short(result) };
+        let result = match objective {
+            _ if is_safety => result,
+            measure::Objective::Growth(..) => self.unless_cut_short(result),
+            _ => self.unless_token_expired(self.unless_cut_short(result)),
+        };
         if is_safety || !disk_was_full || result.standing != measure::ObjectiveStatus::Missed {
             return result;
         }
         let reason = "the disk of a node was full".to_string();
         measure::ObjectiveResult { standing: measure::ObjectiveStatus::Unknown, reason, ..result }
+    }
+
+    /// Requests that were refused for an expired token say nothing about performance.
+    fn unless_token_expired(&self, result: measure::ObjectiveResult) -> measure::ObjectiveResult {
+        if result.standing != measure::ObjectiveStatus::Missed {
+            return result;
+        }
+        let credential = FixedCredential::find(&self.plan, &self.faults, &self.history);
+        let refused = credential.map(|it| it.refused_kinds(|| self.events().ok())).unwrap_or_default();
+        let has_failed_since = |since: &Time| {
+            let mut later = self.history.iter().filter(|it| it.phase == Phase::Load && it.sent >= *since);
+            later.any(|operation| operation.completion.error == ErrorKind::Other)
+        };
+        if !refused.values().any(has_failed_since) {
+            return result;
+        }
+        measure::ObjectiveResult { standing: measure::ObjectiveStatus::Unknown, reason: EXPIRY_HINT.into(), ..result }
     }
 
     /// For a simulated run, checks that no invariant of the protocol was violated at any step.

@@ -8,12 +8,13 @@
 //! - [`final_reads`]: acknowledged writes were looked for, and none stays unreadable;
 //! - [`preload`]: a sample of the preloaded keys is intact;
 //! - [`tasks`]: background tasks were done in time, and not too often;
-//! - [`tested_faults`]: work has met each fault;
+//! - [`tested_faults`]: work has met each fault, and not all hit [`unused_services`];
 //! - [`replicas`]: the nodes' own copies have converged;
 //! - [`failover`]: another node took over wherever the plan says so;
 //! - [`answers`]: every answer had the shape that its operation expects;
 //! - [`steps`]: every step of every scenario succeeded.
 //!
+//! [`credentials`] that have expired are no failure of the system.
 //! [`omissions`] names the steps of the end that a plan or its workload leaves out.
 //! [`load`] qualifies the measurements: latency objectives, and what limited the load. Each fault's
 //! record says whether it took effect. The report combines all of this into the verdict.
@@ -24,12 +25,14 @@ use history::{AdminAction, History, Operation, Phase};
 use measure::Span;
 use report::{Check, EvidenceLine, Finding};
 
+use self::credentials::FixedCredential;
 use crate::plan::RunPlan;
 use crate::run_folder::end_record::EndRecord;
 use crate::run_folder::folder::Folder;
 use crate::run_folder::record::{FaultRecord, Metrics};
 
 pub mod answers;
+pub mod credentials;
 mod failover;
 mod failure_streaks;
 mod final_reads;
@@ -43,6 +46,7 @@ mod tasks;
 mod tested_faults;
 mod under_load;
 mod unreadable_keys;
+mod unused_services;
 
 /// The parts of a finished run that evidence is drawn from.
 pub(crate) struct EvidenceSource<'a> {
@@ -106,6 +110,14 @@ impl EvidenceSource<'_> {
 
     fn first_fault(&self) -> Time {
         self.faults.iter().map(|fault| Time(fault.start_ns)).min().unwrap_or(Time::MAX)
+    }
+
+    fn credential(&self) -> Option<FixedCredential<'_>> {
+        FixedCredential::find(self.plan, self.faults, self.history)
+    }
+
+    fn may_be_expired_token(&self, error: &str, last_success: Time) -> bool {
+        self.credential().is_some_and(|credential| credential.explains(error, last_success))
     }
 
     /// Then failures are this machine's fault.

@@ -65,6 +65,9 @@ pub struct RunRecord {
 /// Has a line with the id of each fault that was requested as optional, or was cut short by a pause.
 pub(crate) const OPTIONAL_FAULTS_FILE: &str = "optional-faults.jsonl";
 
+/// A list of the Compose services behind the endpoints that had no traffic once all were ready.
+pub const IDLE_NODES_FILE: &str = "idle-nodes.json";
+
 /// A line of `faults.jsonl`, written when the fault is healed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultRecord {

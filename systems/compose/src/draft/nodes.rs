@@ -75,7 +75,8 @@ impl<'a> DraftedNodes<'a> {
     pub fn settings(&self) -> String {
         let services = format!("# The nodes, which faults hit.\nservices = {}\n", list(&self.shape.services));
         let started = [self.profiles(), self.skip(), self.virtual_time_refusals()].concat();
-        [started, services, self.endpoints(), self.ready_ports(), self.jobs(), self.restart_policy()].concat()
+        let dependencies = [self.ready_ports(), self.start_first(), self.require_traffic()].concat();
+        [started, services, self.endpoints(), dependencies, self.jobs(), self.restart_policy()].concat()
     }
 
     fn role_name(&self, it: &Candidate<'_>) -> &'static str {
@@ -177,6 +178,24 @@ impl<'a> DraftedNodes<'a> {
             text += &format!("ready_ports = {}\n", list(&ports));
         }
         text
+    }
+
+    fn start_first(&self) -> String {
+        let stores = self.all.iter().filter(|it| it.role == Role::Store && !self.is_skipped(it));
+        let entry = |it: &Candidate<'_>| Some(format!("{}:{}", it.facts.name, self.probed_port(it)?));
+        let ports = Vec::from_iter(stores.filter_map(entry));
+        if !self.shape.is_application || ports.is_empty() {
+            return String::new();
+        }
+        comment("In virtual time an application loads at once, so it starts only when these ports are open.")
+            + &format!("start_first = {}\n", list(&ports))
+    }
+
+    fn require_traffic(&self) -> String {
+        if !self.shape.is_application || self.shape.services.iter().all(|name| self.shape.is_endpoint(name)) {
+            return String::new();
+        }
+        comment("A run is undecided if no request has reached any service that it broke.") + "require_traffic = true\n"
     }
 
     fn needs_probe(&self, it: &Candidate<'_>) -> bool {

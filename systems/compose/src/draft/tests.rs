@@ -12,9 +12,19 @@ fn draft_beside_database(services: &str) -> String {
 fn check(services: &str, expected: &str) {
     let plan = draft_beside_database(services);
     let lists = plan.lines().take_while(|line| *line != "[client]").filter_map(|line| line.split_once(" = ["));
-    let lists = lists.filter(|(key, _)| *key != "file");
+    let lists = lists.filter(|(key, _)| !["file", "start_first"].contains(key));
     let shown = lists.map(|(key, names)| format!("{key} {}", names.replace(['"', ',', ']'], "")));
     assert_eq!(Vec::from_iter(shown).join("; "), expected, "{plan}");
+}
+
+#[test]
+fn stores_start_first_also_if_they_have_a_healthcheck() {
+    let plan = draft_beside_database(
+        "app: {image: shop, ports: [8000], depends_on: {db: {}, cache: {}}},
+         cache: {image: redis, healthcheck: {test: redis-cli ping}}",
+    );
+    let line = plan.lines().find(|line| line.starts_with("start_first")).unwrap();
+    assert!(line.contains("db:5432") && line.contains("cache:6379") && !line.contains("app"), "{plan}");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use report::checks::RECOVERY;
 use report::{EvidenceLine, Finding, FindingKind};
 use sut::Launch;
 
+use super::credentials::EXPIRY_HINT;
 use super::{Evidence, EvidenceSource, answers, failure_streaks, under_load};
 use crate::backend::logs::STACKS_FILE;
 use crate::checking::operation_tally::{is_pending_poll, is_success};
@@ -55,10 +56,14 @@ fn failed_functions(run: &EvidenceSource<'_>, end: &EndRecord) -> Option<Finding
         Some(since) => format!("no {} has succeeded since {:.1} s ({})", probe.access, since.seconds(), probe.error),
         None => format!("no {} ever succeeded ({})", probe.access, probe.error),
     };
-    let failures = failed.iter().map(describe).collect::<Vec<_>>().join("; ");
+    let mut failures = failed.iter().map(describe).collect::<Vec<_>>().join("; ");
     // A probe that never worked or cannot be parsed may be a mistake in the plan.
-    let may_be_plan_error = failed.iter().all(|(probe, since)| since.is_none() || probe.malformed);
-    let finding = if may_be_plan_error {
+    let suspects = failed.iter().filter(|(probe, _)| !probe.malformed);
+    let suspects = Vec::from_iter(suspects.filter_map(|(probe, since)| Some((&probe.error, (*since)?))));
+    let finding = if suspects.is_empty() {
+        Finding::new(FindingKind::RecoveryNotShown)
+    } else if suspects.iter().all(|(error, since)| run.may_be_expired_token(error, *since)) {
+        failures = format!("{failures}; {EXPIRY_HINT}");
         Finding::new(FindingKind::RecoveryNotShown)
     } else {
         no_recovery(run, end, failed.iter().filter_map(|(_, since)| *since).min().unwrap_or(Time::ZERO))
@@ -82,7 +87,10 @@ fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
         }
         let since = last_success_of_step(run, probe);
         let detail = format!("`{}` has not succeeded since {:.1} s ({})", name.step, since.seconds(), probe.error);
-        let finding = if probe.outcome == StepOutcome::Failed {
+        let has_failed = probe.outcome == StepOutcome::Failed;
+        let finding = if has_failed && run.may_be_expired_token(&probe.error, since) {
+            Finding::new(FindingKind::RecoveryNotShown).with_detail(format!("{detail}; {EXPIRY_HINT}"))
+        } else if has_failed {
             no_recovery(run, end, since).with_detail(detail)
         } else {
             let hint = "its data may have run out, or a session of `workload.setup` may have ended";
@@ -117,8 +125,10 @@ fn readiness_excuse(run: &EvidenceSource<'_>, end: &EndRecord, node: NodeId) -> 
 fn unready_node(run: &EvidenceSource<'_>, end: &EndRecord, unready: &UnreadyNode) -> Finding {
     let node = NodeId(unready.node);
     let finding = match run.faults.iter().find(|fault| fault.nodes.contains(&node.to_string())) {
-        Some(fault) => no_recovery(run, end, Time(fault.start_ns)),
-        None => Finding::new(FindingKind::RecoveryNotShown),
+        Some(fault) if !run.may_be_expired_token(&unready.error, Time(fault.start_ns)) => {
+            no_recovery(run, end, Time(fault.start_ns))
+        }
+        _ => Finding::new(FindingKind::RecoveryNotShown),
     };
     let detail = format!("it is not ready ({}); if it need not be, set `recovery.nodes = \"any\"`", unready.error);
     finding.with("node", node).with_detail(detail)

@@ -8,8 +8,9 @@ use report::checks::STEPS;
 use report::{Finding, FindingKind};
 use workload::scenario::POLL_PENDING;
 
+use super::credentials::EXPIRY_HINT;
 use super::{Evidence, EvidenceSource};
-use crate::checking::operation_tally::is_success;
+use crate::checking::operation_tally::{OperationKind, is_success};
 
 /// Fewer failures after a fault may be its aftermath, such as a broken connection in a pool.
 const MIN_FAILURES_AFTER_FAULT: usize = 3;
@@ -65,6 +66,9 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             StepCounts { sent, refused: 0, .. } if faults_explain_failures(run, step) => {
                 untested.with("attempts", sent).with_detail("a fault may have caused that")
             }
+            StepCounts { sent, .. } if token_has_expired(run, step) => {
+                untested.with("attempts", sent).with_detail(EXPIRY_HINT)
+            }
             StepCounts { sent, refused: 0, .. } => Finding::new(on_failure).with("attempts", sent),
             StepCounts { sent, refused, .. } => untested.with("attempts", sent).with("refused", refused),
         };
@@ -76,6 +80,11 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             .push(format!("conditional steps that were never sent, and so not checked: {}", skipped.join(", ")));
     }
     evidence.report(STEPS, findings);
+}
+
+/// Whether a step has worked in the warm-up, until its credential was refused.
+fn token_has_expired(run: &EvidenceSource<'_>, step: usize) -> bool {
+    run.credential().is_some_and(|it| it.refused_kinds(run.events).contains_key(&OperationKind::Step(step)))
 }
 
 /// Whether a step that never succeeded has failed only under faults. A fault counts until a request

@@ -8,7 +8,7 @@ use history::{Function, Outcome, Phase};
 use report::checks::TESTED_FAULTS;
 use report::{Finding, FindingKind};
 
-use super::{Evidence, EvidenceSource};
+use super::{Evidence, EvidenceSource, unused_services};
 use crate::run_folder::record::FaultRecord;
 use crate::run_folder::test_runs::TestRun;
 
@@ -22,8 +22,9 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         return;
     }
     let work = WorkTimes::from_run(run);
+    let unused = unused_services::reason(run);
     let mut findings = Vec::new();
-    for fault in run.faults.iter().filter(|fault| fault.proven && !work.tests(fault)) {
+    for fault in run.faults.iter().filter(|fault| fault.proven && (unused.is_some() || !work.tests(fault))) {
         if run.plan.is_optional_fault(fault.id) {
             evidence.untested_faults.push(fault.id);
             continue;
@@ -31,7 +32,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         let start = Time(fault.start_ns).seconds();
         let hint = format!("nothing was sent at {start:.1} s; let it begin earlier, or the work last longer");
         let finding = Finding::new(FindingKind::UntestedFault).with("id", fault.id).with("fault", &fault.kind);
-        findings.push(finding.with_time(start).with_detail(hint));
+        findings.push(finding.with_time(start).with_detail(unused.clone().unwrap_or(hint)));
     }
     if !findings.is_empty() {
         evidence.report(TESTED_FAULTS, findings);
