@@ -4,6 +4,7 @@ use std::{env, fs};
 
 /// Each source file, and the first characters of the items to copy from it.
 const ITEMS: &[(&str, &[&str])] = &[
+    ("backends/compose/src/packets.rs", &["fn number_in("]),
     ("backends/virtual/src/environment.rs", &["const KEPT:", "fn inherited_variables("]),
     ("crates/run/src/expected_verdicts.rs", &["fn table<"]),
     ("core/sut/src/init_output.rs", &["fn find("]),
@@ -12,6 +13,7 @@ const ITEMS: &[(&str, &[&str])] = &[
     ("crates/testbed/src/process.rs", &["struct Process ", "fn parse_stat(", "fn parse_ticks("]),
     ("crates/tracer/src/machine/text.rs", &["fn replace_fields(", "fn zero_numbers("]),
     ("crates/tracer/src/network/dns_message.rs", &["const MAX_LABEL_BYTES:", "fn take_name("]),
+    ("systems/compose/src/build_context.rs", &["fn is_surely_ignored("]),
     ("tools/audit/src/checks/lock.rs", &["const HEADER:", "fn read_lock("]),
     ("tools/audit/src/checks/plaintext.rs", &["fn parse_packet("]),
     ("tools/audit/src/checks/replay.rs", &["fn splice("]),

@@ -17,7 +17,7 @@ pub const PROC: Target = (
     || texts(&["0100007F:1F90", "1 (a) b) S 0 1 1 0 -1 4 5 6 7 8 9 10 11 12 20 0 1 0 33 4", "Rss: 1 kB\na=1 2.5\n"]),
 );
 
-/// Shell commands, subnets, objectives of `assize load`, tables of verdicts and lock files.
+/// Shell commands, subnets, objectives of `assize load`, tables of verdicts, lock files and `.dockerignore`.
 pub const LINE: Target = (line, || {
     let lock = format!("{HEADER}\n{}  a\n", "0".repeat(64));
     texts(&["A=\"$A\" b '${C?}' >d; e\\ f | `g`", "10.0.0.0/24", "p99.9 <= 20ms", "file\tverdict\na\tvalid\n", &lock])
@@ -31,6 +31,7 @@ pub const PACKET: Target = (packet, || {
 
 fn proc(text: &str) {
     let _ = (parse_address(text), parse_stat(1, text), parse_ticks(text), field(text, "Rss:"));
+    let _ = number_in(text, "Tcp:", 1);
     let _ = (zero_numbers(text), replace_fields(text, ":", |name| Some(name.into())));
 }
 
@@ -41,6 +42,7 @@ fn line(input: &[u8]) {
         let network = serde_json::json!({ "ipam": { "config": [{ "subnet": text }] } });
         let _ = compose_system::AddressPool::from_definition(&network);
         let _ = text.split_once(' ').map(|(name, output)| find(output, name));
+        let _ = text.split_once(' ').map(|(path, rules)| is_surely_ignored(Path::new(path), rules));
         let _ = (url_load::LoadObjective::parse(text), table(text, ["file", "verdict"]));
     });
 }
