@@ -59,7 +59,7 @@ fn locks_caches_jobs_and_reused_ids_raise_no_alarm() {
 fn an_acknowledged_request_must_survive_a_kill() {
     testkit::require!(virtual time);
     let bench = Bench::new();
-    let kill = ["faults.at=[{ at = '3s', lasts = '500ms', kind = 'kill' }]"];
+    let kill = ["faults.at=[{ at = '3s', lasts = '500ms', kind = 'kill', target = 'n1' }]"];
     run(&bench, "none", &kill).expect(0);
     run(&bench, "late-commit", &kill).expect(1).says(&["lost or repeated request", "not found"]);
 }
@@ -142,7 +142,7 @@ fn a_running_server_keeps_its_data_also_after_an_interrupt() {
     let before = sql("SELECT * FROM posts");
 
     let command = format!("api.token_command=no_proxy='*' python3 {} {url}", bench.path("log_in.py").display());
-    let search = with_settings(&["explore", &url, "--openapi", "/openapi.yaml"], &[&command, "api.settle=1s"]);
+    let search = with_settings(&["explore", &url, "--openapi", "/openapi.yaml"], &[&command, "api.settle=3s"]);
     let until_found = [&search[..], &["--until-invalid", "--minimize-for", "0s"]].concat();
     bench.assize(&until_found).expect(1).says(&["that is a guess", "`likes` of the post is wrong"]);
     assert_eq!(sql("SELECT * FROM posts"), before);

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use runner::ScriptOutcome;
 
-use super::serial::{self, Execution, Experiment, SerialModel, Suspects};
+use super::serial::{self, Execution, Experiment, Order, SerialModel, Suspects};
 use super::state::{ApiState, FieldId, STATUS, TAG};
-use crate::file::{ApiOperation, OperationKind};
+use crate::file::OperationKind;
 use crate::output::findings;
 use crate::sending::channel::{Sent, attempt};
 use crate::sending::objects;
@@ -93,7 +93,14 @@ async fn check_operation(session: &mut ApiSession, Acknowledged { experiment, ex
         objects::remove(session, run.set).await?;
         model.add(run);
     }
-    let is_relevant = |field: &FieldId, state: &ApiState| is_effect(operation, field, [state, &model.runs[0].state]);
+    model.extend(session, experiment, &[Order::new()], 1).await?;
+    // Other fields may depend on when an object was created: the first one may be the default, and a
+    // background job may have seen only the older ones.
+    let is_relevant = |field: &FieldId, state: &ApiState| {
+        let is_ours = [state, &model.runs[0].state].iter().any(|state| state.show(field).contains(TAG));
+        let is_effect = operation.changes.contains(&field.name()) || model.has_effect_on(field);
+        field.field == STATUS || is_ours || is_effect
+    };
     let mut suspects = Vec::new();
     for mut execution in executions.iter().cloned() {
         experiment.observe(session, &mut execution).await?;
@@ -131,13 +138,4 @@ async fn check_operation(session: &mut ApiSession, Acknowledged { experiment, ex
         Some(_) => Err(format!("`{}` does not succeed each time", operation.name).into()),
         None => Ok(()),
     }
-}
-
-/// Other fields may depend on when an object was created: the first one may be the default.
-fn is_effect(operation: &ApiOperation, field: &FieldId, states: [&ApiState; 2]) -> bool {
-    let values = states.map(|state| state.show(field));
-    let is_ours = values.iter().any(|value| value.contains(TAG));
-    let is_count = values.iter().all(|value| value.trim_start_matches("a list of ").parse::<f64>().is_ok());
-    let may_change = operation.changes.contains(&field.name()) || (operation.changes.is_empty() && is_count);
-    field.field == STATUS || is_ours || may_change
 }

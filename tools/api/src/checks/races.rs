@@ -5,6 +5,7 @@ use std::time::Duration;
 use base::Rng;
 
 use super::serial::{self, Execution, Experiment, Order, SerialModel, Suspects};
+use super::state::STATUS;
 use crate::file::template::ETAG;
 use crate::file::{ApiOperation, OperationKind};
 use crate::output::findings;
@@ -47,6 +48,7 @@ async fn shows_bug(session: &mut ApiSession, experiment: &Experiment) -> Sent<bo
     let mut model = SerialModel::new(session);
     model.extend(session, experiment, &whole_orders, 1).await?;
     let mut cleared = 0;
+    let mut has_seen_indirect = false;
     let mut has_compared = false;
     for timing in 0..TIMINGS {
         let delays = delays(&model, timing, &mut session.rng);
@@ -78,6 +80,12 @@ async fn shows_bug(session: &mut ApiSession, experiment: &Experiment) -> Sent<bo
         }
         if findings::is_known_race(session, experiment, &fields, &race) {
             return Ok(true);
+        }
+        // A slow background job may have met this one trial, and would not come again while we wait.
+        model.extend(session, experiment, &[Order::new()], 1).await?;
+        let is_direct = fields.iter().any(|field| field.field == STATUS || model.has_effect_on(field));
+        if !is_direct && !std::mem::replace(&mut has_seen_indirect, true) {
+            continue;
         }
         let settle = session.settings.settle;
         let suspects = Suspects {

@@ -169,6 +169,13 @@ impl SerialModel {
         Ok(())
     }
 
+    /// Whether a serial run has changed the field at once. The model needs a run of no operation.
+    pub fn has_effect_on(&self, field: &FieldId) -> bool {
+        let mut untouched = self.runs.iter().filter(|run| run.order.is_empty());
+        untouched
+            .any(|fresh| self.runs.iter().any(|run| run.state.differences(&fresh.state, &self.masks).contains(field)))
+    }
+
     /// How a state differs from the closest of these orders. Empty if it is legal.
     pub fn differences(&self, state: &ApiState, orders: &[Order]) -> Vec<FieldId> {
         let runs = self.runs.iter().filter(|run| orders.contains(&run.order));
