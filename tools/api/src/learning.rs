@@ -2,12 +2,14 @@
 //! decides which of them work.
 //!
 //! - `login`: finds out how credentials become a session.
+//! - `fixed_parents`: fills in the id of a parent that nobody can create.
 //! - `resources`: finds what can be created, and the paths of what was created.
 //! - `candidates` derives the updates and actions; `operations` keeps those that change a read.
 //! - `paths` and `bodies` make the requests. `safety` says which must never be sent.
 
 mod bodies;
 mod candidates;
+mod fixed_parents;
 mod login;
 mod operations;
 mod paths;
@@ -23,9 +25,21 @@ use crate::sending::session::ApiSession;
 pub(crate) async fn fetch_openapi(session: &mut ApiSession, path: &str) -> Sent<String> {
     let request = RequestTemplate::new("GET", &path.replace(char::is_whitespace, "%20"));
     let mut response = session.send_plain("read the OpenAPI file", &request, &request).await?;
-    if matches!(response.status, 0 | 401 | 403) {
-        response = session.send("read the OpenAPI file", &request).await?;
-        session.account("").log_out();
+    // Only the file says where a token goes, so these are the usual places.
+    for header in ["", "X-API-Key: {token}", "Authorization: Token {token}"] {
+        if matches!(response.status, 0 | 401 | 403) {
+            session.api.login.header = header.into();
+            response = session.send("read the OpenAPI file", &request).await?;
+        }
+    }
+    session.api.login.header.clear();
+    session.account("").log_out();
+    if matches!(response.status, 401 | 403) {
+        return Err(format!(
+            "{}; give its header in `api.headers`, or save the file first",
+            response.failure(&request)
+        )
+        .into());
     }
     if !response.is_success() {
         return Err(format!("there is no file `{path}`, and {}", response.failure(&request)).into());
@@ -39,9 +53,10 @@ pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<(
     for endpoint in description.endpoints.iter_mut().filter(|endpoint| !endpoint.path.starts_with(base_path)) {
         endpoint.path.insert_str(0, base_path);
     }
+    login::learn(session, &description).await?;
+    fixed_parents::fill_in(session, &mut description.endpoints).await?;
     let writes = Vec::from_iter(description.endpoints.iter().filter(|endpoint| endpoint.method != "GET"));
     session.api.writes = writes.len() as u64;
-    login::learn(session, &description).await?;
     let mut map = paths::PathMap::new(&description.endpoints);
     let mut used = BTreeSet::new();
     resources::learn(session, &mut map, &mut used).await?;
@@ -81,5 +96,7 @@ pub(crate) fn why_nothing_works(session: &ApiSession) -> String {
     let reasons = String::from_iter(dropped.chain(skipped).take(MAX_REASONS).map(|reason| format!("\n  {reason}")));
     let hint = if matches!(session.last_status, 401 | 403) { format!("\n{}", login::HINT) } else { String::new() };
     let file = runner::folder::short_path(&session.folder.file(crate::file::LEARNT_FILE));
-    format!("no object could be created and read back{reasons}{hint}\nor correct {file}, and give it to `--openapi`")
+    format!(
+        "no object could be created and read back{reasons}{hint}\n{file} has what was tried; you can correct it, and give it to `--openapi`"
+    )
 }

@@ -109,6 +109,7 @@ fn rank(first: &Candidate<'_>, second: &Candidate<'_>) -> Option<usize> {
         (Update, Delete) if is_same_resource => Some(0),
         (Create, Delete) if uses_other => Some(if first.needs.len() == second.needs.len() { 0 } else { 3 }),
         (Create, _) if is_same_resource => (!first.needs.is_empty()).then_some(3),
+        (Action, Action) if one.request.endpoint() == other.request.endpoint() => Some(0),
         _ if share_a_field => Some(1),
         (Update, Action) | (Action, Delete) if is_same_resource => Some(2),
         (Action, Action) if is_same_resource => Some(4),

@@ -40,13 +40,8 @@ async fn run(mut session: ApiSession) {
 
 /// Reads or learns the API, logs in, and returns the pairs to test.
 async fn prepare(session: &mut ApiSession) -> Sent<Vec<Vec<ApiOperation>>> {
-    if session.is_remote && !session.settings.allows_remote {
-        return Err("the server is not on loopback, and this test writes to it; if you may do that, confirm it with \
-                    `--set api.allow_remote=true`"
-            .into());
-    }
     match session.settings.source.clone() {
-        ApiSource::Unreadable(why) => return Err(why.into()),
+        ApiSource::Unusable(why) => return Err(why.into()),
         ApiSource::OpenApi(text) => learning::from_openapi(session, &text).await?,
         ApiSource::Served(path) => {
             let text = learning::fetch_openapi(session, &path).await?;
@@ -54,7 +49,11 @@ async fn prepare(session: &mut ApiSession) -> Sent<Vec<Vec<ApiOperation>>> {
         }
         ApiSource::File { name, text } => {
             session.api = ApiFile::parse(&name, &text)?;
-            session.log_in("").await?;
+            // A fault may have hit the start. The first request then logs in.
+            let logged_in = session.log_in("").await;
+            if session.settings.learns || (400..500).contains(&session.last_status) {
+                logged_in?;
+            }
             if session.settings.learns {
                 learning::from_file(session).await?;
             }

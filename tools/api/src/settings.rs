@@ -6,6 +6,7 @@ use std::time::Duration;
 use plan::reference::{Section, field};
 use plan::{Rate, Table};
 use runner::{Extension, ExtensionInput, TextKind};
+use sut::Launch;
 
 use crate::file::ApiFile;
 use crate::pairs::{self, RequestPair};
@@ -14,6 +15,9 @@ use crate::{output, script};
 
 /// The name of the section, the workload and the driver.
 pub(crate) const NAME: &str = "api";
+
+const UNCONFIRMED: &str = "the server is not on loopback, and this test writes to it; if you may do that, confirm it with \
+                           `--set api.allow_remote=true`";
 
 /// The registry entry.
 pub const EXTENSION: Extension = {
@@ -49,7 +53,8 @@ pub struct ApiSettings {
     pub(crate) settle: Duration,
     /// Requests a second.
     pub(crate) rate: Option<f64>,
-    pub(crate) allows_remote: bool,
+    /// Whether the server runs already, and not on loopback.
+    pub(crate) is_remote: bool,
 }
 
 /// What describes the API.
@@ -62,8 +67,8 @@ pub(crate) enum ApiSource {
     OpenApi(String),
     /// The path at which the application serves its OpenAPI file.
     Served(String),
-    /// Only a run needs the file. Its report can be made without.
-    Unreadable(String),
+    /// Why no run can begin. The report of a stored one can still be made.
+    Unusable(String),
 }
 
 /// Each is empty if the plan does not give it.
@@ -90,7 +95,11 @@ impl ApiSettings {
         }
         let others = api.section("users");
         let others = others.keys().into_iter().map(|name| (name.to_string(), read_credentials(&others.section(name))));
-        let source = read_source(api);
+        let mut source = read_source(api);
+        let is_remote = matches!(&input.system?.info().launch, Launch::Attached(all) if all.iter().any(|it| !it.ip().is_loopback()));
+        if !api.get("allow_remote").unwrap_or(false) && is_remote {
+            source = ApiSource::Unusable(UNCONFIRMED.into());
+        }
         Some(ApiSettings {
             learns: api.get("learn").unwrap_or(false) || !matches!(source, ApiSource::File { .. }),
             source,
@@ -101,7 +110,7 @@ impl ApiSettings {
             headers: api.get("headers").unwrap_or_default(),
             settle: api.or_declared(SECTION.fields, "settle"),
             rate: api.get("rate").map(|Rate(rate)| rate).filter(|rate| *rate > 0.0),
-            allows_remote: api.get("allow_remote").unwrap_or(false),
+            is_remote,
         })
     }
 
@@ -112,7 +121,7 @@ impl ApiSettings {
     pub fn ranked_pairs(&self) -> Result<Vec<RequestPair>, String> {
         match &self.source {
             ApiSource::File { name, text } => Ok(pairs::ranked(&ApiFile::parse(name, text)?)),
-            ApiSource::Unreadable(why) => Err(why.clone()),
+            ApiSource::Unusable(why) => Err(why.clone()),
             ApiSource::OpenApi(_) | ApiSource::Served(_) => Ok(Vec::new()),
         }
     }
@@ -123,16 +132,16 @@ fn read_source(api: &Table<'_>) -> ApiSource {
     match (api.get::<String>("file"), api.get::<String>("openapi")) {
         (Some(name), _) => match content("file") {
             Ok(text) => ApiSource::File { name, text: text.into() },
-            Err(why) => ApiSource::Unreadable(why.into()),
+            Err(why) => ApiSource::Unusable(why.into()),
         },
         (None, Some(name)) => match content("openapi") {
             Ok(text) => ApiSource::OpenApi(text.into()),
             Err(_) if name.starts_with('/') => ApiSource::Served(name),
-            Err(why) => ApiSource::Unreadable(format!("{why}; a path that the application serves begins with `/`")),
+            Err(why) => ApiSource::Unusable(format!("{why}; a path that the application serves begins with `/`")),
         },
         (None, None) => {
             api.error("openapi", "nothing describes the API", "set `api.openapi` or `api.file`");
-            ApiSource::Unreadable(String::new())
+            ApiSource::Unusable(String::new())
         }
     }
 }

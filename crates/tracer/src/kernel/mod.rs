@@ -4,7 +4,7 @@
 //! - [`Memory`], [`Plain`]: the structures in a thread's memory.
 //! - [`ThreadPath`]: paths as a thread sees them.
 //! - [`descriptors`], [`signals`], [`procfs`]: what else the tracer asks about a thread.
-//! - [`terminals`]: pseudo-terminals.
+//! - [`terminals`]: the buffers of pseudo-terminals.
 
 mod descriptors;
 mod memory;

@@ -122,6 +122,9 @@ impl Experiment {
     }
 
     pub async fn observe(&self, session: &mut ApiSession, execution: &mut Execution) -> Sent<()> {
+        if execution.state.0.is_empty() && execution.responses.iter().any(|response| response.status == 202) {
+            session.channel.sleep(objects::ACCEPTED_WAIT).await?;
+        }
         execution.state = views::observe(session, execution.set, &self.views).await?;
         Ok(())
     }

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use super::paths::{self, PathMap, USER_WORDS, singular};
 use super::safety;
 use crate::file::ApiFile;
-use crate::file::template::{FORM, RequestTemplate, plain_text, url_escaped, url_escaped_template};
+use crate::file::template::{FORM, RequestTemplate, field_at, plain_text, url_escaped, url_escaped_template};
 
 const PAGE_SIZES: [&str; 6] = ["limit", "perpage", "pagesize", "size", "maxresults", "itemsperpage"];
 const NAME_WORDS: [&str; 10] =
@@ -155,6 +155,9 @@ impl BodyMaker<'_> {
         if !field.choices.is_empty() {
             return field.choices.iter().filter(|value| is_plain(value)).cloned().collect();
         }
+        if let Some(date) = future_date(field) {
+            return vec![date.into()];
+        }
         let unique = field.unique_text.clone().map(Value::from);
         let mut values = self.references(field);
         if is_id(&field.name) || (self.map.is_noun(&field.name) && matches!(field.kind.as_str(), "integer" | "number"))
@@ -189,7 +192,14 @@ impl BodyMaker<'_> {
         let id =
             resource.sample.get("id").filter(|id| field.kind.is_empty() || id.is_string() == (field.kind == "string"));
         let mut placeholders = Vec::from_iter(id.map(|_| format!("{{{}.id}}", resource.name)));
-        placeholders.extend(resource.keys.last().cloned().filter(|_| id.is_none()));
+        let is_text = |key: &String| {
+            key.trim_end_matches('}')
+                .split_once('.')
+                .and_then(|(_, it)| field_at(&resource.sample, it))
+                .is_some_and(Value::is_string)
+        };
+        let fits = |key: &String| !is_text(key) || !matches!(field.kind.as_str(), "integer" | "number");
+        placeholders.extend(resource.keys.last().cloned().filter(|key| id.is_none() && fits(key)));
         placeholders.into_iter().map(Value::from).collect()
     }
 
@@ -250,6 +260,19 @@ fn set_body(request: &mut RequestTemplate, media_type: &str, body: &Value) -> Re
 
 pub(super) fn is_own_id(field: &InputField) -> bool {
     is_id(&field.name) && words(&field.name).len() == 1
+}
+
+/// For the end of a period. Other dates are in the past, and so are most examples.
+fn future_date(field: &InputField) -> Option<&'static str> {
+    const ENDS: [&str; 10] =
+        ["end", "ends", "until", "to", "due", "deadline", "expires", "expire", "expiry", "expiration"];
+    let has_dated_example =
+        field.example.as_ref().and_then(Value::as_str).is_some_and(|it| it.starts_with("20") && it.contains('T'));
+    match field.format.as_str() {
+        _ if field.kind != "string" || !has_word(&field.name, &ENDS) => None,
+        "date" if !has_dated_example => Some("2037-01-01"),
+        format => (format == "date-time" || has_dated_example).then_some("2037-01-01T00:00:00Z"),
+    }
 }
 
 fn is_name(field: &InputField) -> bool {

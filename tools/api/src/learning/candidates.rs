@@ -11,6 +11,7 @@ use crate::file::{ApiOperation, ApiResource};
 use crate::sending::session::ApiSession;
 
 const MAX_FIELDS_TRIED: usize = 16;
+const MAX_ACTION_FIELDS: usize = 4;
 const MAX_ACTION_VARIANTS: usize = 8;
 
 /// The forms of one operation, of which the first that works is kept.
@@ -53,8 +54,13 @@ pub(super) fn for_endpoint(
     }
     let resource = session.api.resource(&subject.name).expect("a placed resource is in the file");
     let write = BoundWrite { endpoint, values, subject, resource, maker };
-    let updates = if has_path(subject.item_path) { write.updates()? } else { Vec::new() };
-    if updates.is_empty() { Ok(vec![write.action()?]) } else { Ok(updates) }
+    let has_fields = endpoint.body.as_ref().is_some_and(|(_, body)| body.kind != "array");
+    if !has_fields || !has_path(subject.item_path) {
+        return write.actions();
+    }
+    Some(write.updates()?)
+        .filter(|updates| !updates.is_empty())
+        .ok_or("each of its fields would move the object, or may do harm".into())
 }
 
 /// The object that a request like `POST /likes {"post_id": 1}` is about.
@@ -156,16 +162,18 @@ impl BoundWrite<'_> {
         for field in &object.children {
             let path = format!("{prefix}{}", field.name);
             let sources = [path.clone(), format!("data.{path}"), format!("sent.{path}")];
-            let is_kept = |source: &String| {
-                field_at(&self.subject.sample, source).is_some_and(|it| !it.is_null() && !it.is_object())
-            };
+            let is_kept = |source: &String| field_at(&self.subject.sample, source).is_some_and(|it| !it.is_null());
             let is_name = path.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
             let current = sources
                 .into_iter()
                 .find(is_kept)
                 .filter(|_| is_name)
                 .map(|source| format!("{{{}.{source}}}", self.resource.name));
+            let has_fields = field.kind == "object" && !field.children.is_empty();
             let value = match current {
+                Some(_) if has_fields && (field.is_required || is_whole) => {
+                    self.unchanged(field, &format!("{path}."), is_whole)?
+                }
                 Some(current) if field.is_required || is_whole || is_own_id(field) => current.into(),
                 _ if !field.is_required => continue,
                 _ if field.kind == "object" => self.unchanged(field, &format!("{path}."), is_whole)?,
@@ -174,6 +182,28 @@ impl BoundWrite<'_> {
             fields.insert(field.name.clone(), value);
         }
         Some(fields.into())
+    }
+
+    /// A `PATCH` below an object, as of its settings, gets one for each field.
+    fn actions(&self) -> Result<Vec<Variants>, String> {
+        let whole = self.action()?;
+        let body =
+            self.endpoint.body.as_ref().filter(|(_, body)| self.endpoint.method == "PATCH" && body.kind == "object");
+        let Some((_, body)) = body.filter(|(_, body)| body.children.iter().all(|field| !field.is_required)) else {
+            return Ok(vec![whole]);
+        };
+        let mut all = Vec::new();
+        for (path, values) in
+            self.settable_fields(body, "").into_iter().filter(|(_, values)| !values.is_empty()).take(MAX_ACTION_FIELDS)
+        {
+            let variant = |value| {
+                let request =
+                    self.maker.request(self.endpoint, &self.values, Some(&with_field(&json!({}), &path, value)))?;
+                Ok(ApiOperation { name: format!("{} {path}", whole[0].name), request, ..whole[0].clone() })
+            };
+            all.push(values.into_iter().map(variant).collect::<Result<_, String>>()?);
+        }
+        Ok(if all.is_empty() { vec![whole] } else { all })
     }
 
     fn action(&self) -> Result<Variants, String> {

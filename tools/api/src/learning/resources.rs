@@ -22,6 +22,7 @@ use crate::sending::session::ApiSession;
 const KEY_NAMES: [&str; 12] =
     ["id", "uuid", "uid", "pk", "number", "index", "slug", "key", "login", "username", "name", "location"];
 const MAX_KEYS_PER_PARAMETER: usize = 5;
+const MAX_SHOWN_FIELDS: usize = 12;
 const MAX_GUESSED_PARAMETERS: usize = 2;
 
 /// A write that may create an object, and the path at which that would then be.
@@ -68,8 +69,9 @@ pub(super) async fn learn(session: &mut ApiSession, map: &mut PathMap<'_>, used:
     }
     for (creation, _, resource) in failed {
         // Below an object, it may still work as an action.
-        if map.bind_subject(&creation.endpoint.path).subject.is_none() && session.api.resource(&resource.name).is_none()
-        {
+        let may_be_action =
+            map.bind_subject(&creation.endpoint.path).subject.is_some() && !is_other_creation(map, creation.endpoint);
+        if !may_be_action && session.api.resource(&resource.name).is_none() {
             used.insert(title(creation.endpoint));
             session.api.resources.push(resource);
         }
@@ -94,7 +96,7 @@ fn creation<'a>(map: &PathMap<'a>, endpoint: &'a Endpoint) -> Option<Creation<'a
     if endpoint.method != "POST" && !(endpoint.method == "PUT" && says_it_creates && map.find("POST", path).is_none()) {
         return None;
     }
-    let is_below = |item: &str| is_prefix(path, item) && shape(item).count() == shape(path).count() + 1;
+    let is_below = |item: &str| is_prefix(path, item) && shape(item).skip(shape(path).count()).all(|it| it == "{}");
     let items = map.endpoints.iter().filter(|it| ends_in_parameter(&it.path) && noun(&it.path) == noun(path));
     let rank = |item: &&Endpoint| {
         let common = shape(path).zip(shape(&item.path)).take_while(|(one, other)| one == other).count();
@@ -173,6 +175,9 @@ async fn learn_one<'a>(
     let first = create_somehow(session, requests, draft).await?;
     let samples = [first, create_sample(session, draft).await?];
     let mut resource = ApiResource { name: draft.name.clone(), create: draft.create.clone(), ..ApiResource::default() };
+    if samples[1].1.was_accepted {
+        session.channel.sleep(session.settings.settle / 2).await?;
+    }
     resource.list = find_list(session, map, creation, &samples).await?;
     let keys = find_keys(session, map, creation, &resource, &samples).await?;
     let maker = BodyMaker { api: &session.api, map, near: None, creates: false };
@@ -423,7 +428,11 @@ pub(super) async fn verify(session: &mut ApiSession, index: usize) -> Sent<()> {
     if let Some(request) = &resource.read {
         let key = placeholders(&request.path).last().and_then(|key| key.split_once('.')).map_or("", |(_, key)| key);
         for sample in samples.iter().filter(|(_, object)| object.marker.is_some()) {
-            objects::fill_for(session, sample.0, None, request)?;
+            let fields = Vec::from_iter(
+                scalar_fields(&sample.1.fields).into_iter().map(|(name, _)| name).take(MAX_SHOWN_FIELDS),
+            );
+            objects::fill_for(session, sample.0, None, request)
+                .map_err(|why| format!("{why}; there are `{}`", fields.join("`, `")))?;
             if !read(session, request, sample).await?.is_some_and(|found| is_the_object(&found, &sample.1, key)) {
                 samples.iter().for_each(|(set, _)| session.objects.give_up(*set, &resource.name));
                 return Err(format!("`{}` does not return the `{{unique}}` that was sent", request.endpoint()).into());

@@ -5,7 +5,8 @@ use openapi::{Endpoint, InputField, words};
 
 use super::paths::{noun, singular};
 
-const CALLS_OUT: [&str; 24] = [
+const CALLS_OUT: &[&str] = &[
+    "automation",
     "hook",
     "webhook",
     "callback",
@@ -32,8 +33,10 @@ const CALLS_OUT: [&str; 24] = [
     "url",
 ];
 /// The same for a summary, in which the other words are mostly harmless.
-const SAYS_IT_CALLS_OUT: [&str; 7] = ["hook", "webhook", "callback", "mirror", "mail", "sms", "notify"];
-const GLOBAL: [&str; 13] = [
+const SAYS_IT_CALLS_OUT: &[&str] = &["hook", "webhook", "callback", "mirror", "mail", "sms", "notify"];
+const GLOBAL: &[&str] = &[
+    "spawn",
+    "server",
     "bulk",
     "batch",
     "all",
@@ -48,14 +51,14 @@ const GLOBAL: [&str; 13] = [
     "primary",
     "exec",
 ];
-const OF_LOGIN: [&str; 9] =
-    ["login", "logout", "signin", "signup", "register", "token", "password", "impersonate", "totp"];
+const OF_LOGIN: &[&str] =
+    &["login", "logout", "signin", "signup", "register", "token", "password", "impersonate", "totp"];
 /// These leave objects at paths that the run does not know.
-const MOVES: [&str; 9] = ["rename", "transfer", "move", "fork", "clone", "copy", "duplicate", "generate", "export"];
-const ADDRESSES: [&str; 9] = ["uri", "link", "website", "homepage", "host", "hostname", "endpoint", "avatar", "phone"];
+const MOVES: &[&str] = &["rename", "transfer", "move", "fork", "clone", "copy", "duplicate", "generate", "export"];
+const ADDRESSES: &[&str] = &["uri", "link", "website", "homepage", "host", "hostname", "endpoint", "avatar", "phone"];
 /// Fields that may lock the run out of its object, or take something from another object.
-const PRIVILEGES: [&str; 10] =
-    ["owner", "permission", "admin", "superuser", "staff", "role", "default", "primary", "global", "command"];
+const PRIVILEGES: &[&str] =
+    &["owner", "permission", "admin", "superuser", "staff", "role", "default", "primary", "global", "command"];
 
 /// Why this write must not be sent.
 pub(super) fn objection(endpoint: &Endpoint, is_attached: bool) -> Option<&'static str> {
@@ -64,12 +67,12 @@ pub(super) fn objection(endpoint: &Endpoint, is_attached: bool) -> Option<&'stat
     let last = literals.iter().rfind(|segment| !segment.is_empty()).copied().unwrap_or_default();
     let inputs = endpoint.body.iter().map(|(_, body)| body).chain(endpoint.parameters.iter().map(|(_, field)| field));
     let sends_mail = has_any(&endpoint.summary, &["send"]) && has_any(&endpoint.summary, &["email"]);
-    let is_named_so = has_any(&path, &CALLS_OUT) || has_any(&endpoint.summary, &SAYS_IT_CALLS_OUT) || sends_mail;
+    let is_named_so = has_any(&path, CALLS_OUT) || has_any(&endpoint.summary, SAYS_IT_CALLS_OUT) || sends_mail;
     if is_named_so || endpoint.has_callbacks || inputs.into_iter().any(|field| requires_address(field, is_attached)) {
         Some("it may make the server call out")
-    } else if has_any(last, &GLOBAL) {
+    } else if has_any(last, GLOBAL) {
         Some("it may be a bulk or global write")
-    } else if has_any(&path, &OF_LOGIN) {
+    } else if has_any(&path, OF_LOGIN) {
         Some("it concerns the login")
     } else if words(last).iter().any(|word| MOVES.contains(&word.as_str())) || last == "forks" {
         Some("it may leave an object that cannot be found again")
@@ -85,13 +88,13 @@ pub(super) fn may_harm_user(endpoint: &Endpoint) -> bool {
 
 /// Whether a field may be sent although it is not required.
 pub(super) fn is_harmless(field: &InputField) -> bool {
-    let is_risky = [&CALLS_OUT[..], &ADDRESSES, &PRIVILEGES].iter().any(|list| has_any(&field.name, list));
+    let is_risky = [CALLS_OUT, ADDRESSES, PRIVILEGES].iter().any(|list| has_any(&field.name, list));
     !is_risky && !is_address(field) && field.format != "email" && !plan::secret::is_secret_name(&field.name)
 }
 
 /// A server that the run has started may get an address that leads nowhere, as for a bookmark.
 fn requires_address(field: &InputField, is_attached: bool) -> bool {
-    let is_called = is_attached || has_any(&field.name, &SAYS_IT_CALLS_OUT);
+    let is_called = is_attached || has_any(&field.name, SAYS_IT_CALLS_OUT);
     let is_sent = field.is_required || field.name.is_empty();
     is_sent
         && ((is_address(field) && is_called) || field.children.iter().any(|child| requires_address(child, is_attached)))

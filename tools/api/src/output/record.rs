@@ -73,7 +73,9 @@ impl ApiRecord {
         const MAX_NOTES: usize = 5;
         let mut lines = Vec::new();
         if let Some(LearntCounts { resources, operations, dropped, skipped, writes }) = self.learnt {
-            lines.push(format!("API: {resources} resources and {operations} operations work; {dropped} were dropped, {skipped} writes skipped"));
+            lines.push(format!(
+                "learnt: resources {resources}, operations {operations}, dropped {dropped}, skipped {skipped}"
+            ));
             lines.push(format!("tested {} of the file's {writes} writes", self.writes.len().min(writes)));
         }
         let masked = shortened(&self.masks, 8).map(|masks| format!(", and {masks}")).unwrap_or_default();
@@ -83,12 +85,19 @@ impl ApiRecord {
             lines.push(format!("{} more notes are in `{}`", self.notes.len() - MAX_NOTES, ApiRecord::FILE));
         }
         lines.extend(self.left_behind());
+        lines.extend(self.has_left_too_many().then(|| "a search ends when so many cannot be removed".into()));
         lines
     }
 
     /// Whether a run has learnt an API in which something can be created.
     pub fn has_working_resources(&self) -> bool {
         self.learnt.as_ref().is_some_and(|learnt| learnt.resources > 0)
+    }
+
+    /// Whether a search must end, because it fills the server.
+    pub fn has_left_too_many(&self) -> bool {
+        const MAX_LEFT_BEHIND: usize = 500;
+        self.left_behind.len() >= MAX_LEFT_BEHIND
     }
 
     /// A line that lists the objects which could not be removed, if there are any.

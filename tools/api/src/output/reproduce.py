@@ -109,9 +109,9 @@ class Trial:
         if read.field == "(status)" or not found:
             return f"{len(found)} found"
         values = [value for body in found for value in select(body, read.field)]
-        shown = str(sorted(f"a list of {len(it)}" if isinstance(it, list) else str(it) for it in values))
+        shown = ", ".join(sorted(f"a list of {len(it)}" if isinstance(it, list) else json.dumps(it) for it in values))
         is_id = re.search(r"(?i:\bid|_id)s?(\[\])?$|Id$", read.field)
-        return re.sub(r"\w{2,}|[1-9]" if is_id else r"\d\d:\d\d:[\d.]+", "*", shown.replace(self.tag, "az~"))
+        return re.sub(r"\w{2,}|[1-9]" if is_id else r"\d\d:\d\d:[\d.]+", "*", shown.replace(self.tag, "az~")) or "absent"
 
     def result(self, statuses: list[int]) -> list[str]:
         for step in AFTER:
@@ -121,6 +121,10 @@ class Trial:
 
 def main() -> int:
     print(TITLE)
+    for index, request in enumerate(REQUESTS):
+        print(f"{'AB'[index]}: {request.request} {request.body}")
+    for read in READS:
+        print(f"compared: {read.field} in {read.step.request}")
     if len(REQUESTS) == 1:
         trial = Trial()
         print("object and list before:", trial.result([]))
@@ -134,7 +138,7 @@ def main() -> int:
             statuses = [trial.send(step)[0] for step in order]
             took = time.monotonic() - began
             legal.append(trial.result(statuses))
-            print(f"{name}: {legal[-1]}")
+            print(f"{name}:", *legal[-1])
     for attempt in range(1, 201):
         trial, delay = Trial(), took / 2 * random.uniform(-1, 1) ** 3
         with ThreadPoolExecutor(2) as pool:
@@ -147,7 +151,7 @@ def main() -> int:
             if not READS or alone.result(served) == result:
                 continue
         if result not in legal:
-            print(f"at once, in attempt {attempt}: {result}, with the statuses {statuses}")
+            print(f"at once, in attempt {attempt}:", *result, f"(statuses {statuses})")
             return 1
     print("it did not show in 200 attempts")
     return 0

@@ -34,6 +34,8 @@ pub(crate) struct ApiObject {
     pub path: Option<String>,
     /// Whether an operation under test has created it, and not the preparation.
     pub is_result: bool,
+    /// Whether its creation got 202, so that it may not exist yet.
+    pub was_accepted: bool,
     /// Whether it was created below the path of another object.
     has_parent: bool,
 }
@@ -166,10 +168,24 @@ pub(crate) async fn create(session: &mut ApiSession, set: SetId, resource: &ApiR
     let filled = fill(session, set, &operation, 0).await?;
     let response = session.send(&operation.name, &filled.request).await?;
     let object = add_created(session, set, &operation, &filled, &response, false);
-    if response.status == 202 {
-        session.channel.sleep(ACCEPTED_WAIT).await?;
+    let object = object.ok_or_else(|| response.failure(&resource.create))?;
+    let read = session.api.resource(&resource.name).and_then(|known| known.read.clone());
+    if let Some(read) = read.filter(|_| object.was_accepted) {
+        let read = fill_for(session, set, Some(&object), &read)?;
+        wait_until_readable(session, &read).await?;
     }
-    object.ok_or_else(|| response.failure(&resource.create))
+    Ok(object)
+}
+
+async fn wait_until_readable(session: &mut ApiSession, read: &RequestTemplate) -> Sent<()> {
+    let deadline = session.channel.now() + session.settings.settle;
+    loop {
+        let response = session.send("wait for the object", read).await?;
+        if response.is_success() || session.channel.now() >= deadline {
+            return response.success(read).map(drop);
+        }
+        session.channel.sleep(ACCEPTED_WAIT / 10).await?;
+    }
 }
 
 /// Requests with the same operation and `variant` get the same `{unique}`.
@@ -276,8 +292,15 @@ fn add_created(
     let has_parent = placeholders(&operation.request.path).any(|name| name.contains('.'));
     let is_sent = |marker: &String| request.body.contains(marker) || request.path.contains(marker);
     let marker = [unique.clone(), uuid(unique)].into_iter().find(is_sent);
-    let mut object =
-        ApiObject { resource: operation.resource.clone(), fields, marker, path: None, is_result, has_parent };
+    let mut object = ApiObject {
+        resource: operation.resource.clone(),
+        fields,
+        marker,
+        path: None,
+        is_result,
+        was_accepted: response.status == 202,
+        has_parent,
+    };
     let item = session.api.resource(&operation.resource).and_then(ApiResource::item);
     let item =
         item.and_then(|item| fill_for(session, set, Some(&object), &RequestTemplate::new("GET", &item.path)).ok());
@@ -304,16 +327,21 @@ pub(crate) fn follow_move(session: &mut ApiSession, set: SetId, resource: &str, 
 pub(crate) async fn remove_all(session: &mut ApiSession) -> Sent<()> {
     let mut unanswered = 0;
     for set in Vec::from_iter(session.objects.sets.keys().rev().copied()) {
-        if unanswered < MAX_UNANSWERED && attempt(remove(session, set).await)?.is_err() {
+        if unanswered < MAX_UNANSWERED && attempt(remove_set(session, set).await)?.is_err() {
             unanswered += 1;
         }
     }
     Ok(())
 }
 
+/// If this fails, [`remove_all`] tries again.
+pub(crate) async fn remove(session: &mut ApiSession, set: SetId) -> Sent<()> {
+    attempt(remove_set(session, set).await).map(drop)
+}
+
 /// Removes children before their parents. On a system that the run has started, this only keeps the
 /// lists of all objects short.
-pub(crate) async fn remove(session: &mut ApiSession, set: SetId) -> Sent<()> {
+async fn remove_set(session: &mut ApiSession, set: SetId) -> Sent<()> {
     let mut remaining = Vec::new();
     for object in session.objects.in_set(set).to_vec().into_iter().rev() {
         let resource = session.api.resource(&object.resource).cloned().unwrap_or_default();
@@ -350,7 +378,10 @@ async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource
         let is_ours = |marker: &String| {
             read.path.contains(marker) || text.contains(marker) || text.contains(&session.objects.tag(set))
         };
-        if response.is_missing() {
+        // A deletion waits in the same queue as the creation.
+        let may_be_queued =
+            object.was_accepted && object.marker.as_ref().is_some_and(|marker| read.path.contains(marker));
+        if response.is_missing() && !may_be_queued {
             return Ok(true);
         }
         if response.is_success() && !object.marker.as_ref().is_none_or(is_ours) {

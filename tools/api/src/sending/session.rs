@@ -36,7 +36,6 @@ pub(crate) struct ApiSession {
     pub rng: Rng,
     /// Whether the server ran already, and so has other people's data.
     pub is_attached: bool,
-    pub is_remote: bool,
     pub recovery_timeout: Duration,
     /// For each list of all objects, the most entries that a response has had.
     pub longest_lists: BTreeMap<String, usize>,
@@ -54,8 +53,7 @@ pub(crate) struct ApiSession {
 impl ApiSession {
     pub fn new(channel: RequestChannel, settings: ApiSettings, input: &ScriptInput<'_>) -> ApiSession {
         let info = input.system.info();
-        let attached = if let Launch::Attached(addresses) = &info.launch { addresses.as_slice() } else { &[] };
-        let is_attached = !attached.is_empty();
+        let is_attached = matches!(info.launch, Launch::Attached(_));
         // A server that outlives the run may have seen its seed before.
         let random =
             |part: &str| if is_attached { RandomState::new().hash_one(part) } else { input.seed.derive(part).0 };
@@ -68,7 +66,6 @@ impl ApiSession {
             record: ApiRecord::default(),
             rng: input.seed.derive("api").rng(),
             is_attached,
-            is_remote: attached.iter().any(|address| !address.ip().is_loopback()),
             recovery_timeout: input.recovery_timeout,
             longest_lists: BTreeMap::new(),
             last_status: 0,
@@ -96,6 +93,7 @@ impl ApiSession {
     /// Sends a request without placeholders.
     pub async fn send(&mut self, name: &str, request: &RequestTemplate) -> Sent<ApiResponse> {
         let mut may_log_in = self.api.login.log_in.is_some() || self.settings.token_command.is_some();
+        let may_repeat = request.method != "POST" && !self.is_under_faults();
         let mut attempts = 0;
         loop {
             attempts += 1;
@@ -104,6 +102,7 @@ impl ApiSession {
             match response.status {
                 401 if std::mem::take(&mut may_log_in) => self.account(&request.user).log_out(),
                 429 if attempts < MAX_ATTEMPTS => self.channel.sleep(retry_after(&response, attempts)).await?,
+                503 if may_repeat && attempts < 3 => self.channel.sleep(retry_after(&response, attempts)).await?,
                 _ if is_failed_read && attempts < 3 => self.channel.sleep(Duration::from_millis(100)).await?,
                 _ => return Ok(response),
             }
@@ -278,11 +277,15 @@ impl ApiSession {
         Ok(responses)
     }
 
+    fn is_under_faults(&self) -> bool {
+        self.stage == ScriptStage::Load && self.settings.pairs.is_empty()
+    }
+
     fn rate(&self) -> f64 {
         match self.settings.rate {
             Some(rate) => rate,
-            None if self.stage == ScriptStage::Load && self.settings.pairs.is_empty() => LOAD_RATE,
-            None if self.is_remote => REMOTE_RATE,
+            None if self.is_under_faults() => LOAD_RATE,
+            None if self.settings.is_remote => REMOTE_RATE,
             None if self.is_attached => LOOPBACK_RATE,
             None => f64::INFINITY,
         }

@@ -168,7 +168,7 @@ impl ExploreSummary {
             self.api = record.lines();
             self.api.push(format!("tested {} of {} pairs", record.pairs.len(), runner.plan.api_pairs.len()));
             self.api.push(format!(
-                "to test more, edit {}/{} and give it to `--openapi`",
+                "a longer `--for` tests more pairs; for more operations, edit {}/{}",
                 self.folder,
                 ApiRecord::API_FILE
             ));

@@ -10,6 +10,7 @@ use run::RunError;
 use crate::case::Case;
 use crate::running::{TrialRunner, diagnosis};
 use crate::search::ExploreEvent;
+use crate::trial::{Outcome, Trial};
 
 /// The load is not what this run is for.
 const LOAD_MS: u64 = 1;
@@ -47,10 +48,11 @@ pub(crate) fn learn(
     record.left_behind().iter().filter(|_| !has_learnt).for_each(|line| emit(ExploreEvent::Warning(line)));
     match trial {
         None => Err(RunError::Interrupted { folder: folder.display().to_string() }),
-        Some(trial) if !has_learnt => Err(RunError::Unavailable(format!(
-            "the API was not learnt: {}",
-            diagnosis::explain(runner, &trial).join("\n")
-        ))),
+        // The application has started, so the run's notes would only distract.
+        Some(Trial { outcome: Outcome::Error(why), .. }) if !has_learnt && run.join(ApiRecord::FILE).exists() => {
+            Err(RunError::Unavailable(format!("the API was not learnt: {why}")))
+        }
+        Some(trial) if !has_learnt => Err(diagnosis::start_error(runner, &trial)),
         Some(_) => Ok(fs::copy(run.join(ApiRecord::API_FILE), folder.join(ApiRecord::API_FILE)).map(drop)?),
     }
 }

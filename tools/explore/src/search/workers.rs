@@ -129,7 +129,8 @@ impl Workers<'_> {
     fn is_over(&self, job: &SeedJob<'_>) -> bool {
         let state = lock(self.state);
         let is_late = job.seed > self.first && Instant::now() + state.mean_run_time() >= self.deadline;
-        self.runner.stop.is_set() || is_late || !state.stop_reasons.is_empty()
+        let fills_server = lock(&self.runner.api_record).has_left_too_many();
+        self.runner.stop.is_set() || fills_server || is_late || !state.stop_reasons.is_empty()
     }
 
     /// Unless it has passed, ends the search or says why.

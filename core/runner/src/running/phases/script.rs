@@ -57,7 +57,9 @@ impl PhaseRunner<'_> {
         final_reads.unanswered = errors.len() as u64;
         final_reads.complete = final_reads.sent - final_reads.unanswered;
         final_reads.error = errors.last().cloned().unwrap_or_default();
-        if let Some(last) = probes.last().filter(|_| self.recovery.required) {
+        // Without a fault, errors only leave the run undecided: the script has made its requests up.
+        let must_recover = self.recovery.required && self.fault_period().is_some();
+        if let Some(last) = probes.last().filter(|_| must_recover) {
             record.probes.push(ProbeRecord {
                 access: Access::Write.name().into(),
                 function: Function::Submit.name().into(),
