@@ -68,7 +68,7 @@ pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<(
     }
     operations::learn(session, candidates::linked_creations(session, &map)).await?;
     operations::retry_with_preconditions(session).await?;
-    operations::add_conditional_updates(session).await?;
+    operations::add_conditional_updates(session, &map).await?;
     session.remove_objects().await;
     Ok(())
 }

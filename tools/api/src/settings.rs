@@ -82,6 +82,9 @@ pub(crate) struct Credentials {
 impl ApiSettings {
     fn from_plan(input: &ExtensionInput<'_>) -> Option<ApiSettings> {
         let api = &input.section;
+        if input.system.is_none() {
+            api.give_up();
+        }
         if !input.system?.driver_properties().has_script {
             if api.is_present() {
                 api.give_up();

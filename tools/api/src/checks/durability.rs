@@ -117,19 +117,16 @@ async fn check_operation(session: &mut ApiSession, Acknowledged { experiment, ex
     if suspects.is_empty() || !session.record.findings.is_empty() {
         return Ok(());
     }
+    let mut with_chance = SerialModel { runs: model.runs.clone(), masks: model.masks.clone() };
+    with_chance.shows_by_chance(session, experiment, &orders, &suspects[0].state).await?;
     // A fault may have delayed a background job.
     let settle = if session.is_attached {
         session.settings.settle
     } else {
         session.settings.settle.max(session.recovery_timeout)
     };
-    let suspects = Suspects {
-        executions: suspects,
-        orders: &orders,
-        masks: model.masks.clone(),
-        is_relevant: &is_relevant,
-        settle,
-    };
+    let suspects =
+        Suspects { executions: suspects, orders: &orders, masks: with_chance.masks, is_relevant: &is_relevant, settle };
     match serial::confirm(session, experiment, suspects).await? {
         Some(violation) if violation.model.runs.iter().all(|run| run.responses[0].is_success()) => {
             findings::lost_or_repeated(session, experiment, &violation);

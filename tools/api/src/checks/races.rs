@@ -87,6 +87,9 @@ async fn shows_bug(session: &mut ApiSession, experiment: &Experiment) -> Sent<bo
         if !is_direct && !std::mem::replace(&mut has_seen_indirect, true) {
             continue;
         }
+        if model.shows_by_chance(session, experiment, &orders, &race.state).await? {
+            continue;
+        }
         let settle = session.settings.settle;
         let suspects = Suspects {
             executions: vec![race],
@@ -158,8 +161,13 @@ fn ignores_precondition(experiment: &Experiment, model: &SerialModel, race: &Exe
     let both_succeed = |execution: &Execution| execution.responses.iter().all(ApiResponse::is_success);
     // RFC 9110, 13.1.1, allows success if the same change has been made already.
     let is_same_request = whole_orders(experiment).len() == 1;
-    let are_conditional = experiment.operations.iter().all(|operation| operation.request.has(ETAG));
-    are_conditional && !is_same_request && both_succeed(race) && !model.runs.iter().any(both_succeed)
+    let are_conditional = experiment.operations.iter().all(|operation| operation.request.is_conditional());
+    // An update changes the ETag. Of other writes, only the serial runs show that.
+    let must_conflict = |it: &ApiOperation| {
+        it.kind == OperationKind::Update && it.request.has(ETAG) && it.resource == experiment.operations[0].resource
+    };
+    let conflict = experiment.operations.iter().all(must_conflict) || !model.runs.iter().any(both_succeed);
+    are_conditional && !is_same_request && both_succeed(race) && conflict
 }
 
 fn note_statuses(session: &mut ApiSession, experiment: &Experiment, model: &SerialModel, race: &Execution) {

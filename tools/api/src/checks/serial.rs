@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::state::{ApiState, FieldId};
+use super::state::{ApiState, FieldId, STATUS, TAG};
 use super::views::{self, StateView};
 use crate::file::{ApiOperation, OperationKind};
 use crate::sending::channel::{ApiResponse, Sent};
@@ -12,6 +12,10 @@ use crate::sending::session::ApiSession;
 
 /// The pause between two operations in the slow one of the serial runs that confirm a violation.
 const SLOW_PAUSE: Duration = Duration::from_secs(1);
+/// So many serial runs show a value that one in ten has by chance, but for 2 times in 1000. A number
+/// that is off is seldom chance.
+const RUNS_AGAINST_CHANCE: usize = 60;
+const RUNS_AGAINST_CHANCE_OF_NUMBER: usize = 12;
 const CONFIRMING_RUNS: usize = 3;
 
 /// One or two operations, and how to look at their effect.
@@ -133,7 +137,7 @@ impl Experiment {
 impl SerialModel {
     /// A model with the masks of the API file.
     pub fn new(session: &ApiSession) -> SerialModel {
-        let mut model = SerialModel::default();
+        let mut model = SerialModel { runs: Vec::new(), masks: session.random_fields.clone() };
         for resource in &session.api.resources {
             for field in &resource.masks {
                 model.masks.extend(
@@ -170,6 +174,42 @@ impl SerialModel {
             }
         }
         Ok(())
+    }
+
+    /// Repeats the serial runs, and returns whether one has the same state: a payment may be declined
+    /// now and then, whatever else happens.
+    pub async fn shows_by_chance(
+        &mut self,
+        session: &mut ApiSession,
+        experiment: &Experiment,
+        orders: &[Order],
+        state: &ApiState,
+    ) -> Sent<bool> {
+        let fields = self.differences(state, orders);
+        let runs_needed = |field: &FieldId| {
+            let values = [state, &self.runs[0].state].map(|state| state.show(field));
+            let is_set = |it: &ApiOperation| it.kind == OperationKind::Update && it.changes.contains(&field.name());
+            if field.field == STATUS
+                || values.iter().any(|it| it.contains(TAG))
+                || experiment.operations.iter().any(is_set)
+            {
+                0
+            } else if values[0].parse::<f64>().is_ok() && self.has_effect_on(field) {
+                RUNS_AGAINST_CHANCE_OF_NUMBER
+            } else {
+                RUNS_AGAINST_CHANCE
+            }
+        };
+        let runs = fields.iter().map(runs_needed).min().unwrap_or(0);
+        for count in 1..=runs / orders.len() {
+            self.extend(session, experiment, orders, count).await?;
+            if self.differences(state, orders).is_empty() {
+                session.random_fields.extend(fields.iter().map(FieldId::name).filter(|name| self.masks.contains(name)));
+                session.record.add_masks(&self.masks, experiment);
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Whether a serial run has changed the field at once. The model needs a run of no operation.

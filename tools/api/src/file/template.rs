@@ -54,6 +54,11 @@ impl RequestTemplate {
         self.placeholders().any(|name| name == placeholder)
     }
 
+    /// Whether it names the version that it expects, in `If-Match` or in a field.
+    pub fn is_conditional(&self) -> bool {
+        self.placeholders().any(|name| [ETAG, "version", "revision", "_rev"].iter().any(|end| name.ends_with(end)))
+    }
+
     pub fn has_unique_value(&self) -> bool {
         self.has("unique") || self.has("uuid")
     }

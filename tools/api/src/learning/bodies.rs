@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use super::paths::{self, PathMap, USER_WORDS, singular};
 use super::safety;
 use crate::file::ApiFile;
-use crate::file::template::{FORM, RequestTemplate, field_at, plain_text, url_escaped, url_escaped_template};
+use crate::file::template::{FORM, RequestTemplate, plain_text, url_escaped, url_escaped_template};
 
 const PAGE_SIZES: [&str; 6] = ["limit", "perpage", "pagesize", "size", "maxresults", "itemsperpage"];
 const NAME_WORDS: [&str; 10] =
@@ -46,7 +46,8 @@ impl BodyMaker<'_> {
         body: Option<&Value>,
     ) -> Result<RequestTemplate, String> {
         let mut request = RequestTemplate::new(endpoint.method, &paths::filled(&endpoint.path, values));
-        for (place, field) in endpoint.parameters.iter().filter(|(place, it)| it.is_required && *place != "path") {
+        let is_sent = |field: &InputField| field.is_required || has_word(&field.name, &["idempotency"]);
+        for (place, field) in endpoint.parameters.iter().filter(|(place, it)| is_sent(it) && *place != "path") {
             let name = url_escaped(&field.name);
             if name.eq_ignore_ascii_case("if-match") {
                 request.headers.push("If-Match: {etag}".into());
@@ -126,6 +127,7 @@ impl BodyMaker<'_> {
         for field in optional {
             let Ok(value) = self.value(field, fullness) else { continue };
             let is_wanted = match fullness {
+                _ if self.creates && is_supply(field) => true,
                 Fullness::All if field.kind != "object" => true,
                 Fullness::Texts if field.kind != "object" && field.kind != "array" => value.is_string(),
                 _ => has_unique(&value) && !fields.values().any(has_unique),
@@ -140,7 +142,13 @@ impl BodyMaker<'_> {
     /// Whether a field is worth sending although it is not required.
     pub fn is_optional_input(&self, field: &InputField) -> bool {
         let is_of_server = has_word(&field.name, &["created", "updated", "modified", "version", "revision", "etag"]);
-        safety::is_harmless(field) && !is_of_server && !is_own_id(field) && !field.name.contains(['{', '.', '$'])
+        // A server may create what `queue_name` names, and the run would not know.
+        let names_other = field.name.strip_suffix("_name").is_some_and(|noun| self.map.has_top_level(noun));
+        safety::is_harmless(field)
+            && !names_other
+            && !is_of_server
+            && !is_own_id(field)
+            && !field.name.contains(['{', '.', '$'])
     }
 
     /// The values to try for a field, the likeliest first. None of them is the id of somebody's object.
@@ -160,10 +168,12 @@ impl BodyMaker<'_> {
         }
         let unique = field.unique_text.clone().map(Value::from);
         let mut values = self.references(field);
-        if is_id(&field.name) || (self.map.is_noun(&field.name) && matches!(field.kind.as_str(), "integer" | "number"))
-        {
+        if is_id(&field.name) || (self.map.is_noun(&field.name) && is_number(field)) {
             values.extend(unique.filter(|_| self.creates));
             return values;
+        }
+        if is_supply(field) {
+            return field.constants.clone();
         }
         let is_name = is_name(field);
         // The example of a name may be the name of somebody's object.
@@ -171,7 +181,7 @@ impl BodyMaker<'_> {
             .example
             .clone()
             .filter(|it| is_plain(it) && !(it.is_string() && (is_name || self.map.is_noun(&field.name))));
-        values.extend(example);
+        values.extend(example.filter(|_| !safety::is_contact(field)));
         if unique.is_some() && !is_name {
             values.extend(self.guessed_texts(&field.name));
         }
@@ -192,14 +202,8 @@ impl BodyMaker<'_> {
         let id =
             resource.sample.get("id").filter(|id| field.kind.is_empty() || id.is_string() == (field.kind == "string"));
         let mut placeholders = Vec::from_iter(id.map(|_| format!("{{{}.id}}", resource.name)));
-        let is_text = |key: &String| {
-            key.trim_end_matches('}')
-                .split_once('.')
-                .and_then(|(_, it)| field_at(&resource.sample, it))
-                .is_some_and(Value::is_string)
-        };
-        let fits = |key: &String| !is_text(key) || !matches!(field.kind.as_str(), "integer" | "number");
-        placeholders.extend(resource.keys.last().cloned().filter(|key| id.is_none() && fits(key)));
+        let fits = !is_number(field) || resource.key_value().is_some_and(Value::is_number);
+        placeholders.extend(resource.keys.last().cloned().filter(|_| id.is_none() && fits));
         placeholders.into_iter().map(Value::from).collect()
     }
 
@@ -273,6 +277,16 @@ fn future_date(field: &InputField) -> Option<&'static str> {
         "date" if !has_dated_example => Some("2037-01-01"),
         format => (format == "date-time" || has_dated_example).then_some("2037-01-01T00:00:00Z"),
     }
+}
+
+fn is_number(field: &InputField) -> bool {
+    matches!(field.kind.as_str(), "integer" | "number")
+}
+
+/// It begins at 1, so that two requests compete for the last unit.
+fn is_supply(field: &InputField) -> bool {
+    is_number(field)
+        && has_word(&field.name, &["stock", "capacity", "balance", "seats", "inventory", "quantity", "amount"])
 }
 
 fn is_name(field: &InputField) -> bool {

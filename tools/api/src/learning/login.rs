@@ -24,16 +24,22 @@ pub(super) async fn learn(session: &mut ApiSession, description: &ApiDescription
     let probes = protected_reads(session, description).await?;
     let account = session.account("").clone();
     let has_token = !account.given.token.is_empty() || session.settings.token_command.is_some();
+    // With the user's own session, a sign-up could change that user.
+    let has_login_header = session
+        .settings
+        .headers
+        .iter()
+        .any(|line| plan::secret::is_secret_name(line.split(':').next().unwrap_or_default()));
     let mut failures = Vec::new();
     let mut methods = Vec::new();
     if has_token {
         session.log_in("").await?;
         methods = token_methods(description, &LoginMethod::default());
-    } else if !account.is_made_up || !probes.is_empty() || session.settings.headers.is_empty() {
+    } else if !account.is_made_up || !has_login_header {
         methods = password_methods(session, description, &mut failures).await?;
     }
     // Without a protected read, only the writes will show whether the login works.
-    if probes.is_empty() {
+    if probes.is_empty() || (has_login_header && account.is_made_up) {
         session.api.login = methods.into_iter().next().unwrap_or_default();
         session.account("").is_logged_in = true;
         return Ok(());
@@ -175,7 +181,9 @@ fn credential_requests(description: &ApiDescription, ends: &[&str]) -> Vec<Reque
     for end in ends {
         let is_candidate =
             |it: &&Endpoint| it.method == "POST" && parameters(&it.path).is_empty() && last_word(&it.path) == *end;
-        for endpoint in description.endpoints.iter().filter(is_candidate) {
+        for endpoint in
+            description.endpoints.iter().filter(is_candidate).filter(|it| !super::safety::changes_existing(it))
+        {
             for name in ["{login}", "{email}"] {
                 let body = endpoint.body.as_ref().and_then(|(_, body)| credentials(&maker, body, name));
                 requests

@@ -1,20 +1,21 @@
 //! Tries each operation alone on fresh objects, and keeps it if it succeeds and changes a read.
 
 use super::candidates::Variants;
-use super::paths::parent;
+use super::paths::{PathMap, parent};
 use crate::checks::serial::SerialModel;
 use crate::checks::state::{ApiState, FOUND, FieldId, STATUS};
 use crate::checks::views;
 use crate::file::template::ETAG;
 use crate::file::{ApiOperation, OperationKind};
 use crate::sending::channel::{Sent, attempt};
-use crate::sending::objects::{self, ACCEPTED_WAIT, SetId};
+use crate::sending::objects::{self, ACCEPTED_WAIT, PRECONDITION_REQUIRED, SetId};
 use crate::sending::session::ApiSession;
 
 /// More fields of one update run the same code.
 const MAX_UPDATES_PER_ENDPOINT: usize = 8;
 const MAX_CHANGES: usize = 8;
 const MAX_PRECONDITIONS: usize = 3;
+const IF_MATCH: &str = "If-Match: {etag}";
 const NO_CHANGE: &str = "it succeeds, but changes no read";
 
 /// Objects that no operation has changed yet, so that the next one can use them.
@@ -52,8 +53,13 @@ pub(super) async fn try_variants(
 ) -> Sent<ApiOperation> {
     let mut dropped = None;
     let mut has_succeeded = false;
-    for variant in variants {
-        match attempt(try_alone(session, &variant, unchanged).await)? {
+    for mut variant in variants {
+        let mut result = attempt(try_alone(session, &variant, unchanged).await)?;
+        if session.last_status == PRECONDITION_REQUIRED && !variant.request.has(ETAG) {
+            variant.request.headers.push(IF_MATCH.into());
+            result = attempt(try_alone(session, &variant, unchanged).await)?;
+        }
+        match result {
             Ok(changes) if !changes.is_empty() => return Ok(ApiOperation { changes, dropped: None, ..variant }),
             Ok(_) if !std::mem::replace(&mut has_succeeded, true) => {
                 dropped = Some(ApiOperation { dropped: Some(NO_CHANGE.into()), ..variant })
@@ -78,10 +84,10 @@ async fn try_alone(
         return Err("it may lock the user out of the object, so it is sent only with a `before`".into());
     }
     let operations = std::slice::from_ref(operation);
-    let mut views = views::for_operations(session, operations);
-    // The list repeats the object.
+    let views = views::for_operations(session, operations);
     let list = session.api.resource(&operation.resource).filter(|it| it.read.is_some()).and_then(|it| it.list.as_ref());
-    views.retain(|view| Some(&view.request) != list);
+    let list_views =
+        Vec::from_iter(views.iter().filter(|view| Some(&view.request) == list).map(|view| view.name.clone()));
     let key = Vec::from_iter(views.iter().map(|view| &view.name).chain(&operation.before).cloned());
     let before = match unchanged.take().filter(|objects| objects.key == key) {
         Some(objects) => objects,
@@ -113,7 +119,10 @@ async fn try_alone(
         }
         return Err("afterwards the object cannot be read at its path".into());
     }
-    let changes = outermost(&after.differences(&before.state, &SerialModel::new(session).masks));
+    let differences = after.differences(&before.state, &SerialModel::new(session).masks);
+    // The list only repeats the object, unless a cache hides the change there.
+    let (in_list, others): (Vec<_>, Vec<_>) = differences.into_iter().partition(|id| list_views.contains(&id.view));
+    let changes = outermost(if others.is_empty() { &in_list } else { &others });
     if changes.is_empty() && operation.kind == OperationKind::Update {
         *unchanged = Some(before);
     }
@@ -174,8 +183,9 @@ fn preconditions<'s>(session: &'s ApiSession, dropped: &ApiOperation) -> Vec<&'s
     close
 }
 
-/// Adds two updates of each endpoint again with `If-Match`, if the application refuses a stale one.
-pub(super) async fn add_conditional_updates(session: &mut ApiSession) -> Sent<()> {
+/// Adds two updates of each endpoint again with `If-Match`, if the file declares that header or
+/// the application refuses a stale one.
+pub(super) async fn add_conditional_updates(session: &mut ApiSession, map: &PathMap<'_>) -> Sent<()> {
     let is_plain_update =
         |it: &&ApiOperation| it.kind == OperationKind::Update && it.dropped.is_none() && !it.request.has(ETAG);
     let updates = Vec::from_iter(session.api.operations.iter().filter(is_plain_update).cloned());
@@ -184,9 +194,12 @@ pub(super) async fn add_conditional_updates(session: &mut ApiSession) -> Sent<()
         let mut conditional = Vec::from_iter(of_endpoint.iter().take(2).cloned());
         for update in &mut conditional {
             update.name += " if unchanged";
-            update.request.headers.push("If-Match: {etag}".into());
+            update.request.headers.push(IF_MATCH.into());
         }
-        if attempt(refuses_stale_etag(session, &conditional[0]).await)? == Ok(true) {
+        let endpoint = map.find(&conditional[0].request.method, conditional[0].request.bare_path());
+        let is_declared = endpoint
+            .is_some_and(|it| it.parameters.iter().any(|(_, field)| field.name.eq_ignore_ascii_case("if-match")));
+        if attempt(promises_condition(session, &conditional[0], is_declared).await)? == Ok(true) {
             session.api.operations.extend(conditional);
         }
         session.remove_objects().await;
@@ -194,10 +207,11 @@ pub(super) async fn add_conditional_updates(session: &mut ApiSession) -> Sent<()
     Ok(())
 }
 
-async fn refuses_stale_etag(session: &mut ApiSession, update: &ApiOperation) -> Sent<bool> {
+async fn promises_condition(session: &mut ApiSession, update: &ApiOperation, is_declared: bool) -> Sent<bool> {
     let set = objects::prepare(session, std::slice::from_ref(update)).await?;
     let first = objects::fill(session, set, update, 0).await?;
     let stale = objects::fill(session, set, update, 1).await?;
     objects::send(session, set, update, &first).await?.success(&update.request)?;
-    Ok(matches!(objects::send(session, set, update, &stale).await?.status, 409 | 412))
+    let has_new_etag = objects::fill(session, set, update, 0).await?.request != first.request;
+    Ok((is_declared && has_new_etag) || matches!(objects::send(session, set, update, &stale).await?.status, 409 | 412))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use openapi::{Endpoint, has_word, is_id, words};
 
 use crate::file::ApiFile;
-use crate::file::template::{RequestTemplate, plain_text, url_escaped};
+use crate::file::template::{RequestTemplate, field_at, placeholders, plain_text, url_escaped};
 
 /// Parameters and fields that take a user's name.
 pub(super) const USER_WORDS: [&str; 7] = ["user", "username", "owner", "login", "collaborator", "assignee", "member"];
@@ -58,7 +58,9 @@ impl<'a> PathMap<'a> {
         }
         let shares_names = |resource: &&PlacedResource<'_>| {
             let own = parameters(resource.item_path);
-            own.last().is_some_and(|last| !GENERIC_NAMES.contains(last)) && own.iter().all(|name| names.contains(name))
+            resource.has_unique_key()
+                && own.last().is_some_and(|last| !GENERIC_NAMES.contains(last))
+                && own.iter().all(|name| names.contains(name))
         };
         let subject = self.resources.iter().filter(shares_names).max_by_key(|it| it.keys.len());
         for (name, key) in subject.iter().flat_map(|it| parameters(it.item_path).into_iter().zip(&it.keys)) {
@@ -86,18 +88,22 @@ impl<'a> PathMap<'a> {
             let by_segment = || self.referred(api, before, near).filter(|_| near.is_some());
             let field =
                 endpoint.parameters.iter().find(|(place, it)| *place == "path" && it.name == name).map(|(_, it)| it);
-            bound.values[index] = if let Some(resource) = self.referred(api, name, near).or_else(by_segment) {
-                bound.subject.get_or_insert(resource);
-                resource.keys.last().cloned()
-            } else if let Some(choice) = field.and_then(|field| field.choices.first()) {
-                Some(url_escaped(&plain_text(choice)))
-            } else if is_id(name) || field.is_some_and(|field| field.kind != "string") {
-                None
-            } else if has_word(name, &USER_WORDS) {
-                Some("{login}".into())
-            } else {
-                near.map(|_| "{word}".into())
-            };
+            // `/shop/tags/{tag_id}` has other tags than `/blog/tags/{tag_id}`, but `/favorites/{tag_id}` has none.
+            let is_ours =
+                |it: &&PlacedResource<'_>| near.is_some() || it.has_unique_key() || !noun(before).ends_with(&it.noun);
+            bound.values[index] =
+                if let Some(resource) = self.referred(api, name, near).filter(is_ours).or_else(by_segment) {
+                    bound.subject.get_or_insert(resource);
+                    resource.keys.last().cloned()
+                } else if let Some(choice) = field.and_then(|field| field.choices.first()) {
+                    Some(url_escaped(&plain_text(choice)))
+                } else if is_id(name) || field.is_some_and(|field| field.kind != "string") {
+                    None
+                } else if has_word(name, &USER_WORDS) {
+                    Some("{login}".into())
+                } else {
+                    near.map(|_| "{word}".into())
+                };
         }
         bound
     }
@@ -117,12 +123,32 @@ impl<'a> PathMap<'a> {
         candidates.min_by_key(|it| family(&it.name).difference(&near.map(family).unwrap_or_default()).count())
     }
 
+    /// Whether objects with this noun are created without a parent.
+    pub fn has_top_level(&self, wanted: &str) -> bool {
+        self.endpoints
+            .iter()
+            .any(|it| it.method == "POST" && parameters(&it.path).is_empty() && noun(&it.path) == wanted)
+    }
+
     /// Whether a name is that of a collection in the file, so that a number would be somebody's id.
     pub fn is_noun(&self, name: &str) -> bool {
         let wanted = referred_noun(name);
-        ["parent", "author", "creator"].contains(&wanted.as_str())
+        ["parent", "author", "creator", "into", "target", "source", "from", "to", "other"].contains(&wanted.as_str())
             || USER_WORDS.contains(&wanted.as_str())
             || self.endpoints.iter().any(|it| ends_in_parameter(&it.path) && noun(&it.path) == wanted)
+    }
+}
+
+impl PlacedResource<'_> {
+    /// The value of the last parameter of the sample's path.
+    pub fn key_value(&self) -> Option<&serde_json::Value> {
+        field_at(&self.sample, placeholders(self.keys.last()?).next()?.split_once('.')?.1)
+    }
+
+    /// Whether its keys are made-up texts or UUIDs, which name nobody's object in another collection.
+    fn has_unique_key(&self) -> bool {
+        const MIN_LENGTH: usize = 12;
+        self.key_value().and_then(|key| key.as_str()).is_some_and(|key| key.len() >= MIN_LENGTH)
     }
 }
 

@@ -92,6 +92,9 @@ fn creation<'a>(map: &PathMap<'a>, endpoint: &'a Endpoint) -> Option<Creation<'a
             || (endpoint.method == "POST" && says_it_creates);
         return (creates && is_readable && !has_other_way).then_some(Creation { endpoint, item_path: path });
     }
+    if parameters(path).is_empty() && safety::changes_existing(endpoint) {
+        return None;
+    }
     // Any other `PUT` on a collection may replace all of it.
     if endpoint.method != "POST" && !(endpoint.method == "PUT" && says_it_creates && map.find("POST", path).is_none()) {
         return None;
@@ -349,7 +352,7 @@ fn guessed_keys(map: &PathMap<'_>, item_path: &str, resource: &ApiResource, samp
 
 /// How likely a field is the value of a parameter. The lowest is best.
 fn key_rank(field: &str, parameter: &str, resource: &str) -> Option<usize> {
-    const ENVELOPES: [&str; 5] = ["", "data", "result", "item", "sent"];
+    const ENVELOPES: [&str; 9] = ["", "data", "payload", "response", "object", "value", "result", "item", "sent"];
     let (outer, name) = field.rsplit_once('.').unwrap_or(("", field));
     let joined = |text: &str| words(text).concat();
     let usual = KEY_NAMES.iter().position(|key| [key.to_string(), joined(resource) + key].contains(&joined(name)));

@@ -1,7 +1,7 @@
 //! Which writes are never sent. Beyond this, a write must name an object that the run has created.
 //! These rules go by names, so they are a guess.
 
-use openapi::{Endpoint, InputField, words};
+use openapi::{Endpoint, InputField, has_word, words};
 
 use super::paths::{noun, singular};
 
@@ -51,8 +51,8 @@ const GLOBAL: &[&str] = &[
     "primary",
     "exec",
 ];
-const OF_LOGIN: &[&str] =
-    &["login", "logout", "signin", "signup", "register", "token", "password", "impersonate", "totp"];
+const OF_LOGIN: &[&str] = &["login", "logout", "signin", "signup", "token", "password", "impersonate", "totp"];
+const OWN_USER: &[&str] = &["register", "me", "self", "myself"];
 /// These leave objects at paths that the run does not know.
 const MOVES: &[&str] = &["rename", "transfer", "move", "fork", "clone", "copy", "duplicate", "generate", "export"];
 const ADDRESSES: &[&str] = &["uri", "link", "website", "homepage", "host", "hostname", "endpoint", "avatar", "phone"];
@@ -68,11 +68,18 @@ pub(super) fn objection(endpoint: &Endpoint, is_attached: bool) -> Option<&'stat
     let inputs = endpoint.body.iter().map(|(_, body)| body).chain(endpoint.parameters.iter().map(|(_, field)| field));
     let sends_mail = has_any(&endpoint.summary, &["send"]) && has_any(&endpoint.summary, &["email"]);
     let is_named_so = has_any(&path, CALLS_OUT) || has_any(&endpoint.summary, SAYS_IT_CALLS_OUT) || sends_mail;
-    if is_named_so || endpoint.has_callbacks || inputs.into_iter().any(|field| requires_address(field, is_attached)) {
+    let is_below_object = endpoint.path.contains('{');
+    let mut fields = endpoint.body.iter().flat_map(|(_, body)| &body.children);
+    let is_message = is_below_object && endpoint.method == "POST" && fields.any(|it| it.is_required && is_contact(it));
+    if is_named_so
+        || is_message
+        || endpoint.has_callbacks
+        || inputs.into_iter().any(|field| requires_address(field, is_attached))
+    {
         Some("it may make the server call out")
     } else if has_any(last, GLOBAL) {
         Some("it may be a bulk or global write")
-    } else if has_any(&path, OF_LOGIN) {
+    } else if has_any(&path, OF_LOGIN) || (!is_below_object && has_any(last, OWN_USER)) {
         Some("it concerns the login")
     } else if words(last).iter().any(|word| MOVES.contains(&word.as_str())) || last == "forks" {
         Some("it may leave an object that cannot be found again")
@@ -89,7 +96,7 @@ pub(super) fn may_harm_user(endpoint: &Endpoint) -> bool {
 /// Whether a field may be sent although it is not required.
 pub(super) fn is_harmless(field: &InputField) -> bool {
     let is_risky = [CALLS_OUT, ADDRESSES, PRIVILEGES].iter().any(|list| has_any(&field.name, list));
-    !is_risky && !is_address(field) && field.format != "email" && !plan::secret::is_secret_name(&field.name)
+    !is_risky && !is_address(field) && !is_contact(field) && !plan::secret::is_secret_name(&field.name)
 }
 
 /// A server that the run has started may get an address that leads nowhere, as for a bookmark.
@@ -98,6 +105,16 @@ fn requires_address(field: &InputField, is_attached: bool) -> bool {
     let is_sent = field.is_required || field.name.is_empty();
     is_sent
         && ((is_address(field) && is_called) || field.children.iter().any(|child| requires_address(child, is_attached)))
+}
+
+/// Whether a write to a collection says that it changes what is there, and so creates nothing new.
+pub(super) fn changes_existing(endpoint: &Endpoint) -> bool {
+    let is_singleton = ["setting", "config", "configuration", "preference"].contains(&noun(&endpoint.path).as_str());
+    is_singleton || has_word(&endpoint.summary, &["update", "replace", "replaces", "overwrite", "change", "all", "my"])
+}
+
+pub(super) fn is_contact(field: &InputField) -> bool {
+    field.format == "email" || has_any(&field.name, &["email", "phone", "mobile", "recipient"])
 }
 
 fn is_address(field: &InputField) -> bool {

@@ -44,7 +44,7 @@ pub(crate) fn ignored_precondition(
     model: &SerialModel,
     race: &Execution,
 ) {
-    let location = format!("two writes to one {} pass the same `If-Match`", experiment.operations[0].resource);
+    let location = format!("two writes to one {} pass the same precondition", experiment.operations[0].resource);
     let mut lines = requests(experiment);
     lines.push(format!("at once: {}", statuses(race)));
     lines.extend(one_of_each_order(model).map(|run| format!("{}: {}", order_name(experiment, run), statuses(run))));

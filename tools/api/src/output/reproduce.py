@@ -139,6 +139,9 @@ def main() -> int:
             took = time.monotonic() - began
             legal.append(trial.result(statuses))
             print(f"{name}:", *legal[-1])
+            if not READS and max(statuses) < 300:
+                print("the second write passes its stale precondition even in turn")
+                return 1
     for attempt in range(1, 201):
         trial, delay = Trial(), took / 2 * random.uniform(-1, 1) ** 3
         with ThreadPoolExecutor(2) as pool:

@@ -17,6 +17,7 @@ use crate::file::{ApiOperation, ApiResource, OperationKind};
 
 /// The time for a request that was accepted for later (202).
 pub(crate) const ACCEPTED_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const PRECONDITION_REQUIRED: u16 = 428;
 /// After this many removals without a response, the server is taken to be down.
 const MAX_UNANSWERED: usize = 3;
 
@@ -38,6 +39,8 @@ pub(crate) struct ApiObject {
     pub was_accepted: bool,
     /// Whether it was created below the path of another object.
     has_parent: bool,
+    /// Whether a trial has deleted it.
+    was_deleted: bool,
 }
 
 pub(crate) struct CreatedObjects {
@@ -252,7 +255,7 @@ pub(crate) async fn send(
     Ok(response)
 }
 
-/// Remembers the object that an operation has created.
+/// Remembers what an operation has created or deleted.
 pub(crate) fn note_response(
     session: &mut ApiSession,
     set: SetId,
@@ -260,9 +263,23 @@ pub(crate) fn note_response(
     filled: &FilledRequest,
     response: &ApiResponse,
 ) {
-    if operation.kind == OperationKind::Create {
-        add_created(session, set, operation, filled, response, true);
+    match operation.kind {
+        OperationKind::Create => drop(add_created(session, set, operation, filled, response, true)),
+        OperationKind::Delete if response.is_success() => {
+            let all = session.objects.sets.entry(set).or_default();
+            all.iter_mut()
+                .filter(|it| it.resource == operation.resource && !it.is_result)
+                .for_each(|it| it.was_deleted = true);
+        }
+        OperationKind::Action if response.status == 201 && !is_below_object(&operation.request) => {
+            session.objects.leave_behind(format!("perhaps what each `{}` has created", operation.request.endpoint()));
+        }
+        _ => {}
     }
+}
+
+fn is_below_object(request: &RequestTemplate) -> bool {
+    placeholders(&request.path).any(|name| name.contains('.'))
 }
 
 fn add_created(
@@ -273,8 +290,9 @@ fn add_created(
     response: &ApiResponse,
     is_result: bool,
 ) -> Option<ApiObject> {
-    if !response.is_success() {
-        if response.is_uncertain && response.status != 500 {
+    let has_parent = is_below_object(&operation.request);
+    if !response.is_success() && response.status != 303 {
+        if response.is_uncertain && !has_parent && response.status != 500 {
             session
                 .objects
                 .leave_behind(format!("perhaps the {} `{unique}`, whose creation got no answer", operation.resource));
@@ -289,7 +307,6 @@ fn add_created(
         Value::Null => fields["body"] = response.text.trim().into(),
         other => fields["body"] = other.clone(),
     }
-    let has_parent = placeholders(&operation.request.path).any(|name| name.contains('.'));
     let is_sent = |marker: &String| request.body.contains(marker) || request.path.contains(marker);
     let marker = [unique.clone(), uuid(unique)].into_iter().find(is_sent);
     let mut object = ApiObject {
@@ -300,6 +317,7 @@ fn add_created(
         is_result,
         was_accepted: response.status == 202,
         has_parent,
+        was_deleted: false,
     };
     let item = session.api.resource(&operation.resource).and_then(ApiResource::item);
     let item =
@@ -363,7 +381,8 @@ async fn remove_set(session: &mut ApiSession, set: SetId) -> Sent<()> {
 
 /// Returns whether the object is gone.
 async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource, object: &ApiObject) -> Sent<bool> {
-    if session.objects.is_replaced(set, object) {
+    // Without a read, nothing would show whose object has the id now.
+    if session.objects.is_replaced(set, object) || (object.was_deleted && resource.read.is_none()) {
         return Ok(true);
     }
     let name = format!("remove {}", resource.name);
@@ -390,8 +409,12 @@ async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource
         etag = response.headers(ETAG).next().map(Value::from);
     }
     let value = |name: &str| if name == ETAG { etag.clone() } else { lookup(session, set, Some(object), name) };
-    let Some(Ok(delete)) = resource.delete.as_ref().map(|delete| delete.fill(&value)) else { return Ok(false) };
-    let response = session.send(&name, &delete).await?;
+    let Some(Ok(mut delete)) = resource.delete.as_ref().map(|delete| delete.fill(&value)) else { return Ok(false) };
+    let mut response = session.send(&name, &delete).await?;
+    if let Some(Value::String(etag)) = etag.filter(|_| response.status == PRECONDITION_REQUIRED) {
+        delete.headers.push(format!("If-Match: {etag}"));
+        response = session.send(&name, &delete).await?;
+    }
     if response.is_inconclusive() {
         return Err(response.failure(&delete));
     }

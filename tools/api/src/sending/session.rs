@@ -1,7 +1,7 @@
 //! The state of one run's script, and how it sends requests: logged in, at a bounded rate, and again
 //! after a 401 or a 429.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
@@ -25,6 +25,7 @@ const REMOTE_RATE: f64 = 20.0;
 const LOAD_RATE: f64 = 20.0;
 const MAX_ATTEMPTS: u32 = 8;
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
+const MIN_SESSION: Duration = Duration::from_secs(1);
 const MAX_NOTES: usize = 50;
 
 pub(crate) struct ApiSession {
@@ -39,6 +40,8 @@ pub(crate) struct ApiSession {
     pub recovery_timeout: Duration,
     /// For each list of all objects, the most entries that a response has had.
     pub longest_lists: BTreeMap<String, usize>,
+    /// The fields that have differed in one of many equal serial runs.
+    pub random_fields: BTreeSet<String>,
     pub last_status: u16,
     pub folder: Folder,
     init_output: InitOutput,
@@ -47,6 +50,7 @@ pub(crate) struct ApiSession {
     account_seeds: [u64; 2],
     stage: ScriptStage,
     next_request: Time,
+    last_login: Time,
     last_read: RequestTemplate,
 }
 
@@ -80,6 +84,8 @@ impl ApiSession {
             },
             stage: ScriptStage::Prepare,
             next_request: Time::ZERO,
+            last_login: Time::ZERO,
+            random_fields: BTreeSet::new(),
             last_read: RequestTemplate::new("GET", "/"),
         }
     }
@@ -101,6 +107,10 @@ impl ApiSession {
             let is_failed_read = request.method == "GET" && (response.status == 0 || response.status >= 500);
             match response.status {
                 401 if std::mem::take(&mut may_log_in) => self.account(&request.user).log_out(),
+                // Some applications answer so to a token that has expired.
+                403 if self.channel.now() > self.last_login + MIN_SESSION && std::mem::take(&mut may_log_in) => {
+                    self.account(&request.user).log_out()
+                }
                 429 if attempts < MAX_ATTEMPTS => self.channel.sleep(retry_after(&response, attempts)).await?,
                 503 if may_repeat && attempts < 3 => self.channel.sleep(retry_after(&response, attempts)).await?,
                 _ if is_failed_read && attempts < 3 => self.channel.sleep(Duration::from_millis(100)).await?,
@@ -150,6 +160,7 @@ impl ApiSession {
             self.log_in_with_password(user).await?;
         }
         self.account(user).is_logged_in = true;
+        self.last_login = self.channel.now();
         Ok(())
     }
 

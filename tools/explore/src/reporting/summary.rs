@@ -167,11 +167,7 @@ impl ExploreSummary {
             let record = base::thread::lock(&runner.api_record);
             self.api = record.lines();
             self.api.push(format!("tested {} of {} pairs", record.pairs.len(), runner.plan.api_pairs.len()));
-            self.api.push(format!(
-                "a longer `--for` tests more pairs; for more operations, edit {}/{}",
-                self.folder,
-                ApiRecord::API_FILE
-            ));
+            self.api.push(format!("for more operations, edit {}/{}", self.folder, ApiRecord::API_FILE));
         }
     }
 
