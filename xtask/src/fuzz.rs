@@ -16,7 +16,7 @@ const HOOKS: &str = "--cfg fuzzing -C passes=sancov-module \
 pub fn check() -> Result<(), String> {
     let check = ["check", "--quiet", "--locked", "--manifest-path", "fuzz/Cargo.toml", "--target-dir", "target"];
     // Nothing is linked, so libFuzzer need not be built.
-    step("cargo", &check, &[("CUSTOM_LIBFUZZER_PATH", "libfuzzer.a"), ("CARGO_PROFILE_DEV_OPT_LEVEL", "0")])
+    step("cargo", &check, &[("CUSTOM_LIBFUZZER_PATH", "target/libfuzzer.a"), ("CARGO_PROFILE_DEV_OPT_LEVEL", "0")])
 }
 
 /// Runs one target or all, each for SECONDS. A failing target does not stop the others.

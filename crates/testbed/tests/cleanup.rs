@@ -122,7 +122,6 @@ fn runs_of_one_name_in_two_registries_share_neither_processes_nor_keys() {
 
 /// Not a test of its own: the assize process that the others kill.
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
 fn victim_bench() {
     let Some(registry) = std::env::var_os(REGISTRY) else { return };
     let (run, script) = (std::env::var(RUN).unwrap(), std::env::var(SCRIPT).unwrap());

@@ -220,7 +220,6 @@ fn a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep() {
 
 /// Not a test of its own: the assize process that is killed.
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
 fn victim_bench() {
     let Some(registry) = std::env::var_os(REGISTRY) else { return };
     let run = std::env::var(RUN).unwrap();

@@ -36,7 +36,7 @@ pub(crate) async fn fetch_openapi(session: &mut ApiSession, path: &str) -> Sent<
     session.account("").log_out();
     if matches!(response.status, 401 | 403) {
         return Err(format!(
-            "{}; give its header in `api.headers`, or save the file first",
+            "there is no file `{path}`, and {}; give its login in `api.headers`, or save it first",
             response.failure(&request)
         )
         .into());

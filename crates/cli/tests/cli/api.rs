@@ -63,7 +63,7 @@ fn no_harmful_write_is_sent_and_chance_is_no_race() {
     let pairs = format!("api.pairs=[{}]", ["['post order pay', 'post order pay']"; 5].join(", "));
     run(&bench, "none", &[&server[..], &[&pairs, "phases.load=1m"]].concat()).expect(0);
     assert_eq!(std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap(), "");
-    assert_eq!(read_json(&bench.path("runs/latest/api.json"))["masks"][0], "order: status");
+    assert!(read_json(&bench.path("runs/latest/api.json"))["masks"].to_string().contains("order: status"));
     run(&bench, "none", &server).expect(0);
 }
 

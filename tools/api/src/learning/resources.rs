@@ -59,7 +59,10 @@ pub(super) async fn learn(session: &mut ApiSession, map: &mut PathMap<'_>, used:
         };
         let creation = waiting.remove(index);
         let mut resource = untried_resource(session, map, &creation, &requests[0]);
-        match attempt(learn_one(session, map, &creation, &requests, &mut resource).await)? {
+        // Its objects cannot be removed before their paths are known.
+        let learning =
+            session.channel.clone().uninterrupted(learn_one(session, map, &creation, &requests, &mut resource));
+        match attempt(learning.await)? {
             Ok(()) => used.extend(
                 [Some(creation.endpoint), map.find("DELETE", creation.item_path)].into_iter().flatten().map(title),
             ),

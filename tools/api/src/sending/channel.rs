@@ -138,6 +138,8 @@ pub(super) struct ChannelState {
     /// The stage of the run, and the one that the script is in or waits for.
     pub run_stage: ScriptStage,
     pub script_stage: ScriptStage,
+    /// While set, the script goes on although the run has left its stage.
+    pub must_finish: bool,
     pub pending: Vec<PendingRequest>,
     pub sleeps_until: Time,
     /// The results that the history does not have yet.
@@ -145,6 +147,12 @@ pub(super) struct ChannelState {
     pub found: Vec<Datum>,
     pub outcome: ScriptOutcome,
     pub error: Option<String>,
+}
+
+impl ChannelState {
+    pub fn is_stage_over(&self) -> bool {
+        self.run_stage > self.script_stage && !self.must_finish
+    }
 }
 
 #[derive(Clone, Default)]
@@ -177,9 +185,18 @@ impl RequestChannel {
     pub async fn sleep(&self, span: Duration) -> Sent<()> {
         let end = self.now() + span;
         self.state().sleeps_until = end;
-        self.wait_until(|state| state.now >= end || state.run_stage > state.script_stage).await;
+        self.wait_until(|state| state.now >= end || state.is_stage_over()).await;
         self.state().sleeps_until = Time::ZERO;
         self.check_stage()
+    }
+
+    /// Once `work` has begun, an interrupt does not end it.
+    pub async fn uninterrupted<T>(self, work: impl Future<Output = Sent<T>>) -> Sent<T> {
+        self.check_stage()?;
+        self.state().must_finish = true;
+        let result = work.await;
+        self.state().must_finish = false;
+        result
     }
 
     /// Ends the earlier stages, and waits for this one.
@@ -213,8 +230,7 @@ impl RequestChannel {
     }
 
     fn check_stage(&self) -> Sent<()> {
-        let state = self.state();
-        if state.run_stage > state.script_stage { Err(Abort::StageOver) } else { Ok(()) }
+        if self.state().is_stage_over() { Err(Abort::StageOver) } else { Ok(()) }
     }
 
     /// Needs no waker: the generator polls the script whenever the state changes.

@@ -103,7 +103,8 @@ impl Generator for ApiGenerator {
 impl WorkloadScript for ApiGenerator {
     fn begin(&mut self, stage: ScriptStage) {
         let mut state = self.channel.state();
-        if std::mem::replace(&mut state.run_stage, stage) == stage {
+        state.run_stage = stage;
+        if !state.is_stage_over() {
             return;
         }
         for request in &mut state.pending {

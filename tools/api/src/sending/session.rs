@@ -25,7 +25,7 @@ const REMOTE_RATE: f64 = 20.0;
 const LOAD_RATE: f64 = 20.0;
 const MAX_ATTEMPTS: u32 = 8;
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
-const MIN_SESSION: Duration = Duration::from_secs(1);
+const MIN_SESSION: Duration = Duration::from_secs(5);
 const MAX_NOTES: usize = 50;
 
 pub(crate) struct ApiSession {
@@ -50,7 +50,8 @@ pub(crate) struct ApiSession {
     account_seeds: [u64; 2],
     stage: ScriptStage,
     next_request: Time,
-    last_login: Time,
+    /// Set when a new login has not helped against a 403.
+    trusts_403_until: Time,
     last_read: RequestTemplate,
 }
 
@@ -84,7 +85,7 @@ impl ApiSession {
             },
             stage: ScriptStage::Prepare,
             next_request: Time::ZERO,
-            last_login: Time::ZERO,
+            trusts_403_until: Time::ZERO,
             random_fields: BTreeSet::new(),
             last_read: RequestTemplate::new("GET", "/"),
         }
@@ -108,8 +109,12 @@ impl ApiSession {
             match response.status {
                 401 if std::mem::take(&mut may_log_in) => self.account(&request.user).log_out(),
                 // Some applications answer so to a token that has expired.
-                403 if self.channel.now() > self.last_login + MIN_SESSION && std::mem::take(&mut may_log_in) => {
+                403 if self.channel.now() >= self.trusts_403_until && std::mem::take(&mut may_log_in) => {
                     self.account(&request.user).log_out()
+                }
+                403 if attempts > 1 => {
+                    self.trusts_403_until = self.channel.now() + MIN_SESSION;
+                    return Ok(response);
                 }
                 429 if attempts < MAX_ATTEMPTS => self.channel.sleep(retry_after(&response, attempts)).await?,
                 503 if may_repeat && attempts < 3 => self.channel.sleep(retry_after(&response, attempts)).await?,
@@ -160,7 +165,6 @@ impl ApiSession {
             self.log_in_with_password(user).await?;
         }
         self.account(user).is_logged_in = true;
-        self.last_login = self.channel.now();
         Ok(())
     }
 
