@@ -78,6 +78,18 @@ fn an_acknowledged_request_must_survive_a_kill() {
 }
 
 #[test]
+fn a_duplicate_counts_after_it_has_left_the_first_page() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    let once = "    rows = sql(statement, *values)\n";
+    let again = "    if route == 'POST /posts' and 1 < time.time() - BEGAN < 3:\n        sql(statement, *values)\n";
+    let source = std::fs::read_to_string(example("forum.py")).unwrap().replace(once, &format!("{once}{again}"));
+    bench.write("forum.py", &format!("import time\nBEGAN = time.time()\n{source}"));
+    let settings = ["system.start=python3 -S forum.py {ip} {port} {dir}", "api.openapi=openapi.yaml"];
+    run(&bench, "none", &settings).expect(1).says(&["lost or repeated request", "found 2 times"]);
+}
+
+#[test]
 fn the_file_of_the_reference_needs_no_openapi() {
     testkit::require!(virtual time);
     let bench = Bench::new();

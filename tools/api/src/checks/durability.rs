@@ -8,7 +8,8 @@ use std::time::Duration;
 use runner::ScriptOutcome;
 
 use super::serial::{self, Execution, Experiment, Order, SerialModel, Suspects};
-use super::state::{ApiState, FieldId, STATUS, TAG};
+use super::state::{ApiState, FieldId, STATUS, TAG, has_duplicates};
+use super::views;
 use crate::file::OperationKind;
 use crate::output::findings;
 use crate::sending::channel::{Sent, attempt};
@@ -55,6 +56,10 @@ async fn send_one(session: &mut ApiSession, experiment: &Experiment) -> Sent<Exe
     let (mut execution, requests) = experiment.prepare(session).await?;
     experiment.send_in_turn(session, &mut execution, &requests, &vec![0], Duration::ZERO).await?;
     execution.responses[0].clone().success(&experiment.operations[0].request)?;
+    // By the end, newer objects may have pushed a duplicate off the first page.
+    let lists = Vec::from_iter(experiment.views.iter().filter(|view| view.is_entry && view.of_results).cloned());
+    execution.state = views::observe(session, execution.set, &lists).await.unwrap_or_default();
+    execution.state.0.retain(|(_, fields)| has_duplicates(fields));
     Ok(execution)
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::state::{ApiState, FieldId, STATUS, TAG};
+use super::state::{ApiState, FieldId, STATUS, TAG, has_duplicates};
 use super::views::{self, StateView};
 use crate::file::{ApiOperation, OperationKind};
 use crate::sending::channel::{ApiResponse, Sent};
@@ -129,7 +129,14 @@ impl Experiment {
         if execution.state.0.is_empty() && execution.responses.iter().any(|response| response.status == 202) {
             session.channel.sleep(objects::ACCEPTED_WAIT).await?;
         }
-        execution.state = views::observe(session, execution.set, &self.views).await?;
+        let mut state = views::observe(session, execution.set, &self.views).await?;
+        // One request's duplicate stays one when it has moved to another page.
+        let mut moved = std::mem::take(&mut execution.state).0;
+        moved.retain(|(view, fields)| {
+            self.operations.len() == 1 && has_duplicates(fields) && state.view(view).is_none()
+        });
+        state.0.extend(moved);
+        execution.state = state;
         Ok(())
     }
 }

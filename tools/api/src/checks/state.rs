@@ -96,6 +96,10 @@ pub(crate) fn flatten(found: &[&Value], tag: &str) -> Fields {
     fields
 }
 
+pub(crate) fn has_duplicates(fields: &Fields) -> bool {
+    fields[STATUS].iter().any(|status| status.starts_with(FOUND) && status != FOUND)
+}
+
 pub(crate) fn with_status(status: String) -> Fields {
     Fields::from([(STATUS.into(), vec![status])])
 }

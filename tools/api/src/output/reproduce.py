@@ -111,7 +111,8 @@ class Trial:
         values = [value for body in found for value in select(body, read.field)]
         shown = ", ".join(sorted(f"a list of {len(it)}" if isinstance(it, list) else json.dumps(it) for it in values))
         is_id = re.search(r"(?i:\bid|_id)s?(\[\])?$|Id$", read.field)
-        return re.sub(r"\w{2,}|[1-9]" if is_id else r"\d\d:\d\d:[\d.]+", "*", shown.replace(self.tag, "az~")) or "absent"
+        shown = shown.replace(self.tag, "az~")
+        return re.sub(r"\w{2,}|[1-9]" if is_id else r"\d\d:\d\d:[\d.]+", "*", shown) or "absent"
 
     def result(self, statuses: list[int]) -> list[str]:
         for step in AFTER:
