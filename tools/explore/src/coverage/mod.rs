@@ -33,6 +33,8 @@ const CHEAP_RUN_CALLS: u64 = 50_000;
 
 #[derive(Default)]
 pub(crate) struct Coverage {
+    /// The values that cases have had, by setting.
+    pub drawn_values: BTreeMap<String, BTreeSet<String>>,
     /// The pairs of requests that have shown a bug.
     pub failed_pairs: BTreeSet<Vec<String>>,
     pub points: CrashPoints,
@@ -105,6 +107,9 @@ impl Coverage {
 
     /// Counts what a new case tries.
     pub(crate) fn count_draws(&mut self, case: &Case) {
+        for (key, value) in &case.settings {
+            self.drawn_values.entry(key.clone()).or_default().insert(value.clone());
+        }
         if !case.is_aimed {
             self.functions.count_draws(case);
         }

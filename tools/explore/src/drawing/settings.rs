@@ -58,7 +58,18 @@ impl SettingsDraw<'_> {
         } else {
             case.settings.extend(self.coverage.next_rate(plan).map(|rate| (plan.rate_setting.to_string(), rate)));
         }
-        case.settings.extend(plan.ranges.iter().filter_map(|(key, range)| Some((key.clone(), self.value_in(range)?))));
+        case.settings
+            .extend(plan.ranges.iter().filter_map(|(key, range)| Some((key.clone(), self.value_of(key, range)?))));
+    }
+
+    /// Each listed value gets its turn before any gets a second.
+    fn value_of(&mut self, key: &str, range: &SettingRange) -> Option<String> {
+        let drawn = self.value_in(range)?;
+        let (SettingRange::OneOf(listed), Some(earlier)) = (range, self.coverage.drawn_values.get(key)) else {
+            return Some(drawn);
+        };
+        let untried = [&drawn].into_iter().chain(listed).find(|value| !earlier.contains(*value));
+        Some(untried.unwrap_or(&drawn).clone())
     }
 
     fn settings(&mut self, longest_fault_ms: u64) -> BTreeMap<String, String> {
