@@ -59,11 +59,12 @@ fn everything(options: &Options, times: &Times) -> Result<(), String> {
         let programs = times.step("building", programs::build);
         join(installed).and(programs)
     })?;
+    let quiet = times.step("tests that need idle processors", || run_tier(&programs, Tier::Quiet, times));
     // Three lanes, because most tests by the wall clock leave the processors idle.
     std::thread::scope(|scope| {
         let exclusive = scope.spawn(|| exclusive_tests(&programs, times));
         let lints = scope.spawn(|| lints(options, times));
-        all_errors([parallel_tests(&programs, options, times), join(exclusive), join(lints)])
+        all_errors([quiet, parallel_tests(&programs, options, times), join(exclusive), join(lints)])
     })
 }
 

@@ -29,7 +29,7 @@ fn values(addr: SocketAddr) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_client_is_answered_in_order() {
     let (_root, cluster) = start(1);
     let mut caller = TestClient::dial(cluster.addrs[0]);
@@ -53,7 +53,7 @@ fn a_client_is_answered_in_order() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn values_are_replicated_and_survive_a_restart() {
     let root = tempfile::tempdir().unwrap();
     for life in 0..3u64 {
@@ -76,7 +76,7 @@ fn values_are_replicated_and_survive_a_restart() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn many_writes_share_a_sync() {
     let (_root, cluster) = start(3);
     let mut callers: Vec<_> = (0..32).map(|_| TestClient::dial(cluster.addrs[0])).collect();
@@ -90,7 +90,7 @@ fn many_writes_share_a_sync() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_peer_that_comes_back_is_dialled_again() {
     let (root, mut cluster) = start(3);
     let mut caller = TestClient::dial(cluster.addrs[0]);
@@ -108,7 +108,7 @@ fn a_peer_that_comes_back_is_dialled_again() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn nonsense_closes_its_connection_and_no_other() {
     let (_root, cluster) = start(1);
     let mut good = TestClient::dial(cluster.addrs[0]);
@@ -134,7 +134,7 @@ fn nonsense_closes_its_connection_and_no_other() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_client_that_does_not_read_is_not_read_and_harms_no_other() {
     let (_root, cluster) = start(1);
     let mut deaf = TestClient::dial(cluster.addrs[0]);
@@ -159,7 +159,7 @@ fn start_alone(dir: &Path, addr: &str) -> HostError {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_start_that_cannot_succeed_says_what_to_do() {
     let (root, mut cluster) = start(1);
     let addr = cluster.addrs[0].to_string();
@@ -186,7 +186,7 @@ fn a_start_that_cannot_succeed_says_what_to_do() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_node_whose_disk_fails_stops_and_says_so() {
     let (root, mut cluster) = start(1);
     let mut caller = TestClient::dial(cluster.addrs[0]);
@@ -204,7 +204,7 @@ fn a_node_whose_disk_fails_stops_and_says_so() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn an_actor_that_halts_stops_its_node() {
     let (_root, mut cluster) = start(1);
     TestClient::dial(cluster.addrs[0]).say(b"x");
@@ -214,7 +214,7 @@ fn an_actor_that_halts_stops_its_node() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn messages_to_a_peer_that_is_away_are_bounded_and_counted() {
     let (root, mut cluster) = start(3);
     let mut caller = TestClient::dial(cluster.addrs[0]);
@@ -271,7 +271,7 @@ fn spawn(dir: &Path, disk: &str) -> Process {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn what_was_acknowledged_survives_a_kill() {
     let dir = tempfile::tempdir().unwrap();
     for life in 0..5 {
@@ -286,7 +286,7 @@ fn what_was_acknowledged_survives_a_kill() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_volatile_disk_loses_what_was_not_synced_and_acknowledges_none_of_it() {
     let dir = tempfile::tempdir().unwrap();
     let node = spawn(dir.path(), "400ms");

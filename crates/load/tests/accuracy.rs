@@ -53,7 +53,7 @@ fn comes_true(mut measure: impl FnMut() -> StageReport, is_true: impl Fn(&StageR
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn percentiles_and_rate_are_those_of_the_script() {
     // 90 % take 1 ms, the others 5 ms: p50 is 1 ms, p99 is 5 ms.
     let server = Server::start(|value| Reply::After(if value % 10 == 0 { ms(5) } else { ms(1) }), None);
@@ -71,7 +71,7 @@ fn percentiles_and_rate_are_those_of_the_script() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_stall_is_seen_by_every_operation_that_was_due_in_it() {
     // 400 of 6000 arrivals wait 0..200 ms: 1 % waits longer than 200 * (1 - 60/400) = 170 ms, half
     // wait no time.
@@ -97,7 +97,7 @@ fn a_stall_is_seen_by_every_operation_that_was_due_in_it() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_starved_generator_is_not_trusted() {
     let server = Server::start(|_| Reply::After(Duration::ZERO), None);
     let report = run(&server, Profile::constant(1000.0), ms(1000), |_| std::thread::sleep(ms(60)));
@@ -108,7 +108,7 @@ fn a_starved_generator_is_not_trusted() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_starved_closed_loop_is_not_trusted_either() {
     // Answers come 40 ms after they were asked; every fourth of a second nobody reads them for 200
     // ms.

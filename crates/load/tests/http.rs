@@ -110,7 +110,7 @@ fn close_after_three(asked: &HttpRequest, status: u16, body: &str) -> (String, T
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn nothing_is_lost_however_a_server_ends_its_answers() {
     let ways: [(&str, Responder); 8] = [
         ("HTTP/1.1", plain),
@@ -129,7 +129,7 @@ fn nothing_is_lost_however_a_server_ends_its_answers() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn values_come_back_as_they_were_written() {
     for speak in [plain, one_dot_zero, until_close, chunked] as [Responder; 4] {
         let answers = ask(speak, &[Request::write(1, 42), Request::read(1), Request::read(2)]);
@@ -139,7 +139,7 @@ fn values_come_back_as_they_were_written() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn reads_go_on_when_a_server_closes_without_a_word() {
     for speak in [silent_close, close_after_three] as [Responder; 2] {
         let counts = load(speak, 1.0);
@@ -150,7 +150,7 @@ fn reads_go_on_when_a_server_closes_without_a_word() {
 /// A write on a connection that is being closed may have taken place. The client learns in time
 /// what the server does.
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn writes_are_kept_off_connections_that_are_about_to_close() {
     let counts = load(silent_close, 0.0);
     assert_eq!((counts.fail, counts.ok + counts.info), (0, 400), "{counts:?}");
@@ -158,7 +158,7 @@ fn writes_are_kept_off_connections_that_are_about_to_close() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn an_answer_that_breaks_off_is_not_ok() {
     let ways: [Responder; 4] = [
         |_, _, _| ("HTTP/1.1 200 X\r\nContent-Length: 9\r\n\r\n4".into(), Then::Close),

@@ -111,7 +111,7 @@ fn hidden_daemons(run: &str) -> usize {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_one_way_cut_stops_one_direction_and_is_counted() {
     needs_namespaces!("a_one_way_cut_stops_one_direction_and_is_counted");
     let mut cluster = Cluster::new("oneway", 3);
@@ -141,7 +141,7 @@ fn a_one_way_cut_stops_one_direction_and_is_counted() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_daemon_that_hides_is_found_by_its_namespace() {
     needs_namespaces!("a_daemon_that_hides_is_found_by_its_namespace");
     let stage = Sandbox::new();
@@ -159,7 +159,7 @@ fn a_daemon_that_hides_is_found_by_its_namespace() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn two_runs_use_the_same_addresses_side_by_side_and_leave_nothing() {
     needs_namespaces!("two_runs_use_the_same_addresses_side_by_side_and_leave_nothing");
     // Docker's interfaces come and go with the containers of other tests.
@@ -179,7 +179,7 @@ fn two_runs_use_the_same_addresses_side_by_side_and_leave_nothing() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_hidden_daemon_dies_with_its_bench_and_other_runs_go_on() {
     needs_namespaces!("a_hidden_daemon_dies_with_its_bench_and_other_runs_go_on");
     let living = Cluster::new("alive", 2);
@@ -198,7 +198,7 @@ fn a_hidden_daemon_dies_with_its_bench_and_other_runs_go_on() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep() {
     needs_namespaces!("a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep");
     let stage = Sandbox::new();

@@ -9,7 +9,7 @@ use fault::LinkRule;
 use testbed::{Framing, Relay, Route};
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn connections_that_ended_in_every_way_keep_no_relay_busy() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (from, to) = (NodeId(0), NodeId(1));

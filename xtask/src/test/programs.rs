@@ -19,6 +19,8 @@ pub enum Tier {
     Slow,
     /// It holds the lock of the tests that run whole systems, so such tests get one thread.
     Exclusive,
+    /// A thread that waits a few milliseconds for a processor can fail it, so nothing runs beside it.
+    Quiet,
     /// Too long for CI.
     Acceptance,
 }
@@ -27,6 +29,7 @@ impl Tier {
     fn from_reason(reason: &str) -> Option<Tier> {
         match reason.rsplit_once(": ")? {
             ("one at a time", "cargo xtask test") => Some(Tier::Exclusive),
+            ("needs idle processors", "cargo xtask test") => Some(Tier::Quiet),
             (_, "cargo xtask test") => Some(Tier::Slow),
             (_, command) if command.starts_with("cargo xtask accept ") => Some(Tier::Acceptance),
             _ => None,

@@ -110,7 +110,7 @@ fn packet_rule(set: impl FnOnce(&mut PacketRule)) -> PacketRule {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn loss_drops_its_share_also_of_broadcasts() {
     needs_namespaces!("loss_drops_its_share_also_of_broadcasts");
     let mut pair = Pair::new("loss", None);
@@ -122,7 +122,7 @@ fn loss_drops_its_share_also_of_broadcasts() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn delay_varies_by_its_jitter_keeps_the_order_and_ends() {
     needs_namespaces!("delay_varies_by_its_jitter_keeps_the_order_and_ends");
     let mut pair = Pair::new("delay", None);
@@ -138,7 +138,7 @@ fn delay_varies_by_its_jitter_keeps_the_order_and_ends() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn duplicates_arrive_as_counted() {
     needs_namespaces!("duplicates_arrive_as_counted");
     let mut pair = Pair::new("duplicate", None);
@@ -152,7 +152,7 @@ fn duplicates_arrive_as_counted() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn reordering_mixes_datagrams_and_leaves_tcp_intact() {
     needs_namespaces!("reordering_mixes_datagrams_and_leaves_tcp_intact");
     let mut pair = Pair::new("reorder", None);
@@ -168,7 +168,7 @@ fn reordering_mixes_datagrams_and_leaves_tcp_intact() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn tcp_gets_the_bandwidth_and_no_more() {
     needs_namespaces!("tcp_gets_the_bandwidth_and_no_more");
     let mut pair = Pair::new("bandwidth", None);
@@ -184,7 +184,7 @@ fn tcp_gets_the_bandwidth_and_no_more() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn regions_delay_nodes_and_load_but_not_probes_and_are_no_fault() {
     needs_namespaces!("regions_delay_nodes_and_load_but_not_probes_and_are_no_fault");
     let text = "nodes = { eu = ['n1'], us = ['n2'] }\nclients = 'eu'\nround_trip.eu.us = '30ms'";
