@@ -161,6 +161,11 @@ impl Case {
         self.faults.iter().filter(|fault| fault.began_ms.is_some())
     }
 
+    /// The kinds of the faults at fixed times.
+    pub(crate) fn timed_kinds(&self) -> BTreeSet<Kind> {
+        self.faults.iter().filter(|fault| fault.trigger.is_none()).map(|fault| fault.kind).collect()
+    }
+
     /// The [classes](DrawnFault::class) of the effective faults.
     pub(crate) fn fault_classes(&self) -> BTreeSet<String> {
         self.effective_faults().map(DrawnFault::class).collect()

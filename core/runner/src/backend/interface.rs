@@ -26,7 +26,7 @@ use crate::plan::RunPlan;
 use crate::run_folder::calls::CallLog;
 use crate::run_folder::end_record::EndRecord;
 use crate::run_folder::event::Event;
-use crate::run_folder::node_text::excerpt;
+use crate::run_folder::node_text::error_excerpt;
 use crate::run_folder::record::LeaderRecord;
 
 mod compat;
@@ -92,7 +92,7 @@ impl FaultEvidence {
     pub fn action(node: NodeId, name: &str, result: Result<String, String>) -> FaultEvidence {
         match result {
             Ok(_) => FaultEvidence::new(true, format!("{node} has carried out `{name}`")),
-            Err(why) => FaultEvidence::new(false, format!("`{name}` failed on {node}: {}", excerpt(&why))),
+            Err(why) => FaultEvidence::new(false, format!("`{name}` failed on {node}: {}", error_excerpt(&why))),
         }
     }
 

@@ -4,10 +4,24 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+const MAX_CHARACTERS: usize = 600;
+
 /// The start of a text from a node, without secrets and control characters.
 pub(crate) fn excerpt(text: &str) -> String {
-    const MAX_CHARACTERS: usize = 600;
     plan::secret::redact(text).chars().take(MAX_CHARACTERS).map(base::escape::printable).collect()
+}
+
+/// Like [`excerpt`], but leaves out the middle: the error of a command has its variables and its
+/// script first, and the reason last.
+pub(crate) fn error_excerpt(error: &str) -> String {
+    const HEAD_CHARACTERS: usize = MAX_CHARACTERS / 4;
+    const GAP: &str = " ... ";
+    let mut characters = Vec::from_iter(plan::secret::redact(error).chars());
+    if characters.len() > MAX_CHARACTERS {
+        let excess = characters.len() + GAP.len() - MAX_CHARACTERS;
+        characters.splice(HEAD_CHARACTERS..HEAD_CHARACTERS + excess, GAP.chars());
+    }
+    characters.into_iter().map(base::escape::printable).collect()
 }
 
 /// The lines of a file, in constant memory: one that is too long comes in pieces.

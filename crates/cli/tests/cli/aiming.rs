@@ -145,6 +145,18 @@ fn replicas_must_converge_and_actions_reach_their_nodes() {
 }
 
 #[test]
+fn long_variables_do_not_hide_why_an_action_has_failed() {
+    testkit::require!(virtual time);
+    testkit::require!(&["cc"], root = false);
+    let bench = with_store(Bench::new());
+    let variable = format!("system.env.OPTIONS={}", "x".repeat(1000));
+    let compact = fault("kind = 'action', name = 'compact', at = '0s', lasts = '500ms', target = 'n1'");
+    run(&bench, &[&variable, "system.actions.compact=echo it is off >&2; exit 3", &compact]).expect(2);
+    let evidence = first_evidence(&bench);
+    assert!(evidence.ends_with("it is off"), "{evidence}");
+}
+
+#[test]
 fn a_busy_node_that_serves_no_write_is_a_livelock() {
     testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);

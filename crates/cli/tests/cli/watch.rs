@@ -55,6 +55,18 @@ fn planted_bugs_are_found_and_a_compaction_is_none() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_trial_notices_polls_that_are_always_empty() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    bench.write("client.py", include_str!("watch_client.py"));
+    bench.write("plan.toml", IN_MEMORY);
+    bench.assize(&["try", "plan.toml"]).expect(0);
+    let blind = ["try", "plan.toml", "--set", "client.options.bug=sees-nothing"];
+    bench.assize(&blind).expect(2).says(&["nothing that was written ever came out"]);
+}
+
+#[test]
 fn a_client_without_watches_is_refused() {
     Bench::new().assize(&["run", "raft-kv", "--set", "workload.kind=watch"]).refuses(65, &["this client cannot"]);
 }

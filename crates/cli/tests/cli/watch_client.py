@@ -28,6 +28,7 @@ class Watches(Client):
         events = [change for change in self.changes if change[0] >= max(start, self.compacted)]
         return {
             "compacts-delete": [event for event in events if event != (self.compacted, None)],
+            "sees-nothing": [],
             "repeats": events + events[-1:],
             "reorders": events[::-1],
             "reuses-revision": list(dict(events).items()),

@@ -38,6 +38,14 @@ pub(super) fn read(table: &[u8], text: Option<u64>) -> Option<Vec<(u64, &str)>> 
     Some(entries.filter_map(|entry| layout.function(entry)).filter(|(_, name)| !is_runtime(name)).collect())
 }
 
+/// The start of the Go code, from the section `.go.module`. Since Go 1.26 the table does not have it.
+pub(super) fn text_start(module: &[u8]) -> Option<u64> {
+    // The fields `minpc` and `text` of the runtime's `moduledata`. If they differ, the layout has changed.
+    let first_function = number(module, 160, 8)?;
+    let text = number(module, 176, 8)?;
+    (text != 0 && text == first_function).then_some(text)
+}
+
 impl<'a> TableLayout<'a> {
     fn function(&self, entry: &[u8]) -> Option<(u64, &'a str)> {
         let address = self.base.checked_add(number(entry, 0, self.width)?)?;
@@ -52,4 +60,19 @@ fn number(bytes: &[u8], at: usize, width: usize) -> Option<u64> {
     let mut word = [0; 8];
     word[..width].copy_from_slice(bytes.get(at..at + width)?);
     Some(u64::from_le_bytes(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_start_of_the_code_is_read_only_from_a_known_layout() {
+        // `findfunctab`, `minpc`, `maxpc`, `text` and `etext` of an etcd that Go 1.26 has built.
+        let fields = [0x01d2_0cc8_u64, 0x0040_24c0, 0x00fd_13e1, 0x0040_24c0, 0x00fd_13f0];
+        let module = [vec![0; 152], fields.map(u64::to_le_bytes).concat()].concat();
+        assert_eq!(text_start(&module), Some(0x0040_24c0));
+        assert_eq!(text_start(&module[8..]), None);
+        assert_eq!(text_start(&module[..180]), None);
+    }
 }

@@ -115,7 +115,9 @@ fn functions(data: &[u8]) -> Option<Vec<Function>> {
     {
         // The system's linker, which adds `.init`, puts C code first.
         let text = if file.section_by_name(".init").is_none() { file.section_by_name(".text") } else { None };
-        let functions = super::go_functions::read(table.data().ok()?, text.map(|text| text.address()));
+        let module = file.section_by_name(".go.module").and_then(|section| section.data().ok());
+        let start = module.and_then(super::go_functions::text_start).or(text.map(|text| text.address()));
+        let functions = super::go_functions::read(table.data().ok()?, start);
         starts.extend(functions.into_iter().flatten().map(|(address, name)| (address, Some(name))));
     }
     starts.sort_unstable();

@@ -2,6 +2,7 @@
 //!
 //! - `calls`, `crash_points`, `hold_places`, `services` and `lookups`: where faults can go, and where they have been.
 //! - `failovers`: how long a failover and a catch-up take.
+//! - `tried_kinds`: the kinds of faults that have had their turn.
 //! - `corpus`: the runs that have reached something new.
 //! - `costs` and `rates`: where the time has gone.
 
@@ -14,6 +15,7 @@ pub(crate) mod hold_places;
 pub(crate) mod lookups;
 pub(crate) mod rates;
 pub(crate) mod services;
+mod tried_kinds;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +30,7 @@ use crate::coverage::failovers::FailoverTimes;
 use crate::coverage::hold_places::HoldPlaces;
 use crate::coverage::rates::RateCosts;
 use crate::coverage::services::ServiceGraph;
+use crate::coverage::tried_kinds::TriedKinds;
 use crate::kinds::{Kind, Targets};
 use crate::running::value_size;
 use crate::space::BasePlan;
@@ -39,8 +42,7 @@ const MAX_UNDECIDED_RUNS: u32 = 3;
 #[derive(Default)]
 pub(crate) struct Coverage {
     pub drawn_cases: u64,
-    /// The kinds that cases have had at a fixed time, or with an effect.
-    pub tried_kinds: BTreeSet<Kind>,
+    pub tried_kinds: TriedKinds,
     /// The values that cases have had, by setting.
     pub drawn_values: BTreeMap<String, BTreeSet<String>>,
     /// The pairs of requests that have shown a bug.
@@ -114,7 +116,7 @@ impl Coverage {
             self.settings.entry((key.clone(), value.clone())).or_default()[usize::from(is_decided)] += 1;
         }
         self.rates.add(trial, plan);
-        self.tried_kinds.extend(trial.case.effective_faults().map(|fault| fault.kind));
+        self.tried_kinds.add(&trial.case);
         Novelty {
             has_hit_new_point,
             has_hit_new_target,
@@ -129,7 +131,7 @@ impl Coverage {
             self.drawn_values.entry(key.clone()).or_default().insert(value.clone());
         }
         self.drawn_cases += 1;
-        self.tried_kinds.extend(case.faults.iter().filter(|fault| fault.trigger.is_none()).map(|fault| fault.kind));
+        self.tried_kinds.count_draws(case);
         self.calls.count_draws(case);
         if !case.is_aimed {
             self.functions.count_draws(case);

@@ -17,7 +17,7 @@ use crate::case::Failpoint;
 use crate::space::BasePlan;
 
 pub(crate) use options::FaultOptions;
-pub(crate) use table::{ACTION, DELAY, HOLD, KILL, KILL_PROCESS, KINDS, LOST_REPLY, RESET, ROLLING_RESTART};
+pub(crate) use table::{ACTION, DELAY, HOLD, KILL, KILL_PROCESS, KINDS, LOST_REPLY, RESET, ROLLING_RESTART, WIPE};
 
 /// How long random faults last, in milliseconds: from a restart within one election to a long outage.
 pub(crate) const BRIEF: RangeInclusive<u64> = 10..=200;

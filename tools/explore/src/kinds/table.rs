@@ -321,7 +321,7 @@ const FULL_DISK: KindProfile = KindProfile {
 
 const FAILING_DISK: KindProfile = KindProfile { name: "failing-disk", ..FULL_DISK };
 
-const WIPE: KindProfile = KindProfile {
+pub(crate) const WIPE: KindProfile = KindProfile {
     name: "wipe",
     default_if: &[],
     since: 0,

@@ -76,8 +76,9 @@ pub(crate) fn run(runner: &TrialRunner<'_>, seed: u64) -> Result<Option<Trial>, 
         (Some(obstacle), _) => SavedStartUse::Impossible(obstacle.into()),
         (_, Some(failure)) if failure != trial.outcome => SavedStartUse::from_failure(&failure),
         _ if plan.has_containers || plan.has_preload => SavedStartUse::All,
-        _ if trial.outcome != Outcome::Passed || plan.varies_first_start() => SavedStartUse::None,
+        _ if trial.outcome != Outcome::Passed => SavedStartUse::None,
         _ if trial.cost.calls_before_load < MIN_BOOT_CALLS => SavedStartUse::None,
+        _ if plan.varies_first_start() => SavedStartUse::Impossible("`explore.settings` varies the system".into()),
         _ => SavedStartUse::Untested,
     });
     Ok(Some(trial))

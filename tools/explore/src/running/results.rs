@@ -1,6 +1,7 @@
 //! Reads what a run has shown from its folder.
 
 use base::Time;
+use history::History;
 use report::{RunResults, Verdict};
 use run::Folder;
 use run::record::{FaultRecord, RunRecord};
@@ -68,7 +69,8 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
     let end = folder.read_json("end.json").unwrap_or_default();
-    trial.warnings = warnings::collect(trial, plan, &results, &record, &end);
+    let operations = || History::open(folder.path()).unwrap_or_default().iter().collect();
+    trial.warnings = warnings::collect(trial, plan, &results, &record, &end, operations);
 }
 
 fn failed_actions(case: &Case, folder: &Folder) -> Vec<(String, String)> {

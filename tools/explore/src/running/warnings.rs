@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use base::Time;
 use base::units::show_duration;
-use report::{Finding, FindingCategory, FindingKind, RecoveryState, RunResults, Series};
+use history::{ErrorKind, Operation, Phase};
+use report::{Fault, Finding, FindingCategory, FindingKind, RecoveryState, RunResults, Series};
 use run::record::RunRecord;
 use runner::EndRecord;
 
@@ -20,6 +21,8 @@ pub(crate) const SLOW_RECOVERY: &str = "the service had not recovered from a fau
 const MIN_WATCHED_SECONDS: f64 = 2.0;
 /// A backlog shrinks if this many operations complete for each new one.
 const CATCH_UP_FACTOR: f64 = 1.1;
+/// A quicker answer is no sign of an overload.
+const SLOW_ANSWER_SECONDS: f64 = 0.5;
 
 /// The warnings of a trial that has its outcome.
 pub(super) fn collect(
@@ -28,6 +31,7 @@ pub(super) fn collect(
     results: &RunResults,
     record: &RunRecord,
     end: &EndRecord,
+    operations: impl FnOnce() -> Vec<Operation>,
 ) -> BTreeSet<String> {
     let mut warnings = BTreeSet::from_iter(results.findings.iter().filter_map(|it| of_finding(it, trial)));
     if is_down(trial) {
@@ -35,7 +39,10 @@ pub(super) fn collect(
     }
     let load_start = Time(record.load_start_ns.unwrap_or(0)).seconds();
     let load_end = load_start + Time(record.load_length_ns).seconds();
-    if stays_degraded(results, load_end) && !is_catching_up(&results.series, load_end) {
+    if stays_degraded(results, load_end)
+        && !is_catching_up(&results.series, load_end)
+        && !only_dead_connections_fail(&operations(), &results.faults, &plan.node_names, load_end)
+    {
         warnings.insert(SLOW_RECOVERY.into());
     }
     if let Some(limit) = plan.recovery_objective
@@ -107,6 +114,24 @@ fn is_catching_up(series: &Series, load_end: f64) -> bool {
     last().all(|window| window.answered == window.asked) && completed as f64 > CATCH_UP_FACTOR * asked as f64
 }
 
+/// Whether the last failures of the load are all disconnects from nodes that serve again after a power cut.
+/// A cut closes no connection, so each idle one fails at its next request, which a light load sends much later.
+fn only_dead_connections_fail(operations: &[Operation], faults: &[Fault], nodes: &[String], load_end: f64) -> bool {
+    let since = |time: f64| operations.iter().filter(move |it| it.phase == Phase::Load && it.due.seconds() >= time);
+    let is_served =
+        |it: &Operation| it.completion.is_answer() && it.done.seconds() - it.due.seconds() < SLOW_ANSWER_SECONDS;
+    let serves_after_cut = |index: usize| {
+        let mut cuts = faults.iter().filter(|fault| fault.kind == "power-cut");
+        let last_cut = nodes.get(index).and_then(|node| cuts.rfind(|cut| cut.nodes.contains(node)));
+        last_cut.is_some_and(|cut| since(cut.end).any(|it| it.node.index() == index && is_served(it)))
+    };
+    let failures = Vec::from_iter(since(load_end - MIN_WATCHED_SECONDS).filter(|it| !is_served(it)));
+    let failed_nodes = BTreeSet::from_iter(failures.iter().map(|it| it.node.index()));
+    !failures.is_empty()
+        && failures.iter().all(|it| it.completion.error == ErrorKind::Disconnected)
+        && failed_nodes.into_iter().all(serves_after_cut)
+}
+
 /// How long each recovery took at least, from the heal of its last fault or the end of an overload.
 fn recovery_seconds(results: &RunResults, case: &Case, load_end: f64) -> impl Iterator<Item = f64> {
     // Drawn latencies vary so much that only an outage says anything.
@@ -131,6 +156,8 @@ fn recovery_seconds(results: &RunResults, case: &Case, load_end: f64) -> impl It
 
 #[cfg(test)]
 mod tests {
+    use history::{Completion, Request};
+
     use super::*;
     use crate::testing::{cluster, passed_run};
 
@@ -144,11 +171,11 @@ mod tests {
         };
         let mut results = RunResults::default();
         results.findings.extend(findings.iter().copied().map(Finding::new));
-        results.faults.push(report::Fault { start: 1.0, end: 9.0, recovery: Some(recovery), ..Default::default() });
+        results.faults.push(Fault { start: 1.0, end: 9.0, recovery: Some(recovery), ..Default::default() });
         let record = RunRecord { load_length_ns: 12_000_000_000, ..RunRecord::default() };
         let mut end = EndRecord::default();
         end.ended_ns = (12 + waited_seconds) * 1_000_000_000;
-        String::from_iter(collect(&passed_run(), &cluster(plan), &results, &record, &end))
+        String::from_iter(collect(&passed_run(), &cluster(plan), &results, &record, &end, Vec::new))
     }
 
     #[test]
@@ -162,7 +189,7 @@ mod tests {
     fn slow_requests_right_after_a_heal_are_no_missed_recovery() {
         let mut results = RunResults::default();
         results.findings.push(Finding::new(FindingKind::SlowRecovery));
-        results.faults.push(report::Fault { end: 9.0, ..Default::default() });
+        results.faults.push(Fault { end: 9.0, ..Default::default() });
         assert_eq!([10.0, 12.0].map(|load_end| stays_degraded(&results, load_end)), [false, true]);
     }
 
@@ -173,6 +200,23 @@ mod tests {
             is_catching_up(&Series { window_seconds: 1.0, windows: vec![window] }, 12.0)
         };
         assert_eq!([(20, 30), (20, 21), (10, 30)].map(catches_up), [true, false, false]);
+    }
+
+    #[test]
+    fn a_connection_that_a_power_cut_has_ended_is_no_missed_recovery() {
+        let is_excused = |kind: &str, completions: [Completion; 2]| {
+            let time = Time(11_000_000_000);
+            let operations = completions.map(|it| Operation::new(0, Request::read(0), (time, time), it));
+            let nodes = ["n1".to_string()];
+            let fault = Fault { kind: kind.into(), nodes: nodes.to_vec(), end: 9.0, ..Default::default() };
+            only_dead_connections_fail(&operations, &[fault], &nodes, 12.0)
+        };
+        let ok = Completion::ok(1);
+        let disconnected = Completion::fail(ErrorKind::Disconnected);
+        assert!(is_excused("power-cut", [ok, disconnected]));
+        assert!(!is_excused("kill", [ok, disconnected]));
+        assert!(!is_excused("power-cut", [disconnected, disconnected]));
+        assert!(!is_excused("power-cut", [ok, Completion::fail(ErrorKind::Timeout)]));
     }
 
     #[test]

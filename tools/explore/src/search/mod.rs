@@ -101,19 +101,17 @@ impl<'a> Exploration<'a> {
     /// A search of ten minutes.
     pub fn new(source: PlanSource<'a>, runs: PathBuf) -> Exploration<'a> {
         let minutes = |count: u64| Duration::from_secs(60 * count);
-        let (time, minimize_time, run_timeout) = (minutes(10), minutes(3), minutes(10));
-        let (resume, max_runs, until_invalid, real_time) = (None, u64::MAX, false, false);
         Exploration {
             source,
             runs,
-            resume,
-            time,
-            max_runs,
-            until_invalid,
-            minimize_time,
-            run_timeout,
+            resume: None,
+            time: minutes(10),
+            max_runs: u64::MAX,
+            until_invalid: false,
+            minimize_time: minutes(3),
+            run_timeout: minutes(10),
             jobs: usize::MAX,
-            real_time,
+            real_time: false,
             spark_command: None,
         }
     }

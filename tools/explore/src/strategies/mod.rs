@@ -1,5 +1,6 @@
 //! The ways to draw a case. Each is one file with a [`Strategy`], and an entry in [`STRATEGIES`].
 
+mod after_actions;
 mod aim;
 mod around;
 pub(crate) mod calls;
@@ -37,6 +38,7 @@ static STRATEGIES: &[StrategyKind] = &[
     aim::AIM_AT_START,
     upgrade::MIXED_VERSIONS,
     swarm::SWARM,
+    after_actions::AFTER_ACTIONS,
     races::RACES,
     sequences::HELD_CRASHES,
     mutate::MUTATE,

@@ -15,7 +15,7 @@ use crate::drawing::failpoints::further_faults;
 use crate::drawing::resets::force_lookups;
 use crate::drawing::series::{Series, SeriesDraw};
 use crate::drawing::settings::{SettingsPolicy, Variation};
-use crate::kinds::{ACTION, Kind, Overlap};
+use crate::kinds::{Kind, Overlap};
 use crate::space::BasePlan;
 use crate::strategies::{Strategy, StrategyKind, Weights};
 
@@ -52,8 +52,7 @@ impl Strategy for Swarm {
         if case.is_aimed {
             return;
         }
-        let timed = case.faults.iter().filter(|fault| fault.trigger.is_none());
-        for kind in BTreeSet::from_iter(timed.map(|fault| fault.kind)) {
+        for kind in case.timed_kinds() {
             *self.draws.entry(kind).or_default() += 1;
         }
     }
@@ -112,12 +111,6 @@ impl SwarmDraw<'_> {
     /// of those that the `earlier` rounds lack.
     fn all_series(&mut self, mut model: Vec<Kind>, earlier: &[DrawnFault]) -> Vec<Series> {
         self.source.rng.shuffle(&mut model);
-        if let Some(crash) = model.iter().find(|kind| kind.is_crash())
-            && model.contains(&&ACTION)
-            && self.source.rng.chance(0.25)
-        {
-            return vec![self.crashes_after_actions(crash)];
-        }
         let uses = |kind: &Kind| (earlier.iter().filter(|fault| fault.kind == *kind).count(), self.draws.get(kind));
         let mut kinds = Vec::from_iter(model.iter().copied().min_by_key(uses));
         for _ in 0..*self.source.rng.pick(&[0, 1, 1, 2, 2]) {
@@ -137,17 +130,6 @@ impl SwarmDraw<'_> {
             all.push(Series { follows_election: true, ..self.source.series(vec![kind]) });
         }
         all
-    }
-
-    /// What an action has stored, such as a snapshot, is often read only by the node's next start.
-    fn crashes_after_actions(&mut self, crash: Kind) -> Series {
-        let node = self.source.rng.pick(&Vec::from_iter(self.plan.actions.keys())).to_string();
-        Series {
-            kinds: vec![&ACTION, crash],
-            target: Some(node),
-            alternates: true,
-            ..self.source.series(vec![&ACTION])
-        }
     }
 }
 

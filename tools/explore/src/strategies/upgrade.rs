@@ -118,7 +118,19 @@ fn other_faults(span_ms: Range<u64>, context: &DrawContext<'_>, rng: &mut Rng) -
         }
     }
     faults.retain(|fault| span_ms.contains(&fault.at_ms));
+    outlast_failover(&mut faults, context, rng);
     faults
+}
+
+/// In half of the cases, the last outage is long enough for a node of the other version to take over.
+fn outlast_failover(faults: &mut [DrawnFault], context: &DrawContext<'_>, rng: &mut Rng) {
+    let last = faults.iter_mut().filter(|fault| fault.is_outage()).max_by_key(|fault| fault.at_ms);
+    if let Some(outage) = last
+        && context.coverage.expects_failover(context.plan)
+        && rng.chance(0.5)
+    {
+        outage.lasts_ms = outage.lasts_ms.max(context.coverage.failovers.outage_ms(outage.kind, context.plan));
+    }
 }
 
 /// Makes the load long enough for the faults, or else the faults short enough.
@@ -140,7 +152,8 @@ fn complete(faults: Vec<DrawnFault>, variation: Variation, context: &DrawContext
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{DrySearch, cluster, read};
+    use crate::coverage::failovers::Takeover;
+    use crate::testing::{DrySearch, cluster, read, run_with_outage};
 
     fn upgrade_and_rollback(more: &str) -> DrySearch {
         let plan = "system.kind = 'etcd'\nfaults.at = [
@@ -168,6 +181,12 @@ mod tests {
                 assert!(upgrades.iter().any(|it| it.at_ms <= other.at_ms && other.end_ms() < it.end_ms()));
             }
         }
+    }
+
+    #[test]
+    fn some_outages_outlast_a_slow_failover() {
+        let cases = upgrade_and_rollback("").after(run_with_outage(Takeover::After(20_000))).cases(&MIXED_VERSIONS);
+        assert!(cases.iter().flat_map(|case| &case.faults).any(|it| it.is_outage() && it.lasts_ms > 20_000));
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub(super) enum DataKind {
     Counter,
     Transactions,
     Log,
+    Watch,
 }
 
 impl DataKind {
@@ -33,6 +34,7 @@ impl DataKind {
             Some("counter" | "pn-counter") => Some(DataKind::Counter),
             Some("list-append" | "rw-register") => Some(DataKind::Transactions),
             Some("kafka") => Some(DataKind::Log),
+            Some("watch") => Some(DataKind::Watch),
             Some(_) => None,
         }
     }
@@ -117,6 +119,8 @@ impl DataFlow {
                     }
                 }
             }
+            "write" if self.kind == DataKind::Watch => self.add_write(operation, key, operation.invoke.value()),
+            "poll" if self.kind == DataKind::Watch => self.add_watch(operation, key),
             // All logs count as one key.
             "send" => {
                 for [_, _, value] in operation.invoke.value().items().filter_map(Value::tuple) {
@@ -129,6 +133,15 @@ impl DataFlow {
                 self.add_read(operation, key, records.map(|[_, value]| number(value)).collect());
             }
             _ => {}
+        }
+    }
+
+    /// A poll that only reports a compaction has read nothing.
+    fn add_watch(&mut self, poll: &EventPair<'_>, key: Value<'_>) {
+        if poll.value().is_sequence() {
+            let events = poll.value().items().filter_map(Value::tuple);
+            let values = events.flat_map(|[_revision, value]| self.numbers(value)).collect();
+            self.add_read(poll, key, values);
         }
     }
 

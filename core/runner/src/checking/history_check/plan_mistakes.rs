@@ -218,7 +218,7 @@ impl HistoryChecker {
         let read = match flow.kind {
             DataKind::Queue => "dequeue",
             DataKind::Transactions => "txn",
-            DataKind::Log => "poll",
+            DataKind::Log | DataKind::Watch => "poll",
             _ => "read",
         };
         let hint = match self.risks.client_code {

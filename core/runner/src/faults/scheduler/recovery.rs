@@ -8,7 +8,7 @@ use base::{NodeId, Time};
 use fault::Requirement;
 
 use crate::backend::interface::{Cluster, ResolvedFault, Restartable};
-use crate::run_folder::node_text::excerpt;
+use crate::run_folder::node_text::error_excerpt;
 
 /// The pause after a failed probe, which may be a command.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
@@ -55,7 +55,7 @@ impl RecoveringNodes {
             match result {
                 Some(Ok(())) => _ = self.reasons.remove(node),
                 Some(Err(failure)) => {
-                    self.reasons.insert(*node, excerpt(&failure.reason));
+                    self.reasons.insert(*node, error_excerpt(&failure.reason));
                     awaited.next_probe = now + PROBE_INTERVAL;
                 }
                 None => {}

@@ -7,7 +7,7 @@ use sut::RunError;
 
 use crate::backend::interface::Stages;
 use crate::run_folder::end_record::UnreadyNode;
-use crate::run_folder::node_text::excerpt;
+use crate::run_folder::node_text::error_excerpt;
 
 /// The pause between two rounds. It doubles, because each probe may start a program.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -56,7 +56,7 @@ fn probe(
         let limit = deadline.since(stages.now()).max(MIN_PROBE_TIME);
         if let Err(failure) = stages.probe_readiness(node, limit)? {
             log::debug!("{node} is not ready");
-            unready.push(UnreadyNode { node: node.0, error: excerpt(&failure.reason) });
+            unready.push(UnreadyNode { node: node.0, error: error_excerpt(&failure.reason) });
         }
     }
     Ok(unready)

@@ -10,7 +10,7 @@ use sut::RunError;
 use crate::backend::interface::Stages;
 use crate::plan::RecoverySettings;
 use crate::run_folder::end_record::ReplicasRecord;
-use crate::run_folder::node_text::excerpt;
+use crate::run_folder::node_text::{error_excerpt, excerpt};
 
 mod comparison;
 mod listing;
@@ -40,7 +40,7 @@ pub(super) fn compare(
         for node in NodeId::all(nodes).filter(|node| nodes > 1 && !stopped.contains(node)) {
             match stages.read_replica(node)? {
                 Some(Ok(text)) => copies.push((node, parse(&text))),
-                Some(Err(why)) => errors.push(format!("the copy of {node} cannot be read: {}", excerpt(&why))),
+                Some(Err(why)) => errors.push(format!("the copy of {node} cannot be read: {}", error_excerpt(&why))),
                 None => {}
             }
         }

@@ -5,7 +5,7 @@
 //! another one out.
 
 use super::timeline::FaultTimeline;
-use crate::kinds::{Kind, KindProfile, SHORT};
+use crate::kinds::{Kind, KindProfile, SHORT, WIPE};
 
 pub(super) struct Move {
     /// In `trials.jsonl`.
@@ -21,6 +21,7 @@ pub(super) const MOVES: &[Move] = &[
     Move { name: "crash-all", interval: 2, add: crash_all },
     Move { name: "interrupted-catch-up", interval: 4, add: interrupted_catch_up },
     Move { name: "restarted-node-leads", interval: 5, add: restarted_node_leads },
+    Move { name: "lagging-node-leads", interval: 5, add: lagging_node_leads },
     Move { name: "successive-leaders", interval: 6, add: successive_leaders },
     FAILOVER,
 ];
@@ -45,17 +46,18 @@ fn failover(timeline: &mut FaultTimeline<'_>) -> Option<()> {
     Some(())
 }
 
-/// A minority misses writes. Then a node that has them crashes, and forms a majority with that minority
-/// while the rest is cut off. Whatever the crash has lost is now lost for good.
+/// A minority misses writes. Then a node that has them crashes or has a file damaged, and forms a majority
+/// with that minority while the rest is cut off. Whatever it has lost unawares is now lost for good.
 fn stale_majority(timeline: &mut FaultTimeline<'_>) -> Option<()> {
     let partition = timeline.kind(is_partition)?;
-    let crash = timeline.kind(KindProfile::is_crash)?;
+    // A node can notice damage. With an empty disk it cannot know that it has ever voted.
+    let harm = draw_harm(timeline, |kind| kind.is_destructive() && *kind != WIPE)?;
     let roles = QuorumRoles::from_replicas(&timeline.replicas)?;
     let lag_ms = timeline.outage_ms(partition) + timeline.writes_ms();
     timeline.complete(partition, &roles.lagging, lag_ms);
     let down_ms = timeline.rng.within(SHORT);
-    let cut_ms = down_ms + timeline.catch_up_ms(crash) + timeline.outage_ms(partition);
-    timeline.begin(crash, &roles.shared, down_ms);
+    let cut_ms = down_ms + timeline.catch_up_ms(harm) + timeline.outage_ms(partition);
+    timeline.begin(harm, &roles.shared, down_ms);
     timeline.begin(partition, &roles.rest, cut_ms);
     Some(())
 }
@@ -63,16 +65,32 @@ fn stale_majority(timeline: &mut FaultTimeline<'_>) -> Option<()> {
 /// A node crashes, or loses data, and catches up. Then it is the only one of a majority that has the latest
 /// writes, so it must lead, and clients see what it has recovered.
 fn restarted_node_leads(timeline: &mut FaultTimeline<'_>) -> Option<()> {
-    let partition = timeline.kind(is_partition)?;
-    let harm = timeline.kind(KindProfile::is_destructive).or_else(|| timeline.kind(KindProfile::is_crash))?;
-    timeline.replicas.sort_by_key(|node| *node != timeline.victim);
-    let roles = QuorumRoles::from_replicas(&timeline.replicas)?;
-    complete_short(timeline, harm, &roles.shared);
+    let outage = draw_isolation(timeline)?;
+    let harm = draw_harm(timeline, KindProfile::is_destructive)?;
+    let replicas = timeline.replicas.clone();
+    complete_short(timeline, harm, &replicas[..1]);
     timeline.wait_for_catch_up();
-    for nodes in [roles.lagging, roles.rest] {
-        let lasts_ms = timeline.outage_ms(partition);
-        timeline.complete(partition, &nodes, lasts_ms);
+    let others = match QuorumRoles::from_replicas(&replicas) {
+        Some(roles) => vec![roles.lagging, roles.rest],
+        None => vec![replicas[1..].to_vec()],
+    };
+    for nodes in others {
+        let lasts_ms = timeline.outage_ms(outage);
+        timeline.complete(outage, &nodes, lasts_ms);
     }
+    Some(())
+}
+
+/// A node misses writes, and the leader is lost just as that node returns. It must not take over without them.
+fn lagging_node_leads(timeline: &mut FaultTimeline<'_>) -> Option<()> {
+    let outage = draw_isolation(timeline)?;
+    let lagging = [timeline.replicas[0].clone()];
+    let lag_ms = timeline.outage_ms(outage) + timeline.writes_ms();
+    timeline.complete(outage, &lagging, lag_ms);
+    let source = leader(timeline).unwrap_or_else(|| timeline.replicas[1].clone());
+    let loss = timeline.kind(|kind| kind.causes_failover)?;
+    let lasts_ms = timeline.catch_up_ms(outage) + timeline.outage_ms(loss);
+    timeline.begin(loss, &[source], lasts_ms);
     Some(())
 }
 
@@ -104,7 +122,7 @@ fn interrupted_catch_up(timeline: &mut FaultTimeline<'_>) -> Option<()> {
 
 /// Each leader is lost as the one before comes back, so that several logs have ends that never committed.
 fn successive_leaders(timeline: &mut FaultTimeline<'_>) -> Option<()> {
-    let kind = timeline.kind(|kind| kind.causes_failover && !kind.restarts)?;
+    let kind = timeline.kind(is_isolation)?;
     let count = timeline.rng.within(2..=3) as usize;
     for target in leader_candidates(timeline).into_iter().cycle().take(count) {
         let lasts_ms = timeline.coverage.failovers.outage_ms(kind, timeline.plan);
@@ -156,11 +174,33 @@ struct QuorumRoles {
 }
 
 impl QuorumRoles {
+    /// `None` for a pair.
     fn from_replicas(replicas: &[String]) -> Option<QuorumRoles> {
         let (first, others) = replicas.split_first()?;
         let mut minorities = others.chunks((others.len() / 2).max(1)).map(<[String]>::to_vec);
         Some(QuorumRoles { shared: [first.clone()], lagging: minorities.next()?, rest: minorities.next()? })
     }
+}
+
+/// A crash, or as often such a loss of data. It is for the first replica, so for a loss that becomes the victim.
+fn draw_harm(timeline: &mut FaultTimeline<'_>, is_loss: fn(&KindProfile) -> bool) -> Option<Kind> {
+    let harm = match (timeline.kind(KindProfile::is_crash), timeline.kind(is_loss)) {
+        (Some(crash), Some(loss)) => *timeline.rng.pick(&[crash, loss]),
+        (crash, loss) => crash.or(loss)?,
+    };
+    if harm.is_destructive() {
+        timeline.replicas.sort_by_key(|node| *node != timeline.victim);
+    }
+    Some(harm)
+}
+
+/// A partition, or a pause if the failure model has none.
+fn draw_isolation(timeline: &mut FaultTimeline<'_>) -> Option<Kind> {
+    timeline.kind(is_partition).or_else(|| timeline.kind(is_isolation))
+}
+
+fn is_isolation(kind: &KindProfile) -> bool {
+    kind.causes_failover && !kind.restarts
 }
 
 fn is_partition(kind: &KindProfile) -> bool {

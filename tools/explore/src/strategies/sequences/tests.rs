@@ -42,6 +42,29 @@ fn a_stale_majority_gives_each_replica_a_role_and_outlasts_failovers() {
 }
 
 #[test]
+fn damage_takes_turns_with_crashes_and_no_wipe_meets_a_stale_majority() {
+    let cases = cases(cluster("explore.faults = ['kill', 'partition', 'flip-bit', 'wipe']"));
+    let harms = |name: &str| {
+        let with_move = cases.iter().filter(|case| case.moves[0] == name);
+        let harms = with_move.filter_map(|case| case.faults.iter().find(|fault| fault.kind.restarts));
+        BTreeSet::from_iter(harms.map(|fault| fault.kind.name))
+    };
+    assert_eq!(harms("stale-majority"), ["flip-bit", "kill"].into());
+    let before_leading = harms("restarted-node-leads");
+    assert!(before_leading.contains("kill") && before_leading.len() > 1, "{before_leading:?}");
+}
+
+#[test]
+fn the_hurt_node_of_a_pair_leads_even_without_partitions() {
+    let cases = cases(cluster("explore = { faults = ['kill', 'pause'], nodes = ['n1', 'n2'] }"));
+    for name in ["restarted-node-leads", "lagging-node-leads"] {
+        let case = cases.iter().find(|case| case.moves[0] == name).unwrap();
+        assert_eq!(targets(&case.faults[..2]).len(), 2);
+        assert!(case.faults[1].lasts_ms > 20_000);
+    }
+}
+
+#[test]
 fn no_move_needs_a_leader_probe() {
     let mut plan = cluster("faults.beyond_quorum = true");
     plan.has_leader = false;
