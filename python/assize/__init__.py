@@ -5,7 +5,7 @@
 - `read_table`: reads a run or a history file as an Arrow table.
 - `assize.spark`: checks histories that do not fit one machine.
 
-The library for client scripts is the module `assize_client`.
+The library for client scripts is the module `assize_client`, and that for your own models `assize_model`.
 """
 
 from ._binary import AssizeError

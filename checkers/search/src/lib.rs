@@ -24,7 +24,7 @@ pub use base::delta_debug::minimal;
 pub use check_types::{Budget, Interval, IntervalOf, SearchResult, SequentialModel};
 pub use kinds::{Interner, Map};
 pub use priority_queue::BestFirstQueue;
-pub use search::{Linearization, linearize};
+pub use search::{Linearization, linearize, linearize_best_first};
 pub use shrink::contradiction;
 
 /// Records a history in a test: from any thread, in memory.

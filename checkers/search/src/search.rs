@@ -69,6 +69,16 @@ pub fn linearize<M: SequentialModel>(
     }
 }
 
+/// Like [`linearize`], for a model whose steps are costly. It follows the most promising order from
+/// the start, which takes fewer steps and more memory.
+pub fn linearize_best_first<M: SequentialModel>(
+    model: &M,
+    operations: &[IntervalOf<M>],
+    budget: &Budget,
+) -> Linearization {
+    linearize_with_threshold(model, operations, budget, 0)
+}
+
 /// The first return at which a non-linearizable history becomes so. Linearizability is
 /// prefix-closed, so bisection finds it.
 fn first_failing_return<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], budget: &Budget) -> (u64, u32) {

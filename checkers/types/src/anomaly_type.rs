@@ -223,6 +223,13 @@ anomaly_types! {
     LostOrRepeatedRequest = "lost-or-repeated-request", "lost or repeated request";
     /// A request that met a fault has left a part of its effect, and sending it again does not help.
     HalfDoneRequest = "half-done-request", "half-done request";
+
+    // Users' own models and rules.
+
+    /// An operation got an answer that your own model allows in no order of the operations.
+    WrongAnswer = "wrong-answer", "wrong answer";
+    /// One of your own rules has named operations that break it.
+    BrokenRule = "broken-rule", "broken rule";
 }
 
 impl AnomalyType {

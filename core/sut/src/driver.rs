@@ -186,6 +186,28 @@ pub trait ClientPrograms {
     fn missing_dependencies(&self) -> Vec<MissingDependency> {
         Vec::new()
     }
+
+    /// The program with the user's own model and rules, for the workload `custom`.
+    fn model(&self) -> Option<ModelCommand> {
+        None
+    }
+}
+
+/// How to start the program that has a user's model and rules. It runs on this machine, by the wall clock.
+#[derive(Clone, Debug, Hash)]
+#[non_exhaustive]
+pub struct ModelCommand {
+    /// A shell command. `$1` is a folder with the `files`, until the program's first reply.
+    pub command: String,
+    /// The files that it needs, by their relative paths.
+    pub files: Vec<(PathBuf, String)>,
+}
+
+impl ModelCommand {
+    /// A command that needs no files of ours.
+    pub fn new(command: impl Into<String>) -> ModelCommand {
+        ModelCommand { command: command.into(), files: Vec::new() }
+    }
 }
 
 /// Builds the client program that talks to a node for a process.

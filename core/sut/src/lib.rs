@@ -46,8 +46,8 @@ pub use deployment::{
     Role, Site, find_program,
 };
 pub use driver::{
-    ClientCertificate, ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, Servers, TlsSettings,
-    Transcript, WorkloadNeeds,
+    ClientCertificate, ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, ModelCommand, Servers,
+    TlsSettings, Transcript, WorkloadNeeds,
 };
 pub use error::RunError;
 pub use fixture::Fixture;

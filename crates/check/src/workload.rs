@@ -10,6 +10,7 @@
 //!   likeliest; [`detect_and_check`] checks a history as each of them.
 
 mod api;
+mod custom;
 mod detect;
 mod files;
 mod job;
@@ -148,8 +149,8 @@ pub static WORKLOADS: &[&Workload] = &[
 impl Workload {
     /// The workload of this name.
     pub fn find(name: &str) -> Option<&'static Workload> {
-        // Only our own runs record histories of `api`, so the list for imports lacks it.
-        let mut all = WORKLOADS.iter().copied().chain([&api::API]);
+        // Only our own runs record histories of these, so the list for imports lacks them.
+        let mut all = WORKLOADS.iter().copied().chain([&api::API, &custom::CUSTOM]);
         all.find(|workload| workload.name == name || workload.aliases.contains(&name))
     }
 

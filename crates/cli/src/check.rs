@@ -2,6 +2,7 @@
 //! verdicts and exits with the worst. The verdict of a run folder is that of the run.
 //!
 //! - [`output`]: prints a verdict as text or JSON.
+//! - [`own_model`]: `--model` with a file or a command.
 //! - [`watchdog`]: time limit, memory limit and progress.
 //! - [`certificates`], [`table`], [`same_as`]: the options `--certify` and `--certificate`,
 //!   `--questions` and `--same-as`.
@@ -16,7 +17,7 @@ use base::units::show_count;
 use history::import::{self, Format, Import, ImportOptions};
 use history::{Function, History};
 use runner::record::RunRecord;
-use runner::{Folder, HistoryChecker, analysis};
+use runner::{CustomModel, Folder, HistoryChecker, analysis};
 
 use crate::exit::{CliError, CliResult, Exit, usage, worse};
 use crate::list;
@@ -26,6 +27,7 @@ use watchdog::{CheckLimits, WorkerEnd, WorkerHandle};
 mod certificates;
 mod options;
 mod output;
+mod own_model;
 mod same_as;
 mod table;
 mod watchdog;
@@ -71,6 +73,7 @@ pub fn command(paths: &[PathBuf], options: &CheckOptions) -> CliResult {
 struct CheckJob {
     import: ImportOptions,
     workload: Option<&'static Workload>,
+    own_model: Option<CustomModel>,
     request: CheckRequest,
     /// Where to write the certificate of the verdict.
     certify: Option<PathBuf>,
@@ -87,7 +90,9 @@ impl CheckJob {
         if paths.len() != 1 && (certify.is_some() || certificate.is_some()) {
             return Err("a certificate is of one history: name one file or run".to_string());
         }
+        let own_model = own_model::from_options(options)?;
         if let Some(model) = &options.model
+            && own_model.is_none()
             && Model::find(model).is_none()
             && !WORKLOADS.iter().any(|workload| workload.models.contains(&model.as_str()))
         {
@@ -98,6 +103,7 @@ impl CheckJob {
         Ok(CheckJob {
             import: ImportOptions { format: format.transpose()?, lenient: options.lenient },
             workload: workload.transpose()?,
+            own_model,
             request: CheckRequest {
                 model: options.model.clone(),
                 settings: options.set.iter().cloned().collect(),
@@ -150,6 +156,9 @@ impl CheckJob {
             let is = if format == Format::Records { "is not" } else { "is" };
             let (name, path) = (format.name(), path.display());
             eprintln!("warning: `--format {name}` is ignored: `{path}` {is} the record of a run");
+        }
+        if let Some(model) = &self.own_model {
+            return own_model::check(self, model, path, on_progress);
         }
         let imported = match self.import.format {
             Some(format) if format.has_events() => true,

@@ -77,6 +77,8 @@ examples! {
         "nodes.toml" "proxy.toml" "serve.toml";
     "sealed", "Vault, unsealed after each start":
         "vault.toml";
+    "seats", "your own operations, model and rule for a ticket shop, in Python and JavaScript":
+        "javascript.toml" "mail.py" "mail.toml" "model.js" "model.py" "plan.toml" "server.py";
     "sessions", "users who log in, upload and poll":
         "app.py" "picture.png" "plan.toml";
     "shop", "a web shop; the wrong one sells more than it has":
@@ -91,6 +93,8 @@ examples! {
         "right.toml" "store.py" "wrong.toml";
     "store", "a replicated key-value store of 40 lines, right and wrong":
         "log-wrong.toml" "log.py" "log.toml" "right.py" "right.toml" "wrong.py" "wrong.toml";
+    "streams", "Redis streams with a consumer group, checked by a model of your own":
+        "plan.toml" "streams.py";
     "tasks", "background tasks on Celery and Redis in Compose, and two usual mistakes":
         "compose.yaml" "make-images.sh" "plan.toml" "web.py" "worker.py";
     "vault", "a service with security findings, and one without":

@@ -21,6 +21,8 @@ pub enum PlanTemplate {
     System,
     /// A plan and a script for an embedded store
     Library,
+    /// A plan and a script with your own operations and model
+    Model,
     /// A suite of cases
     Suite,
     /// One of `assize list examples`, as the folder NAME
@@ -29,6 +31,25 @@ pub enum PlanTemplate {
     Schema,
 }
 
+/// A plan that comes with a Python script.
+struct ScriptTemplate {
+    plan: &'static str,
+    script: &'static str,
+    next_command: &'static str,
+}
+
+const LIBRARY: ScriptTemplate = ScriptTemplate {
+    plan: include_str!("../templates/library.toml"),
+    script: include_str!("../templates/library.py"),
+    next_command: "run",
+};
+
+const MODEL: ScriptTemplate = ScriptTemplate {
+    plan: include_str!("../templates/model.toml"),
+    script: include_str!("../../../examples/seats/model.py"),
+    next_command: "try",
+};
+
 /// Writes `NAME.toml`, or the folder `NAME`, unless that exists.
 pub fn command(template: PlanTemplate, name: &str, from: Option<&str>, api: &OpenApiOptions) -> CliResult {
     let (schema, text) = match template {
@@ -36,7 +57,8 @@ pub fn command(template: PlanTemplate, name: &str, from: Option<&str>, api: &Ope
         PlanTemplate::System => (SchemaKind::Plan, include_str!("../templates/system.toml")),
         _ if from.is_some() => return Err(usage("`--from` makes a plan: write `assize new system`")),
         PlanTemplate::Suite => (SchemaKind::Suite, include_str!("../templates/suite.toml")),
-        PlanTemplate::Library => return write_library(name),
+        PlanTemplate::Library => return write_with_script(name, &LIBRARY),
+        PlanTemplate::Model => return write_with_script(name, &MODEL),
         PlanTemplate::Example => return crate::examples::command(name),
         PlanTemplate::Schema => return write_schemas(Path::new(name)),
     };
@@ -81,7 +103,7 @@ fn write_draft(source: &str, api: &OpenApiOptions, name: &str, file: &str) -> Cl
 }
 
 /// Writes `NAME.toml` and `NAME.py`, unless either exists.
-fn write_library(name: &str) -> CliResult {
+fn write_with_script(name: &str, template: &ScriptTemplate) -> CliResult {
     let stem = name.trim_end_matches('/').trim_end_matches(".toml");
     let short = stem.rsplit('/').next().unwrap_or(stem);
     let file = format!("{stem}.toml");
@@ -89,9 +111,13 @@ fn write_library(name: &str) -> CliResult {
     if Path::new(&script).exists() {
         return Err(creation_error(Path::new(&script), ErrorKind::AlreadyExists.into()));
     }
-    SchemaKind::Plan.create(Path::new(&file), &include_str!("../templates/library.toml").replace("NAME", short))?;
-    create(Path::new(&script), include_str!("../templates/library.py"))?;
-    println!("wrote {file} and {script}; edit them, then: assize run {0}, and assize explore {0}", shell_word(&file));
+    SchemaKind::Plan.create(Path::new(&file), &template.plan.replace("NAME", short))?;
+    create(Path::new(&script), template.script)?;
+    let next = template.next_command;
+    println!(
+        "wrote {file} and {script}; edit them, then: assize {next} {0}, and assize explore {0}",
+        shell_word(&file)
+    );
     Ok(Exit::Success)
 }
 

@@ -11,6 +11,7 @@ use run::{Event, PlanSource, RunError, RunRequest};
 use runner::folder::shell_word;
 use runner::folder::{log_tail, short_path};
 use runner::trial::{Exchange, Transfer, Trial};
+use workload::custom;
 use workload::scenario::POLL_PENDING;
 
 use crate::arguments::Setting;
@@ -30,6 +31,7 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     let _names = parsed.system.use_node_names();
     let nodes = NodeId::all(parsed.system.info().serving_nodes()).map(|node| node.to_string());
     let servers = Vec::from_iter(nodes.chain(parsed.system.further_hosts.iter().map(|host| host.authority.clone())));
+    let agreement = if parsed.workload.is_custom() { " as the script says" } else { "" };
     let warnings = parsed.warnings.clone();
     let (stop, runs) = (stop_on_signals()?, runs.join("try"));
     let trial = runner::trial::execute(&run::REGISTRY, RunRequest::new(parsed, &runs, &stop), &mut show_event)?;
@@ -43,11 +45,12 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     if let Some(mistake) = &trial.mistake {
         show_logs(&trial);
         println!("\nthe plan is not ready for a run: {}", printable(&mistake.detail));
+        mistake.evidence.iter().for_each(|line| println!("  {}", printable(&line.text)));
         return Ok(Exit::Unknown);
     }
     let unanswered = trial.exchanges.iter().filter(|exchange| !exchange.is_success()).count();
     if unanswered == 0 && trial.problems.iter().all(|problem| problem.survived) {
-        println!("\nevery operation was answered; next: assize run {}", shell_word(plan));
+        println!("\nevery operation was answered{agreement}; next: assize run {}", shell_word(plan));
         return Ok(Exit::Success);
     }
     show_logs(&trial);
@@ -71,7 +74,9 @@ fn show_event(event: &Event) {
 fn show_exchange(exchange: &Exchange, servers: &[String]) {
     show_notes(&exchange.notes_before);
     let (request, value) = (exchange.invocation.request, exchange.invocation.value().recorded().clone());
-    let title = match &exchange.step {
+    let own_name = custom::name(&exchange.invocation);
+    let title = match exchange.step.as_deref().or(own_name) {
+        Some(name) if own_name.is_some() => format!("{name}, key {}", request.key),
         Some(step) => format!("step `{step}`"),
         None if value.is_nil() => format!("{} key {}", request.function, request.key),
         None if request.function == Function::Txn => format!("txn {value}"),
@@ -88,6 +93,8 @@ fn show_exchange(exchange: &Exchange, servers: &[String]) {
         Some(answer) if exchange.step.is_some() && answer.is_ok() => {
             show_step(exchange.invocation.body.recorded(), answer)
         }
+        Some(answer) if custom::is_refusal(&exchange.invocation, answer) => println!("  understood as: refused"),
+        Some(answer) if own_name.is_some() && answer.is_ok() => println!("  understood as: ok"),
         answer => {
             println!("  understood as: {}", answer.as_ref().map_or("not sent".into(), |it| printable(&describe(it))))
         }

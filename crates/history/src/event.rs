@@ -266,6 +266,8 @@ pub struct Events {
     pub real_time: bool,
     /// The tool that this format belongs to, if all of its isolation levels include session order.
     pub levels_with_sessions: Option<&'static str>,
+    /// Whether the functions are a user's own, so that an `add` or a `write` may return anything.
+    pub has_own_functions: bool,
     /// Whether keys have a field of their own, so that a value `[1 2]` is never a key and its
     /// value.
     pub(crate) has_key_field: bool,
@@ -279,6 +281,7 @@ impl Default for Events {
         Events {
             real_time: true,
             levels_with_sessions: None,
+            has_own_functions: false,
             has_key_field: false,
             arena: Arena::default(),
             rows: Vec::new(),
@@ -587,7 +590,7 @@ impl<'a> Pairing<'a> {
             let message = format!("expected the completion of a {}, not of a {}", name(invoked), name(row.function));
             return Err(EventError::new(row.at, message));
         }
-        if row.kind == EventKind::Ok {
+        if row.kind == EventKind::Ok && !self.events.has_own_functions {
             let (invocation, completion) = (self.events.get(pair.invoke as usize), self.events.get(index as usize));
             if let Some(message) = self.replies.mismatch(invocation, completion) {
                 return Err(EventError::new(row.at, message));

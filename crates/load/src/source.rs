@@ -70,6 +70,8 @@ pub struct OpenLoop {
     free: VecDeque<u32>,
     /// The most recently freed process sends next.
     warm: bool,
+    /// [`Generator::burst`].
+    burst: u64,
 }
 
 /// Processes that send their next operation when the previous one completes.
@@ -120,7 +122,7 @@ impl OpenLoop {
     fn new(mut cursor: ArrivalCursor, load: LoadState, processes: usize) -> Self {
         let next = cursor.due(load.shard.nth(0)).map(|after| load.start + after);
         let free = (0..processes as u32).collect();
-        OpenLoop { load, cursor, admitted: 0, next, queue: VecDeque::new(), free, warm: false }
+        OpenLoop { load, cursor, admitted: 0, next, queue: VecDeque::new(), free, warm: false, burst: 1 }
     }
 
     /// When the next arrival is due, if one is within the stage.
@@ -142,7 +144,9 @@ impl OpenLoop {
         {
             self.queue.push_back((self.load.base + self.load.shard.nth(self.admitted), due));
             self.admitted += 1;
-            self.next = self.cursor.due(self.load.shard.nth(self.admitted)).map(|after| self.load.start + after);
+            let arrival = self.load.shard.nth(self.admitted);
+            let first_of_burst = arrival.saturating_sub((self.load.base + arrival) % self.burst);
+            self.next = self.cursor.due(first_of_burst).map(|after| self.load.start + after);
         }
         self.admitted - before
     }
@@ -223,7 +227,11 @@ impl<'a> Source<'a> {
                 (profile, generator, limit)
             }
         };
-        Ok((Source::for_load((profile, limit, shape), start, base, processes, shard)?, Some(generator)))
+        let mut source = Source::for_load((profile, limit, shape), start, base, processes, shard)?;
+        if let Source::Open(open) = &mut source {
+            open.burst = generator.burst().max(1);
+        }
+        Ok((source, Some(generator)))
     }
 
     pub(crate) fn for_load(

@@ -108,6 +108,11 @@ pub trait Generator: Send {
         None
     }
 
+    /// How many operations of an open loop are due at once, so that they race. The rate stays the same.
+    fn burst(&self) -> u64 {
+        1
+    }
+
     /// Whether the generator needs completions, through [`heard`](Generator::heard).
     fn listens(&self) -> bool {
         false
@@ -223,6 +228,10 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn arrivals(&self) -> Option<Arrivals> {
         (**self).arrivals()
+    }
+
+    fn burst(&self) -> u64 {
+        (**self).burst()
     }
 
     fn listens(&self) -> bool {

@@ -19,6 +19,7 @@ pub mod cas_register;
 mod choice;
 mod compat;
 pub mod counter;
+pub mod custom;
 pub mod fenced_mutex;
 pub mod fifo_queue;
 pub mod files;

@@ -9,7 +9,7 @@ use plan::Table;
 use plan::reference::{Field, Section, field};
 
 use crate::{
-    Generator, api, bank, cas_register, counter, fenced_mutex, fifo_queue, files, guarded_file, job, kafka,
+    Generator, api, bank, cas_register, counter, custom, fenced_mutex, fifo_queue, files, guarded_file, job, kafka,
     list_append, pn_counter, register, rw_register, scenario, set, set_full, total_queue, trace, unique_ids, watch,
     ycsb,
 };
@@ -39,6 +39,7 @@ pub static WORKLOADS: &[&Workload] = &[
     &files::FILES,
     &job::JOB,
     &api::API,
+    &custom::CUSTOM,
 ];
 
 /// A workload that a plan can name: its description, and how to build its generator.
@@ -103,6 +104,11 @@ impl Workload {
         self.object == watch::WATCH.object
     }
 
+    /// Whether the user's own program declares its operations, and checks them.
+    pub fn is_custom(&self) -> bool {
+        self.name == custom::CUSTOM.name
+    }
+
     /// How many accounts its generator uses; 0 unless its object is a bank.
     pub fn accounts(&self, generator: &dyn Generator) -> usize {
         let final_reads = if self.object == bank::BANK.object { generator.last() } else { Vec::new() };
@@ -113,6 +119,7 @@ impl Workload {
     pub fn stands_alone(&self) -> bool {
         !self.has_own_driver()
             && !self.needs_watches()
+            && !self.is_custom()
             && !self.options.iter().any(|option| option.default == "required")
     }
 

@@ -77,6 +77,10 @@ impl Generator for Shards {
         self.all[0].arrivals()
     }
 
+    fn burst(&self) -> u64 {
+        self.all[0].burst()
+    }
+
     fn listens(&self) -> bool {
         self.all[0].listens()
     }

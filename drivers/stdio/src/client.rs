@@ -17,6 +17,8 @@ use proto::padding::{self, BadValue, Padding};
 use proto::values::history_value;
 use proto::{Target, Token};
 
+use crate::custom;
+
 /// The client of one process. It talks to one program for each node that the process uses.
 pub struct StdioClient {
     process: u32,
@@ -50,6 +52,9 @@ impl StdioClient {
     }
 
     fn line(&self, invocation: &Invocation) -> String {
+        if invocation.object == custom::NAME {
+            return custom::request_line(self.process, invocation);
+        }
         let Request { function, key, expected, size, .. } = invocation.request;
         let mut fields = vec![("process", self.process.into()), ("f", function.name().into())];
         // Transactions, transfers and logs name their keys in the value, and ids have none.
@@ -107,6 +112,11 @@ impl StdioClient {
     }
 
     fn read(&self, invocation: &Invocation, reply: &Datum, line: &str) -> Answer {
+        if invocation.object == custom::NAME
+            && let Some(answer) = custom::answer(reply)
+        {
+            return answer;
+        }
         let reason = reply.get("error").and_then(Datum::text);
         let error = reason.and_then(ErrorKind::find);
         // Keeps an error text that is not one of our error kinds.

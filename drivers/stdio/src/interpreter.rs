@@ -14,6 +14,7 @@ const INSPECT: &str = "import importlib.util, os, site, sys\n\
     print(sys.executable, ':'.join(folders), *missing, sep='\\n')";
 
 /// Looks for the interpreter when it is first needed.
+#[derive(Clone)]
 pub(crate) struct PythonLookup {
     /// The interpreter that the plan names.
     python: Option<String>,
@@ -21,6 +22,7 @@ pub(crate) struct PythonLookup {
     interpreter: OnceLock<Option<Interpreter>>,
 }
 
+#[derive(Clone)]
 struct Interpreter {
     path: String,
     /// From `PYTHONPATH` and `pip install --user`. The clean environment of virtual time has neither.

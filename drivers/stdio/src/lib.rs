@@ -14,25 +14,34 @@ use history::Function;
 use plan::Table;
 use plan::reference::{Field, Section, field};
 use proto::client::Client;
-use sut::{ClientPrograms, Driver, DriverKind, DriverProperties, MissingDependency, NodeTemplates, Servers, shell};
+use sut::{
+    ClientPrograms, Driver, DriverKind, DriverProperties, MissingDependency, ModelCommand, NodeTemplates, Servers,
+    WorkloadNeeds, shell,
+};
 
 use self::python::PythonClient;
 
 pub mod built_in;
 mod client;
+mod custom;
 mod interpreter;
 mod library;
 mod python;
 mod watch;
 
 pub use client::StdioClient;
+pub use custom::python_model;
 pub use library::LIBRARY;
 
 /// The registry entry.
 pub const DRIVER: DriverKind = DriverKind::new(
     "stdio",
     || vec![STDIO],
-    |client, _| StdioDriver::from_plan(client, client.unexpanded().need("command").map(StdioProgram::Command)),
+    |client, _| {
+        let command = client.unexpanded().need("command");
+        let model = client.get("model");
+        StdioDriver::from_plan(client, command.map(|command| StdioProgram::Command { command, model }))
+    },
 );
 
 /// The registry entry of clients that use the Python library.
@@ -49,7 +58,7 @@ struct StdioDriver {
 }
 
 enum StdioProgram {
-    Command(String),
+    Command { command: String, model: Option<String> },
     Python(PythonClient),
 }
 
@@ -89,6 +98,12 @@ impl Driver for StdioDriver {
         properties
     }
 
+    fn for_workload(&self, _client: &Table<'_>, needs: &WorkloadNeeds<'_>) -> Option<Arc<dyn Driver>> {
+        let mut client = self.python().filter(|_| needs.workload == custom::NAME)?.clone();
+        client.has_own_operations = true;
+        Some(Arc::new(StdioDriver { program: StdioProgram::Python(client), ..*self }))
+    }
+
     fn as_programs(&self) -> Option<&dyn ClientPrograms> {
         Some(self)
     }
@@ -98,7 +113,7 @@ impl ClientPrograms for StdioDriver {
     fn command(&self, process: u32, node: NodeId, servers: &Servers<'_>) -> Option<String> {
         let templates = NodeTemplates::new(servers, node).with("{process}", process.to_string());
         Some(shell::with_exec(&match &self.program {
-            StdioProgram::Command(command) => templates.command(command),
+            StdioProgram::Command { command, .. } => templates.command(command),
             StdioProgram::Python(client) => client.command(templates, servers),
         }))
     }
@@ -114,6 +129,13 @@ impl ClientPrograms for StdioDriver {
 
     fn missing_dependencies(&self) -> Vec<MissingDependency> {
         self.python().map(PythonClient::missing).unwrap_or_default()
+    }
+
+    fn model(&self) -> Option<ModelCommand> {
+        match &self.program {
+            StdioProgram::Command { model, .. } => model.as_deref().map(shell::with_exec).map(ModelCommand::new),
+            StdioProgram::Python(client) => Some(client.model()),
+        }
     }
 }
 
@@ -144,6 +166,12 @@ const STDIO: Section = Section {
             "text",
             "required",
             "starts the program; a [template](../guides/clusters.md#templates) that also has `{process}`",
+        ),
+        field(
+            "model",
+            "text",
+            "none",
+            "for the workload `custom`: starts the program with [your model and rules](own-models.md#any-language)",
         ),
         PADDED,
         DELETES,

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use plan::reference::{Field, Section, field};
 use plan::{Scalar, Table};
-use sut::{MissingDependency, NodeTemplates, REQUIREMENT_FIELDS, Requirement, Servers, shell};
+use sut::{MissingDependency, ModelCommand, NodeTemplates, REQUIREMENT_FIELDS, Requirement, Servers, shell};
 
+use crate::custom;
 use crate::interpreter::PythonLookup;
 
 const LIBRARY: &str = include_str!("../../../python/assize_client.py");
@@ -16,6 +17,7 @@ const LIBRARY: &str = include_str!("../../../python/assize_client.py");
 /// The folder below `clients/` that has the library, and the script of a built-in product.
 const FOLDER: &str = "python";
 
+#[derive(Clone)]
 pub(crate) struct PythonClient {
     script: String,
     /// The source of a built-in product's script, which has no file on this machine.
@@ -23,6 +25,8 @@ pub(crate) struct PythonClient {
     python: PythonLookup,
     options: BTreeMap<String, Scalar>,
     timeout: Duration,
+    /// Whether the script is written for `assize_model`, which then runs it.
+    pub has_own_operations: bool,
 }
 
 impl PythonClient {
@@ -37,12 +41,14 @@ impl PythonClient {
             timeout: client.or_declared(&[proto::client::TIMEOUT_FIELD], "timeout"),
             built_in: text.filter(|_| script.as_ref().is_some_and(|it| !Path::new(it).is_absolute())).map(String::from),
             script: script?,
+            has_own_operations: false,
         })
     }
 
     pub(crate) fn files(&self) -> Vec<(PathBuf, String)> {
-        let script = self.built_in.clone().map(|text| ("client.py", text));
-        let files = [("assize_client.py", LIBRARY.to_string())].into_iter().chain(script);
+        let script = self.built_in.clone().map(|text| ("client.py".into(), text));
+        let package = custom::package_files().filter(|_| self.has_own_operations);
+        let files = [library_file()].into_iter().chain(script).chain(package);
         files.map(|(name, text)| (Path::new(FOLDER).join(name), text)).collect()
     }
 
@@ -63,12 +69,21 @@ impl PythonClient {
         let module_folders = self.python.module_folders().iter();
         let more: String = module_folders.map(|it| format!(":{}", shell::quote_after("", it))).collect();
         let path = format!("PYTHONPATH={folder}{more}");
+        let script = if self.has_own_operations { format!("{folder}/{} {script}", custom::PACKAGE) } else { script };
         format!("{path} {python} -B {script} --prefix={prefix} {}", templates.command(&arguments))
+    }
+
+    pub(crate) fn model(&self) -> ModelCommand {
+        custom::model_command(&self.python, &self.script)
     }
 
     pub(crate) fn missing(&self) -> Vec<MissingDependency> {
         self.python.missing()
     }
+}
+
+pub(crate) fn library_file() -> (PathBuf, String) {
+    ("assize_client.py".into(), LIBRARY.into())
 }
 
 const REQUIRES_FIELDS: [Field; 4] = [
@@ -83,7 +98,8 @@ pub(crate) const SECTIONS: [Section; 2] = [
         path: "client",
         when: Some(("kind", "python")),
         about: "A client in Python that uses a product's own SDK. [The library `assize_client`](stdio.md#the-python-library) comes with \
-            assize; it connects again after errors and reports the outcomes.",
+            assize; it connects again after errors and reports the outcomes. With the workload `custom`, the script has \
+            [your own operations and model](own-models.md).",
         fields: &[
             field("kind", "`python`", "required", "the driver"),
             field("script", "a path", "required", "the script, beside the plan"),

@@ -9,6 +9,7 @@ use history::event::{EventKind, Events, Value};
 use history::{Columns, Function, History, NIL, Outcome, Phase};
 
 use self::plan_mistakes::PlanRisks;
+use crate::checking::custom_model;
 use crate::checking::evidence::answers;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
@@ -140,6 +141,9 @@ impl HistoryChecker {
     pub fn check_events(&self, events: &Events, request: &CheckRequest) -> Result<Report, CheckError> {
         let unknown = || CheckError::Unsupported("the workload of this history is unknown".to_string());
         let workload = self.workload.ok_or_else(unknown)?;
+        if workload.name == workload::custom::CUSTOM.name {
+            return custom_model::stored_report(self.folder.as_deref(), events);
+        }
         let request = CheckRequest { model: request.model.clone().or(self.model.clone()), ..request.clone() };
         if let Some(reason) = answers::malformed_transactions(events, workload.name) {
             let model = workload.models.iter().find(|model| request.model.as_deref() == Some(model));

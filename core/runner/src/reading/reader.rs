@@ -32,6 +32,7 @@ use crate::run_folder::secrets::{self, Redact};
 
 mod agent;
 mod checkout;
+mod custom;
 mod files;
 mod fixture;
 mod generated;
@@ -216,6 +217,7 @@ impl Registry {
         }
         let files = attach(&mut document, source.name)?;
         TaskSettings::add_defaults(&mut document)?;
+        custom::add_defaults(&mut document)?;
         let with_secrets = generated::fill(&mut document, &self.sections_with_secrets());
         let plan = self.read_run_sections(&document, read_extension);
         secrets::register(&mut document);
@@ -621,6 +623,9 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
     if workload.needs_watches() && !system.driver_properties().can_watch {
         let help = "use etcd without `client.user`, or a client program: `client.kind = \"python\"` or `\"stdio\"`";
         return section.error("kind", "the workload watches keys, and this client cannot", help);
+    }
+    if workload.is_custom() && !custom::check_client(root) {
+        return;
     }
     let mut needs = WorkloadNeeds::new(workload.object, &invoked, false);
     needs.workload = workload.name;

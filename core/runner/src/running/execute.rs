@@ -10,6 +10,7 @@ use crate::backend::interface::Backend;
 use crate::backend::journal::Journal;
 use crate::backend::stop::Stop;
 use crate::checking::analysis;
+use crate::checking::custom_model::CustomModel;
 use crate::checking::oracles;
 use crate::extension::fault_settings::upgrade_binaries;
 use crate::plan::RunPlan;
@@ -108,6 +109,10 @@ pub(crate) fn run_backend<'a>(
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
     plan.settings = plan.edited_settings()?;
+    let custom_model = CustomModel::from_plan(&plan, stop);
+    if let Some(model) = &custom_model {
+        model.declare_operations(&mut plan).map_err(Redact::redacted)?;
+    }
     plan.system.fixture.restore = snapshot::find_or_make(&mut plan, backend, stop, emit)?;
     let own_snapshot = plan.system.fixture.restore.clone();
     let saved_start = if own_snapshot.is_none() { backend.saved_start(&mut plan, stop, emit)? } else { None };
@@ -137,6 +142,8 @@ pub(crate) fn run_backend<'a>(
         // The error that ended the run takes precedence.
         let _ = oracles::run_cut_short(&plan, journal.folder());
     }
+    let checked = custom_model.map_or(Ok(()), |model| model.check_run(journal.folder()));
+    let outcome = outcome.and(checked.map_err(RunError::from));
     let outcome = outcome.and_then(|()| Ok(review(&plan, journal.folder())?));
     let outcome = outcome.and(journal.redact_again()).map_err(Redact::redacted);
     Ok((journal, outcome))

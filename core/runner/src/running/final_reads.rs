@@ -111,7 +111,7 @@ impl FinalReads {
                 waiting.push(read);
                 continue;
             };
-            if !answer.is_ok() {
+            if !answer.is_ok() && !workload::custom::is_refusal(&read.invocation, &answer) {
                 failed.push(FinalRead { failure: Some(ReadFailure::Error(answer)), ..read });
                 continue;
             }

@@ -12,6 +12,8 @@ use sut::{RunError, System};
 use workload::{Generator, LoadShape, Profile};
 
 use crate::backend::interface::Stages;
+use crate::backend::stop::Stop;
+use crate::checking::custom_model::CustomModel;
 use crate::checking::history_check::HistoryChecker;
 use crate::extension::hook::{HookStage, RunHooks};
 use crate::extension::script::{ScriptInput, WorkloadScript};
@@ -63,6 +65,7 @@ pub struct PhaseRunner<'a> {
     hooks: RunHooks,
     checks_end: bool,
     checker: HistoryChecker,
+    custom_model: Option<CustomModel>,
     /// The run folder, which has the history and the faults so far.
     folder: Option<Folder>,
     /// How long the nodes took to start.
@@ -78,6 +81,7 @@ impl<'a> PhaseRunner<'a> {
     /// Returns the phase runner, and a borrow of the plan's system for the caller.
     pub fn new(plan: &'a mut RunPlan) -> (PhaseRunner<'a>, &'a System) {
         let checker = HistoryChecker::from_plan(plan);
+        let custom_model = CustomModel::from_plan(plan, &Stop::default());
         let checks_end = plan.checks_end();
         let system = &plan.system;
         let script = plan.folder.as_ref().and_then(|folder| {
@@ -103,6 +107,7 @@ impl<'a> PhaseRunner<'a> {
                 hooks: plan.hooks.clone(),
                 checks_end,
                 checker,
+                custom_model,
                 folder: plan.folder.clone(),
                 start_time: Duration::ZERO,
                 has_timed_out: false,

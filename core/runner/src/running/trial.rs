@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use report::Finding;
 use sut::{Launch, RunError};
 
+use crate::checking::custom_model;
 use crate::checking::evidence::answers;
 use crate::checking::history_check::HistoryChecker;
 use crate::plan::tap::Tap;
@@ -53,7 +54,8 @@ pub fn execute(
     let exchanges = tap.take_exchanges();
     let is_answered = exchanges.iter().all(Exchange::is_success);
     let mistake = if is_answered {
-        checker.mistake_of_trial(journal.folder().path())
+        let folder = journal.folder().path();
+        checker.mistake_of_trial(folder).or_else(|| custom_model::mistake_of_trial(folder))
     } else if is_attached || !problems.is_empty() {
         None
     } else {

@@ -45,7 +45,7 @@ impl Subject {
                 let text = "there are no certificates of scenarios, whose parts are checked against several models";
                 return Err(CheckError::Unsupported(text.into()));
             }
-            name @ ("files" | "job" | "api") => {
+            name @ ("files" | "job" | "api" | "custom") => {
                 return Err(CheckError::Unsupported(format!("there are no certificates of the workload `{name}`")));
             }
             name => {

@@ -69,6 +69,9 @@ pub fn interpretations(events: &Events) -> Vec<Interpretation> {
     if first_has("job") && has("submit") {
         return vec![Interpretation::new("job", "it submits a `job`")];
     }
+    if first_has("name") && first_has("arguments") {
+        return vec![Interpretation::new("custom", "its operations have a `name` and `arguments`")];
+    }
     if first_has("file") && first_has("how") {
         return vec![Interpretation::new("files", "it writes a `file`")];
     }

@@ -45,7 +45,7 @@ impl Shape {
     /// The shape for a workload and model; registers and transactions have none.
     pub(super) fn for_workload(workload: &str, model: &str) -> Option<&'static Shape> {
         Some(match workload {
-            "register" | "cas-register" | "list-append" | "rw-register" | "scenario" => return None,
+            "register" | "cas-register" | "list-append" | "rw-register" | "scenario" | "custom" => return None,
             "priority-queue" => &ORDERED_QUEUE,
             "fifo-queue" if model == "linearizable" => &ORDERED_QUEUE,
             "fifo-queue" | "at-least-once" | "total-queue" => &QUEUE,

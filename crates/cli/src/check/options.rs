@@ -7,7 +7,8 @@ use crate::arguments::{Setting, setting};
 /// Options of `check`.
 #[derive(Debug, clap::Args)]
 pub struct CheckOptions {
-    /// The consistency model (`assize list models`); otherwise the workload's own
+    /// The consistency model (`assize list models`), or a Python file or a command with your own; otherwise
+    /// the workload's default
     #[arg(long)]
     pub model: Option<String>,
     /// The workload, instead of recognising it: `cas-register`, `list-append`, ...

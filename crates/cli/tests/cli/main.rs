@@ -63,6 +63,7 @@ mod nothing_dropped;
 mod online;
 mod openapi;
 mod other_callers;
+mod own_models;
 mod own_systems;
 mod packet_calls;
 mod plan_mistakes;

@@ -84,7 +84,7 @@ fn no_workload_passes_against_a_store_that_breaks_halfway() {
     testkit::require!(virtual time);
     let bench = bench();
     let mut wrong = Vec::new();
-    for workload in WORKLOADS.iter().filter(|workload| !workload.has_own_driver()) {
+    for workload in WORKLOADS.iter().filter(|workload| !workload.has_own_driver() && !workload.is_custom()) {
         for flaw in ["none"].iter().chain(&FLAWS) {
             let (ended, results) = run(&bench, &plan(&bench, workload, flaw), &[]);
             let checked_again = bench.assize(&["check", "runs/latest"]).code;
@@ -104,7 +104,7 @@ fn no_workload_passes_against_a_store_that_breaks_halfway() {
 fn no_workload_blames_a_correct_store_for_a_run_that_is_cut_short() {
     testkit::require!(virtual time);
     let bench = bench();
-    for workload in WORKLOADS.iter().filter(|workload| !workload.has_own_driver()) {
+    for workload in WORKLOADS.iter().filter(|workload| !workload.has_own_driver() && !workload.is_custom()) {
         // Each answer takes time, so that a run can end between two of its final reads.
         let plan = plan(&bench, workload, "none") + "virtual.latency = '2ms'\n";
         let plan = if workload.name == "scenario" { plan.replace("virtual.latency = '2ms'\n", "") } else { plan };

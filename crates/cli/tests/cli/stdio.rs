@@ -33,7 +33,7 @@ fn the_page_has_the_lines_of_every_workload() {
     testkit::require!(&["python3"]);
     let workloads: Vec<_> = workload::WORKLOADS
         .iter()
-        .filter(|workload| workload.name != "scenario" && !workload.has_own_driver())
+        .filter(|workload| workload.name != "scenario" && !workload.has_own_driver() && !workload.is_custom())
         .collect();
     // A trial mostly waits for its processes.
     std::thread::scope(|scope| {

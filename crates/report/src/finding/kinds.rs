@@ -513,6 +513,11 @@ finding_kinds! {
         fields: [],
         title: ["the system did not start empty"],
     }
+    /// Your own model or rule has raised an exception, hangs, or is not deterministic.
+    ModelFailed = "model-failed", Undecided {
+        fields: [],
+        title: ["the model or a rule has a mistake"],
+    }
     /// A request does not tell the workload's keys apart, so anomalies prove nothing.
     MissingKey = "missing-key", Undecided {
         fields: [setting],
@@ -520,20 +525,21 @@ finding_kinds! {
     }
 }
 
-/// The anomalies whose location is a part of an API, so that each location is a bug of its own.
-const API_ANOMALIES: [AnomalyType; 6] = [
+/// The anomalies whose location is a part of an API or a user's rule, so that each location is a bug of its own.
+const LOCATED_ANOMALIES: [AnomalyType; 7] = [
     AnomalyType::RequestRace,
     AnomalyType::IgnoredPrecondition,
     AnomalyType::StaleCache,
     AnomalyType::ListMismatch,
     AnomalyType::LostOrRepeatedRequest,
     AnomalyType::HalfDoneRequest,
+    AnomalyType::BrokenRule,
 ];
 
 /// The field `anomaly` is present only where it says more than the title of the type.
 fn anomaly_entry(anomaly: AnomalyType) -> KindEntry {
-    let is_of_api = API_ANOMALIES.contains(&anomaly);
-    let is_own_bug = is_of_api || anomaly == AnomalyType::CorruptValue;
+    let is_located = LOCATED_ANOMALIES.contains(&anomaly);
+    let is_own_bug = is_located || anomaly == AnomalyType::CorruptValue;
     KindEntry {
         name: anomaly.name(),
         about: anomaly.about(),
@@ -547,7 +553,7 @@ fn anomaly_entry(anomaly: AnomalyType) -> KindEntry {
             "{anomaly}, {location}",
             "{anomaly}",
         ],
-        signatures: if is_of_api { &["{anomaly}: {location}", "{anomaly}"] } else { &["{#anomaly}"] },
+        signatures: if is_located { &["{anomaly}: {location}", "{anomaly}"] } else { &["{#anomaly}"] },
     }
 }
 

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
+use check_custom::NamedOperation;
 use history::{ErrorKind, Operation, Outcome};
 use report::{
     EvidenceKind, Finding, FindingKind, RowKind, RunResults, Timeline, TimelineEvent, TimelineEventKind, TimelineRow,
@@ -98,7 +99,12 @@ impl StoredRun {
             let of_key = if key.is_empty() { String::new() } else { format!(" key {key},") };
             let error = if error.is_nil() { String::new() } else { format!(", {error}") };
             let (function, outcome, value) = (operation.function(), operation.outcome.name(), operation.value());
-            let text = format!("{function} on {node},{of_key} {outcome}{error}: {value}");
+            let text = if self.plan.workload.is_custom() {
+                let call = NamedOperation::from_pair(index as u32, &operation).describe();
+                format!("{call},{of_key} on {node}{error}")
+            } else {
+                format!("{function} on {node},{of_key} {outcome}{error}: {value}")
+            };
             let span = (seconds(invoke), seconds(operation.complete.unwrap_or(invoke)));
             let lane = format!("p{}", events.process_name(invoke.process().unwrap_or(0)));
             let mut row = TimelineRow::new(RowKind::Operation, span, &lane, text);

@@ -8,6 +8,7 @@ use history::{History, Outcome};
 use report::{Finding, FindingKind};
 
 use super::HistoryChecker;
+use crate::checking::custom_model;
 use crate::checking::evidence::answers;
 
 impl HistoryChecker {
@@ -27,6 +28,7 @@ impl HistoryChecker {
 
     pub(crate) fn gaps_of_events(&self, events: &Events) -> Vec<Finding> {
         let mut findings = Vec::from_iter(self.mistake_of_objects(events));
+        findings.extend(self.folder.as_deref().and_then(custom_model::stored_mistake));
         let of_transactions = self.workload.and_then(|it| answers::malformed_transactions(events, it.name));
         if of_transactions.is_some() || answers::malformed_objects(events).is_some() {
             findings.push(Finding::new(FindingKind::MalformedAnswers));

@@ -36,6 +36,9 @@ const FIRST_TRIAL_PROCESS: u32 = 1 << 24;
 impl PhaseRunner<'_> {
     /// Sends the final reads, at a time when they show all writes if there is such a time.
     pub(super) fn look_for_writes(&mut self, stages: &mut dyn Stages) -> Result<FinalReadsRecord, RunError> {
+        if self.custom_model.is_some() {
+            return self.repeat_final_reads(&mut Backoff::until(self.retry_deadline(stages.now())), stages);
+        }
         let reads = self.generator.last();
         if !self.reads_may_lag(&reads) || !self.wait_for_late_tasks(stages)? {
             return self.send_final_reads(stages);
@@ -101,6 +104,9 @@ impl PhaseRunner<'_> {
     /// is cheap, so the model is checked only if that leaves a doubt.
     fn misses_writes(&self, trial: &[UnrecordedOperation], backoff: &Backoff) -> Result<bool, RunError> {
         let Some(folder) = &self.folder else { return Ok(false) };
+        if let Some(model) = &self.custom_model {
+            return Ok(model.awaits_rules(folder));
+        }
         let decide = |has_losses: Option<bool>, check: &dyn Fn() -> Option<Report>| {
             if has_losses == Some(false) && nodes_agree(trial) {
                 return false;

@@ -4,7 +4,7 @@
 use history::{Answer, Function, Invocation, Phase};
 use proto::Target;
 use sut::RunError;
-use workload::{Access, PROBE_SPACING, Profile};
+use workload::{Access, PROBE_SPACING, Profile, custom};
 
 use super::PhaseRunner;
 use crate::backend::interface::Stages;
@@ -27,7 +27,8 @@ impl PhaseRunner<'_> {
                 runner.probe_access(access, record, stages)
             })?);
         }
-        if records.iter().any(|record| !record.succeeded) {
+        // The user's own operations have no functions beside writing and reading.
+        if self.custom_model.is_some() || records.iter().any(|record| !record.succeeded) {
             return Ok(records);
         }
         for (kind, tally) in tallies {
@@ -93,9 +94,9 @@ impl PhaseRunner<'_> {
             batch.extend(self.generator.probe(access, index, process).map(|probe| (probe, target)));
         }
         let Some((first, _)) = batch.first() else { return Ok(()) };
-        record.function = first.request.function.name().into();
+        record.function = custom::name(first).unwrap_or(first.request.function.name()).into();
         for answer in self.send(&batch, Phase::Final, stages)?.into_iter().flatten() {
-            add_attempt(record, &answer, answer.is_ok());
+            add_attempt(record, &answer, answer.is_ok() || custom::is_refusal(first, &answer));
         }
         Ok(())
     }

@@ -73,8 +73,8 @@ pub(crate) struct TrialSender<'a> {
     has_failed: bool,
 }
 
-/// The kind of an operation: its function, whether it writes, and its scenario step.
-type OperationKind = (Function, bool, u32);
+/// The kind of an operation: its function, whether it writes, its scenario step, and the user's own name for it.
+type OperationKind = (Function, bool, u32, Option<String>);
 
 impl<'a> TrialSender<'a> {
     pub(crate) fn new(
@@ -254,7 +254,8 @@ impl<'a> TrialSender<'a> {
 
     fn kind(&self, invocation: &Invocation) -> OperationKind {
         let step = if self.generator.steps().is_empty() { 0 } else { invocation.request.key };
-        (invocation.request.function, Access::of(invocation) == Some(Access::Write), step)
+        let name = workload::custom::name(invocation).map(String::from);
+        (invocation.request.function, Access::of(invocation) == Some(Access::Write), step, name)
     }
 
     fn send_once(&mut self, invocation: &Invocation, sent: &mut BTreeSet<OperationKind>) -> Result<(), RunError> {

@@ -202,4 +202,11 @@ pub(super) const ADVICE: &[Advice] = &[
                  that is not idempotent. The database may not sync.",
         next: "Look at the fault around the request in the timeline, and at the logs of that moment.",
     },
+    Advice {
+        kinds: &[Anomaly(WrongAnswer), Anomaly(BrokenRule)],
+        causes: "The system checks and writes in two steps, or a fault has lost, repeated or cut off a write. If no \
+                 operations overlap and no fault came before, the model or the rule may be wrong.",
+        next: "Compare model and system with one client: `assize try PLAN`. After a change to the model, \
+               `assize check RUN --model FILE` checks the same history again.",
+    },
 ];

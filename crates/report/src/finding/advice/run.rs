@@ -197,6 +197,12 @@ pub(super) const ADVICE: &[Advice] = &[
         next: "Pass `{dir}` to each node as its data folder, or remove the data in `fixture.setup`.",
     },
     Advice {
+        kinds: &[ModelFailed],
+        causes: "The model meets operations in orders that its author did not expect, or uses something beside its \
+                 own state: a clock, random numbers, a global or class variable.",
+        next: "Correct it, and check the same history again with `assize check RUN --model FILE`.",
+    },
+    Advice {
         kinds: &[MissingKey],
         causes: "The request, command or statement lacks `{key}`.",
         next: "Write `{key}` where the key belongs. If the system has only one, set `workload.keys = 1`.",

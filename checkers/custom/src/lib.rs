@@ -1,0 +1,27 @@
+//! Checks a history with a user's own model and rules, which another program has.
+//!
+//! - [`ModelProgram`]: that program. `protocol` has its messages.
+//! - [`NamedHistory`]: operations with the user's names, and JSON arguments and answers.
+//! - [`check()`]: the whole check. `linearizability` searches each key for an order, on the steps
+//!   that `remote_model` fetches; `counterexample` explains a failure; `rules` applies the rules.
+//! - [`CustomVerdict`]: the result. It can be stored, and shown again without the program.
+
+#![forbid(unsafe_code)]
+
+mod check;
+mod counterexample;
+mod json;
+mod linearizability;
+mod named_history;
+mod protocol;
+mod remote_model;
+mod rules;
+mod verdict;
+
+pub use check::{CheckScope, check, misses_eventual_rules};
+pub use named_history::{NamedHistory, NamedOperation};
+pub use protocol::{FaultInterval, ModelError, ModelProgram, describe};
+pub use verdict::CustomVerdict;
+
+#[cfg(test)]
+mod tests;

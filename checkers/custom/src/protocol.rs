@@ -1,0 +1,206 @@
+//! The messages to a model's program and back: one line of JSON each. docs/reference/own-models.md
+//! specifies them.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::json;
+
+/// A running program with a user's model and rules.
+pub trait ModelProgram {
+    /// Sends one line, and returns the reply.
+    ///
+    /// # Errors
+    /// If the program has ended or hangs.
+    fn exchange(&mut self, request: &str) -> Result<String, ModelError>;
+}
+
+/// A mistake in a model or a rule. It says nothing about the system.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ModelError {
+    /// One line.
+    #[serde(rename = "error")]
+    pub message: String,
+    /// May be empty.
+    #[serde(default)]
+    pub traceback: String,
+}
+
+impl ModelError {
+    /// An error without a traceback.
+    pub fn new(message: impl Into<String>) -> ModelError {
+        ModelError { message: message.into(), traceback: String::new() }
+    }
+
+    pub(crate) fn within(self, context: impl std::fmt::Display) -> ModelError {
+        ModelError { message: format!("{context}: {}", self.message), ..self }
+    }
+}
+
+/// A fault, as rules see it.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct FaultInterval {
+    /// `kill`, `partition`.
+    pub kind: String,
+    /// The nodes that it has hit.
+    pub nodes: Vec<String>,
+    /// In seconds of the run.
+    pub start: f64,
+    /// When it was healed.
+    pub end: f64,
+}
+
+/// The program's operations, model and rules, as it declares them.
+///
+/// # Errors
+/// If the program fails, or would check nothing.
+pub fn describe(program: &mut dyn ModelProgram) -> Result<Value, ModelError> {
+    let reply: Value = send(program, &ModelRequest::Describe)?;
+    let description: Description = parse(&reply.to_string())?;
+    if !description.model && description.rules.is_empty() {
+        return Err(ModelError::new("it declares no `model` and no `rules`, so nothing would be checked"));
+    }
+    Ok(reply)
+}
+
+#[derive(Serialize)]
+#[serde(tag = "type", rename_all = "lowercase")]
+pub(crate) enum ModelRequest<'a> {
+    Describe,
+    Init,
+    Step { state: &'a Value, f: &'a str, value: &'a Value, answer: Option<&'a ModelAnswer> },
+    Show { state: &'a Value },
+    Rule { name: &'a str, operations: &'a [Value], faults: &'a [FaultInterval] },
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Description {
+    pub operations: Vec<DescribedOperation>,
+    pub model: bool,
+    pub rules: Vec<DescribedRule>,
+}
+
+impl Description {
+    pub fn fetch(program: &mut dyn ModelProgram) -> Result<Description, ModelError> {
+        parse(&describe(program)?.to_string())
+    }
+
+    pub fn is_modeled(&self, name: &str) -> bool {
+        self.model && !self.operations.iter().any(|it| it.name == name && it.modeled == Some(false))
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct DescribedOperation {
+    pub name: String,
+    pub modeled: Option<bool>,
+    pub weight: Option<u32>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct DescribedRule {
+    pub name: String,
+    #[serde(default)]
+    pub eventually: bool,
+}
+
+/// What the system has answered, or the model would.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ModelAnswer {
+    Value(Value),
+    /// Always `true`.
+    Refused(bool),
+}
+
+impl ModelAnswer {
+    pub const REFUSED: ModelAnswer = ModelAnswer::Refused(true);
+
+    pub fn equals(&self, other: &ModelAnswer) -> bool {
+        match (self, other) {
+            (ModelAnswer::Value(a), ModelAnswer::Value(b)) => json::are_equal(a, b),
+            _ => self == other,
+        }
+    }
+}
+
+impl std::fmt::Display for ModelAnswer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            ModelAnswer::Value(Value::Null) => f.write_str("ok, no value"),
+            ModelAnswer::Value(value) => f.write_str(&json::show(value)),
+            ModelAnswer::Refused(_) => f.write_str("refused"),
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct InitReply {
+    pub state: Value,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct StepReply {
+    pub next: Vec<Transition>,
+    /// Why further answers are not allowed.
+    #[serde(default)]
+    pub notes: Vec<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Transition {
+    #[serde(default)]
+    value: Value,
+    #[serde(default)]
+    refused: bool,
+    pub state: Value,
+}
+
+impl Transition {
+    pub fn answer(&self) -> ModelAnswer {
+        if self.refused { ModelAnswer::REFUSED } else { ModelAnswer::Value(self.value.clone()) }
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ShowReply {
+    pub text: String,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct RuleReply {
+    /// Go prints an empty list as `null`.
+    #[serde(deserialize_with = "Option::deserialize")]
+    pub violations: Option<Vec<RuleViolation>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct RuleViolation {
+    pub message: String,
+    pub operations: Vec<u32>,
+}
+
+pub(crate) fn send<T: DeserializeOwned>(
+    program: &mut dyn ModelProgram,
+    request: &ModelRequest<'_>,
+) -> Result<T, ModelError> {
+    parse(&program.exchange(&serde_json::to_string(request).expect("all keys are strings"))?)
+}
+
+fn parse<T: DeserializeOwned>(reply: &str) -> Result<T, ModelError> {
+    const MAX_QUOTED_CHARACTERS: usize = 100;
+    if reply.contains("\"error\"")
+        && let Ok(error) = serde_json::from_str(reply)
+    {
+        return Err(error);
+    }
+    serde_json::from_str(reply).map_err(|error| {
+        let quote = String::from_iter(reply.trim().chars().take(MAX_QUOTED_CHARACTERS));
+        ModelError::new(format!("its reply `{quote}` was not understood: {error}"))
+    })
+}

@@ -1,0 +1,157 @@
+//! The user's model of one key, as far as a search has needed it. Each step is fetched once.
+//!
+//! A model may allow several states after one answer, and more after an unknown outcome. The search
+//! wants one, so it gets the set of them (the powerset construction).
+
+use std::collections::BTreeSet;
+
+use base::Fingerprint;
+use check_search::{Interner, Map};
+use serde_json::Value;
+
+use crate::json;
+use crate::named_history::NamedOperation;
+use crate::protocol::{self, InitReply, ModelAnswer, ModelError, ModelProgram, ModelRequest, ShowReply, StepReply};
+
+/// Sorted ids of states; not empty.
+pub(crate) type StateSet = Vec<u32>;
+
+/// The id of the state before the first operation.
+pub(crate) const INITIAL: u32 = 0;
+
+pub(crate) struct RemoteModel<'a> {
+    program: &'a mut dyn ModelProgram,
+    /// The operations of the key. A call is an index into them.
+    operations: &'a [&'a NamedOperation],
+    echoing: &'a BTreeSet<String>,
+    states: Interner<Value>,
+    pub answers: Interner<ModelAnswer>,
+    /// In the order of fetching.
+    fetched: Vec<FetchedStep>,
+    index_of: Map<ModelStep, usize>,
+    /// How many more steps may be fetched.
+    pub steps_left: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct ModelStep {
+    pub state: u32,
+    pub call: usize,
+    /// `None`: unknown.
+    pub answer: Option<u32>,
+}
+
+#[derive(PartialEq)]
+struct FetchedStep {
+    step: ModelStep,
+    after: StateSet,
+    /// A fingerprint of all allowed answers, in any order.
+    allowed: u64,
+}
+
+/// Why a key has no verdict.
+pub(crate) enum Undecided {
+    Mistake(ModelError),
+    TooManyStates,
+    Stopped(&'static str),
+}
+
+impl From<ModelError> for Undecided {
+    fn from(error: ModelError) -> Undecided {
+        Undecided::Mistake(error)
+    }
+}
+
+impl<'a> RemoteModel<'a> {
+    pub fn new(
+        program: &'a mut dyn ModelProgram,
+        operations: &'a [&'a NamedOperation],
+        echoing: &'a BTreeSet<String>,
+        max_steps: usize,
+    ) -> Result<RemoteModel<'a>, ModelError> {
+        let reply = protocol::send(program, &ModelRequest::Init);
+        let InitReply { state } = reply.map_err(|error| error.within("the model failed to make its first state"))?;
+        let mut states = Interner::default();
+        states.intern(state);
+        Ok(RemoteModel {
+            program,
+            operations,
+            echoing,
+            states,
+            answers: Interner::default(),
+            fetched: Vec::new(),
+            index_of: Map::default(),
+            steps_left: max_steps,
+        })
+    }
+
+    /// The states after a call that got this answer in one of `states`; `None` if none allows it.
+    pub fn step(&mut self, states: &[u32], call: usize, answer: Option<u32>) -> Result<Option<StateSet>, Undecided> {
+        let mut after = StateSet::new();
+        for step in states.iter().map(|&state| ModelStep { state, call, answer }) {
+            if !self.index_of.contains_key(&step) {
+                self.steps_left = self.steps_left.checked_sub(1).ok_or(Undecided::TooManyStates)?;
+                let fetched = self.fetch(step)?;
+                self.index_of.insert(step, self.fetched.len());
+                self.fetched.push(fetched);
+            }
+            after.extend(&self.fetched[self.index_of[&step]].after);
+        }
+        after.sort_unstable();
+        after.dedup();
+        Ok((!after.is_empty()).then_some(after))
+    }
+
+    /// Fetches up to `count` steps again. The latest go first, so hidden state has changed most for the others.
+    pub fn check_determinism(&mut self, count: usize) -> Result<(), ModelError> {
+        let stride = self.fetched.len().div_ceil(count).max(1);
+        for index in (0..self.fetched.len()).rev().step_by(stride) {
+            let step = self.fetched[index].step;
+            if self.fetch(step)? != self.fetched[index] {
+                return Err(ModelError::new(format!(
+                    "the model is not deterministic: `{}` had two results in the state {}; it must use no clock, \
+                     no random numbers and no global or class variables",
+                    self.operations[step.call].call(),
+                    self.show(step.state)
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Everything that the model says about a step.
+    pub fn reply(&mut self, step: ModelStep) -> Result<StepReply, ModelError> {
+        let operation = self.operations[step.call];
+        let request = ModelRequest::Step {
+            state: &self.states.all[step.state as usize],
+            f: &operation.name,
+            value: &operation.arguments,
+            answer: step.answer.map(|answer| &self.answers.all[answer as usize]),
+        };
+        protocol::send(self.program, &request).map_err(|mut error| {
+            if !error.traceback.is_empty() {
+                error.traceback = format!("{}\nstate before: {}", error.traceback.trim_end(), self.show(step.state));
+            }
+            error.within(format!("the model failed in `{}`", operation.call()))
+        })
+    }
+
+    pub fn show(&mut self, state: u32) -> String {
+        let state = &self.states.all[state as usize];
+        let reply = protocol::send::<ShowReply>(self.program, &ModelRequest::Show { state });
+        reply.map_or_else(|_| json::show(state), |reply| reply.text)
+    }
+
+    fn fetch(&mut self, step: ModelStep) -> Result<FetchedStep, ModelError> {
+        let reply = self.reply(step)?;
+        let allowed = reply.next.iter().map(|it| Fingerprint::of(&it.answer())).fold(0, u64::wrapping_add);
+        let actual = step.answer.map(|answer| &self.answers.all[answer as usize]);
+        let is_echo = actual != Some(&ModelAnswer::REFUSED) && self.echoing.contains(&self.operations[step.call].name);
+        let fits = |answer: ModelAnswer| {
+            actual.is_none_or(|actual| actual.equals(&answer)) || (is_echo && answer == ModelAnswer::Value(Value::Null))
+        };
+        let fitting = reply.next.into_iter().filter(|transition| fits(transition.answer()));
+        let states = BTreeSet::from_iter(fitting.map(|transition| self.states.intern(transition.state)));
+        Ok(FetchedStep { step, after: states.into_iter().collect(), allowed })
+    }
+}

@@ -1,0 +1,98 @@
+//! Compares the checker with brute force, on a model with choices whose refusals change its state.
+
+use base::{Rng, Seed};
+use check_types::Verdict;
+use history::import::{self, Format};
+use serde_json::{Value, json};
+
+use super::*;
+
+/// Each possible answer, which is `None` for a refusal, with the state after it.
+fn transitions(state: u64, name: &str) -> Vec<(Option<u64>, u64)> {
+    match name {
+        "read" => vec![(Some(state), state)],
+        "shake" => vec![(Some(0), (state + 1) % 3), (Some(0), (state + 2) % 3)],
+        _ if state == 0 => vec![(Some(1), 1), (Some(2), 2)],
+        _ => vec![(None, 1)],
+    }
+}
+
+struct Dice;
+
+impl ModelProgram for Dice {
+    fn exchange(&mut self, request: &str) -> Result<String, ModelError> {
+        let request: Value = serde_json::from_str(request).unwrap();
+        let Some(name) = request["f"].as_str() else { return Ok(json!({"model": true, "state": 0}).to_string()) };
+        let next = transitions(request["state"].as_u64().unwrap(), name).into_iter();
+        let next = next.map(|(value, state)| json!({"value": value, "refused": value.is_none(), "state": state}));
+        Ok(json!({"next": Vec::from_iter(next)}).to_string())
+    }
+}
+
+#[derive(Clone)]
+struct Call {
+    name: &'static str,
+    answer: Option<u64>,
+    start: u64,
+    /// `None`: the outcome is unknown.
+    end: Option<u64>,
+}
+
+fn random_call(rng: &mut Rng) -> Call {
+    let name = *rng.pick(&["read", "shake", "take"]);
+    let possible = transitions(rng.below(3), name);
+    let start = 2 * rng.below(12);
+    let end = start + 1 + 2 * rng.below(6);
+    Call { name, answer: rng.pick(&possible).0, start, end: rng.chance(0.85).then_some(end) }
+}
+
+fn has_order(state: u64, calls: &[Call]) -> bool {
+    let Some(first_end) = calls.iter().filter_map(|call| call.end).min() else { return true };
+    calls.iter().enumerate().filter(|(_, call)| call.start < first_end).any(|(index, call)| {
+        let rest = [&calls[..index], &calls[index + 1..]].concat();
+        let mut next = transitions(state, call.name).into_iter();
+        next.any(|(answer, state)| (call.end.is_none() || answer == call.answer) && has_order(state, &rest))
+    })
+}
+
+fn report(calls: &[Call]) -> check_report::Report {
+    let mut events = Vec::new();
+    for (process, Call { name, answer, start, end }) in calls.iter().enumerate() {
+        events.push((*start, format!("{{:type :invoke :process {process} :f :{name} :value nil}}\n")));
+        let outcome = answer.map_or(":fail :error :precondition-failed".into(), |value| format!(":ok :value {value}"));
+        events.extend(end.map(|end| (end, format!("{{:type {outcome} :process {process} :f :{name}}}\n"))));
+    }
+    events.sort();
+    let text = String::from_iter(events.into_iter().map(|(_, line)| line));
+    let events = import::read(text.as_bytes(), Format::find("jepsen-edn").unwrap()).unwrap();
+    let history = NamedHistory::from_events(&events, false).unwrap();
+    check(&history, &mut Dice, &CheckScope::default()).to_report("", &history)
+}
+
+#[test]
+fn verdicts_agree_with_brute_force() {
+    let mut invalid = 0;
+    for seed in 0..1_500 {
+        let mut rng = Seed(seed).rng();
+        let calls = Vec::from_iter((0..7).map(|_| random_call(&mut rng)));
+        let expected = if has_order(0, &calls) { Verdict::Valid } else { Verdict::Invalid };
+        assert_eq!(report(&calls).verdict, expected, "seed {seed}");
+        invalid += u32::from(expected == Verdict::Invalid);
+    }
+    assert!((300..1_200).contains(&invalid), "{invalid}");
+}
+
+#[test]
+fn a_counterexample_reads_like_a_failed_assertion() {
+    let take = |answer, start, end| Call { name: "take", answer: Some(answer), start, end: Some(end) };
+    assert_eq!(
+        report(&[take(1, 0, 5), take(2, 2, 3)]).anomalies[0].story,
+        [
+            "take() got an answer that the model does not allow.",
+            "state before: 0",
+            "overlaps with: take() -> 2 (p1)",
+            "the system: take() -> 1 (p0)",
+            "the model allows: refused",
+        ]
+    );
+}

@@ -1,0 +1,61 @@
+//! The user's own operations on the stdio protocol, and the Python library `assize_model`.
+
+use std::path::{Path, PathBuf};
+
+use history::{Answer, Completion, Datum, ErrorKind, Invocation};
+use sut::{ModelCommand, shell};
+
+use crate::interpreter::PythonLookup;
+use crate::python;
+
+/// The name of the workload, and of its object.
+pub(crate) const NAME: &str = "custom";
+
+/// The package's folder. Python runs its `__main__.py`.
+pub(crate) const PACKAGE: &str = "assize_model";
+
+macro_rules! modules {
+    ($($name:literal)+) => {
+        &[$(($name, include_str!(concat!("../../../python/assize_model/", $name))),)+]
+    };
+}
+
+const MODULES: &[(&str, &str)] = modules! {
+    "__init__.py" "__main__.py" "_choices.py" "_client.py" "_declarations.py" "_rules.py" "_script.py"
+    "_serve_client.py" "_serve_model.py" "_states.py" "_steps.py"
+};
+
+/// The program for the model in a Python script, with the `python3` on `PATH`.
+pub fn python_model(script: &str) -> ModelCommand {
+    model_command(&PythonLookup::new(None, Vec::new()), script)
+}
+
+pub(crate) fn model_command(python: &PythonLookup, script: &str) -> ModelCommand {
+    let [python, script] = [python.program(), script].map(|word| shell::quote_after("", word));
+    // The order of sets must be the same in every check.
+    let environment = r#"export PYTHONHASHSEED=0 PYTHONPATH="$1${PYTHONPATH:+:$PYTHONPATH}""#;
+    let mut model = ModelCommand::new(format!(r#"{environment}; exec {python} -B "$1/{PACKAGE}" {script}"#));
+    model.files = package_files().chain([python::library_file()]).collect();
+    model
+}
+
+pub(crate) fn package_files() -> impl Iterator<Item = (PathBuf, String)> {
+    MODULES.iter().map(|(name, text)| (Path::new(PACKAGE).join(name), text.to_string()))
+}
+
+pub(crate) fn request_line(process: u32, invocation: &Invocation) -> String {
+    let field = |name| invocation.body.get(name).cloned().unwrap_or_default();
+    let key = invocation.request.key.into();
+    Datum::map([("process", process.into()), ("f", field("name")), ("key", key), ("value", field("arguments"))])
+        .to_string()
+}
+
+/// The answer, for the replies that mean something else here than in other workloads.
+pub(crate) fn answer(reply: &Datum) -> Option<Answer> {
+    if reply.get("outcome")?.text() == Some("ok") {
+        // A history repeats the argument in place of a bare `null`.
+        return Some(Answer::ok(Datum::map([("value", reply.get("value").cloned().unwrap_or_default())])));
+    }
+    let mistake = reply.get("error")?.text()?.strip_prefix("malformed: ")?;
+    Some(Answer { completion: Completion::info(ErrorKind::Malformed), body: mistake.into() })
+}

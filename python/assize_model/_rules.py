@@ -1,0 +1,89 @@
+"""The history as rules see it. Times are seconds since the start of the run."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Callable, Iterable
+from typing import Any
+
+_MAX_VIOLATIONS = 100
+
+
+class Op:
+    """One operation of the history."""
+
+    def __init__(self, fields: dict[str, Any]) -> None:
+        self.index: int = fields["index"]
+        self.name: str = fields["f"]
+        self.key = fields["key"]
+        self.process: int = fields["process"]
+        self.node: str = fields["node"]
+        self.args = fields["value"]
+        self.result = fields["result"]
+        self.ok: bool = fields["outcome"] == "ok"
+        self.refused: bool = fields["outcome"] == "refused"
+        self.failed: bool = fields["outcome"] == "fail"
+        """It certainly had no effect, and got no answer."""
+        self.unknown: bool = fields["outcome"] == "info"
+        """It may take effect at any time after `start`, or never. Its `end` is infinite."""
+        self.start: float = fields["start"]
+        self.end: float = math.inf if fields["end"] is None else fields["end"]
+        self.is_final: bool = fields["final"]
+
+    def __repr__(self) -> str:
+        return f"{self.name}({self.args})"
+
+
+class Fault:
+    """A fault that has taken effect."""
+
+    def __init__(self, fields: dict[str, Any]) -> None:
+        self.kind: str = fields["kind"]
+        self.nodes: list[str] = fields["nodes"]
+        self.start: float = fields["start"]
+        self.end: float = fields["end"]
+
+
+class History(list[Op]):
+    """Operations in the order of their start."""
+
+    def __init__(self, operations: Iterable[Op], faults: list[Fault]) -> None:
+        super().__init__(operations)
+        self.faults = faults
+
+    def of(self, operation: str | Callable[..., Any]) -> History:
+        """The calls of one operation, which is given as its function or its name."""
+        name = operation if isinstance(operation, str) else operation.__name__
+        return History((op for op in self if op.name == name), self.faults)
+
+    def by_key(self) -> list[History]:
+        """The history of each key."""
+        keys: dict[str, History] = {}
+        for op in self:
+            keys.setdefault(repr(op.key), History((), self.faults)).append(op)
+        return list(keys.values())
+
+    @property
+    def final(self) -> History:
+        """The last answer of each node to each final read."""
+        return History((op for op in self if op.is_final), self.faults)
+
+
+def violations(rule: Callable[[History], Any], request: dict[str, Any]) -> list[dict[str, Any]]:
+    history = History(map(Op, request["operations"]), [Fault(fields) for fields in request["faults"]])
+    found = rule(history)
+    if isinstance(found, (bool, str, tuple)):
+        raise TypeError(f"a rule must `yield` a message and the operations to blame, not return {found!r}")
+    return [_violation(parts) for parts in itertools.islice(found or (), _MAX_VIOLATIONS)]
+
+
+def _violation(parts: Any) -> dict[str, Any]:
+    messages = []
+    operations = []
+    for part in [parts] if isinstance(parts, (str, Op)) else parts:
+        if isinstance(part, str):
+            messages.append(part)
+        else:
+            operations += [part] if isinstance(part, Op) else list(part)
+    return {"message": " ".join(messages), "operations": [op.index for op in operations]}
