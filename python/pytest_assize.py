@@ -11,13 +11,12 @@ that has started it. This file needs only pytest: copy it into an image, and add
 
 from __future__ import annotations
 
+import _socket
 import contextlib
-import http.client
 import importlib.util
 import json
 import os
 import select
-import shlex
 import shutil
 import socket
 import subprocess
@@ -26,7 +25,7 @@ import tempfile
 import time
 from collections.abc import Generator, Iterator
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, TypedDict
 from urllib.parse import urlsplit
 
 import pytest
@@ -90,7 +89,7 @@ class Assize:
         """Heals the faults of the plan or the search, and keeps further ones out of the block."""
         __tracebackhide__ = True
         try:
-            require_ready(call_api("POST", "/pause"))
+            fail_on_error(call_api("POST", "/pause"))
             yield
         finally:
             call_api("DELETE", "/pause")
@@ -147,12 +146,7 @@ class Fault:
         if self._has_ended:
             return
         self._end()
-        require_ready(self._status)
-        if not self.proven and not self._status["optional"]:
-            pytest.fail(
-                f"the fault `{self._status['text']}` met nothing: {'; '.join(self.evidence)}\n"
-                "Use what it breaks while it is in force, or pass `optional=True`."
-            )
+        fail_on_error(self._status)
 
     def wait(self) -> None:
         """Like `heal`, for a fault that ends by itself: a rolling restart, or one with `lasts`."""
@@ -205,23 +199,29 @@ def system_fixture() -> Iterator[Assize]:
 def call_api(method: str, path: str, body: object = None) -> Any:
     __tracebackhide__ = True
     url = urlsplit(RunPlugin.api)
-    # No timeout: a heal takes as long as its nodes need to start.
-    with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=None)) as connection:
-        try:
-            connection.request(method, url.path + path, None if body is None else json.dumps(body))
-            response = connection.getresponse()
-            answer = json.loads(response.read() or "null")
-        except (OSError, http.client.HTTPException) as error:
-            raise ApiError(f"the run does not answer, and may have ended: {error}") from None
-    if response.status >= 400:
+    content = "" if body is None else json.dumps(body)
+    request = f"{method} {url.path}{path} HTTP/1.0\r\nContent-Length: {len(content)}\r\n\r\n{content}"
+    try:
+        # Suites replace `http.client` and `socket` to record or forbid the traffic of their tests.
+        with contextlib.closing(_socket.socket()) as connection:
+            # A heal takes as long as its nodes need to start.
+            connection.settimeout(None)
+            connection.connect((url.hostname, url.port))
+            connection.sendall(request.encode())
+            response = b"".join(iter(lambda: connection.recv(1 << 16), b""))
+        head, text = response.split(b"\r\n\r\n", 1)
+        answer = json.loads(text)
+    except (OSError, ValueError) as error:
+        raise ApiError(f"the run does not answer, and may have ended: {error}") from None
+    if int(head.split()[1]) >= 400:
         raise ApiError(answer["error"])
     return answer
 
 
-def require_ready(answer: Any) -> None:
+def fail_on_error(answer: Any) -> None:
     __tracebackhide__ = True
-    if answer["not_ready"]:
-        pytest.fail(f"not ready again after the heal: {'; '.join(answer['not_ready'])}")
+    if "error" in answer:
+        pytest.fail(answer["error"])
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -235,51 +235,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     RunPlugin.api = os.environ.get(API_VARIABLE, "")
     if RunPlugin.api or config.getoption("assize"):
-        config.pluginmanager.register(RunPlugin(), RunPlugin.NAME)
-
-
-# Not a method, because pytest warns of those that last for a session.
-@pytest.fixture(scope="session", autouse=True)
-def _assize_run(pytestconfig: pytest.Config) -> Iterator[None]:
-    plugin = pytestconfig.pluginmanager.get_plugin(RunPlugin.NAME)
-    if isinstance(plugin, RunPlugin):
-        yield from plugin.session_run(pytestconfig)
-    else:
-        yield
+        config.pluginmanager.register(RunPlugin(), "assize-run")
+    if config.getoption("assize") and not RunPlugin.api:
+        config.pluginmanager.register(ChildRunPlugin(), "assize-child-run")
 
 
 class RunPlugin:
-    """The hooks of a session that has a run."""
-
-    NAME = "assize-run"
+    """Adds the faults and logs of the run to the report of a failed test."""
 
     api = ""
     """The address of the run's fault API. Tests may clear the environment."""
 
     def __init__(self) -> None:
         self.test_start: float | None = None
-        self.outcomes: dict[str, str] = {}
-        self.is_interrupted = False
-        self.summary = ""
-
-    def session_run(self, pytestconfig: pytest.Config) -> Iterator[None]:
-        """Starts a run, unless pytest is a test command of one."""
-        if RunPlugin.api:
-            yield
-            return
-        with contextlib.closing(ChildRun(pytestconfig)) as run, pytest.MonkeyPatch.context() as patch:
-            for name, value in run.start().items():
-                patch.setenv(name, value)
-            RunPlugin.api = os.environ[API_VARIABLE]
-            yield
-            RunPlugin.api = ""
-            if self.is_interrupted:
-                return
-            is_valid = run.finish(self.outcomes)
-            self.summary = run.summary()
-        # The run also sees what no test does, such as a service that has crashed.
-        if not is_valid and "failed" not in self.outcomes.values():
-            pytest.fail(self.summary, pytrace=False)
 
     @pytest.fixture(autouse=True)
     def _assize_test(self) -> None:
@@ -295,17 +263,68 @@ class RunPlugin:
                 sections = [("Faults", describe_faults(since)), ("Logs of the services", describe_logs(since))]
                 report.sections += [(title, text) for title, text in sections if text]
 
+
+class ChildRunPlugin:
+    """Starts and ends a run outside of all tests, so that their time limits and marks do not apply to it."""
+
+    def __init__(self) -> None:
+        self.run: ChildRun | None = None
+        self.outcomes: dict[str, str] = {}
+        self.results: list[RunResult] = []
+        self.has_begun_test = False
+        self.has_failed = False
+
+    # Not earlier: an xdist worker may get no test.
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Iterator[None]:
+        if self.run is None:
+            run = ChildRun(item.config)
+            item.config.add_cleanup(run.close)
+            run.start()
+            self.run = run
+            RunPlugin.api = os.environ[API_VARIABLE]
+        yield
+
+    def pytest_fixture_setup(self) -> None:
+        """Every test gets here, unless a mark skips it."""
+        self.has_begun_test = True
+
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if self.outcomes.get(report.nodeid) != "failed" and (report.when == "call" or not report.passed):
-            self.outcomes[report.nodeid] = report.outcome
+            # A skip excuses a refused fault, and an expected failure does not.
+            is_expected_failure = report.skipped and hasattr(report, "wasxfail")
+            self.outcomes[report.nodeid] = "xfailed" if is_expected_failure else report.outcome
 
-    def pytest_keyboard_interrupt(self) -> None:
-        self.is_interrupted = True
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_testnodedown(self, node: Any) -> None:
+        self.results += getattr(node, "workeroutput", {}).pop("assize", [])
+
+    # Last, because pytest may still have fixtures to end.
+    @pytest.hookimpl(trylast=True)
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        if self.run is not None and self.has_begun_test and session.exitstatus != pytest.ExitCode.INTERRUPTED:
+            self.results.append(self.run.finish(self.outcomes))
+        if hasattr(session.config, "workeroutput"):
+            session.config.workeroutput["assize"] = self.results
+        outcomes = {result["outcome"] for result in self.results}
+        # One worker may skip all its tests, but a whole session that does has not reached the system.
+        self.has_failed = "failed" in outcomes or outcomes == {"skipped"}
+        if self.has_failed and session.exitstatus == pytest.ExitCode.OK:
+            session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        if self.summary:
-            terminalreporter.write_sep("-", "assize")
-            terminalreporter.write_line(self.summary)
+        if self.results:
+            terminalreporter.write_sep("-", "assize fails this session" if self.has_failed else "assize")
+        for result in self.results:
+            terminalreporter.write_line(result["summary"], red=self.has_failed)
+
+
+class RunResult(TypedDict):
+    """The end of a run, in a form that an xdist worker can send."""
+
+    summary: str
+    outcome: str
+    """`passed`, `failed`, or `skipped` if all that the run lacks is a test that has passed."""
 
 
 def describe_faults(since: float) -> str:
@@ -335,46 +354,47 @@ STAND_IN = """
 import json, os, socket, sys
 connection = socket.socket(socket.AF_UNIX)
 connection.connect(sys.argv[1])
-names = ["ASSIZE_API", "ASSIZE_SEED", "TOXIPROXY_URL"]
-connection.sendall(json.dumps({name: os.environ[name] for name in names if name in os.environ}).encode())
+names = [name for name in os.environ if name.startswith("ASSIZE_") or name == "TOXIPROXY_URL"]
+connection.sendall(json.dumps({name: os.environ[name] for name in names}).encode())
 connection.shutdown(socket.SHUT_WR)
 output, exit_code = json.loads(connection.makefile().read() or '["pytest has died", 1]')
 print(output)
 sys.exit(exit_code)
 """
 
-# The tests take the place of these parts of a plan.
-REPLACED = "load workload objectives phases tests tasks admin explore faults.at faults.random faults.only".split()
-
 
 class ChildRun:
     """An `assize run` that lasts as long as the session. Its one test command stands in for pytest."""
 
     def __init__(self, config: pytest.Config) -> None:
+        self.config = config
         self.source: str = config.getoption("assize")
         self.settings: list[str] = config.getoption("assize_set")
-        self.folder = config.invocation_params.dir
+        self.folder = folder_of(self.source, config)
         self.resources = contextlib.ExitStack()
         self.events = self.resources.enter_context(tempfile.TemporaryFile())
         self.errors = self.resources.enter_context(tempfile.TemporaryFile())
 
-    def start(self) -> dict[str, str]:
-        """Waits until the system is ready, and returns the variables of a test command."""
+    def start(self) -> None:
+        """Waits until the system is ready, and sets the variables of a test command."""
         with tempfile.TemporaryDirectory(prefix="assize-pytest-") as folder, socket.socket(socket.AF_UNIX) as listener:
             listener.bind(f"{folder}/socket")
             listener.listen()
-            plan = self.write_plan(Path(folder))
-            self.spawn("run", "--json", *(f"--set={setting}" for setting in self.settings), str(plan))
+            Path(folder, "stand_in.py").write_text(STAND_IN)
+            command = [sys.executable, "-I", f"{folder}/stand_in.py", f"{folder}/socket"]
+            self.spawn("run", "--json", *(f"--set={setting}" for setting in self.settings), self.source, "--", *command)
             while not select.select([listener], [], [], 0.1)[0]:
                 self.check_start()
             self.check_start()
             self.connection = self.resources.enter_context(listener.accept()[0])
         self.ready_at = time.monotonic()
+        patch = self.resources.enter_context(pytest.MonkeyPatch.context())
         with self.connection.makefile() as stream:
-            return dict(json.load(stream))
+            for name, value in json.load(stream).items():
+                patch.setenv(name, value)
 
-    def finish(self, outcomes: dict[str, str]) -> bool:
-        """Ends the run with the tests' outcomes, in the form that pytest prints. Returns whether it passed."""
+    def finish(self, outcomes: dict[str, str]) -> RunResult:
+        """Ends the run with the tests' outcomes, in the form that pytest prints."""
         failures = [f"FAILED {test}" for test, outcome in outcomes.items() if outcome == "failed"]
         results = list(outcomes.values())
         counts = ", ".join(f"{results.count(outcome)} {outcome}" for outcome in sorted(set(results)))
@@ -382,16 +402,19 @@ class ChildRun:
         with contextlib.suppress(OSError):
             self.connection.sendall(json.dumps([output, 1 if failures else 0]).encode())
             self.connection.shutdown(socket.SHUT_WR)
-        return self.process.wait() == 0
-
-    def summary(self) -> str:
-        """The verdict of a run that has ended, or its error."""
+        exit_code = self.process.wait()
         finished = self.event("finished")
         if finished is None:
-            return read_all(self.errors).strip() or f"assize has ended with {self.process.returncode}"
-        folder = Path(finished["folder"])
-        reasons = json.loads((self.folder / folder / "results.json").read_bytes())["reasons"]
-        return "\n  ".join([f"the run is {finished['verdict']}: {folder / 'report.html'}", *reasons])
+            return {"summary": self.error(), "outcome": "failed"}
+        folder = Path(os.path.relpath(self.folder / finished["folder"], self.config.invocation_params.dir))
+        reasons = json.loads((self.folder / finished["folder"] / "results.json").read_bytes())["reasons"]
+        summary = "\n  ".join([f"the run is {finished['verdict']}: {folder / 'report.html'}", *reasons])
+        if "passed" not in results and finished["verdict"] == "unknown" and len(reasons) == 1:
+            return {"summary": summary, "outcome": "skipped"}
+        return {"summary": summary, "outcome": "passed" if exit_code == 0 else "failed"}
+
+    def error(self) -> str:
+        return read_all(self.errors).strip() or f"assize has ended with {self.process.returncode}"
 
     def close(self) -> None:
         self.resources.close()
@@ -411,40 +434,14 @@ class ChildRun:
         self.resources.callback(self.process.wait)
         self.resources.callback(self.process.terminate)
 
-    def write_plan(self, folder: Path) -> Path:
-        source = self.folder / self.source
-        base = str(source) if source.exists() else self.source
-        replaced = REPLACED
-        if source.suffix in (".yaml", ".yml"):
-            base = str(folder / "pytest.toml")
-            replaced = [*REPLACED, "client"]
-            self.spawn("new", "system", base, f"--from={self.source}")
-            if self.process.wait() != 0:
-                pytest.exit(self.summary(), pytest.ExitCode.USAGE_ERROR)
-        # A plan can remove only what it inherits, so one in between has all of it.
-        write_toml(folder / "between.toml", {"extends": base, **{key: {} for key in replaced}})
-        (folder / "stand_in.py").write_text(STAND_IN)
-        command = [sys.executable, "-I", str(folder / "stand_in.py"), str(folder / "socket")]
-        settings = {
-            "extends": "between.toml",
-            "remove": replaced,
-            "tests.pytest.command": shlex.join(command),
-            "tests.pytest.repeat": False,
-            "tests.pytest.timeout": "24h",
-            "phases.load": "1s",
-        }
-        write_toml(folder / "plan.toml", settings)
-        return folder / "plan.toml"
-
     def check_start(self) -> None:
         if self.process.poll() is not None:
-            pytest.exit(f"{self.source} did not start\n{self.summary()}", pytest.ExitCode.USAGE_ERROR)
+            raise pytest.UsageError(f"{self.source} did not start\n{self.error()}")
         started = self.event("started")
         if started is not None and started["testbed"].startswith(("namespaces", "virtual")):
-            pytest.exit(
+            raise pytest.UsageError(
                 f"pytest cannot reach the testbed `{started['testbed']}` from outside; "
-                'add `tests.pytest.command = "pytest"` to the plan, and start it with `assize run`',
-                pytest.ExitCode.USAGE_ERROR,
+                f"start it with `assize run`, as in `assize run {self.source} -- pytest`"
             )
 
     def event(self, kind: str) -> Any:
@@ -454,20 +451,23 @@ class ChildRun:
         return next((event for event in events if event["event"] == kind), None)
 
 
+def folder_of(source: str, config: pytest.Config) -> Path:
+    """The folder from which the path of `--assize` counts. For `addopts`, it is that of their file."""
+    is_typed = any(str(word).split("=")[0] == "--assize" for word in config.invocation_params.args)
+    is_configured = not {source, f"--assize={source}"}.isdisjoint(config.getini("addopts"))
+    if is_configured and not is_typed and config.inipath and (config.inipath.parent / source).exists():
+        return config.inipath.parent
+    return config.invocation_params.dir
+
+
 def find_binary() -> str:
     """The binary of the wheel, or else the one on `PATH`."""
     package = importlib.util.find_spec("assize")
     folders = [str(Path(package.origin).with_name("bin"))] if package and package.origin else []
     binary = shutil.which("assize", path=os.pathsep.join(folders + os.get_exec_path()))
     if binary is None:
-        pytest.exit("`--assize` needs the program `assize`: install its wheel", pytest.ExitCode.USAGE_ERROR)
+        raise pytest.UsageError("`--assize` needs the program `assize`: install its wheel")
     return binary
-
-
-def write_toml(path: Path, settings: dict[str, Any]) -> None:
-    """Texts, lists of them and empty tables are written in TOML as in JSON."""
-    lines = [f"{key} = {json.dumps(value, ensure_ascii=False)}\n" for key, value in settings.items()]
-    path.write_text("".join(lines), encoding="utf-8")
 
 
 def read_all(file: IO[bytes]) -> str:

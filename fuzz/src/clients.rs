@@ -294,6 +294,7 @@ pub fn run_client(plans: &[&str], common: &str, bytes: &[u8]) {
 }
 
 fn probe(bytes: &[u8]) {
+    let _ = compose_system::read_database_replies(bytes);
     for text in ["system.kind = 'etcd'", "system.kind = 'raft-kv'"] {
         with_plan(text, |plan, _| {
             let (deployment, site) = (&plan.system.deployment, site(plan));

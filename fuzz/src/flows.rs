@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use fault::{CallFilter, FAULTS, Schedule, Topology};
+use fault::{CallFilter, FAULTS, Flow, FlowEffect, Schedule, StreamToxic, Topology, ToxicKind};
 
 use crate::http::error_filter;
 use crate::input::{SEPARATOR, Target, parts};
@@ -18,11 +18,19 @@ mod call_faults;
 pub mod interceptor;
 #[path = "../../crates/testbed/src/flows/packet.rs"]
 pub mod packet;
+#[path = "../../crates/testbed/src/flows/relayed_connection.rs"]
+mod relayed_connection;
 #[path = "../../crates/testbed/src/flows/segment.rs"]
 mod segment;
+#[path = "../../crates/testbed/src/flows/send_queue.rs"]
+mod send_queue;
+#[rustfmt::skip]
+#[path = "../../crates/testbed/src/flows/toxic_relay.rs"]
+pub mod toxic_relay;
 
 use interceptor::{PayloadFilter, PayloadInterceptor};
 use segment::{ACK, TcpSegment};
+use toxic_relay::{AddressedToxic, ToxicRelay};
 
 pub const TCP_SEGMENT: Target = (intercept, || {
     let [client, server] = [1, 2].map(|port| SocketAddrV4::new(Ipv4Addr::LOCALHOST, port));
@@ -35,15 +43,30 @@ pub const TCP_SEGMENT: Target = (intercept, || {
 fn intercept(input: &[u8]) {
     intercept_with(PayloadFilter::Http(error_filter()), input);
     for kind in ["lost-reply", "reset", "delay"] {
-        intercept_with(PayloadFilter::Calls(call_filter(kind)), input);
+        intercept_with(PayloadFilter::Calls(CallFilter::from_flow(&aimed_flow(kind)).unwrap()), input);
     }
+    relay_with(ToxicKind::LimitData(30), input);
+    relay_with(ToxicKind::Bandwidth(100), input);
 }
 
-fn call_filter(kind: &str) -> CallFilter {
+fn relay_with(kind: ToxicKind, input: &[u8]) {
+    let mut flow = aimed_flow("reset");
+    flow.effect = FlowEffect::Toxic(StreamToxic::new(kind, 0, 1.0));
+    let mut relay = ToxicRelay::default();
+    relay.begin(1, AddressedToxic::from_flow(&flow, &[Ipv4Addr::LOCALHOST.into()], None).unwrap());
+    let mut forged = Vec::new();
+    for (turn, packet) in (0..).zip(parts(input)) {
+        relay.accept(base::Time(turn * 100_000_000), packet, &mut base::Seed(1).rng(), &mut forged);
+    }
+    assert!(!relay.is_idle());
+    assert!(forged.iter().all(|packet| TcpSegment::parse(packet).is_some()));
+}
+
+fn aimed_flow(kind: &str) -> Flow {
     let text = format!("fault = {{ kind = '{kind}', target = 'n1', matching = '/b' }}");
     let document = plan::Document::parse("plan.toml", &text).unwrap();
     let spec = Schedule::read_fault(FAULTS, &[], &document.root().section("fault"), &Topology::new(2)).unwrap();
-    CallFilter::from_flow(&spec.flows().unwrap().flow(base::NodeId(0), 2, |_| None).unwrap()).unwrap()
+    spec.flows().unwrap().flow(base::NodeId(0), 2, |_| None).unwrap()
 }
 
 /// The client and the server take turns.

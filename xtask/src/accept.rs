@@ -163,7 +163,7 @@ const STEPS: &[Step] = &[
     },
     Step {
         name: "pytest",
-        promise: "with the installed wheel, each mistake of `checkout` fails one pytest test, and Toxiproxy's clients drive a run",
+        promise: "with the installed wheel, each mistake of `checkout` fails one pytest test, the guide's lines in Go, Java and JavaScript work, and Toxiproxy's clients drive a run",
         runs: 1,
         run: python::plugin,
     },

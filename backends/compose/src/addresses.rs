@@ -1,16 +1,19 @@
 //! Decides where clients reach each node: at its container's own address, or at published ports.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use base::NodeId;
 use compose_system::{ComposeProject, ComposeSystem};
+use runner::RunPlan;
 use sut::{Layout, NodeAddress, RunError};
 use testbed::RunTag;
 
+use crate::localhost::MAX_PORTS_OF_SERVICE;
 use crate::networks::ProjectNetworks;
 use crate::rewrite::PublishedPorts;
 
-/// The addresses of the nodes, and the ports that must be published for them.
+/// The addresses of the nodes. Adds the ports that must be published for them.
 ///
 /// A container's own address is preferred: no proxy adds latency or hides a closed port, and the
 /// addresses in a server's redirects are those that the clients know.
@@ -19,10 +22,18 @@ pub(crate) fn layout(
     project: &ComposeProject,
     networks: &ProjectNetworks,
     tag: &RunTag,
-) -> Result<(Layout, PublishedPorts), RunError> {
-    let (mut nodes, mut published) = (Vec::new(), PublishedPorts::new());
+    plan: &RunPlan,
+    published: &mut PublishedPorts,
+) -> Result<Layout, RunError> {
+    let mut nodes = Vec::new();
     for (index, service) in system.selection.nodes.iter().enumerate() {
         let mut ports = system.ports_of(NodeId(index as u16));
+        if plan.has_local_tests() {
+            // Tests know a port by its number in the container, which may be another program's here.
+            let listed = project.services[service].ports().into_iter().take(MAX_PORTS_OF_SERVICE);
+            let numbers = Vec::from_iter(listed.chain(ports.values().copied()));
+            ports.extend(numbers.into_iter().map(|port| (port.to_string(), port)));
+        }
         let owner = project.network_owner(service);
         let container_ip = networks.addresses.get(owner).and_then(|addresses| addresses.values().next().copied());
         let container_ip = container_ip.filter(|_| networks.is_reachable && !system.publish);
@@ -32,9 +43,12 @@ pub(crate) fn layout(
             if project.services[owner].networks().into_iter().all(is_internal) {
                 ports.remove(ComposeSystem::READY_PORT);
             }
-            let reserved = tag.reserve_free_ports(ports.len())?;
-            let replace = |(port, host_port): (&mut u16, u16)| (host_port, std::mem::replace(port, host_port));
-            published.insert(owner.to_string(), ports.values_mut().zip(reserved).map(replace).collect());
+            let inside = BTreeSet::from_iter(ports.values().copied());
+            let reserved = tag.reserve_free_ports(inside.len())?;
+            let outside = BTreeMap::from_iter(inside.into_iter().zip(reserved));
+            let entries = outside.iter().map(|(inside, outside)| format!("127.0.0.1:{outside}:{inside}"));
+            published.entry(owner.to_string()).or_default().extend(entries);
+            ports.values_mut().for_each(|port| *port = outside[&*port]);
         }
         nodes.push(NodeAddress {
             node: NodeId(index as u16),
@@ -42,5 +56,5 @@ pub(crate) fn layout(
             ports,
         });
     }
-    Ok((Layout::new(nodes), published))
+    Ok(Layout::new(nodes))
 }

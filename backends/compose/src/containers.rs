@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,6 +27,7 @@ use testbed::{Footprint, Guard, ProcessTreeMeter, RunTag};
 use crate::engine::{self, ContainerState};
 use crate::filter::NodeFilter;
 use crate::launcher::ComposeLauncher;
+use crate::localhost::LocalhostPorts;
 use crate::networks::ProjectNetworks;
 use crate::packets::PacketMeter;
 use crate::restarts::RestartLog;
@@ -39,6 +41,7 @@ pub(crate) struct ComposeNodes<'a> {
     pub tools: &'a HostTools<'a>,
     pub site: Site,
     tag: RunTag,
+    _port_locks: Vec<UnixDatagram>,
     /// The Compose file that the run starts.
     pub compose_file: String,
     /// The services of each node: the owner of its network namespace, then those that join it.
@@ -86,15 +89,17 @@ impl<'a> ComposeNodes<'a> {
     ) -> Result<(ComposeNodes<'a>, Vec<String>), RunError> {
         let (mut isolated, prefix) = (project.clone(), tools.docker.name_of(""));
         let networks = ProjectNetworks::create(tools.docker, project)?;
+        let mut localhost = LocalhostPorts::claim(system, plan, &networks)?;
         let copied = crate::mounts::redirect_to_copies(&mut isolated, tools)?;
         crate::exec::mount_sdk_folders(&mut isolated, plan, folder)?;
         let build_notes = crate::mounts::exclude_runs_from_builds(&mut isolated, tools);
         let tag = guard.tag();
-        let (layout, published) = crate::addresses::layout(system, project, &networks, &tag)?;
-        let compose_file = crate::rewrite::compose_file(system, &isolated, &prefix, &networks, &published);
+        let layout = crate::addresses::layout(system, project, &networks, &tag, plan, &mut localhost.published)?;
+        let compose_file = crate::rewrite::compose_file(system, &isolated, &prefix, &networks, &localhost.published);
         let mut notes = vec![format!("the Compose project is `{}`", tools.docker.name())];
         notes.extend(copied.iter().map(|path| format!("`{}` is mounted as a copy, with its files", short_path(path))));
         notes.extend(build_notes);
+        notes.extend(localhost.notes);
         if !networks.is_reachable {
             notes.push("this machine cannot reach the containers' addresses, so clients use published ports".into());
         }
@@ -114,6 +119,7 @@ impl<'a> ComposeNodes<'a> {
             tools,
             site,
             tag,
+            _port_locks: localhost.locks,
             compose_file,
             services,
             has_link_faults: has_link_faults || has_dns_faults,

@@ -16,6 +16,7 @@ use crate::engine::ContainerState;
 use crate::flows::{self, INCOMING};
 use crate::shell::NetworkShell;
 use crate::tools::HostTools;
+use crate::toxics::NodeToxics;
 
 const TABLE: &str = "assize";
 const NOT_ENTERED: &str = "its network was not entered";
@@ -33,6 +34,7 @@ pub(crate) struct NodeFilter {
     flows: BTreeMap<u32, (Flow, Vec<IpAddr>)>,
     /// By fault. The helper has copies, which do the counting.
     payload_filters: BTreeMap<u32, PayloadFilter>,
+    toxics: NodeToxics,
     /// By fault.
     dns_faults: BTreeMap<u32, DnsAnswer>,
     /// Counted in the namespaces of earlier starts, and by the helper.
@@ -69,12 +71,17 @@ impl NodeFilter {
             }
             self.payload_filters.insert(fault, filter);
         }
+        self.toxics.begin(fault, flow, &peers, self.helper.as_mut())?;
         self.flows.insert(fault, (flow.clone(), peers));
         Ok(())
     }
 
     /// Removes a flow for the next [`install`](Self::install), and returns its count.
     pub fn end_flow(&mut self, fault: u32) -> Result<u64, String> {
+        if let Some(count) = self.toxics.end(fault, self.helper.as_mut()) {
+            self.flows.remove(&fault);
+            return Ok(count);
+        }
         let counted = self.counters().get(&flows::counter(fault)).map_or(0, |counters| counters.dropped);
         self.flows.remove(&fault);
         self.take_payload_filter(fault).map_or(Ok(counted), |filter| filter.outcome())
@@ -137,11 +144,15 @@ impl NodeFilter {
             let faults = Vec::from_iter(self.payload_filters.keys().copied());
             self.payload_filters =
                 faults.into_iter().filter_map(|id| Some((id, self.take_payload_filter(id)?))).collect();
+            if let Some(helper) = &mut self.helper {
+                self.toxics.leave(helper);
+            }
             (self.current, self.is_stale, self.shell, self.helper) = (BTreeMap::new(), false, None, None);
             self.shell = Some(tools.network_shell(Some(container)).map_err(|error| error.to_string())?);
         }
         if with_helper && self.helper.is_none() {
             let helper = self.helper.insert(tools.flow_helper(container).map_err(|error| error.to_string())?);
+            self.toxics.enter(helper)?;
             for (fault, filter) in &self.payload_filters {
                 replace_payload_filter(*fault, Some(filter), |line| helper.ask(line))?;
             }
@@ -160,6 +171,7 @@ impl NodeFilter {
             peers.iter().for_each(|peer| flows::add_rules(&mut ruleset, *fault, flow, *peer));
         }
         crate::lookups::add_rules(&mut ruleset, &self.dns_faults);
+        self.toxics.add_rules(&mut ruleset, self.helper.as_mut());
         self.shell.as_mut().ok_or(NOT_ENTERED)?.nft(&ruleset.to_string())?;
         self.is_stale = true;
         Ok(())

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use fault::{Flow, FlowEffect, LinkFaults};
-use testbed::flows::{DISCARD_MARK, LOG_GROUP, payload_prefix, queue_prefix, reset_prefix};
+use testbed::flows::{DISCARD_MARK, LOG_GROUP, TOXIC_MARK, TOXIC_PREFIX, payload_prefix, queue_prefix, reset_prefix};
 use testbed::nftables::Ruleset;
 
 /// The chain of packets for the node.
@@ -17,7 +17,7 @@ const OUTGOING: &str = "out";
 const LEAVING: &str = "leaving";
 
 /// The marks of the faults lie between [`DISCARD_MARK`] and this one.
-const LAST_MARK: u32 = DISCARD_MARK + 0xff_ffff;
+const LAST_MARK: u32 = TOXIC_MARK;
 
 const ENDS_WRITE: &str = "tcp flags & psh == psh";
 /// nftables cannot compute the length of TCP's data. A segment with data either ends a write, or is
@@ -74,6 +74,14 @@ pub(crate) fn add_rules(ruleset: &mut Ruleset, fault: u32, flow: &Flow, peer: Ip
         }
         _ => {}
     }
+}
+
+/// Gives the TCP packets from and to an IPv4 peer to the relay of the toxics.
+pub(crate) fn add_relay_rules(ruleset: &mut Ruleset, peer: IpAddr, port: Option<u16>) {
+    let port = port.map_or("1-65535".into(), |port| port.to_string());
+    let divert = format!("meta mark != {TOXIC_MARK} {}", log(TOXIC_PREFIX));
+    ruleset.rule(INCOMING, &format!("ip saddr {peer} tcp dport {port} {divert} drop"));
+    ruleset.rule(OUTGOING, &format!("ip daddr {peer} tcp sport {port} {divert} meta mark set {DISCARD_MARK} accept"));
 }
 
 /// The packets of a fault from one peer, or to it.

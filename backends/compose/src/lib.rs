@@ -22,6 +22,7 @@ mod filter;
 mod flows;
 mod launcher;
 mod listener;
+mod localhost;
 mod lookups;
 mod mounts;
 mod networks;
@@ -30,6 +31,7 @@ mod restarts;
 mod rewrite;
 mod shell;
 mod tools;
+mod toxics;
 mod upgrades;
 
 use containers::ComposeNodes;

@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 
 use crate::networks::ProjectNetworks;
 
-/// By service, the published ports as (port on 127.0.0.1, container port).
-pub(crate) type PublishedPorts = BTreeMap<String, Vec<(u16, u16)>>;
+/// By service, the entries of its `ports`.
+pub(crate) type PublishedPorts = BTreeMap<String, Vec<String>>;
 
 /// Settings of a service that are left out. Labels would make a Traefik or Watchtower that runs on
 /// the host adopt the containers.
@@ -41,7 +41,7 @@ pub(crate) fn compose_file(
             spec["networks"][network]["aliases"] = aliases(project, name, network).into_iter().collect();
         }
         if let Some(ports) = published.get(name) {
-            spec["ports"] = ports.iter().map(|(outside, inside)| format!("127.0.0.1:{outside}:{inside}")).collect();
+            spec["ports"] = json!(ports);
         }
         services.insert(name.clone(), spec);
     }

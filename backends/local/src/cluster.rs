@@ -1,14 +1,17 @@
 //! Implements [`Cluster`] for nodes on this machine: passes fault actions on to them, and forwards
 //! admin operations to the admin thread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::Instant;
 
+use base::thread::lock;
 use base::{ByzantineModes, NodeId, Time};
 use fault::{CallFilter, FaultAction, Flow, Injection};
 use history::{AdminAction, AdminOperation};
 use runner::leader::LeaderTracker;
+use runner::logs::NodeExit;
 use runner::record::LeaderRecord;
 use runner::startup::NotReady;
 use runner::{
@@ -42,6 +45,9 @@ pub(crate) struct LocalCluster<'a> {
     pub(crate) commands: ChildCommands,
     /// How often faults have started each node again.
     pub(crate) restarts: BTreeMap<NodeId, u64>,
+    /// Whether a test has requested a fault.
+    pub(crate) has_requests: bool,
+    pub(crate) hidden_exits: &'a Mutex<BTreeMap<NodeId, NodeExit>>,
 }
 
 /// The fault mechanisms of all backends that run by the wall clock.
@@ -68,6 +74,7 @@ impl Cluster for LocalCluster<'_> {
         actions.iter().for_each(|action| log::debug!("applying {action:?}"));
         for action in actions {
             if let FaultAction::Kill(node) | FaultAction::Pause(node) = action {
+                self.record_earlier_exit(*node);
                 self.leaders.set_down(*node, true);
             }
         }
@@ -83,6 +90,7 @@ impl Cluster for LocalCluster<'_> {
     }
 
     fn prepare_fault(&mut self, injection: &Injection) -> Option<Unsupported> {
+        self.has_requests = true;
         self.deployed.prepare_fault(self.system, injection)
     }
 
@@ -126,6 +134,10 @@ impl Cluster for LocalCluster<'_> {
         self.leaders.take_changes()
     }
 
+    fn suspend_probes(&mut self, nodes: &BTreeSet<NodeId>) -> bool {
+        self.leaders.suspend_probes(nodes)
+    }
+
     fn administer(&mut self, action: AdminAction, deadline: Time) {
         // The admin thread lives as long as the run.
         let _ = self.admin_requests.send((action, deadline));
@@ -139,6 +151,7 @@ impl Cluster for LocalCluster<'_> {
 impl Restartable for LocalCluster<'_> {
     fn begin_stop(&mut self, node: NodeId) -> Vec<FaultEvidence> {
         log::debug!("stopping {node}");
+        self.record_earlier_exit(node);
         self.leaders.set_down(node, true);
         vec![self.deployed.terminate(node)]
     }
@@ -207,6 +220,18 @@ impl ByzantineNodes for LocalCluster<'_> {
 }
 
 impl LocalCluster<'_> {
+    /// The heal of a fault starts its node again, and would hide a crash during an earlier test. The look
+    /// at the node takes time, which a schedule without requests is spared.
+    fn record_earlier_exit(&self, node: NodeId) {
+        if self.has_requests
+            && !self.leaders.is_down(node)
+            && !self.deployed.is_running(node)
+            && let Some(exit) = self.deployed.node_exit(node)
+        {
+            lock(self.hidden_exits).entry(node).or_insert(exit);
+        }
+    }
+
     fn set_node_byzantine(&self, node: NodeId, modes: ByzantineModes) -> FaultEvidence {
         let request = self.system.instrumentation().byzantine_switch(node, self.deployed.site(), modes);
         match request.map(|request| self.deployed.clients().run_inside(move || request.send())) {

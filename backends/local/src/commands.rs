@@ -7,25 +7,49 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 
 use base::NodeId;
-use runner::{CommandHost, HostCommand, OutputLine};
+use runner::{CommandHost, Foreground, HostCommand, OutputLine};
 use rustix::process::{Pid, Signal, kill_process_group};
 use sut::{Site, System};
 
 use crate::cluster::LocalCluster;
 
-/// The commands whose end was not seen yet, by id, each with its service.
-#[derive(Default)]
+/// The commands whose end was not seen yet, by id.
 pub(crate) struct ChildCommands {
-    running: BTreeMap<usize, (Child, Option<String>)>,
+    running: BTreeMap<usize, ChildCommand>,
     started: usize,
+    foreground: Option<Arc<dyn Foreground>>,
+}
+
+struct ChildCommand {
+    child: Child,
+    service: Option<String>,
+    /// Without one, the child leads a process group.
+    foreground: Option<Arc<dyn Foreground>>,
+}
+
+impl ChildCommands {
+    pub fn new(foreground: Option<Arc<dyn Foreground>>) -> ChildCommands {
+        ChildCommands { running: BTreeMap::new(), started: 0, foreground }
+    }
+}
+
+impl ChildCommand {
+    fn kill(&mut self) -> rustix::io::Result<()> {
+        match &self.foreground {
+            Some(foreground) => foreground.finish(&mut self.child),
+            None => kill_process_group(Pid::from_child(&self.child), Signal::KILL)?,
+        }
+        Ok(())
+    }
 }
 
 impl Drop for ChildCommands {
     fn drop(&mut self) {
-        for (child, _) in self.running.values_mut() {
-            let _ = kill_process_group(Pid::from_child(child), Signal::KILL).map(|()| child.wait());
+        for command in self.running.values_mut() {
+            let _ = command.kill().map(|()| command.child.wait());
         }
     }
 }
@@ -38,36 +62,46 @@ impl CommandHost for LocalCluster<'_> {
     fn start_command(&mut self, start: &HostCommand) -> Result<usize, String> {
         self.commands.started += 1;
         let id = self.commands.started;
+        let foreground = self.commands.foreground.clone().filter(|foreground| foreground.takes(start));
         let mut command = match self.deployed.as_services().zip(start.service.as_ref()) {
             Some((services, service)) => services.exec(service, id, start),
             None => {
                 let mut command = Command::new(&start.words[0]);
                 command.args(&start.words[1..]).envs(start.env.iter().cloned());
-                self.deployed.run_tag().iter().for_each(|tag| tag.mark(&mut command));
+                if !foreground.as_ref().is_some_and(|foreground| foreground.spares_children()) {
+                    self.deployed.run_tag().iter().for_each(|tag| tag.mark(&mut command));
+                }
                 command
             }
         };
-        let spawn = move || {
+        let spawn = || {
             let output = File::options().append(true).open(&start.output)?;
+            if let Some(foreground) = &foreground {
+                return foreground.spawn(command, output);
+            }
             command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).process_group(0).spawn()
         };
         let child =
             self.deployed.clients().run_inside(spawn).map_err(|error| format!("`{}`: {error}", start.words[0]))?;
-        self.commands.running.insert(id, (child, start.service.clone()));
+        self.commands.running.insert(id, ChildCommand { child, service: start.service.clone(), foreground });
         Ok(id)
     }
 
     fn exit_code(&mut self, id: usize) -> Option<i32> {
-        let status = self.commands.running.get_mut(&id)?.0.try_wait().ok()??;
+        let command = self.commands.running.get_mut(&id)?;
+        let status = command.child.try_wait().ok()??;
+        if let Some(foreground) = &command.foreground {
+            foreground.finish(&mut command.child);
+        }
         self.commands.running.remove(&id);
         status.code().or(status.signal().map(|signal| 128 + signal))
     }
 
     fn kill_command(&mut self, id: usize) {
-        match self.commands.running.get(&id) {
-            Some((_, Some(service))) => self.deployed.as_services().into_iter().for_each(|it| it.kill(service, id)),
-            Some((child, None)) => _ = kill_process_group(Pid::from_child(child), Signal::KILL),
-            None => {}
+        let Some(command) = self.commands.running.get_mut(&id) else { return };
+        match &command.service {
+            Some(service) => self.deployed.as_services().into_iter().for_each(|it| it.kill(service, id)),
+            None => _ = command.kill(),
         }
     }
 

@@ -5,12 +5,13 @@
 //! journal. However the run ends, the testbed is taken down and the registry's guard undoes the
 //! rest.
 
-use base::thread::Scope;
+use base::thread::{Scope, lock};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use agents::AgentRecorder;
@@ -18,6 +19,7 @@ use base::{NodeId, Time};
 use check::stream::OnlineChecker;
 use history::{ClockDomain, InitialValue, Recorder};
 use load::{Control, EngineOptions, EngineTeam, StageReport};
+use runner::logs::NodeExit;
 use runner::online::{self, MergedTails, OnlineFinding, OnlineProgress, Violation};
 use runner::record::Usage;
 use runner::{
@@ -99,6 +101,7 @@ pub fn run_nodes(
     let threads = if agents.is_some() { 1 } else { plan.client.threads as u16 };
     let RunPlan { check, initial, .. } = *plan;
     let has_faults = !plan.faults.is_empty() || plan.may_request_faults();
+    let foreground = plan.foreground.clone();
     let (phases, system) = PhaseRunner::new(plan);
     let leaders = LeaderTracker::default();
     let shared = LocalRun {
@@ -111,6 +114,8 @@ pub fn run_nodes(
         leaders: &leaders,
         meter: UsageMeter::new(system, deployed, &leaders),
         has_faults,
+        hidden_exits: Mutex::default(),
+        foreground,
         shutdown: AtomicBool::new(false),
         control: Control::new(),
         stop,
@@ -139,6 +144,9 @@ struct LocalRun<'a> {
     meter: UsageMeter<'a>,
     /// Faults may restart nodes, and with them their counters.
     has_faults: bool,
+    /// The first exit of each node that no fault has caused, and that a later restart would hide.
+    hidden_exits: Mutex<BTreeMap<NodeId, NodeExit>>,
+    foreground: Option<Arc<dyn runner::Foreground>>,
     /// Tells the helper threads to exit.
     shutdown: AtomicBool,
     control: Control,
@@ -300,8 +308,10 @@ impl LocalRun<'_> {
             byzantine: BTreeMap::new(),
             readiness: BTreeMap::new(),
             mechanisms: crate::cluster::mechanisms(),
-            commands: ChildCommands::default(),
+            commands: ChildCommands::new(self.foreground.clone()),
             restarts: BTreeMap::new(),
+            has_requests: false,
+            hidden_exits: &self.hidden_exits,
         }
     }
 
@@ -461,7 +471,8 @@ impl LocalRun<'_> {
     fn findings(&self) -> Vec<report::Finding> {
         let finding = |node: NodeId| {
             let log = self.deployed.site().node_folder(node).join("log");
-            runner::logs::check_node(node, &log, self.deployed.node_exit(node), |_, _| false)
+            let exit = lock(&self.hidden_exits).remove(&node).or_else(|| self.deployed.node_exit(node));
+            runner::logs::check_node(node, &log, exit, |_, _| false)
         };
         NodeId::all(self.system.nodes()).filter_map(finding).collect()
     }

@@ -119,9 +119,9 @@ impl<'a> UsageMeter<'a> {
     }
 
     fn poll_syncs(&self) -> Vec<(NodeId, u64)> {
-        let up = NodeId::all(self.system.nodes()).filter(|node| !self.leaders.is_down(*node));
-        let syncs =
-            up.filter_map(|node| Some((node, self.system.instrumentation().sync_count(node, self.deployed.site())?)));
+        let site = self.deployed.site();
+        let count = |node| self.leaders.probe(node, || self.system.instrumentation().sync_count(node, site));
+        let syncs = NodeId::all(self.system.nodes()).filter_map(|node| Some((node, count(node)?)));
         // The load's thread calls this too, and may be in a distant region.
         self.deployed.clients().run_inside(|| syncs.collect())
     }

@@ -69,6 +69,8 @@ pub(crate) struct VirtualCluster<'a> {
     pub(crate) probes_on_demand: bool,
     /// Whether the plan's commands are slowed down when they poll.
     pub(crate) limits_polling: bool,
+    /// `virtual.tests_inherit`.
+    pub(crate) tests_are_children: bool,
     /// When the last round ended, and whether a fault has asked for the leader since.
     leader_seen: Time,
     is_leader_wanted: bool,
@@ -130,6 +132,7 @@ impl<'a> VirtualCluster<'a> {
             last_round: None,
             probes_on_demand: false,
             limits_polling: false,
+            tests_are_children: false,
             leader_seen: Time::ZERO,
             is_leader_wanted: false,
             awaiting_election: BTreeSet::new(),
@@ -223,7 +226,8 @@ impl<'a> VirtualCluster<'a> {
         }
         if now >= self.next_round() {
             self.last_round = Some(now);
-            for node in NodeId::all(self.running.len()).filter(|node| !self.leaders.is_down(*node)) {
+            let is_probed = |node: &NodeId| !self.leaders.is_down(*node) && !self.leaders.is_suspended(*node);
+            for node in NodeId::all(self.running.len()).filter(is_probed) {
                 match self.system.deployment.leader_probe(node, self.site) {
                     Some(LeaderProbe::Request(probe)) => {
                         self.probes.push((node, PendingProbe::new(probe, &self.shared)))
@@ -546,7 +550,7 @@ impl Cluster for VirtualCluster<'_> {
     fn leader(&mut self) -> Option<NodeId> {
         // A fault that needs the leader waits until it is known.
         let is_current = !self.probes_on_demand || self.now().since(self.leader_seen) <= self.leader_period;
-        let leader = if is_current { self.leaders.leader() } else { None };
+        let leader = self.leaders.leader().filter(|node| is_current || self.leaders.is_suspended(*node));
         self.is_leader_wanted = leader.is_none();
         leader
     }
@@ -557,6 +561,13 @@ impl Cluster for VirtualCluster<'_> {
 
     fn leader_changes(&mut self) -> Vec<LeaderRecord> {
         self.leaders.take_changes()
+    }
+
+    fn suspend_probes(&mut self, nodes: &BTreeSet<NodeId>) -> bool {
+        self.leaders.suspend_probes(nodes);
+        let requests = self.probes.iter().map(|(node, _)| node);
+        let commands = self.commands.iter().map(|(node, ..)| node);
+        requests.chain(commands).all(|node| !nodes.contains(node))
     }
 
     fn administer(&mut self, action: AdminAction, deadline: Time) {

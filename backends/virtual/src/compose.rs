@@ -188,7 +188,10 @@ impl VirtualProject {
             guard.tag().add_temporary(&disk.generated())?;
             disk.saved = saved_start.map(|folder| SavedDisk::open(&folder.join(index.to_string()))).transpose()?;
         }
-        let networks = VirtualNetworks::new(project, &machines)?;
+        let mut networks = VirtualNetworks::new(project, &machines)?;
+        if plan.has_local_tests() {
+            networks.publish(&system.localhost_ports(&plan.settings), &machines, project);
+        }
         let project = VirtualProject {
             machines,
             layout: layout(system, &networks),

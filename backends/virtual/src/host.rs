@@ -63,6 +63,10 @@ impl ProgramHost {
         }
     }
 
+    pub(crate) fn start_test(&mut self, program: &Program) -> io::Result<ProgramId> {
+        self.world_mut().ok_or(io::ErrorKind::Unsupported)?.start_test(program)
+    }
+
     pub(crate) fn start_piped(&mut self, node: usize, program: &Program) -> io::Result<(ProgramId, ConnectionId)> {
         match self {
             ProgramHost::Virtual(world) => world.start_piped(node, program),

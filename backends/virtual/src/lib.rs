@@ -35,6 +35,7 @@ use self::host::ProgramHost;
 pub use self::real_time_hint::REAL_TIME_HINT;
 use self::stages::VirtualStages;
 use self::stdio::StdioLinks;
+use self::test_threads::TestSettings;
 use self::transport::{Dialer, LoadTransport, MakeProgram};
 use self::versions::RunVersions;
 
@@ -68,6 +69,7 @@ mod real_time_hint;
 pub mod saved_start;
 mod stages;
 mod stdio;
+pub mod test_threads;
 mod tls;
 mod transport;
 pub mod versions;
@@ -97,7 +99,7 @@ pub const BACKEND: BackendKind = {
         let section = if chosen { Some(plan.section(NAME)) } else { plan.table(NAME) };
         Box::new(section.map(|table| VirtualSettings::from_plan(&table)).unwrap_or_default())
     });
-    (kind.sections, kind.virtual_time, kind.supports_regions) = (&[SECTION], true, true);
+    (kind.sections, kind.virtual_time, kind.supports_regions) = (&[SECTION, test_threads::HOLD_SECTION], true, true);
     (kind.traces_programs, kind.faults) = (true, MECHANISM_FAULTS);
     (kind.transports, kind.default_for) =
         (&[Transport::Sockets, Transport::Stdio, Transport::Containers], Some(Transport::Stdio));
@@ -151,6 +153,19 @@ const SECTION: Section = Section {
             "`true` or `false`",
             "`false`",
             "whether `activity.json` lists the functions that ran during the load",
+        ),
+        field(
+            "tests_inherit",
+            "`true` or `false`",
+            "`false`",
+            "whether test commands beside the clients get your environment and the project's real path, and all programs two \
+             processors; [`assize explore -- COMMAND`](../guides/flaky-tests.md) sets it",
+        ),
+        field(
+            "test_stacks",
+            "`true` or `false`",
+            "`false`",
+            "whether `test-threads.json` has the stacks of the first threads that `[virtual.test_hold]` has held",
         ),
         field(
             "saved_start",
@@ -253,6 +268,7 @@ struct VirtualSettings {
     records_functions: bool,
     uses_saved_start: bool,
     takes_shortcuts: bool,
+    tests: TestSettings,
     found_with: RunVersions,
     prepared: RefCell<PreparedRun>,
 }
@@ -281,6 +297,7 @@ impl VirtualSettings {
             records_functions: table.get_or_declared(SECTION.fields, "functions"),
             uses_saved_start: table.get("saved_start").unwrap_or(false),
             takes_shortcuts: table.get("shortcuts").unwrap_or(false),
+            tests: TestSettings::from_plan(table),
             found_with: table.get("found_with").unwrap_or_default(),
             prepared: RefCell::default(),
         }
@@ -410,6 +427,7 @@ fn run(
     if wall_clock || plan.system.fixture.saves_start {
         return Ok(());
     }
+    shared.world.world_mut().map(|world| settings.tests.record(world, journal)).transpose()?;
     record_versions(settings, plan, shared, journal)?;
     write_records(shared, plan, journal.folder())
 }
@@ -608,6 +626,7 @@ fn world(
     world.isolate_from_caller();
     checkout::isolate(&mut world, plan, all.date)?;
     world.set_disk_model(all.disk);
+    all.tests.apply(&mut world, all.records_functions && plan.settings.has("tests"));
     if all.stop_at.is_some() {
         world.record_calls();
     }
@@ -642,6 +661,7 @@ fn run_phases(
     let mut nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
     nodes.probes_on_demand = settings.takes_shortcuts && !hits_follower;
     nodes.limits_polling = settings.takes_shortcuts;
+    nodes.tests_are_children = settings.tests.are_children;
     let run_state = RefCell::new(VirtualRun::new(nodes, scheduler, journal, stop.clone(), settings.max_calls)?);
     run_state.borrow_mut().early_end = early_end;
     let started = run_state.borrow_mut().start_all();

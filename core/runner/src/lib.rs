@@ -56,7 +56,7 @@ pub use checking::interim_check::InterimCheck;
 pub use checking::{analysis, export, oracles};
 #[doc(hidden)]
 pub use compat::*;
-pub use extension::command_host::{CommandHost, HostCommand};
+pub use extension::command_host::{CommandHost, Foreground, HostCommand};
 pub use extension::fault_control::{FaultControl, FaultState, FaultStatus};
 pub use extension::fault_settings::FaultRequest;
 pub use extension::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};

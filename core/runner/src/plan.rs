@@ -1,6 +1,7 @@
 //! [`RunPlan`]: a plan file after it was read, with everything that a backend needs to run it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, Seed};
@@ -13,6 +14,7 @@ use workload::{Generator, LoadShape, Profile, Workload};
 
 use self::tasks::TaskSettings;
 use self::test_commands::PlannedTest;
+use crate::extension::command_host::Foreground;
 use crate::extension::fault_settings::FaultCatalog;
 use crate::extension::hook::RunHooks;
 use crate::extension::interface::{ExtensionSettings, HookInput};
@@ -112,6 +114,8 @@ pub struct RunPlan {
     /// Whether a fault that the backend cannot inject is an error. Otherwise it is skipped. The
     /// caller sets this, not the plan.
     pub strict: bool,
+    /// Gives a test command the terminal. The caller sets this too.
+    pub foreground: Option<Arc<dyn Foreground>>,
     /// Set for a trial, which replaces the phases.
     pub(crate) tap: Option<Tap>,
     pub(crate) fixture: FixtureSettings,
@@ -230,6 +234,16 @@ impl RunPlan {
     /// Whether it has tests, which may request faults that are not in [`faults`](Self::faults).
     pub fn may_request_faults(&self) -> bool {
         !self.tests().is_empty()
+    }
+
+    /// Whether a test runs beside the clients, and not in a service.
+    pub fn has_local_tests(&self) -> bool {
+        self.tests().iter().any(PlannedTest::is_local)
+    }
+
+    /// Whether the command line of each such test gets an address of the run, such as `{addr}`.
+    pub fn local_tests_name_addresses(&self) -> bool {
+        self.tests().iter().filter(|test| test.is_local()).all(PlannedTest::names_address)
     }
 
     /// The services in which its tests run.

@@ -4,6 +4,7 @@
 //! - `lanes`: which commands there are, and which may start next.
 //! - `running`: one process, and its time limits.
 //! - `outcome`: what a run has shown, by its exit code, its output and its JUnit file.
+//! - `addresses`: the variables that tell a command where the nodes are.
 //! - `junit_file`, `log`: the files of a run.
 //! - `sdk`: the files through which programs report to the Antithesis SDKs.
 //!
@@ -33,6 +34,7 @@ use crate::run_folder::folder::Folder;
 use crate::run_folder::test_cases;
 use crate::run_folder::test_runs::{TestOutcome, TestRecord, TestRun};
 
+mod addresses;
 mod junit_file;
 mod lanes;
 mod log;
@@ -326,6 +328,10 @@ impl TestScheduler {
         let mut start = HostCommand::new(words, log::output_file(context.folder, command, self.started))?;
         start.env.extend(sdk::variables(&own_folder));
         start.env.push(("ASSIZE_SEED".into(), (self.seed.nth(self.started).0 >> 33).to_string()));
+        if planned.gets_addresses && command.service.is_none() {
+            start.env.extend(addresses::variables(system, site));
+        }
+        start.test = Some(planned.name.clone());
         start.service.clone_from(&command.service);
         let mut served = TestStart { number: self.started, service: command.service.clone(), ..TestStart::default() };
         for server in &mut self.servers {
@@ -382,6 +388,7 @@ impl TestScheduler {
             output: log::tail(&test.output),
             is_retry: matches!(lane.kind, LaneKind::Retry { .. }),
             faults: context.faults.requested_by(test.number),
+            refusals: context.faults.take_refusals(test.number),
             ..TestRun::default()
         };
         let mut report = CommandReport::read(&test.output, planned)?;

@@ -55,8 +55,12 @@ pub enum Command {
     /// Run a plan: deploy, load, inject faults, check, report
     #[command(after_help = help::RUN)]
     Run {
-        /// The plan: a file, or the name of a built-in plan (`assize list plans`)
+        /// The plan: a file, or the name of a built-in plan (`assize list plans`). With a command, also a
+        /// Compose file
         plan: Option<String>,
+        /// Run only this test command against the system, once. A shell keeps the system up
+        #[arg(last = true, value_name = "COMMAND")]
+        test: Vec<String>,
         #[command(flatten)]
         options: crate::run::RunOptions,
     },

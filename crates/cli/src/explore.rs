@@ -1,6 +1,8 @@
 //! `assize explore`: reads the options, shows the progress of the search, and prints its failures.
 
+mod command_plan;
 mod openapi;
+mod plain_run;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -24,9 +26,14 @@ repeat an earlier one, and crash a node at one of its system calls or log lines.
 system should survive, and which of its settings may vary. Failures are grouped, minimised and saved as plain plans. \
 If the plan is such a saved failure, the search begins around it, which tests a fix.
 
+A test command after `--` needs no plan. It runs under other thread schedules, with threads held for a moment, until \
+it fails. With a Compose file or a plan before the `--`, the services are broken too.
+
 The exit code is 1 if a run has failed, 0 if most runs have passed, and 2 otherwise.
 
 Examples:
+  assize explore -- cargo test --lib
+  assize explore compose.yaml -- go test ./...
   assize explore compose.yaml --openapi /openapi.json
   assize explore http://127.0.0.1:8000 --openapi openapi.json --set api.token=TOKEN
   assize explore store.toml --for 10m
@@ -36,8 +43,13 @@ Examples:
 /// Options of `explore`.
 #[derive(Args, Debug)]
 pub struct ExploreOptions {
-    /// A plan file, or the name of a built-in plan; with `--openapi` also a Compose file or a server's URL
-    plan: String,
+    /// A plan file, or the name of a built-in plan; with a command or `--openapi` also a Compose file, and with
+    /// `--openapi` a server's URL
+    #[arg(required_unless_present = "command")]
+    plan: Option<String>,
+    /// A test command, which is run until it fails
+    #[arg(last = true, conflicts_with_all = ["openapi", "spark"])]
+    command: Vec<String>,
     /// Learn and test an HTTP API: its OpenAPI file, the path at which it serves one, or an API file (`.toml`)
     #[arg(long, value_name = "FILE", conflicts_with = "spark")]
     openapi: Option<String>,
@@ -66,7 +78,7 @@ pub struct ExploreOptions {
     /// without crash points, and failures may not repeat
     #[arg(long)]
     real_time: bool,
-    /// How many runs go on at once [default and maximum: one for each core]
+    /// How many runs go on at once [default and maximum: one for each core; with a command the default is 1]
     #[arg(long, short, value_name = "N", conflicts_with = "spark", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Spread the runs over the executors of this Spark master, like `local[4]` or `spark://host:7077`
@@ -84,16 +96,25 @@ pub struct ExploreOptions {
 }
 
 pub fn command(options: ExploreOptions) -> CliResult {
-    let SearchPlan { name, text, mut set } = search_plan(&options)?;
+    let stop = stop_on_signals()?;
+    let (SearchPlan { name, text, mut set }, passed_plain_run) = match &options.plan {
+        Some(target) => (search_plan(target, &options)?, None),
+        None => command_plan::alone(&options, &stop)?,
+    };
+    let has_command = !options.command.is_empty();
     set.extend(options.set);
     let source = PlanSource { name: &name, text: &text, set: &set, seed: options.seed };
     let mut search = Exploration::new(source, options.runs);
     (search.time, search.minimize_time, search.run_timeout) = (options.time, options.minimize_for, options.run_timeout);
-    (search.max_runs, search.until_invalid) = (options.times.unwrap_or(u64::MAX), options.until_invalid);
-    (search.resume, search.real_time) = (options.resume, options.real_time || openapi::is_url(&options.plan));
-    search.jobs = options.jobs.map_or(usize::MAX, usize::from);
+    search.max_runs = options.times.unwrap_or(u64::MAX);
+    search.until_invalid = options.until_invalid || has_command;
+    search.passed_plain_run = passed_plain_run;
+    search.resume = options.resume;
+    search.real_time = options.real_time || options.plan.as_deref().is_some_and(openapi::is_url);
+    // Two runs of a command would share the files of the project.
+    search.jobs = options.jobs.map_or(if has_command { 1 } else { usize::MAX }, usize::from);
     search.spark_command = options.spark.as_deref().map(crate::python::explore).transpose()?;
-    let (stop, start, mut line) = (stop_on_signals()?, Instant::now(), StatusLine::new());
+    let (start, mut line) = (Instant::now(), StatusLine::new());
     let summary = search.run(&stop, &mut |event| {
         if !options.json {
             show(&event, start.elapsed(), &mut line);
@@ -112,13 +133,13 @@ pub fn command(options: ExploreOptions) -> CliResult {
     Ok(if stop.is_set() && summary.failed == 0 { Exit::Interrupted } else { exit_of(summary.exit_code()) })
 }
 
-fn search_plan(options: &ExploreOptions) -> CliResult<SearchPlan> {
-    let target = &options.plan;
+fn search_plan(target: &str, options: &ExploreOptions) -> CliResult<SearchPlan> {
     match &options.openapi {
         Some(description) => openapi::plan(target, description),
-        None if openapi::is_url(target) || openapi::is_compose_file(target) => {
-            Err(usage("to search without a plan, add `--openapi FILE`; or draft a plan with `assize new system`"))
-        }
+        None if !options.command.is_empty() => command_plan::with_services(target, &options.command),
+        None if openapi::is_url(target) || openapi::is_compose_file(target) => Err(usage(
+            "to search without a plan, add `--openapi FILE` or `-- COMMAND`; or draft a plan with `assize new system`",
+        )),
         None => {
             let (name, text) = crate::run::plan_text(target)?;
             Ok(SearchPlan { name, text, set: Vec::new() })
@@ -149,6 +170,9 @@ fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
         ExploreEvent::Found { symptom, run } => {
             line.clear();
             println!("{clock}  found: {}\n      {}", printable(symptom), short_path(run));
+        }
+        ExploreEvent::Minimizing { symptom, faults: 0 } => {
+            line.show(|| format!("{clock}  minimising: {}", printable(symptom)));
         }
         ExploreEvent::Minimizing { symptom, faults } => {
             let noun = if *faults == 1 { "fault" } else { "faults" };

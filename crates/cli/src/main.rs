@@ -64,6 +64,7 @@ mod serve;
 mod sim;
 mod status_line;
 mod suite;
+mod test_command;
 mod trial;
 mod view;
 mod virtual_probe;
@@ -108,7 +109,7 @@ fn main() -> ExitCode {
 fn dispatch(arguments: Arguments) -> CliResult {
     match arguments.command {
         None => run::command(None, &arguments.run),
-        Some(Command::Run { plan, options }) => run::command(plan.as_deref(), &options),
+        Some(Command::Run { plan, test, options }) => run::dispatch(plan.as_deref(), &test, &options),
         Some(Command::Try { plan, set, runs }) => trial::command(&plan, &set, &runs),
         Some(Command::Explore(options)) => explore::command(options),
         Some(Command::Replay(options)) => replay::command(&options),

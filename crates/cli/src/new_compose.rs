@@ -14,13 +14,21 @@ pub fn is_compose_file(source: &str) -> bool {
 
 /// The text of the plan `name`, which is to be written to `plan`.
 pub fn draft(source: &str, name: &str, plan: &Path) -> Result<String, CliError> {
+    let folder = Path::new(".").join(plan.parent().unwrap_or(Path::new("")));
+    draft_with(source, |program, file| compose_system::draft_plan(program, name, file, &folder))
+}
+
+/// Calls `draft` with Compose and the file, and explains what is wrong with either.
+pub fn draft_with(
+    source: &str,
+    draft: impl FnOnce(ComposeProgram, &Path) -> Result<String, String>,
+) -> Result<String, CliError> {
     if !Path::new(source).is_file() {
         return Err(Exit::NoInput.error(format!("there is no Compose file `{source}`")));
     }
     let program = ComposeProgram::find()
         .map_err(|missing| Exit::Unavailable.error(format!("{} is missing; {}", missing.what, missing.way_out)))?;
-    let folder = Path::new(".").join(plan.parent().unwrap_or(Path::new("")));
-    compose_system::draft_plan(program, name, Path::new(source), &folder)
+    draft(program, Path::new(source))
         .map_err(|reason| Exit::BadData.error(plan::secret::redact(&format!("`{source}` cannot be read: {reason}"))))
 }
 

@@ -1,18 +1,22 @@
 //! `assize run`: runs a plan once or with many seeds, shows its progress and prints the verdicts.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use run::PlanSource;
 use run::{Event, Folder, RunError, RunRequest, Stop};
 use runner::seeds::{self, SeedJob};
 
+use self::foreground::{ForegroundCommand, ForegroundView};
 use crate::arguments::{Setting, at_least_one, setting};
 use crate::exit::{CliResult, Exit, exit_of, failed, stop_on_signals, usage, worse};
 use crate::view::{self, View};
 
+mod foreground;
 mod saved_failure;
 mod search;
+mod tee;
 
 /// The plan that is run when none is named.
 const DEFAULT_PLAN: &str = "plans/raft-kv.toml";
@@ -57,10 +61,28 @@ pub struct RunOptions {
     pub keep: Option<usize>,
 }
 
+/// Runs a plan, or the test command that follows `--`.
+pub fn dispatch(plan: Option<&str>, test: &[String], options: &RunOptions) -> CliResult {
+    match (plan, test) {
+        (_, []) => command(plan, options),
+        // Here `--` only ends the options.
+        (None, [plan]) if plan.ends_with(".toml") || plan_text(plan).is_ok() => command(Some(plan.as_str()), options),
+        (None, _) => Err(usage("name a Compose file or a plan before `--`: `assize run compose.yaml -- make test`")),
+        (Some(_), _) if options.spark.is_some() => Err(usage("`--spark` needs a plan with the command in `[tests]`")),
+        (Some(target), _) => foreground::command(target, test, options),
+    }
+}
+
 /// Runs a plan once, or as often as the options say.
 pub fn command(plan: Option<&str>, options: &RunOptions) -> CliResult {
     let plan = plan.unwrap_or(DEFAULT_PLAN);
     let (name, text) = plan_text(plan)?;
+    if crate::test_command::is_compose_file(plan) && run::REGISTRY.parse_document(&name, &text).is_err() {
+        return Err(Exit::BadData.error(format!(
+            "a Compose file needs a test command, like `assize run {plan} -- make test`; \
+             or draft a plan with `assize new system NAME --from {plan}`"
+        )));
+    }
     if let Some(master) = &options.spark {
         let source = PlanSource { name: &name, text: &text, set: &options.set, seed: Some(1) };
         if run::read_plan(&source).map_err(RunError::Plan)?.testbed != virtual_backend::NAME {
@@ -73,6 +95,16 @@ pub fn command(plan: Option<&str>, options: &RunOptions) -> CliResult {
 
 /// Runs a plan whose text is already read.
 pub fn run_text(plan: &str, name: &str, text: &str, options: &RunOptions) -> CliResult {
+    run_series(plan, name, text, options, None)
+}
+
+fn run_series(
+    plan: &str,
+    name: &str,
+    text: &str,
+    options: &RunOptions,
+    foreground: Option<Arc<ForegroundCommand>>,
+) -> CliResult {
     let mut set = options.set.clone();
     if !options.hosts.is_empty() {
         let hosts = plan::FromValue::literal(&options.hosts);
@@ -80,7 +112,7 @@ pub fn run_text(plan: &str, name: &str, text: &str, options: &RunOptions) -> Cli
     }
     // The link `latest` is about to move.
     let stored_run = Path::new(plan).canonicalize().ok().and_then(|file| Folder::open(file.parent()?).ok());
-    let series = Series { plan, name, text, stored_run, set: &set, options, stop: &stop_on_signals()? };
+    let series = Series { plan, name, text, stored_run, set: &set, options, foreground, stop: &stop_on_signals()? };
     Ok(if options.times.is_some() || options.until_invalid {
         series.run_many()
     } else {
@@ -105,6 +137,7 @@ struct Series<'a> {
     stored_run: Option<Folder>,
     set: &'a [Setting],
     options: &'a RunOptions,
+    foreground: Option<Arc<ForegroundCommand>>,
     stop: &'a Stop,
 }
 
@@ -116,6 +149,12 @@ impl Series<'_> {
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         };
         plan.strict = self.options.strict;
+        if let Some(foreground) = &self.foreground {
+            if let Err(error) = foreground.check(&plan) {
+                return error.print();
+            }
+            plan.foreground = Some(foreground.clone());
+        }
         let found_with = plan.settings.document().root().section(virtual_backend::NAME).get("found_with");
         let mut view = self.view();
         let outcome =
@@ -165,12 +204,15 @@ impl Series<'_> {
             Box::new(JsonView)
         } else if self.options.quiet {
             Box::new(QuietView)
+        } else if self.foreground.is_some() {
+            Box::new(ForegroundView)
         } else {
             view::for_stdout()
         }
     }
 
     fn summarize(&self, results: &report::RunResults, full_summary: bool) {
+        self.foreground.iter().for_each(|foreground| foreground.show_log(results));
         if self.options.json {
             return;
         }

@@ -176,7 +176,7 @@ fn print_line(event: &Event) {
 }
 
 /// One event as one line; `None` for what the summary shows.
-fn line(event: &Event) -> Option<String> {
+pub fn line(event: &Event) -> Option<String> {
     let at = |at: &f64| format!("{at:>6.1} s  ");
     Some(match event {
         Event::Started { plan, seed, system, testbed, nodes, folder, .. } => {

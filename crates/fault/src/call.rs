@@ -126,7 +126,7 @@ pub(crate) struct CallAim {
     matching: Option<String>,
     call: Option<String>,
     nth: u32,
-    limit: Option<u64>,
+    pub limit: Option<u64>,
     share: f64,
 }
 

@@ -17,6 +17,7 @@ use crate::link::{Delivery, LinkFaults};
 use crate::packet::PacketShaper;
 use crate::registry::FaultKind;
 use crate::target::{ClusterView, Topology, hint};
+use crate::toxic::StreamToxic;
 
 /// The kinds whose link rules can be limited to a flow.
 const LINK_KINDS: [&str; 5] = ["partition", "loss", "delay", "flaky", "bandwidth"];
@@ -52,6 +53,8 @@ pub enum FlowEffect {
     HttpError,
     /// This happens to the calls that a [`CallFilter`](crate::CallFilter) chooses.
     Call(CallEffect),
+    /// The data of its TCP connections passes through a [`ToxicChain`](crate::ToxicChain).
+    Toxic(StreamToxic),
 }
 
 /// The options of a fault of flows. Each of its targets has one flow.
@@ -95,6 +98,18 @@ impl FlowFault {
     pub(crate) fn from_aim(aim: CallAim) -> FlowFault {
         let effect = FlowEffect::Call(aim.effect);
         FlowFault { effect, port: None, from: None, description: aim.to_string(), http_error: None, aim: Some(aim) }
+    }
+
+    /// Whether the clients are among the other ends.
+    pub fn includes_clients(&self) -> bool {
+        self.from.as_ref().is_none_or(|(_, hosts)| hosts.contains(&None))
+    }
+
+    /// Whether it has a `limit`, so that traffic can use it up.
+    pub fn has_limit(&self) -> bool {
+        matches!(self.effect, FlowEffect::LimitedLostReply(..))
+            || self.http_error.as_ref().is_some_and(|error| error.limit.is_some())
+            || self.aim.as_ref().is_some_and(|aim| aim.limit.is_some())
     }
 
     /// Another fault of the same flows.
@@ -238,6 +253,7 @@ impl Flow {
             FlowEffect::Rules(_) => "packets dropped",
             FlowEffect::DataRules(_) => "packets of data held back",
             FlowEffect::ResetAtData { .. } => "packets answered with a reset",
+            FlowEffect::Toxic(_) => "connections that met it",
             FlowEffect::Refuse => "connections refused",
             FlowEffect::HttpError => "requests answered with an error",
         };

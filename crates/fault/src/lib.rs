@@ -15,6 +15,7 @@
 //! - [`FlowFault`]: a fault of only some traffic, by hosts and port, applied by a [`FlowFilter`].
 //! - [`HttpFilter`]: which requests of a flow get an HTTP error.
 //! - [`CallFilter`]: which calls of a flow an aimed fault hits.
+//! - [`ToxicChain`]: what Toxiproxy's toxics do to the bytes of a connection.
 //! - [`Regions`]: the latency between nodes without any fault.
 //! - [`SearchSpace`]: the faults and settings that a search may draw.
 //! - [`MachineRule`]: the faults of a node's clock and disk.
@@ -39,6 +40,7 @@ mod search_space;
 mod target;
 #[cfg(test)]
 mod tests;
+mod toxic;
 mod trigger;
 
 pub use action::{FaultAction, undo_actions};
@@ -83,4 +85,5 @@ pub use registry::{FAULTS, FaultKind, Requirement, page};
 pub use schedule::{Injection, Schedule, reference};
 pub use search_space::{KnownFailure, SearchSpace, SettingRange};
 pub use target::{ClusterView, FaultTarget, Topology};
+pub use toxic::{ActiveToxic, StreamItem, StreamToxic, ToxicChain, ToxicKind};
 pub use trigger::{ArmedTriggers, CallEnds, EventKind, Trigger, TriggerHit, pattern_of};

@@ -54,6 +54,7 @@ impl TestSummary {
             go.read(line, &mut summary);
             read_cargo(line, &mut summary);
             read_k6(line, &mut summary);
+            summary.skipped = summary.skipped.saturating_add(skips_of_other_runners(line).unwrap_or(0));
         }
         summary
     }
@@ -279,6 +280,13 @@ fn read_k6(line: &str, summary: &mut TestSummary) {
     }
 }
 
+/// `# skipped 1` of `node --test`, and `Tests run: 2, Failures: 0, Errors: 0, Skipped: 1` of Maven,
+/// whose lines for single classes go on with a time.
+fn skips_of_other_runners(line: &str) -> Option<u64> {
+    let of_maven = || Some(line.split_once("Tests run: ")?.1.split_once(", Skipped: ")?.1);
+    line.strip_prefix("# skipped ").or(line.strip_prefix("ℹ skipped ")).or_else(of_maven)?.parse().ok()
+}
+
 /// Splits `3 passed`.
 fn split_count(text: &str) -> Option<(u64, &str)> {
     let (count, word) = text.split_once(' ')?;
@@ -333,6 +341,13 @@ mod tests {
             let summary = read(other);
             assert!(summary.closing_line.is_none() && summary.failures.is_empty(), "{other}");
         }
+    }
+
+    #[test]
+    fn skips_of_node_and_maven_are_counted_once() {
+        let maven = "[WARNING] Tests run: 3, Failures: 0, Errors: 0, Skipped: 2";
+        assert_eq!(read(&format!("{maven}, Time elapsed: 0.1 s - in ShopTest\n{maven}")).skipped, 2);
+        assert_eq!(read("ok 1 - pay # SKIP\n# skipped 1").skipped, 1);
     }
 
     #[test]

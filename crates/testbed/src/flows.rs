@@ -5,6 +5,8 @@
 //! - `queue` holds packets for a delay or a bandwidth limit.
 //! - `http` answers HTTP requests with TCP `segment`s of its own, and `call_faults` hits chosen calls.
 //!   `interceptor` is either of them, and `payload_faults` controls them in a helper.
+//! - `toxic_relay` applies toxics to each `relayed_connection`, which has a `send_queue` for either end.
+//!   `toxic_control` controls it in a helper.
 //! - `helper` is the program that does all that for a container.
 
 mod call_faults;
@@ -15,10 +17,16 @@ pub(crate) mod interceptor;
 pub(crate) mod packet;
 mod payload_faults;
 mod queue;
+mod relayed_connection;
 mod segment;
+mod send_queue;
+mod toxic_control;
+pub(crate) mod toxic_relay;
 
 pub use connections::reset_opened_by;
 pub use helper::{DISCARD_MARK, LOG_GROUP, serve};
 pub use interceptor::PayloadFilter;
 pub use payload_faults::{payload_prefix, payload_prefix as http_prefix, replace_http_filter, replace_payload_filter};
 pub use queue::{queue_prefix, reset_prefix};
+pub use toxic_control::{TOXIC_MARK, TOXIC_PREFIX, ToxicRequest};
+pub use toxic_relay::AddressedToxic;

@@ -263,7 +263,11 @@ impl Testbed for Namespaces {
             FlowEffect::Reset => self.reset_connections(flow.to, &peers, flow.port)?,
             _ => 0,
         };
-        switch.with_forwarder(|forwarder| forwarder.begin_flow(fault, flow.clone(), reset));
+        let toxic = crate::flows::AddressedToxic::from_flow(flow, &peers, Some(Host::of_node(flow.to).ip().into()));
+        switch.with_forwarder(|forwarder| match toxic {
+            Some(toxic) => forwarder.toxics.begin(fault, toxic),
+            None => forwarder.begin_flow(fault, flow.clone(), reset),
+        });
         Ok(())
     }
 

@@ -226,6 +226,10 @@ pub struct HoldStats {
     pub calls: u64,
     /// How many of those calls were held.
     pub held: u64,
+    /// The sum of their waits.
+    pub held_for: std::time::Duration,
+    /// The frames of the first threads that were held, if those were asked for.
+    pub stacks: Vec<Vec<String>>,
 }
 
 /// The functions of an executable or a library that have run.

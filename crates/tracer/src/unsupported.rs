@@ -60,6 +60,7 @@ methods! {
     limit_polling(&mut Self, ProgramId);
     set_networks(&mut Self, usize, crate::NodeNetworks) -> io::Result<()>;
     publish_addresses(&mut Self, usize);
+    publish_port(&mut Self, SocketAddrV4, SocketAddrV4);
     begin_dns_fault(&mut Self, u32, usize, fault::DnsAnswer);
     end_dns_fault(&mut Self, u32, usize) -> u64;
     lookups(&Self) -> Vec<(usize, usize)>;
@@ -121,6 +122,12 @@ methods! {
     end_flow(&mut Self, u32, base::NodeId) -> u64;
     begin_hold(&mut Self, u32, usize, &fault::Hold);
     end_hold(&mut Self, u32, usize) -> crate::HoldStats;
+    start_test(&mut Self, &Program) -> io::Result<ProgramId>;
+    start_tests_as_children(&mut Self);
+    begin_test_hold(&mut Self, &fault::Hold, bool);
+    end_test_hold(&mut Self) -> crate::HoldStats;
+    record_test_places(&mut Self);
+    test_places(&Self) -> std::collections::BTreeMap<String, std::collections::BTreeSet<String>>;
     record_functions(&mut Self, bool);
     function_coverage(&Self) -> Vec<crate::ModuleCoverage>;
     call_coverage(&Self) -> Vec<&'static str>;

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use plan::toml_text::{list, string};
 
+pub(crate) use self::databases::known_databases;
 use self::nodes::DraftedNodes;
 pub use self::nodes::drafted_roles;
 use self::role::Role;
@@ -20,6 +21,7 @@ use crate::selection::ServiceEndpoint;
 use crate::source::ComposeSource;
 
 mod command;
+mod databases;
 mod dockerfile;
 mod facts;
 mod front_door;
@@ -48,20 +50,43 @@ const MAX_BROKEN_DEPENDENCIES: usize = 4;
 /// # Errors
 /// If Compose refuses the file.
 pub fn draft_plan(program: ComposeProgram, name: &str, file: &Path, folder: &Path) -> Result<String, String> {
-    let absolute = |path: &Path| std::path::absolute(path).map_err(|error| base::io_error::at(path, error).to_string());
+    Ok(draft(name, load(program, file)?, &absolute(folder)?))
+}
+
+/// The section `[system]` of a plan that has only test commands.
+///
+/// # Errors
+/// If Compose refuses the file.
+pub fn draft_system(program: ComposeProgram, file: &Path) -> Result<String, String> {
+    Ok(system_for_tests(&load(program, file)?))
+}
+
+fn system_for_tests(project: &ComposeProject) -> String {
+    let files = Vec::from_iter(project.source.files.iter().map(|file| file.display().to_string()));
+    let nodes = DraftedNodes::for_tests(project);
+    let client = client(project, &nodes.shape);
+    let probes = client.split("[client]").next().unwrap_or_default();
+    format!("[system]\nkind = \"compose\"\nfile = {}\n{}{probes}", list(&files), nodes.settings())
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, String> {
+    std::path::absolute(path).map_err(|error| base::io_error::at(path, error).to_string())
+}
+
+fn load(program: ComposeProgram, file: &Path) -> Result<ComposeProject, String> {
     let file = absolute(file)?;
     // Include the override file, as `docker compose up` does.
     let extension = file.extension().unwrap_or_default().display();
     let overrides = Some(file.with_extension(format!("override.{extension}"))).filter(|file| file.is_file());
     let files = [file.clone()].into_iter().chain(overrides).collect();
-    let project = profiles::load_with_application(&ComposeSource { program, files, ..ComposeSource::default() })?;
-    Ok(draft(name, project, &absolute(folder)?))
+    profiles::load_with_application(&ComposeSource { program, files, ..ComposeSource::default() })
 }
 
 /// Drafts a plan from the output of `docker compose config`. For fuzzing, which starts no program.
 #[doc(hidden)]
 pub fn draft_from_config(config: &str) -> Result<String, String> {
     let project = ComposeProject::from_config(ComposeSource::default(), &crate::yaml::parse(config)?)?;
+    system_for_tests(&project);
     Ok(draft("plan", project, Path::new("/")))
 }
 

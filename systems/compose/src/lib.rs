@@ -8,6 +8,8 @@
 //! - [`ComposeProject`]: their services and resources.
 //! - [`AddressPool`]: the addresses of the services in a network.
 //! - [`ServiceDependency`], [`Healthcheck`]: what a service waits for.
+//! - `database_probe`: whether PostgreSQL or Redis has recovered.
+//! - [`PublishedPort`]: where tests expect a service.
 //! - `build_context`: keeps run folders out of built images.
 //! - `attributes`: the table of what virtual time models, ignores and refuses.
 //! - `isolation`: the settings that reach beyond a project, and are refused.
@@ -22,6 +24,7 @@ use sut::{SystemKind, Transport};
 mod attributes;
 mod build_context;
 mod copies;
+mod database_probe;
 mod dependencies;
 mod draft;
 mod healthcheck;
@@ -29,6 +32,7 @@ mod isolation;
 mod networks;
 mod program;
 mod project;
+mod published;
 mod reference;
 mod secrets;
 mod selection;
@@ -40,13 +44,15 @@ mod yaml;
 pub use attributes::{UnmodelledAttributes, attribute_reference};
 pub use build_context::exclude_runs_from_build;
 pub use copies::{holds_runs, paths_to_copy, resolve_path};
+pub use database_probe::read_database_replies;
 pub use dependencies::{ServiceDependency, StartCondition};
-pub use draft::{draft_from_config, draft_plan, drafted_roles};
+pub use draft::{draft_from_config, draft_plan, draft_system, drafted_roles};
 pub use healthcheck::{Healthcheck, ImageHealthchecks};
 pub use isolation::bound_folder;
 pub use networks::AddressPool;
 pub use program::ComposeProgram;
 pub use project::ComposeProject;
+pub use published::PublishedPort;
 pub use selection::{ServiceEndpoint, ServiceSelection};
 pub use service::{BindMount, ComposeService};
 pub use source::ComposeSource;

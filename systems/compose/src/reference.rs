@@ -58,6 +58,12 @@ pub(crate) const COMPOSE: Section = Section {
             "clients use ports published on 127.0.0.1, even if they can reach the containers' own addresses",
         ),
         field(
+            "foreign_ports",
+            "list of ports",
+            "none",
+            "published ports at which test commands may reach [another program](test-commands.md#addresses) than the run's service",
+        ),
+        field(
             "keep_restart_policy",
             "`true` or `false`",
             "`false`",

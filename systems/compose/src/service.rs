@@ -35,7 +35,7 @@ pub struct BindMount {
 
 impl ComposeService {
     /// The TCP ports of the container that it publishes or exposes, in the file's order.
-    pub(crate) fn ports(&self) -> Vec<u16> {
+    pub fn ports(&self) -> Vec<u16> {
         let listed = items(&self.spec["ports"]).iter().chain(items(&self.spec["expose"]));
         let container_port = |port: &Value| match port {
             Value::Object(_) if port["protocol"] == "udp" => None,

@@ -7,17 +7,20 @@ use std::time::Duration;
 
 use base::NodeId;
 use command_system::NodeProbes;
-use plan::{Document, Table};
+use plan::{Document, EffectivePlan, Table};
 use sut::{
     Administration, CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle,
     MissingDependency, NodeCall, NodeSpec, NodeTemplates, PortSpec, Probe, ProbeError, ReadinessProbe, Servers, Site,
     System,
 };
 
+use crate::database_probe::KnownDatabase;
+use crate::draft::known_databases;
 use crate::healthcheck::{ImageHealthchecks, longest_wait};
 use crate::isolation::violations;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
+use crate::published::PublishedPort;
 use crate::reference::COMPOSE;
 use crate::selection::{ServiceSelection, read_service_ports};
 use crate::source::ComposeSource;
@@ -46,8 +49,12 @@ pub struct ComposeSystem {
     pub probes: NodeProbes,
     /// Whether the backend must record which nodes had no traffic.
     pub requires_traffic: bool,
+    /// The published ports that the run leaves to other programs.
+    pub foreign_ports: Vec<u16>,
     ready_ports: BTreeMap<String, u16>,
     start_first: BTreeMap<String, u16>,
+    /// By service. Empty in a plan without tests.
+    databases: BTreeMap<String, KnownDatabase>,
     info: DeploymentInfo,
     init: Option<String>,
     after_start: Option<String>,
@@ -63,6 +70,13 @@ pub(crate) fn attach(document: &mut Document) {
         Err(_) if document.has("system.services") && document.has("system.endpoints") => return,
         Err(missing) => Err(format!("{} is missing; {}", missing.what, missing.way_out)),
     };
+    // A load tries again while a database recovers, but the next line of a test does not.
+    if let Ok(project) = &project
+        && document.has("tests")
+    {
+        let databases = serde_json::to_string(&known_databases(project));
+        document.attach("system.ready_ports", databases.map_err(|error| error.to_string()));
+    }
     let json = project.and_then(|project| serde_json::to_string(&project).map_err(|error| error.to_string()));
     document.attach("system.file", json);
 }
@@ -111,6 +125,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     let ready_ports = read_service_ports(system, "ready_ports", project.as_ref());
     let start_first = read_service_ports(system, "start_first", project.as_ref());
     let requires_traffic = system.get_or_declared(COMPOSE.fields, "require_traffic");
+    let foreign_ports = system.get("foreign_ports").unwrap_or_default();
     let selection = selection?;
     let is_spared = |node: &NodeId| selection.spared.contains(&selection.nodes[node.index()]);
     info.spared_nodes = NodeId::all(selection.nodes.len()).filter(is_spared).collect();
@@ -128,8 +143,10 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         image_archives,
         probes,
         requires_traffic,
+        foreign_ports,
         ready_ports,
         start_first,
+        databases: attached_databases(system).unwrap_or_default(),
         info,
         init,
         after_start,
@@ -165,6 +182,10 @@ fn attached_project(system: &Table<'_>) -> Result<Option<ComposeProject>, ()> {
     Ok(Some(project))
 }
 
+fn attached_databases(system: &Table<'_>) -> Option<BTreeMap<String, KnownDatabase>> {
+    serde_json::from_str(system.attached("ready_ports")?.ok()?).ok()
+}
+
 /// The services that share a node's network stop with it, so the longest of their periods applies.
 fn grace_period(node: &str, project: &ComposeProject) -> Duration {
     let services =
@@ -184,10 +205,18 @@ impl ComposeSystem {
     /// The ports of a node's container that clients and probes use, by name.
     pub fn ports_of(&self, node: NodeId) -> BTreeMap<String, u16> {
         let endpoint = self.selection.endpoints.get(node.index());
-        let ready = self.selection.nodes.get(node.index()).and_then(|service| self.ready_ports.get(service));
         let mut ports = self.ports.clone();
         ports.extend(endpoint.map(|endpoint| (CLIENT_PORT.to_string(), endpoint.port)));
-        ports.extend(ready.map(|port| (Self::READY_PORT.to_string(), *port)));
+        ports.extend(self.ready_port(node).map(|port| (Self::READY_PORT.to_string(), port)));
+        ports
+    }
+
+    /// The ports of `localhost` that must lead tests to the services. That leaves out the port at which
+    /// the run itself stands in for Toxiproxy.
+    pub fn localhost_ports(&self, settings: &EffectivePlan) -> Vec<PublishedPort> {
+        let own_port = settings.values().get("toxiproxy.port").and_then(|port| port.parse::<u16>().ok());
+        let mut ports = self.project.as_ref().map(crate::published::ports).unwrap_or_default();
+        ports.retain(|it| !self.foreign_ports.contains(&it.port) && Some(it.port) != own_port);
         ports
     }
 
@@ -218,6 +247,33 @@ impl ComposeSystem {
         let is_job = self.selection.jobs.iter().any(|job| job == service) || project.is_awaited_to_end(service);
         let policy = project.services.get(service).and_then(|service| service.restart_policy());
         !is_job && policy.is_some_and(|policy| !policy.starts_with("on-failure"))
+    }
+
+    /// A node's entry of `ready_ports`, or else the port of its database. A wrong port would keep the
+    /// run from starting, so the plan or the Compose file must name it.
+    fn ready_port(&self, node: NodeId) -> Option<u16> {
+        let service = self.selection.nodes.get(node.index())?;
+        if let Some(port) = self.ready_ports.get(service) {
+            return Some(*port);
+        }
+        let port = self.databases.get(service)?.port;
+        let listed = self.project.as_ref()?.services.get(service)?.ports();
+        let is_named = self.start_first.get(service) == Some(&port) || listed.contains(&port);
+        (is_named && !self.serves_clients(node)).then_some(port)
+    }
+
+    /// Probes a named port of a node: in the protocol of its database, or else by connecting.
+    fn port_probe(&self, node: NodeId, name: &str, site: &Site) -> Option<ReadinessProbe> {
+        let address = site.layout.address(node, name)?;
+        Some(ReadinessProbe::Request(match self.database_at(node, name) {
+            Some(database) => database.login.probe(address, READY_PORT_TIMEOUT),
+            None => Probe::open_port(address, READY_PORT_TIMEOUT),
+        }))
+    }
+
+    fn database_at(&self, node: NodeId, port_name: &str) -> Option<&KnownDatabase> {
+        let database = self.databases.get(self.selection.nodes.get(node.index())?)?;
+        (self.ports_of(node).get(port_name) == Some(&database.port)).then_some(database)
     }
 
     /// A command for a node. The backend names each container with the site's prefix.
@@ -267,12 +323,15 @@ impl Deployment for ComposeSystem {
 
     fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
         let fill = |command: &str| self.fill(command, node, site);
-        let address = site.layout.address(node, Self::READY_PORT);
-        let open_port = address.map(|address| ReadinessProbe::Request(Probe::open_port(address, READY_PORT_TIMEOUT)));
+        let open_port = self.port_probe(node, Self::READY_PORT, site);
         if !self.serves_clients(node) && !self.selection.endpoints.is_empty() {
             return open_port;
         }
-        match (open_port, self.probes.readiness(&Servers::new(self, site), node, &fill)) {
+        let ready = match self.database_at(node, CLIENT_PORT) {
+            Some(_) if !self.probes.has_ready() => self.port_probe(node, CLIENT_PORT, site),
+            _ => self.probes.readiness(&Servers::new(self, site), node, &fill),
+        };
+        match (open_port, ready) {
             (Some(open_port), Some(ready)) => Some(ReadinessProbe::All(vec![open_port, ready])),
             (open_port, ready) => open_port.or(ready),
         }

@@ -11,6 +11,7 @@ use crate::coverage::calls::LinkCall;
 use crate::coverage::services::part_name;
 use crate::kinds::{FaultOptions, Kind};
 use crate::strategies::StrategyId;
+use crate::test_hold::TestHold;
 
 /// A hold at more functions is described by their number.
 const MAX_NAMED_FUNCTIONS: usize = 8;
@@ -22,6 +23,8 @@ pub(crate) struct Case {
     pub settings: BTreeMap<String, String>,
     /// Invariant: sorted as the runner sorts them, so that fault `i` has the id `i + 1`.
     pub faults: Vec<DrawnFault>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test_hold: Option<TestHold>,
     /// `virtual.max_calls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_calls: Option<u64>,

@@ -2,7 +2,7 @@
 //!
 //! Each seed draws a `case`: settings and a list of faults. A case and the user's plan make a plain
 //! plan, which runs in a child process. That run is a `trial`. `kinds` is the table of all that differs
-//! between kinds of faults.
+//! between kinds of faults. A case may also have a `test_hold`, for the threads of test commands.
 //!
 //! `search` has the loop, [`Exploration`]. The other folders are its steps:
 //!
@@ -28,6 +28,7 @@ mod running;
 mod search;
 mod space;
 mod strategies;
+mod test_hold;
 #[cfg(test)]
 mod testing;
 mod trial;

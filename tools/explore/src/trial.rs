@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use virtual_backend::activity::ReachedFunctions;
 use virtual_backend::cost::{CostPart, RunCost};
 use virtual_backend::events::CrashPoint;
+use virtual_backend::test_threads::TestThreads;
 use virtual_backend::versions::RunVersions;
 
 use crate::case::{Case, DrawnFault, Failpoint};
@@ -56,6 +57,9 @@ pub(crate) struct Trial {
     pub links: BTreeSet<Link>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub http_links: BTreeSet<Link>,
+    /// Its places are only those that are new to the search.
+    #[serde(default, skip_serializing_if = "TestThreads::is_empty")]
+    pub test_threads: TestThreads,
     /// Who has looked up whom, if that is new to the search.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lookups: BTreeSet<Link>,
@@ -146,6 +150,7 @@ impl Trial {
             assertions: Vec::new(),
             hits: Some(Vec::new()),
             modules: BTreeMap::new(),
+            test_threads: TestThreads::default(),
             lookups: BTreeSet::new(),
             holdable_calls: BTreeSet::new(),
             links: BTreeSet::new(),

@@ -48,14 +48,19 @@ impl Call<'_> {
                 run.faults.resume(self.caller);
                 Ok(ok(json!({})))
             }
-            (method, _) => Err(error(404, &format!("there is no `{method} /{}`; known: {ROUTES}", path.join("/")))),
+            (method, _) => {
+                let why = format!("there is no `{method} /{}`; known: {ROUTES}", path.join("/"));
+                let is_fault = self.body().is_ok_and(|body| body.get("kind").is_some());
+                Err(if is_fault { self.reject(404, &why, run) } else { error(404, &why) })
+            }
         };
         reply.unwrap_or_else(Reply::Now)
     }
 
     fn start(&self, run: &mut TestContext<'_>) -> Result<Reply, Response> {
-        let fault = run.faults.read(&self.body()?).map_err(|why| error(400, &why))?;
-        let id = run.faults.submit(fault, &[self.caller]).map_err(|why| error(429, &why))?;
+        let fault = self.body().and_then(|body| run.faults.read(&body));
+        let fault = fault.map_err(|why| self.reject(400, &why, run))?;
+        let id = run.faults.submit(fault, &[self.caller]).map_err(|why| self.reject(429, &why, run))?;
         Ok(Reply::later(move |run| {
             let status = run.faults.status(id).filter(|status| !status.state.is_changing())?;
             let failure = |what| format!("`{}` {what}: {}", status.record.text, status.record.evidence.join("; "));
@@ -67,6 +72,14 @@ impl Call<'_> {
                 Response::json(201, &json!(views::fault(status)))
             })
         }))
+    }
+
+    /// Refuses a fault, and lets that count for the verdict.
+    fn reject(&self, status: u16, why: &str, run: &mut TestContext<'_>) -> Response {
+        if !self.body().is_ok_and(|body| body["optional"] == true) {
+            run.faults.reject(self.caller, why);
+        }
+        error(status, why)
     }
 
     fn heal(&self, id: &str, run: &mut TestContext<'_>) -> Result<Reply, Response> {
@@ -91,7 +104,7 @@ impl Call<'_> {
     }
 
     fn pause(&self, run: &mut TestContext<'_>) -> Result<Reply, Response> {
-        let body = self.body()?;
+        let body = self.body().map_err(|why| error(400, &why))?;
         match (body.as_object().map(|fields| fields.len()), body["lasts"].as_str()) {
             (Some(0), _) => run.faults.pause(self.caller),
             (Some(1), Some(lasts)) => {
@@ -102,15 +115,15 @@ impl Call<'_> {
         }
         Ok(Reply::later(|run| {
             let not_ready = run.faults.pause_result()?;
-            Some(Response::json(200, &json!({ "not_ready": not_ready })))
+            Some(Response::json(200, &views::pause(not_ready)))
         }))
     }
 
-    fn body(&self) -> Result<Value, Response> {
+    fn body(&self) -> Result<Value, String> {
         if self.request.body.is_empty() {
             return Ok(json!({}));
         }
-        serde_json::from_slice(&self.request.body).map_err(|why| error(400, &format!("the body is no JSON: {why}")))
+        serde_json::from_slice(&self.request.body).map_err(|why| format!("the body is no JSON: {why}"))
     }
 
     fn since(&self) -> Result<Time, Response> {

@@ -1,7 +1,7 @@
 //! The HTTP API of Toxiproxy 2.12, for its client libraries. A proxy is a link of the run and a toxic
 //! is a fault on it, so no traffic passes through here.
 //!
-//! - `settings`: `[toxiproxy]`, and the links that it names.
+//! - `settings`: `[toxiproxy]`, which names the `link` of each proxy.
 //! - `routes`: the requests, which change the `proxy` and `toxic` objects. All three are pure.
 //! - `faults`: starts and heals faults until they match those objects.
 
@@ -14,6 +14,7 @@ use runner::{Extension, ExtensionSettings, Folder, TestContext, TestServer, Test
 use sut::RunError;
 
 use self::faults::ProxyFaults;
+use self::link::NodeViews;
 use self::proxy::LinkProxy;
 use self::routes::{ProxyCall, ProxyError, ProxyResult};
 use self::settings::ToxiproxySettings;
@@ -21,6 +22,7 @@ use crate::http::{HttpServer, Reply, Request, Response};
 use crate::views;
 
 mod faults;
+mod link;
 mod proxy;
 mod routes;
 mod settings;
@@ -47,6 +49,7 @@ pub const TOXIPROXY: Extension = {
 struct ToxiproxyServer {
     server: HttpServer,
     proxies: Vec<LinkProxy>,
+    allows_any_link: bool,
     faults: ProxyFaults,
     /// The answers that wait for the faults, each with the place where its connection looks for it.
     waiting: Vec<(ProxyResult, Arc<OnceLock<Response>>)>,
@@ -57,7 +60,8 @@ impl ToxiproxyServer {
     fn new(settings: &ToxiproxySettings) -> ToxiproxyServer {
         ToxiproxyServer {
             server: HttpServer::new(settings.port),
-            proxies: settings.links.iter().cloned().map(LinkProxy::new).collect(),
+            proxies: settings.links.iter().cloned().map(LinkProxy::from_plan).collect(),
+            allows_any_link: settings.allows_any_link,
             faults: ProxyFaults::default(),
             waiting: Vec::new(),
             refusals: BTreeSet::new(),
@@ -66,11 +70,10 @@ impl ToxiproxyServer {
 
     /// Releases the waiting answers once the faults match the proxies.
     fn advance(&mut self, run: &mut TestContext<'_>) {
-        match self.faults.advance(&self.proxies, run) {
+        match self.faults.advance(&mut self.proxies, run) {
             Ok(true) => {}
             Ok(false) => return,
             Err(why) => {
-                self.proxies.iter_mut().for_each(LinkProxy::reset);
                 for (answer, _) in &mut self.waiting {
                     *answer = Err(ProxyError::refused(&why));
                 }
@@ -112,13 +115,19 @@ impl TestServer for ToxiproxyServer {
 
     fn command_ended(&mut self, number: u64) {
         self.proxies.iter_mut().for_each(|proxy| proxy.release(number));
+        self.proxies.retain(|proxy| !proxy.is_gone());
     }
 
     fn poll(&mut self, run: &mut TestContext<'_>) {
         self.advance(run);
         self.server.poll(run, &mut |request: &Request, run: &mut TestContext<'_>| {
-            let nodes = views::nodes(run.host, request.service.is_some());
-            let answer = ProxyCall { request, nodes: &nodes, owners: &run.running }.answer(&mut self.proxies);
+            let nodes = NodeViews {
+                of_caller: views::nodes(run.host, request.service.is_some()),
+                of_services: views::nodes(run.host, true),
+            };
+            let call =
+                ProxyCall { request, nodes: &nodes, allows_any_link: self.allows_any_link, owners: &run.running };
+            let answer = call.answer(&mut self.proxies);
             let slot = Arc::new(OnceLock::new());
             self.waiting.push((answer, Arc::clone(&slot)));
             Reply::later(move |_| slot.get().cloned())

@@ -51,7 +51,7 @@ pub(crate) fn fault(status: &FaultStatus) -> Option<Value> {
     };
     let record = &status.record;
     let time = |nanos: u64| (nanos > 0 && status.state != FaultState::Missed).then(|| Time(nanos).seconds());
-    Some(json!({
+    let view = json!({
         "id": record.id,
         "kind": record.kind,
         "text": record.text,
@@ -64,7 +64,33 @@ pub(crate) fn fault(status: &FaultStatus) -> Option<Value> {
         "proven": status.state.is_over().then_some(record.proven),
         "evidence": Vec::from_iter(record.evidence.iter().map(|line| plan::secret::redact(line))),
         "not_ready": status.not_ready,
-    }))
+    });
+    Some(with_error(view, readiness_error(&status.not_ready).or_else(|| evidence_error(status))))
+}
+
+pub(crate) fn pause(not_ready: &[String]) -> Value {
+    with_error(json!({ "not_ready": not_ready }), readiness_error(not_ready))
+}
+
+/// Adds why the test should fail, under the key that a refusal has. So a client needs one check.
+fn with_error(mut view: Value, error: Option<String>) -> Value {
+    if let Some(error) = error {
+        view["error"] = json!(plan::secret::redact(&error));
+    }
+    view
+}
+
+fn readiness_error(not_ready: &[String]) -> Option<String> {
+    (!not_ready.is_empty()).then(|| format!("not ready again after the heal: {}", not_ready.join("; ")))
+}
+
+fn evidence_error(status: &FaultStatus) -> Option<String> {
+    let record = &status.record;
+    let is_needed = !status.owners.is_empty() && !status.is_optional;
+    (is_needed && status.state.is_over() && !record.proven).then(|| {
+        let hint = "use what it breaks while it is in force, or make it `optional`";
+        format!("the fault `{}` met nothing: {}; {hint}", record.text, record.evidence.join("; "))
+    })
 }
 
 pub(crate) fn logs(mut lines: Vec<OutputLine>) -> Value {

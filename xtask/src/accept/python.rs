@@ -9,7 +9,8 @@ pub fn package(acceptance: &mut Acceptance) -> Result<(), String> {
 }
 
 pub fn plugin(acceptance: &mut Acceptance) -> Result<(), String> {
-    pytest(acceptance, "pytest", &["toxiproxy-python==0.1.1"], &["test_plugin.py"])
+    let packages = ["toxiproxy-python==0.1.1", "pytest-recording", "pytest-socket", "pytest-timeout", "pytest-xdist"];
+    pytest(acceptance, "pytest", &packages, &["test_plugin.py", "test_sessions.py", "test_languages.py"])
 }
 
 pub fn spark(acceptance: &mut Acceptance) -> Result<(), String> {

@@ -23,9 +23,12 @@ impl CommandHost for VirtualCluster<'_> {
             None => {
                 let mut program = self.helper_program(command.words[0].clone().into(), command.words[1..].to_vec(), "");
                 program.env.clone_from(&command.env);
+                if self.tests_are_children {
+                    program.env.extend(crate::test_threads::variables_against_caches());
+                }
                 program.log.clone_from(&command.output);
                 let world = &mut self.shared.borrow_mut().world;
-                world.start(world.client_node(), &program).map_err(|error| tracer::setup_hint(&error))?
+                world.start_test(&program).map_err(|error| tracer::setup_hint(&error))?
             }
         };
         if self.limits_polling

@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
-use compose_system::{AddressPool, ComposeProject};
+use compose_system::{AddressPool, ComposeProject, PublishedPort};
 use ipnet::Ipv4Net;
 use sut::RunError;
 use tracer::{NetworkInterface, NodeNetworks, World};
@@ -27,6 +27,8 @@ pub(super) struct VirtualNetworks {
     fixed: BTreeSet<Ipv4Addr>,
     /// The addresses of all networks with which no service begins. The one that was taken last is last.
     spare: Vec<Ipv4Addr>,
+    /// The services' addresses by the loopback addresses at which test commands reach them.
+    published: BTreeMap<SocketAddrV4, SocketAddrV4>,
 }
 
 /// One network of the project.
@@ -55,6 +57,7 @@ impl VirtualNetworks {
             clients,
             fixed: bridges.iter().flat_map(|bridge| fixed_addresses(project, bridge.key)).collect(),
             spare: bridges.iter().flat_map(Bridge::spare_addresses).collect(),
+            published: BTreeMap::new(),
         })
     }
 
@@ -81,11 +84,21 @@ impl VirtualNetworks {
         self.machines[machine].interfaces.first().map_or(Ipv4Addr::UNSPECIFIED, |first| first.address.addr())
     }
 
+    pub fn publish(&mut self, ports: &[PublishedPort], machines: &[String], project: &ComposeProject) {
+        for (machine, name) in machines.iter().enumerate() {
+            for port in ports.iter().filter(|port| !port.is_udp && port.service == project.network_owner(name)) {
+                let target = SocketAddrV4::new(self.address(machine), port.target);
+                self.published.insert(SocketAddrV4::new(port.ip, port.port), target);
+            }
+        }
+    }
+
     pub fn install(&self, world: &mut World) -> io::Result<()> {
         for (node, networks) in self.machines.iter().chain([&self.clients]).enumerate() {
             world.set_networks(node, networks.clone())?;
             world.publish_addresses(node);
         }
+        self.published.iter().for_each(|(local, target)| world.publish_port(*local, *target));
         Ok(())
     }
 }

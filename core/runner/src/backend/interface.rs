@@ -6,7 +6,7 @@
 //! for them, or do one after another in virtual time.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -214,6 +214,11 @@ pub trait Cluster {
     /// Takes the changes of leader since the last call.
     fn leader_changes(&mut self) -> Vec<LeaderRecord> {
         Vec::new()
+    }
+
+    /// Sends no periodic probes to these nodes, until the next call. Returns false while one is still pending.
+    fn suspend_probes(&mut self, _nodes: &BTreeSet<NodeId>) -> bool {
+        true
     }
 
     // Capabilities.

@@ -32,6 +32,10 @@ struct LeaderState {
     leader_changes: Vec<LeaderRecord>,
     /// Nodes that a fault has killed or paused. Probing them would only cost time.
     down: BTreeSet<NodeId>,
+    /// Nodes whose probes would meet the fault of a test.
+    suspended: BTreeSet<NodeId>,
+    /// How many probes of each node are pending.
+    pending: BTreeMap<NodeId, usize>,
     gauges: BTreeMap<String, BTreeMap<String, u64>>,
 }
 
@@ -57,6 +61,31 @@ impl LeaderTracker {
         lock(&self.state).down.contains(&node)
     }
 
+    /// As [`Cluster::suspend_probes`](crate::Cluster::suspend_probes), for what [`probe`](Self::probe) sends.
+    pub fn suspend_probes(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        let mut state = lock(&self.state);
+        state.suspended.clone_from(nodes);
+        state.pending.iter().all(|(node, count)| *count == 0 || !nodes.contains(node))
+    }
+
+    /// Whether the probes of a node are suspended.
+    pub fn is_suspended(&self, node: NodeId) -> bool {
+        lock(&self.state).suspended.contains(&node)
+    }
+
+    /// Sends a periodic probe, unless the node is down or its probes are suspended.
+    pub fn probe<T>(&self, node: NodeId, send: impl FnOnce() -> Option<T>) -> Option<T> {
+        let mut state = lock(&self.state);
+        if state.down.contains(&node) || state.suspended.contains(&node) {
+            return None;
+        }
+        *state.pending.entry(node).or_default() += 1;
+        drop(state);
+        let result = send();
+        *lock(&self.state).pending.entry(node).or_default() -= 1;
+        result
+    }
+
     /// Takes the changes of leader since the last call, in order.
     pub fn take_changes(&self) -> Vec<LeaderRecord> {
         std::mem::take(&mut lock(&self.state).leader_changes)
@@ -69,9 +98,8 @@ impl LeaderTracker {
 
     /// Probes every node once.
     fn poll(&self, system: &System, site: &Site, epoch: Instant) {
-        let down = lock(&self.state).down.clone();
-        let up = NodeId::all(system.nodes()).filter(|node| !down.contains(node));
-        let statuses = up.filter_map(|node| Some((node, system.deployment.poll_status(node, site)?))).collect();
+        let status = |node| self.probe(node, || system.deployment.poll_status(node, site));
+        let statuses = NodeId::all(system.nodes()).filter_map(|node| Some((node, status(node)?))).collect();
         self.record_round(Time(epoch.elapsed().as_nanos() as u64), statuses);
     }
 

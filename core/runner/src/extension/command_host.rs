@@ -1,7 +1,9 @@
 //! The [`CommandHost`] capability: runs the plan's own commands while the run goes on.
 
+use std::fs::File;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
 
 use base::NodeId;
 use sut::{Site, System};
@@ -72,6 +74,24 @@ pub trait CommandHost {
     }
 }
 
+/// Connects a command to the user's terminal. Only backends that run by the wall clock use it.
+pub trait Foreground: Send + Sync {
+    /// Whether it is for this command.
+    fn takes(&self, command: &HostCommand) -> bool;
+
+    /// Whether the programs that the command starts may outlive the run, as an editor must.
+    fn spares_children(&self) -> bool;
+
+    /// Starts the command. `output` gets what the run is to check.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    fn spawn(&self, command: Command, output: File) -> std::io::Result<Child>;
+
+    /// Ends the command unless it has ended, and waits for the rest of its output.
+    fn finish(&self, child: &mut Child);
+}
+
 /// One start of a command.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -84,6 +104,8 @@ pub struct HostCommand {
     pub env: Vec<(String, String)>,
     /// An existing file of this machine, to which its standard output and error are appended.
     pub output: PathBuf,
+    /// The table of `[tests]` that it belongs to.
+    pub test: Option<String>,
 }
 
 impl HostCommand {
@@ -94,8 +116,8 @@ impl HostCommand {
     pub fn new(words: Vec<String>, output: PathBuf) -> std::io::Result<HostCommand> {
         use std::os::unix::fs::OpenOptionsExt as _;
         output.parent().map(std::fs::create_dir_all).transpose()?;
-        std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&output)?;
-        Ok(HostCommand { service: None, env: secrets::required_variables(&words), words, output })
+        File::options().write(true).create(true).truncate(true).mode(0o600).open(&output)?;
+        Ok(HostCommand { service: None, test: None, env: secrets::required_variables(&words), words, output })
     }
 }
 

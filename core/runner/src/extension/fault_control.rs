@@ -11,6 +11,7 @@ use sut::System;
 
 use crate::extension::fault_settings::{FaultCatalog, FaultRequest};
 use crate::run_folder::record::FaultRecord;
+use crate::run_folder::test_runs::Refusals;
 
 /// More requested faults than these are a mistake: at once, and in a run.
 const MAX_OPEN_REQUESTS: usize = 256;
@@ -29,6 +30,8 @@ pub struct FaultControl {
     pub(crate) new_requests: Vec<Injection>,
     /// The requested faults that are not over, each with those of its owners that have not ended.
     open_requests: BTreeMap<u32, Vec<u64>>,
+    /// For each owner that has not ended, its requests that did not become a fault.
+    rejections: BTreeMap<u64, Refusals>,
     /// The owners who have paused the schedule without a limit.
     paused_by: BTreeSet<u64>,
     paused_until: Time,
@@ -127,6 +130,12 @@ impl FaultControl {
         Ok(id)
     }
 
+    /// Records that an owner needs a fault that could not be submitted. As after [`FaultState::Refused`],
+    /// the run is then `unknown`, unless the owner skips a test.
+    pub fn reject(&mut self, owner: u64, why: &str) {
+        self.rejections.entry(owner).or_default().add(why);
+    }
+
     /// Requests the heal of a fault that was [submitted](Self::submit) here, unless it is over.
     pub fn heal(&mut self, id: u32) {
         if self.is_requested(id) {
@@ -189,6 +198,17 @@ impl FaultControl {
 impl FaultControl {
     pub(crate) fn new(catalog: FaultCatalog, system: System) -> FaultControl {
         FaultControl { catalog: Some((catalog, system)), ..FaultControl::default() }
+    }
+
+    /// The faults that an owner has needed and not got.
+    pub(crate) fn take_refusals(&mut self, owner: u64) -> Option<Refusals> {
+        let mut refusals = self.rejections.remove(&owner);
+        let needed = self.statuses().filter(|status| status.owners.contains(&owner) && !status.is_optional);
+        for FaultStatus { record, .. } in needed.filter(|status| status.state == FaultState::Refused) {
+            let why = format!("`{}` is not possible: {}", record.text, record.evidence.join("; "));
+            refusals.get_or_insert_default().add(&why);
+        }
+        refusals
     }
 
     pub(crate) fn is_paused(&self, now: Time) -> bool {

@@ -15,6 +15,7 @@ use self::after_start::RestartHooks;
 use self::compat::FallbackMechanisms;
 use self::down_limit::DownLimit;
 use self::events::EventFaults;
+use self::probe_guard::ProbeGuard;
 use self::recovery::RecoveringNodes;
 use self::rolling_restart::RestartProgress;
 use crate::backend::fault_support::FaultSupport;
@@ -30,6 +31,7 @@ mod after_start;
 mod compat;
 mod down_limit;
 mod events;
+mod probe_guard;
 mod recovery;
 mod requests;
 mod rolling_restart;
@@ -78,6 +80,7 @@ pub struct FaultScheduler {
     /// `None` without a plan.
     support: Option<FaultSupport>,
     recovering: RecoveringNodes,
+    probe_guard: ProbeGuard,
     /// The ends of the faults that are over.
     outages: Outages,
 }
@@ -137,6 +140,7 @@ impl FaultScheduler {
             control: FaultControl::default(),
             support: None,
             recovering: RecoveringNodes::default(),
+            probe_guard: ProbeGuard::default(),
             outages: Outages::default(),
         }
     }
@@ -225,7 +229,7 @@ impl FaultScheduler {
                 .retain(|(node, until)| now < *until && !matches!(cluster.poll_readiness(*node), Some(Ok(()))));
             self.administer(cluster, journal)?;
             self.poll_after_start(cluster, journal)?;
-            self.follow_requests(cluster);
+            self.follow_requests(cluster)?;
             self.call_hooks(RunHooks::poll, cluster, journal)?;
             self.carry_out_requests(cluster, journal)?;
             self.advance_restarts(cluster, journal)?;
@@ -354,6 +358,10 @@ impl FaultScheduler {
     /// Arms a fault's trigger. If the event does not occur in time, the fault is recorded as
     /// missed.
     fn arm(&mut self, injection: Injection, trigger: Trigger, cluster: &mut dyn Cluster, journal: &Journal<'_>) {
+        if self.control.is_requested(injection.id) && !self.probe_guard.may_arm(injection.id, &trigger, cluster) {
+            self.postpone(injection, None, cluster.now());
+            return;
+        }
         log::debug!("fault #{} waits for its event", injection.id);
         self.schedule_deadline(injection.clone());
         self.control.set_state(injection.id, FaultState::Waiting);
@@ -383,7 +391,7 @@ impl FaultScheduler {
         let awaits_leader =
             injection.spec().target == FaultTarget::Leader && leader.is_none() && cluster.expects_leader();
         if !self.healing.is_empty() || (awaits_leader && elapsed < injection.at.saturating_add(LEADER_TIMEOUT)) {
-            self.schedule(FaultTransition { at: elapsed + POLL_INTERVAL, begins: true, injection, hit });
+            self.postpone(injection, hit, now);
             return Ok(());
         }
         if matches!(injection.spec().target, FaultTarget::Leader | FaultTarget::Follower) && leader.is_none() {
@@ -398,6 +406,12 @@ impl FaultScheduler {
             let Some(mut trigger) = trigger else { return self.record_missed(&injection, why, now, journal) };
             trigger.nth = 1;
             self.arm(injection, trigger, cluster, journal);
+            return Ok(());
+        }
+        if self.control.is_requested(injection.id)
+            && !self.probe_guard.may_begin(injection.id, &injection.spec(), &actions, cluster)
+        {
+            self.postpone(injection, hit, now);
             return Ok(());
         }
         // A fault that begins late still lasts its whole time.
@@ -415,6 +429,11 @@ impl FaultScheduler {
         self.control.update(&active.record, state);
         self.open.insert(injection.id, active);
         Ok(())
+    }
+
+    /// Tries the start of a fault again at the next poll.
+    fn postpone(&mut self, injection: Injection, hit: Option<TriggerHit>, now: Time) {
+        self.schedule(FaultTransition { at: now.since(Time::ZERO) + POLL_INTERVAL, begins: true, injection, hit });
     }
 
     fn reason_to_skip(
@@ -540,7 +559,7 @@ impl FaultScheduler {
             open.end_evidence = cluster.apply(&self.in_force.end(id));
         }
         let healed = match open.has_mechanism {
-            true => cluster.heal_fault(&open.fault)?,
+            true => self.probe_guard.heal(&open.fault, cluster)?,
             false => self.fallback.heal(cluster, &open.fault)?,
         };
         let Some(healed) = healed else { return Ok(()) };

@@ -60,6 +60,12 @@ pub(crate) const SECTION: Section = Section {
             "`false`",
             "whether it may fail during a fault, and until the system has recovered",
         ),
+        field(
+            "addresses",
+            "true or false",
+            "`false`",
+            "whether it gets [variables with the nodes' addresses](test-commands.md#addresses), unless it runs in a service",
+        ),
         field("log_patterns", "list of regular expressions", "none", "a line of its output that matches one fails it"),
         field(
             "junit",
@@ -90,6 +96,8 @@ pub(crate) struct PlannedTest {
     pub pause: Duration,
     pub timeout: Duration,
     pub may_fail: bool,
+    /// Not the default, because in virtual time a further variable changes the run of a saved seed.
+    pub gets_addresses: bool,
     pub log_patterns: Vec<Regex>,
     pub junit: Option<JunitSource>,
 }
@@ -150,10 +158,21 @@ impl PlannedTest {
             pause: table.or_declared(SECTION.fields, "pause"),
             timeout: table.or_declared(SECTION.fields, "timeout"),
             may_fail: table.or_declared(SECTION.fields, "may_fail"),
+            gets_addresses: table.get_or_declared(SECTION.fields, "addresses"),
             log_patterns: read_log_patterns(table),
             junit: JunitSource::from_plan(table, source.as_ref()?),
             source: source?,
         })
+    }
+
+    pub fn is_local(&self) -> bool {
+        self.services.contains(&None)
+    }
+
+    pub fn names_address(&self) -> bool {
+        let TestSource::Command { line, .. } = &self.source else { return false };
+        let mut filled = plan::template::placeholders(line).filter(|it| !it.before().ends_with('$'));
+        filled.any(|it| it.name().split('.').any(|part| matches!(part, "addr" | "ip" | "peers")))
     }
 
     /// Whether both may write to one JUnit file at the same time.

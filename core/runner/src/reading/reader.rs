@@ -442,6 +442,7 @@ impl PlanSections {
             settings: EffectivePlan::default(),
             warnings: Vec::new(),
             strict: false,
+            foreground: None,
             tap: None,
             fixture: self.fixture,
         })

@@ -276,7 +276,7 @@ fn timestamp(now: SystemTime) -> String {
 }
 
 /// Seconds of the Unix epoch as `2026-11-21T10:46:00Z`.
-pub(crate) fn rfc3339(seconds: u64) -> String {
+pub fn rfc3339(seconds: u64) -> String {
     let timestamp = i64::try_from(seconds).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
     timestamp.unwrap_or(jiff::Timestamp::MAX).to_string()
 }

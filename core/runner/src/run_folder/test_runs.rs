@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use test_output::summary::FailedCase;
 
+use super::node_text::excerpt;
+
 /// A command of the run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -45,10 +47,31 @@ pub(crate) struct TestRun {
     /// The ids of the faults that it has requested.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusals: Option<Refusals>,
 }
 
 impl TestRun {
     pub const FILE: &str = "test-runs.jsonl";
+}
+
+/// The faults that one run of a command has requested in vain, without the optional ones.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Refusals {
+    pub count: u64,
+    pub first_reason: String,
+    /// Whether the command has skipped a test for each.
+    pub is_excused: bool,
+}
+
+impl Refusals {
+    pub fn add(&mut self, why: &str) {
+        if self.count == 0 {
+            self.first_reason = excerpt(why);
+        }
+        self.count += 1;
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

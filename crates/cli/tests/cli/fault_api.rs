@@ -29,9 +29,23 @@ fn requested_faults_repeat_in_virtual_time() {
         bench.digest()
     };
     assert_eq!(digest(), digest());
-    run(&bench, "is_refused", &["system.nodes=2"]).expect(0);
+    run(&bench, "is_refused", &["system.nodes=2"]).expect(2).says(&["without a fault that it requested"]);
+    run(&bench, "is_impossible false 0", &["system.nodes=2"]).expect(2).says(&["is not possible"]);
+    run(&bench, "is_impossible true 0", &["system.nodes=2"]).expect(0);
+    run(&bench, "is_impossible false 1", &["system.nodes=2"]).expect(0);
     run(&bench, "meets_nothing false", &[]).expect(2);
     run(&bench, "meets_nothing true", &[]).expect(0);
+}
+
+#[test]
+#[ignore = "needs redis-server: cargo xtask test"]
+fn probes_neither_prove_a_fault_nor_use_it_up() {
+    testkit::require!(virtual time);
+    testkit::require!(PROGRAMS);
+    let bench = prepare(Bench::new(), REDIS);
+    let leader = r#"system.leader={ send = "ROLE\r\n", expect = "master" }"#;
+    let ready = r#"system.ready={ send = "PING\r\n", expect = "PONG" }"#;
+    run(&bench, "waits_beside_probes {addr}", &[leader, ready]).expect(0);
 }
 
 #[test]

@@ -40,6 +40,31 @@ is_refused() {
     call GET x/faults '' 'status 403'
 }
 
+# is_impossible OPTIONAL SKIPS
+is_impossible() {
+    call POST /faults "{\"kind\": \"bandwidth\", \"target\": \"n1\", \"optional\": $1}" 'status 501'
+    echo "1 passed, $2 skipped in 0.01s"
+}
+
+restarts() {
+    call POST /faults '{"kind": "kill", "target": "n1"}' 'status 201'
+    call DELETE "/faults/$1" '' '"not_ready":[]'
+    sleep 0.3
+}
+
+waits_beside_probes() {
+    call POST /faults '{"kind": "delay", "from": "clients", "target": "n1", "optional": true}' 'status 201'
+    sleep 0.3
+    restarts 2
+    call DELETE /faults/1 '' '"proven":false'
+    call POST /faults '{"kind": "lost-reply", "target": "n1", "share": "100%", "limit": 1}' 'status 201'
+    restarts 4
+    is_broken "$1"
+    restarts 5
+    answers "$1"
+    call DELETE /faults/3 '' '"proven":true'
+}
+
 dies() {
     echo "$ASSIZE_API" >address
     call POST /faults '{"kind": "power-cut", "target": "n1"}' 'status 201'

@@ -37,6 +37,8 @@ mod fault_api;
 mod fault_table;
 mod findings;
 mod fixtures;
+mod flaky_tests;
+mod foreground;
 mod hosts;
 mod http_errors;
 mod http_stores;

@@ -9,6 +9,7 @@ use plan::{DurationRange, Share, Table};
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Holds threads at functions of their program, by breakpoints.
 pub static HOLD: FaultKind = FaultKind {
@@ -32,11 +33,19 @@ pub static HOLD: FaultKind = FaultKind {
         field("alone", "`true` or `false`", "`false`", "whether other threads pass while one is held"),
         field("consecutive", "whole number", "`1`", "how many calls of a function count between two system calls"),
         field("limit", "whole number", "none", "how many calls of each function count in all"),
+        field("skip", "whole number", "none", "how many of those pass before any is held"),
+        field("total", "duration", "none", "no further thread is held once the times add up to this"),
         field(
             "atomic",
             "whole number",
             "none",
             "a thread waits after its nth atomic instruction from the entry, which finds locks that are inlined",
+        ),
+        field(
+            "steps",
+            "whole number",
+            "none",
+            "a thread first runs a random number of instructions up to this, which finds windows inside a function",
         ),
     ],
     read,
@@ -59,25 +68,41 @@ pub struct Hold {
     pub consecutive: usize,
     /// How many calls of each function count in all.
     pub limit: u64,
+    /// How many of those pass before any is held.
+    pub skip: u64,
+    /// No further thread is held once the spans add up to this.
+    pub total: Duration,
     /// After which atomic instruction a thread waits; 0 is the entry of the function.
     pub atomic: u32,
+    /// At most how many instructions a thread runs from there, before it waits.
+    pub steps: u16,
 }
 
 fn read(table: &Table<'_>) -> Option<Arc<dyn FaultEffect>> {
-    let functions: Vec<String> = table.or_declared(HOLD.options, "functions");
-    if functions.is_empty() || functions.iter().any(String::is_empty) {
-        table.error("functions", "`functions` must name a function", "write it like `[\"commit\"]`");
+    Some(Arc::new(Hold::from_plan(table)))
+}
+
+impl Hold {
+    /// Reads the options, and reports errors to the table.
+    pub fn from_plan(table: &Table<'_>) -> Hold {
+        let functions: Vec<String> = table.or_declared(HOLD.options, "functions");
+        if functions.is_empty() || functions.iter().any(String::is_empty) {
+            table.error("functions", "`functions` must name a function", "write it like `[\"commit\"]`");
+        }
+        let Share(share) = table.or_declared(HOLD.options, "share");
+        Hold {
+            functions,
+            span: table.or_declared(HOLD.options, "span"),
+            share,
+            is_alone: table.get_or_declared(HOLD.options, "alone"),
+            consecutive: table.get_or_declared(HOLD.options, "consecutive"),
+            limit: table.get("limit").unwrap_or(u64::MAX),
+            skip: table.get("skip").unwrap_or(0),
+            total: table.get("total").unwrap_or(Duration::MAX),
+            atomic: table.get("atomic").unwrap_or(0),
+            steps: table.get("steps").unwrap_or(0),
+        }
     }
-    let Share(share) = table.or_declared(HOLD.options, "share");
-    Some(Arc::new(Hold {
-        functions,
-        span: table.or_declared(HOLD.options, "span"),
-        share,
-        is_alone: table.get_or_declared(HOLD.options, "alone"),
-        consecutive: table.get_or_declared(HOLD.options, "consecutive"),
-        limit: table.get("limit").unwrap_or(u64::MAX),
-        atomic: table.get("atomic").unwrap_or(0),
-    }))
 }
 
 impl FaultEffect for Hold {

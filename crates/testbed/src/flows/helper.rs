@@ -3,7 +3,8 @@
 //! A rule drops a packet and logs it to [`LOG_GROUP`]. With a [`queue_prefix`](super::queue_prefix)
 //! the helper sends it again later, and with the prefix `reset` it sends a reset in its place. For
 //! each line `PORT PEER...` of its input it resets connections, and prints their number. Port 0
-//! means all. Lines and prefixes that start with `payload` are for [`PayloadFaults`].
+//! means all. Lines and prefixes that start with `payload` are for [`PayloadFaults`], and those with
+//! `toxic` for the [`ToxicRelay`].
 //!
 //! A DNS query whose prefix is a [`DnsAnswer`], such as `dns fail`, gets that answer.
 
@@ -15,13 +16,15 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use base::thread::lock;
-use base::{Seed, Time};
+use base::{Rng, Seed, Time};
 use fault::DnsAnswer;
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SendFlags, SocketType, ipproto};
 
-use super::payload_faults::{MarkedPacket, PAYLOAD, PayloadFaults};
+use super::payload_faults::{MarkedPacket, PAYLOAD, PayloadFaults, sendable};
 use super::queue::PacketQueues;
+use super::toxic_control::{TOXIC_MARK, TOXIC_PREFIX, ToxicRequest};
+use super::toxic_relay::ToxicRelay;
 use super::{connections, packet};
 use crate::namespaces::netlink::{Netlink, attribute, attributes};
 
@@ -60,15 +63,25 @@ pub fn serve(_arguments: &[String], input: &mut dyn BufRead, output: &mut dyn Wr
     let relay_raw = open_raw()?;
     add_discard_routes().map_err(|error| io::Error::other(format!("packets cannot be routed by mark: {error}")))?;
     let (sender, logged) = mpsc::sync_channel(MAX_UNREAD_PACKETS);
+    let waker = sender.clone();
     base::thread::spawn(move || read_log(&log, &sender));
     let payload_faults = Arc::new(Mutex::new(PayloadFaults::default()));
     let shared = Arc::clone(&payload_faults);
-    base::thread::spawn(move || relay(&logged, &relay_raw, &shared));
+    let toxics = Arc::new(Mutex::new(ToxicRelay::default()));
+    let shared_toxics = Arc::clone(&toxics);
+    base::thread::spawn(move || relay(&logged, &relay_raw, &shared, &shared_toxics));
     writeln!(output, "ready")?;
     for line in input.lines() {
         let line = line?;
         if let Some(request) = line.strip_prefix(PAYLOAD) {
             writeln!(output, "{}", lock(&payload_faults).replace(request, |held| send_all(&raw, &held))?)?;
+            continue;
+        }
+        if let Some(request) = line.strip_prefix(TOXIC_PREFIX) {
+            let answer = serde_json::from_str::<ToxicRequest>(request)?.apply(&mut lock(&toxics));
+            // If the channel is full, the thread is awake anyway.
+            let _ = waker.try_send(LoggedPacket { prefix: TOXIC_PREFIX.into(), bytes: Vec::new() });
+            writeln!(output, "{answer}")?;
             continue;
         }
         let port = line.split(' ').next().and_then(|port| port.parse().ok()).filter(|port| *port != 0);
@@ -114,13 +127,19 @@ fn read_log(log: &Netlink, logged: &SyncSender<LoggedPacket>) {
 }
 
 /// Sends each logged packet when it is due, or its reset at once.
-fn relay(logged: &Receiver<LoggedPacket>, raw: &OwnedFd, payload_faults: &Mutex<PayloadFaults>) {
+fn relay(
+    logged: &Receiver<LoggedPacket>,
+    raw: &OwnedFd,
+    payload_faults: &Mutex<PayloadFaults>,
+    toxics: &Mutex<ToxicRelay>,
+) {
     let epoch = Instant::now();
     let now = || Time::ZERO + epoch.elapsed();
     let mut queues = PacketQueues::default();
     let mut rng = Seed(0).rng();
     loop {
-        let next_due = queues.next_due().into_iter().chain(lock(payload_faults).next_due()).min();
+        let timers = [queues.next_due(), lock(payload_faults).next_due(), lock(toxics).next_due()];
+        let next_due = timers.into_iter().flatten().min();
         match logged.recv_timeout(next_due.map_or(Duration::MAX, |due| due.since(now()))) {
             Ok(query) if query.prefix.starts_with("dns ") => answer_query(&query, raw),
             Ok(LoggedPacket { prefix, bytes }) if prefix == "reset" => {
@@ -129,16 +148,31 @@ fn relay(logged: &Receiver<LoggedPacket>, raw: &OwnedFd, payload_faults: &Mutex<
             Ok(LoggedPacket { prefix, bytes }) if prefix.starts_with(PAYLOAD) => {
                 send_all(raw, &lock(payload_faults).accept(now(), &prefix, &bytes, &mut rng));
             }
+            Ok(LoggedPacket { prefix, bytes }) if prefix == TOXIC_PREFIX => {
+                apply_toxics(&mut lock(toxics), now(), Some(&bytes), &mut rng, raw);
+            }
             Ok(LoggedPacket { prefix, bytes }) => queues.accept(now(), &prefix, &bytes, &mut rng),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
         send_all(raw, &lock(payload_faults).take_due(now()));
+        apply_toxics(&mut lock(toxics), now(), None, &mut rng, raw);
         while let Some((mark, mut bytes)) = queues.take_due(now()) {
             packet::set_checksums(&mut bytes);
             send(raw, mark, &bytes);
         }
     }
+}
+
+fn apply_toxics(toxics: &mut ToxicRelay, now: Time, packet: Option<&[u8]>, rng: &mut Rng, raw: &OwnedFd) {
+    let mut forged = Vec::new();
+    toxics.advance(now, rng, &mut forged);
+    if let Some(packet) = packet
+        && toxics.accept(now, packet, rng, &mut forged)
+    {
+        send_all(raw, &sendable(TOXIC_MARK, packet));
+    }
+    forged.iter().for_each(|packet| send(raw, TOXIC_MARK, packet));
 }
 
 fn answer_query(query: &LoggedPacket, raw: &OwnedFd) {

@@ -41,6 +41,12 @@ pub(crate) fn has_data(packet: &[u8]) -> bool {
     matches!(transport(packet), Some((TCP, start)) if packet.len() > start + 4 * usize::from(packet[start + 12] >> 4))
 }
 
+/// The window of a TCP packet, not scaled.
+pub(super) fn window(packet: &[u8]) -> u16 {
+    let Some((TCP, start)) = transport(packet) else { return 0 };
+    u16::from_be_bytes([packet[start + 14], packet[start + 15]])
+}
+
 /// Whether it accepts a TCP connection.
 pub(crate) fn is_syn_ack(packet: &[u8]) -> bool {
     matches!(transport(packet), Some((TCP, start)) if packet[start + 13] & SYN_AND_ACK == SYN_AND_ACK)

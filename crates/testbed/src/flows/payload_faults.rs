@@ -98,7 +98,7 @@ impl MarkedInterceptor {
     }
 }
 
-fn sendable(mark: u32, packet: &[u8]) -> Vec<MarkedPacket> {
+pub(super) fn sendable(mark: u32, packet: &[u8]) -> Vec<MarkedPacket> {
     let mut segments = packet::segments(packet);
     segments.iter_mut().for_each(|segment| packet::set_checksums(segment));
     segments.into_iter().map(|segment| (mark, segment)).collect()

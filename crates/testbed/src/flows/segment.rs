@@ -63,6 +63,10 @@ impl<'a> TcpSegment<'a> {
 
     /// A packet without options, and with the largest window.
     pub fn to_packet(&self) -> Vec<u8> {
+        self.to_packet_with(u16::MAX)
+    }
+
+    pub fn to_packet_with(&self, window: u16) -> Vec<u8> {
         // Version 4, and a header of five words.
         let mut bytes = vec![0x45, 0];
         bytes.extend((40 + self.data.len() as u16).to_be_bytes());
@@ -75,10 +79,37 @@ impl<'a> TcpSegment<'a> {
         bytes.extend(self.sequence.to_be_bytes());
         bytes.extend(self.ack.to_be_bytes());
         // Five words, the flags, the window, the checksum and the urgent pointer.
-        bytes.extend([5 << 4, self.flags, 0xff, 0xff, 0, 0, 0, 0]);
+        bytes.extend([5 << 4, self.flags]);
+        bytes.extend(window.to_be_bytes());
+        bytes.extend([0; 4]);
         bytes.extend(self.data);
         packet::set_checksums(&mut bytes);
         bytes
+    }
+
+    /// Its header, with the option that acknowledges data after a gap (RFC 2018).
+    pub fn to_selective_ack(&self, window: u16, received: &SegmentData) -> Vec<u8> {
+        // Two bytes of padding, the kind and the length.
+        let option = [[1, 1, 5, 10], received.sequence.to_be_bytes(), received.end().to_be_bytes()];
+        let mut bytes = TcpSegment { data: option.as_flattened(), ..*self }.to_packet_with(window);
+        // The header has eight words.
+        bytes[32] = 8 << 4;
+        packet::set_checksums(&mut bytes);
+        bytes
+    }
+}
+
+/// A part of a stream.
+pub(super) struct SegmentData {
+    pub sequence: u32,
+    pub bytes: Vec<u8>,
+    pub has_fin: bool,
+}
+
+impl SegmentData {
+    /// The sequence number after its data and its FIN.
+    pub fn end(&self) -> u32 {
+        self.sequence.wrapping_add(self.bytes.len() as u32 + u32::from(self.has_fin))
     }
 }
 

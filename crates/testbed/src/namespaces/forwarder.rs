@@ -1,6 +1,6 @@
 //! Decides whether and when each frame leaves the switch. This module does no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use sut::LinkCounters;
 use super::host::{Host, LinkId};
 use crate::flows::interceptor::{PayloadFilter, PayloadInterceptor};
 use crate::flows::packet;
+use crate::flows::toxic_relay::ToxicRelay;
 
 /// The memory for waiting frames: a second of delay at 1 Gbit/s.
 const MAX_QUEUED_BYTES: usize = 128 << 20;
@@ -79,6 +80,9 @@ pub struct Forwarder {
     pub links: BTreeMap<LinkId, Link>,
     flows: FlowFilter,
     payload_faults: BTreeMap<FlowKey, InterceptedFlow>,
+    pub toxics: ToxicRelay,
+    /// The packets of `toxics`, which leave at once.
+    relayed: VecDeque<Vec<u8>>,
     /// When the latest frame came.
     last_accepted: Time,
     /// Frames that were dropped because the queue had no memory left.
@@ -98,6 +102,8 @@ impl Forwarder {
             links,
             flows: FlowFilter::default(),
             payload_faults: BTreeMap::new(),
+            toxics: ToxicRelay::default(),
+            relayed: VecDeque::new(),
             last_accepted: Time::ZERO,
             overruns: 0,
             queue: BTreeMap::new(),
@@ -119,7 +125,10 @@ impl Forwarder {
     pub fn end_flow(&mut self, fault: u32, to: NodeId) -> Result<u64, String> {
         match self.end_payload_flow(fault, to) {
             Some(filter) => filter.outcome(),
-            None => Ok(self.flows.end(fault, to)),
+            None => {
+                let toxic_hits = self.toxics.end(fault, Some(Host::of_node(to).ip().into()));
+                Ok(toxic_hits.unwrap_or_else(|| self.flows.end(fault, to)))
+            }
         }
     }
 
@@ -150,11 +159,32 @@ impl Forwarder {
     /// When the next frame is due.
     pub fn next_due(&self) -> Option<Time> {
         let delayed = self.payload_faults.values().filter_map(|it| it.interceptor.next_due());
-        delayed.chain(self.queue.first_key_value().map(|((arrival, _), _)| *arrival)).min()
+        let relayed = if self.relayed.is_empty() { self.toxics.next_due() } else { Some(Time::ZERO) };
+        delayed.chain(relayed).chain(self.queue.first_key_value().map(|((arrival, _), _)| *arrival)).min()
     }
 
     /// Takes a frame that is due, addressed to its receiver.
     pub fn take_due(&mut self, now: Time) -> Option<Vec<u8>> {
+        while self.relayed.is_empty() {
+            let mut forged = Vec::new();
+            self.toxics.advance(now, &mut self.rng, &mut forged);
+            let frame = self.take_arrived(now);
+            let packet = frame.as_deref().and_then(ipv4_packet);
+            let passes = packet.is_none_or(|packet| self.toxics.accept(now, packet, &mut self.rng, &mut forged));
+            self.relayed.extend(forged);
+            match frame {
+                Some(frame) if passes => return Some(frame),
+                Some(_) => {}
+                None => break,
+            }
+        }
+        let packet = self.relayed.pop_front()?;
+        // The last bytes of its addresses.
+        Some(ipv4_frame((Host(packet[15]), Host(packet[19])), &packet))
+    }
+
+    /// Takes a frame that has crossed its link.
+    fn take_arrived(&mut self, now: Time) -> Option<Vec<u8>> {
         for (key, frames) in Vec::from_iter(self.payload_faults.iter_mut().map(|(key, it)| (*key, it.take_due(now)))) {
             self.pass_on(now, key, frames);
         }
@@ -233,7 +263,7 @@ impl Forwarder {
 impl InterceptedFlow {
     /// The frames that the fault sends in place of this one; `None` if it passes.
     fn intercept(&mut self, now: Time, link: LinkId, frame: &[u8], rng: &mut Rng) -> Option<Vec<(LinkId, Vec<u8>)>> {
-        let bytes = frame[ETHERNET_HEADER_BYTES - IPV4.len()..].strip_prefix(&IPV4)?;
+        let bytes = ipv4_packet(frame)?;
         let direction = self.flow.direction(&flow_packet(link, bytes))?;
         let forged = self.interceptor.intercept(now, direction, bytes, rng)?;
         self.links.insert(source_address(bytes)?, link);
@@ -251,6 +281,10 @@ impl InterceptedFlow {
         };
         self.interceptor.take_due(now).into_iter().filter_map(to_frame).collect()
     }
+}
+
+fn ipv4_packet(frame: &[u8]) -> Option<&[u8]> {
+    frame[ETHERNET_HEADER_BYTES - IPV4.len()..].strip_prefix(&IPV4)
 }
 
 fn source_address(packet: &[u8]) -> Option<[u8; 4]> {

@@ -113,7 +113,7 @@ impl SwitchState {
         let received = frames.map(|frame| self.forwarder.accept(now(), frame)).count();
         let due = std::iter::from_fn(|| self.forwarder.take_due(now())).take(2 * BATCH);
         self.forwarder.overruns += due.filter(|frame| self.port.send(frame).is_err()).count() as u64;
-        if received < BATCH {
+        if received < BATCH && self.forwarder.toxics.is_idle() {
             self.restore_healed_links();
         }
         self.forwarder.next_due().map(|due| due.since(now()))

@@ -3,19 +3,20 @@
 //! A breakpoint is a trap in the process's private copy of its code. A thread that hits one gets
 //! the original code back and goes on. If a hold still needs the breakpoint, it is written again at
 //! that thread's next stop: no other thread runs meanwhile, so nothing has to be single-stepped.
-//! Only a hold that counts consecutive calls, or atomic instructions, needs single steps.
+//! Only a hold that counts consecutive calls, or instructions, needs single steps.
 //!
 //! A hit takes no virtual time, so a run is the same with breakpoints unless they hold a thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use base::{Rng, Time};
+use base::Time;
 use fault::Hold;
 
 use super::code_patches::{BreakpointSite, WritableCode};
-use super::holds::{ActiveHolds, FunctionId, HoldPoint, LOCK, WAKE, call_group};
+use super::holds::{ActiveHolds, FunctionId, HoldDraws, HoldPoint, LOCK, WAKE, call_group};
 use super::symbols::Module;
+use super::test_processes::TestProcesses;
 use crate::arch::{Registers, breakpoint, emulate_step, nr};
 use crate::data::{FirstCall, HoldStats, ModuleCoverage};
 use crate::ids::{NodeIndex, PerThread, Pid, ThreadId, Tid};
@@ -49,6 +50,7 @@ const MAX_STEPS: usize = 200;
 
 #[derive(Default)]
 pub(crate) struct FunctionBreakpoints {
+    pub tests: TestProcesses,
     modules: Vec<Module>,
     /// The indices of the modules, by the device, inode and path of their files.
     files: BTreeMap<[String; 3], usize>,
@@ -97,8 +99,8 @@ struct CodeMapping {
 
 /// Holds and recording.
 impl FunctionBreakpoints {
-    pub fn begin_hold(&mut self, id: u32, node: NodeIndex, options: &Hold, rng: Rng, processes: &Processes) {
-        self.holds.begin(id, node, options, rng);
+    pub fn begin_hold(&mut self, id: u32, node: NodeIndex, options: &Hold, draws: HoldDraws, processes: &Processes) {
+        self.holds.begin(id, node, options, draws);
         self.write_breakpoints_on(node, processes);
     }
 
@@ -135,15 +137,68 @@ impl FunctionBreakpoints {
     }
 }
 
+/// Test commands.
+impl FunctionBreakpoints {
+    pub fn can_race_in_test(&self, thread: &Thread, processes: &Processes) -> bool {
+        self.tests.peers(thread, processes) > 0
+    }
+
+    /// A thread has created another, or has forked. Both may race before their next system call.
+    pub fn cloned(&mut self, child: &Thread, creator: &Thread, processes: &Processes) {
+        self.tests.inherit(child.process, creator.process);
+        if !self.needs_breakpoints(creator, processes) || !self.tests.contains(creator) {
+            return;
+        }
+        let is_first_peer = self.tests.peers(creator, processes) == 1;
+        for thread in [creator].into_iter().chain(child.is_main().then_some(child)) {
+            // A thread without a peer takes out the breakpoints that it meets.
+            if is_first_peer {
+                self.code.remove(&thread.process);
+            }
+            if !self.is_current(thread.process) {
+                self.write_breakpoints(thread);
+            }
+        }
+    }
+
+    /// What tests have run while they could race, by module. System calls have the empty name.
+    pub fn test_places(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let mut places = BTreeMap::<String, BTreeSet<String>>::new();
+        for point in &self.tests.reached {
+            let (module, name) = match *point {
+                HoldPoint::Call(group) => (String::new(), group.to_string()),
+                HoldPoint::Function(id) => {
+                    let module = &self.modules[id.module];
+                    (module.name.clone(), module.show(&module.functions[id.function]))
+                }
+            };
+            places.entry(module).or_default().insert(name);
+        }
+        places
+    }
+
+    /// Interpreters count too, since the tests' own code runs in them.
+    fn unreached_by_tests(&self, module: usize) -> impl Iterator<Item = usize> {
+        let functions = &self.modules[module].functions;
+        let needs_name = self.runtimes.contains(&module);
+        (0..functions.len()).filter(move |&function| {
+            let point = HoldPoint::Function(FunctionId { module, function });
+            (!needs_name || functions[function].has_name()) && !self.tests.reached.contains(&point)
+        })
+    }
+}
+
 /// Holds around system calls, which need no breakpoint.
 impl FunctionBreakpoints {
     /// A thread under test has entered a call. Returns for how long it is held before it.
     pub fn enter_call(&mut self, thread: &Thread, now: Time) -> Option<i64> {
-        if !self.is_recording && self.holds.is_empty() {
+        if !self.is_recording && !self.tests.is_recording && self.holds.is_empty() {
             return None;
         }
         let group = call_group(thread.request())?;
-        if self.is_recording {
+        if self.tests.contains(thread) {
+            self.tests.reached.extend(self.tests.is_recording.then_some(HoldPoint::Call(group)));
+        } else if self.is_recording {
             self.reached_calls.insert(group);
         }
         let (id, hold) = self.holds.at(thread.node, HoldPoint::Call(group))?;
@@ -182,6 +237,7 @@ impl FunctionBreakpoints {
     /// A process has exited, or executed another program.
     pub fn forget_code(&mut self, process: Pid) {
         self.code.remove(&process);
+        self.tests.forget(process);
     }
 
     /// A process may lack breakpoints, as after it has opened a library.
@@ -193,14 +249,21 @@ impl FunctionBreakpoints {
 
     /// Gives a process its breakpoints once it has loaded new code. Call before each system call.
     pub fn update(&mut self, thread: &Thread, processes: &Processes) {
-        let is_needed = self.is_recording || !self.holds.is_empty();
-        if is_needed
+        if self.needs_breakpoints(thread, processes)
             && !self.is_current(thread.process)
             && !LOADING_CALLS.contains(&thread.request().number)
-            && processes.is_under_test(thread)
         {
             self.write_breakpoints(thread);
         }
+    }
+
+    fn needs_breakpoints(&self, thread: &Thread, processes: &Processes) -> bool {
+        let Some(executable) = self.tests.executable(thread) else {
+            return (self.is_recording || !self.holds.is_empty()) && processes.is_under_test(thread);
+        };
+        (self.tests.is_recording || !self.holds.is_empty())
+            && !SHELLS.contains(&executable)
+            && self.can_race_in_test(thread, processes)
     }
 
     fn is_current(&self, process: Pid) -> bool {
@@ -234,7 +297,11 @@ impl FunctionBreakpoints {
         let module = &self.modules[mapping.module];
         let mut wanted = self.holds.functions_in(thread.node, mapping.module, module);
         let is_new = self.code.get(&thread.process).is_none_or(|code| !code.mappings.contains(mapping));
-        if self.is_recording && is_new && !self.runtimes.contains(&mapping.module) {
+        if self.tests.contains(thread) {
+            if self.tests.is_recording && is_new {
+                wanted.extend(self.unreached_by_tests(mapping.module));
+            }
+        } else if self.is_recording && is_new && !self.runtimes.contains(&mapping.module) {
             let is_reached = |function| self.reached.contains_key(&FunctionId { module: mapping.module, function });
             wanted.extend((0..module.functions.len()).filter(|function| !is_reached(*function)));
         }
@@ -264,10 +331,14 @@ impl FunctionBreakpoints {
 /// Hits.
 impl FunctionBreakpoints {
     /// Handles a thread's `SIGTRAP`; `None` if none of these breakpoints has caused it.
-    pub fn hit(&mut self, thread: &Thread, now: Time) -> Option<FunctionHit> {
+    pub fn hit(&mut self, thread: &Thread, processes: &Processes, now: Time) -> Option<FunctionHit> {
         let (site, function) = self.rewind_to_breakpoint(thread)?;
         let point = HoldPoint::Function(function);
         let was_held = self.held_at[thread.id].take_if(|address| *address == site.address).is_some();
+        if self.tests.contains(thread) && !self.can_race_in_test(thread, processes) {
+            site.remove(thread.tid);
+            return Some(FunctionHit::Passes);
+        }
         self.lift(thread, site, function, now);
         let Some((id, hold)) = self.holds.at(thread.node, point) else { return Some(FunctionHit::Passes) };
         let Hold { consecutive, atomic, .. } = hold.options;
@@ -277,20 +348,26 @@ impl FunctionBreakpoints {
                 self.pass(thread, site, consecutive).map_or_else(FunctionHit::Stopped, |()| FunctionHit::Passes),
             );
         };
-        match self.step_past_atomics(thread, atomic, now) {
+        let steps = hold.draw_steps();
+        match self.step_to_hold(thread, atomic, steps, now) {
             Ok(true) => self.holds.count_held(id, thread.node, now, span),
             Ok(false) => return Some(FunctionHit::Passes),
             Err(stop) => return Some(FunctionHit::Stopped(stop)),
         }
         let module = &self.modules[function.module];
         log::debug!("{thread}: is held for {span} ns at `{}`", module.show(&module.functions[function.function]));
-        self.held_at[thread.id] = (atomic == 0).then_some(site.address);
+        self.held_at[thread.id] = (atomic == 0 && steps == 0).then_some(site.address);
         Some(FunctionHit::Held(span))
     }
 
     /// Records a call, and takes its breakpoint out until the thread's next stop.
     fn lift(&mut self, thread: &Thread, site: BreakpointSite, function: FunctionId, now: Time) {
-        if self.is_recording && !self.runtimes.contains(&function.module) && !self.reached.contains_key(&function) {
+        if self.tests.contains(thread) {
+            self.tests.reached.extend(self.tests.is_recording.then_some(HoldPoint::Function(function)));
+        } else if self.is_recording
+            && !self.runtimes.contains(&function.module)
+            && !self.reached.contains_key(&function)
+        {
             self.first_calls_in_a_row += 1;
             let is_near_lock = self.first_calls_in_a_row <= MAX_LOCK_DISTANCE
                 && matches!(call_group(thread.request()), Some(LOCK | WAKE));
@@ -310,6 +387,26 @@ impl FunctionBreakpoints {
             site.insert(thread.tid);
         }
         Ok(())
+    }
+
+    /// Runs a thread from the entry of a function to where it waits. Returns whether there is such a place.
+    fn step_to_hold(&mut self, thread: &Thread, atomics: u32, steps: u64, now: Time) -> Result<bool, Stop> {
+        if !self.step_past_atomics(thread, atomics, now)? {
+            return Ok(false);
+        }
+        for _ in 0..steps {
+            let registers = Registers::read(thread.tid).ok_or(Stop::Exited(None))?;
+            let address = registers.instruction_pointer();
+            if let Some((site, function)) = self.function_at(thread, address) {
+                self.lift(thread, site, function, now);
+            }
+            // The vDSO is in no file. A thread that waits in the middle of it could set the clock back.
+            if self.mapping_at(thread, address).is_none() || !registers.can_step(thread.memory()) {
+                break;
+            }
+            single_step(thread.tid)?;
+        }
+        Ok(true)
     }
 
     /// Returns whether the thread has executed so many atomic instructions before any system call.
@@ -356,8 +453,12 @@ impl FunctionBreakpoints {
         Some(found)
     }
 
+    fn mapping_at(&self, thread: &Thread, address: u64) -> Option<&CodeMapping> {
+        self.code.get(&thread.process)?.mappings.iter().find(|it| it.addresses.contains(&address))
+    }
+
     fn function_at(&self, thread: &Thread, address: u64) -> Option<(BreakpointSite, FunctionId)> {
-        let mapping = self.code.get(&thread.process)?.mappings.iter().find(|it| it.addresses.contains(&address))?;
+        let mapping = self.mapping_at(thread, address)?;
         let module = &self.modules[mapping.module];
         let function = module.find(address - mapping.addresses.start + mapping.offset)?;
         let site = mapping.site(module, function)?;

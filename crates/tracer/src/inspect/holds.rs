@@ -2,8 +2,9 @@
 //! calls they hold.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use base::{Rng, Time};
+use base::{Rng, Seed, Time};
 use fault::Hold;
 
 use super::symbols::Module;
@@ -53,6 +54,15 @@ pub(super) fn call_group(Request { number, args }: Request) -> Option<&'static s
     }
 }
 
+/// Where the draws of a hold come from.
+#[derive(Clone, Copy)]
+pub(crate) enum HoldDraws {
+    /// One after another.
+    InSequence(Seed),
+    /// From the name and the number of each call. Holding fewer calls then leaves the others as they were.
+    ByCall(Seed),
+}
+
 /// By the id of the fault and the node.
 #[derive(Default)]
 pub(super) struct ActiveHolds(BTreeMap<(u32, NodeIndex), ActiveHold>);
@@ -60,6 +70,9 @@ pub(super) struct ActiveHolds(BTreeMap<(u32, NodeIndex), ActiveHold>);
 pub(super) struct ActiveHold {
     pub options: Hold,
     pub rng: Rng,
+    draws: HoldDraws,
+    /// The name by which the options chose each point.
+    names: BTreeMap<HoldPoint, String>,
     stats: HoldStats,
     /// When the thread that it has held last goes on.
     held_until: Time,
@@ -70,13 +83,14 @@ pub(super) struct ActiveHold {
 }
 
 impl ActiveHolds {
-    pub fn begin(&mut self, id: u32, node: NodeIndex, options: &Hold, rng: Rng) {
+    pub fn begin(&mut self, id: u32, node: NodeIndex, options: &Hold, draws: HoldDraws) {
+        let (HoldDraws::InSequence(seed) | HoldDraws::ByCall(seed)) = draws;
         log::debug!("{node}: hold {id} begins at {} functions", options.functions.len());
         let mut stats = HoldStats::default();
-        let mut points = BTreeMap::new();
+        let mut names = BTreeMap::new();
         for name in &options.functions {
             match CALL_GROUPS.iter().find(|(group, _)| group == name) {
-                Some((group, _)) => _ = points.insert(HoldPoint::Call(group), 0),
+                Some((group, _)) => _ = names.insert(HoldPoint::Call(group), name.clone()),
                 None => stats.unknown.push(name.clone()),
             }
         }
@@ -84,10 +98,12 @@ impl ActiveHolds {
             (id, node),
             ActiveHold {
                 options: options.clone(),
-                rng,
+                rng: seed.rng(),
+                draws,
                 stats,
                 held_until: Time::ZERO,
-                points,
+                points: names.keys().map(|point| (*point, 0)).collect(),
+                names,
                 searched: BTreeSet::new(),
             },
         );
@@ -114,6 +130,10 @@ impl ActiveHolds {
         if let Some(hold) = self.0.get_mut(&(id, node)) {
             hold.stats.held += 1;
             hold.held_until = Time(now.0 + span as u64);
+            hold.stats.held_for = hold.stats.held_for.saturating_add(Duration::from_nanos(span as u64));
+            if hold.stats.held_for >= hold.options.total {
+                hold.points.clear();
+            }
         }
     }
 
@@ -144,18 +164,31 @@ impl ActiveHold {
         }
         let calls = self.points.entry(point).or_default();
         *calls += 1;
-        if *calls >= self.options.limit {
+        let number = *calls;
+        if number >= self.options.limit {
             self.points.remove(&point);
         }
-        if !self.rng.chance(self.options.share) {
+        if let (HoldDraws::ByCall(seed), Some(name)) = (self.draws, self.names.get(&point)) {
+            self.rng = seed.derive(name).nth(number).rng();
+        }
+        if number <= self.options.skip || !self.rng.chance(self.options.share) {
             return None;
         }
         let span = self.rng.duration(self.options.span.min..=self.options.span.max);
         Some(span.as_nanos().min(MAX_HOLD_NS) as i64)
     }
 
+    /// Draws how many instructions a thread runs before it waits. Small numbers are likelier.
+    pub fn draw_steps(&mut self) -> u64 {
+        if self.options.steps == 0 {
+            return 0;
+        }
+        let most = self.options.steps >> self.rng.below(3);
+        self.rng.within(0..=u64::from(most))
+    }
+
     fn search(&mut self, index: usize, module: &Module) {
-        if !self.searched.insert(index) {
+        if !self.searched.insert(index) || self.stats.held_for >= self.options.total {
             return;
         }
         // Looking for the name of a system call would demangle every symbol.
@@ -163,7 +196,9 @@ impl ActiveHold {
         for name in self.options.functions.iter().filter(is_function) {
             for function in module.named(name) {
                 self.stats.unknown.retain(|unknown| unknown != name);
-                self.points.insert(HoldPoint::Function(FunctionId { module: index, function }), 0);
+                let point = HoldPoint::Function(FunctionId { module: index, function });
+                self.points.insert(point, 0);
+                self.names.insert(point, name.clone());
             }
         }
     }

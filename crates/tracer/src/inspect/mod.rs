@@ -16,12 +16,14 @@ mod observer;
 mod output;
 pub(crate) mod stacks;
 mod symbols;
+mod test_processes;
 mod unmodelled;
 
 use self::call_log::CallLog;
 pub(crate) use self::checkpoints::Checkpoints;
 use self::crashes::Crashes;
 pub(crate) use self::functions::{FunctionBreakpoints, FunctionHit};
+pub(crate) use self::holds::HoldDraws;
 use self::host_files::HostFiles;
 pub(crate) use self::observer::Observer;
 pub(crate) use self::output::Output;
@@ -36,6 +38,8 @@ pub(crate) struct Inspection {
     pub checkpoints: Checkpoints,
     pub crashes: Crashes,
     pub functions: FunctionBreakpoints,
+    /// The frames of the threads of tests that were held, if those are wanted.
+    pub held_stacks: Option<Vec<Vec<String>>>,
     pub host_files: HostFiles,
     pub observer: Observer,
     pub output: Output,
@@ -51,6 +55,7 @@ impl Inspection {
             checkpoints: Checkpoints::new(nodes),
             crashes: Crashes::default(),
             functions: FunctionBreakpoints::default(),
+            held_stacks: None,
             host_files: HostFiles::default(),
             observer: Observer::new(nodes),
             output: Output::default(),

@@ -26,6 +26,12 @@ pub(crate) struct Function {
     symbols: Vec<Box<str>>,
 }
 
+impl Function {
+    pub fn has_name(&self) -> bool {
+        !self.symbols.is_empty()
+    }
+}
+
 /// A part of a file that is loaded.
 pub(crate) struct Segment {
     address: u64,

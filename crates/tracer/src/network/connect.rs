@@ -3,13 +3,14 @@
 //! During the virtual handshake a program's socket is connecting to a black hole. The tracer then
 //! redirects it to a proxy or to a closed port, so the kernel reports every state and error itself.
 
-use std::net::{SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
 use log::debug;
 use rustix::io::Errno;
 use rustix::net;
 
+use super::address::or_localhost;
 use super::endpoints::{Endpoint, EndpointId, Owner, Proxy};
 use super::host::Unaccepted;
 use super::listeners::Backlog;
@@ -94,6 +95,7 @@ impl Network {
     ) -> Result<(), Errno> {
         let local = self.hosts[node].ensure_bound(file)?;
         set_writable(file, true);
+        let to = self.behind_published_port(env, node, to).map_or(to, SocketAddr::V4);
         let remote = match self.route(node, to, env.unmodelled) {
             Route::Kernel => return self.connect_loopback(env, node, socket, file, to),
             Route::Gateway(_) => return Err(Errno::NETUNREACH),
@@ -110,6 +112,24 @@ impl Network {
             self.sockets.begin_connection(socket, Role::Remote(id), Some(remote));
         }
         result
+    }
+
+    pub fn publish_port(&mut self, local: SocketAddrV4, target: SocketAddrV4) {
+        self.topology.published_ports.insert(local, target);
+    }
+
+    /// Where a published port leads, unless a program of the clients' node listens there itself.
+    fn behind_published_port(&mut self, env: &mut NetworkEnv, node: NodeIndex, to: SocketAddr) -> Option<SocketAddrV4> {
+        if node != self.client_node {
+            return None;
+        }
+        let ip = match or_localhost(to.ip()) {
+            IpAddr::V4(ip) => ip,
+            IpAddr::V6(Ipv6Addr::LOCALHOST) => Ipv4Addr::LOCALHOST,
+            IpAddr::V6(_) => return None,
+        };
+        let target = *self.topology.published_ports.get(&SocketAddrV4::new(ip, to.port()))?;
+        (self.choose_listener(env, node, to) == Backlog::Closed).then_some(target)
     }
 
     /// A `connect` to `AF_UNSPEC` is about to dissolve a socket's association.

@@ -147,18 +147,19 @@ impl Network {
         debug!("{addresses} connects");
         let id = EndpointId(2 * self.connections_opened);
         self.connections_opened += 1;
-        self.add_endpoint(id, addresses, Tcp::new(TcpState::SynSent, options, env.clock.now()), owner);
+        let tcp = Tcp::new(TcpState::SynSent, options, env.clock.now());
+        self.add_endpoint(env, id, addresses, tcp, owner);
         self.flush(env, id);
         id
     }
 
-    fn add_endpoint(&mut self, id: EndpointId, addresses: Addresses, tcp: Tcp, owner: Owner) {
+    fn add_endpoint(&mut self, env: &mut NetworkEnv, id: EndpointId, addresses: Addresses, tcp: Tcp, owner: Owner) {
         assert_eq!(id.is_passive(), tcp.state() == TcpState::SynReceived);
         let node = addresses.local_node;
         if id.is_passive() {
             self.used_links.insert((addresses.remote_node, node));
         }
-        let endpoint = Endpoint {
+        let mut endpoint = Endpoint {
             node,
             addresses,
             tcp,
@@ -170,6 +171,7 @@ impl Network {
             last_arrival: 0,
             timer: NEVER,
         };
+        self.toxics.iter().for_each(|toxic| toxic.add_to(env, &mut endpoint, &self.links));
         let replaced = self.endpoints.insert(id, endpoint);
         assert!(replaced.is_none(), "{addresses} exists already");
     }
@@ -219,7 +221,7 @@ impl Network {
     }
 
     /// Sends an endpoint's segments, sets its timer, and shows its owner whether it can send.
-    fn flush(&mut self, env: &mut NetworkEnv, id: EndpointId) {
+    pub(super) fn flush(&mut self, env: &mut NetworkEnv, id: EndpointId) {
         let Some(endpoint) = self.endpoints.get_mut(&id) else { return };
         let Endpoint { addresses, owner, .. } = *endpoint;
         let now = env.clock.now();
@@ -230,6 +232,7 @@ impl Network {
             endpoint.timer = deadline;
             self.events.push(deadline, NetworkEvent::TcpTimer(id));
         }
+        let cut = endpoint.tcp.toxics.as_mut().and_then(|toxics| toxics.cut.take());
         let is_finished = endpoint.tcp.is_finished();
         let is_full = endpoint.tcp.room().map(|room| room < endpoint.tcp.options.min_free_bytes());
         for segment in segments {
@@ -238,6 +241,10 @@ impl Network {
             if !self.endpoints.contains_key(&id) {
                 return;
             }
+        }
+        if let Some(cut) = cut {
+            self.cut_connection(env, id, &cut);
+            return self.flush(env, id);
         }
         if is_finished {
             self.remove_endpoint(env, id, Ending::Finished);
@@ -330,7 +337,7 @@ impl Network {
             Backlog::Full => Err(Errno::AGAIN),
             Backlog::Open(listener) => {
                 let tcp = Tcp::new(TcpState::SynReceived, self.sockets.options(listener), env.clock.now());
-                self.add_endpoint(syn.receiver, syn.addresses, tcp, Owner::Nobody);
+                self.add_endpoint(env, syn.receiver, syn.addresses, tcp, Owner::Nobody);
                 Ok(())
             }
         }

@@ -45,6 +45,7 @@ impl Network {
             }
             self.abort(env, *id);
         }
+        self.begin_toxic(env, fault, &flow);
         self.calls.begin(fault, &flow);
         self.http_faults.begin(fault, &flow);
         self.links.begin_flow(fault, flow, reset.len() as u64);
@@ -63,7 +64,7 @@ impl Network {
         self.sockets.forget_node(node);
     }
 
-    fn select_endpoints(&self, matches: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {
+    pub(super) fn select_endpoints(&self, matches: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {
         self.endpoints.iter().filter(|(_, endpoint)| matches(endpoint)).map(|(id, _)| *id).collect()
     }
 }

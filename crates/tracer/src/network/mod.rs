@@ -23,6 +23,7 @@
 //! - [`routes`]: which of those a destination gets.
 //! - [`faults`]: the faults that end connections.
 //! - [`call_faults`]: the faults and breakpoints at calls.
+//! - [`toxics`]: the faults of streams.
 //!
 //! [`namespace`], [`netlink`], [`poller`] and [`real_socket`] talk to the kernel.
 
@@ -53,6 +54,7 @@ mod sockets;
 mod stream;
 mod tcp;
 mod topology;
+mod toxics;
 mod udp;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -73,6 +75,7 @@ use self::lookups::Lookups;
 use self::poller::{Poller, Watched};
 use self::sockets::{SocketId, Sockets};
 use self::topology::{Peers, Topology};
+use self::toxics::FlowToxic;
 use self::udp::Datagram;
 use crate::data::{Event, Options};
 use crate::ids::{NodeIndex, PerNode};
@@ -97,6 +100,7 @@ pub(crate) struct Network {
     pub http_faults: HttpFaults,
     pub calls: CallWatcher,
     held_data: BTreeSet<HeldData>,
+    toxics: Vec<FlowToxic>,
     pub lookups: Lookups,
     clients: Clients,
     sockets: Sockets,
@@ -152,6 +156,7 @@ impl Network {
             http_faults: HttpFaults::default(),
             calls: CallWatcher::default(),
             held_data: BTreeSet::new(),
+            toxics: Vec::new(),
             lookups: Lookups::default(),
             clients: Clients::default(),
             sockets: Sockets::new(host_count),

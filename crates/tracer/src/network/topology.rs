@@ -20,6 +20,8 @@ pub(crate) struct Topology {
     pub peers: BTreeMap<NodeIndex, Peers>,
     /// The addresses at which the clients reach a node, whichever it has now.
     published: BTreeMap<Ipv4Addr, NodeIndex>,
+    /// Where the clients' connections to these loopback addresses go.
+    pub published_ports: BTreeMap<SocketAddrV4, SocketAddrV4>,
 }
 
 impl Topology {
@@ -30,7 +32,12 @@ impl Topology {
             let interface = NetworkInterface::new(0, Ipv4Net::new_assert(ip, DEFAULT_PREFIX));
             NodeNetworks { interfaces: vec![interface], ..NodeNetworks::default() }
         };
-        Topology { nodes: PerNode::from_fn(count, attach), peers: BTreeMap::new(), published: BTreeMap::new() }
+        Topology {
+            nodes: PerNode::from_fn(count, attach),
+            peers: BTreeMap::new(),
+            published: BTreeMap::new(),
+            published_ports: BTreeMap::new(),
+        }
     }
 
     pub fn interfaces(&self, node: NodeIndex) -> &[NetworkInterface] {

@@ -13,7 +13,7 @@ use crate::data::{
     Nondeterminism, ProgramId, TracerStats, name,
 };
 use crate::ids::NodeIndex;
-use crate::inspect::{call_log, core_file, stacks};
+use crate::inspect::{HoldDraws, call_log, core_file, stacks};
 use crate::traced_calls::{CallObserver, CallUpdate};
 
 impl World {
@@ -112,8 +112,8 @@ impl World {
 
     /// From now on the threads of a node may be held at these functions.
     pub fn begin_hold(&mut self, id: u32, node: usize, options: &Hold) {
-        let rng = self.options.seed.derive("hold").nth(node as u64).nth(self.now().nanos()).rng();
-        self.inspection.functions.begin_hold(id, NodeIndex(node), options, rng, &self.processes);
+        let draws = HoldDraws::InSequence(self.options.seed.derive("hold").nth(node as u64).nth(self.now().nanos()));
+        self.inspection.functions.begin_hold(id, NodeIndex(node), options, draws, &self.processes);
     }
 
     /// Ends a hold. A thread that is held goes on when its time is over.

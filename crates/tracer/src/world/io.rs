@@ -181,6 +181,9 @@ impl World {
         if let Some(filter) = self.end_call_flow(fault, to) {
             return Ok(filter.hits());
         }
+        if let Some(hits) = self.with_network(|network, env| network.end_toxic(env, fault, to)) {
+            return Ok(hits);
+        }
         self.network.http_faults.end(fault, to).unwrap_or(Ok(count))
     }
 
@@ -255,6 +258,11 @@ impl World {
     /// [`set_networks`](World::set_networks) gives it others in the same subnets.
     pub fn publish_addresses(&mut self, node: usize) {
         self.network.publish_addresses(NodeIndex(node));
+    }
+
+    /// Leads the TCP connections of programs on the clients' node from a loopback address to `target`.
+    pub fn publish_port(&mut self, local: SocketAddrV4, target: SocketAddrV4) {
+        self.network.publish_port(local, target);
     }
 }
 

@@ -9,6 +9,7 @@ mod io;
 mod programs;
 mod run;
 mod syscalls;
+mod test_commands;
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -49,6 +50,7 @@ pub struct World {
     inherited: Option<Environment>,
     /// See [`World::isolate_from_caller`].
     is_isolated: bool,
+    starts_tests_as_children: bool,
     /// See [`World::isolate_from_checkout`].
     project_path: Option<ProjectPath>,
     project_files: Option<ProjectFiles>,
@@ -96,6 +98,7 @@ impl World {
             events: VecDeque::new(),
             inherited: None,
             is_isolated: false,
+            starts_tests_as_children: false,
             project_path: None,
             project_files: None,
             clock: Clock::new(with_clients)?,

@@ -218,7 +218,7 @@ impl World {
     }
 
     /// Creates the first process of a program, and makes it known to the parts.
-    fn spawn(
+    pub(super) fn spawn(
         &mut self,
         node: NodeIndex,
         program: &Program,

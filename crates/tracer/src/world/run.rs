@@ -115,7 +115,7 @@ impl World {
         if self.scheduler[thread].has_returned()
             && let Some(span) = self.inspection.functions.call_returned(thread)
         {
-            return self.scheduler.preempt(thread, self.clock.now() + span);
+            return self.hold(thread, span);
         }
         self.clock.allow_reads(self.scheduler[thread].repeat_budget.counter(self.clock.now()));
         let signal = self.scheduler.resume(thread);
@@ -148,11 +148,11 @@ impl World {
                     return None;
                 }
             };
-            match self.inspection.functions.hit(thread, self.clock.elapsed()) {
+            match self.inspection.functions.hit(thread, &self.processes, self.clock.elapsed()) {
                 Some(FunctionHit::Stopped(stop)) => return Some(stop),
                 Some(FunctionHit::Passes) => ptrace::resume(thread.tid, None),
                 Some(FunctionHit::Held(span)) => {
-                    self.scheduler.preempt(id, self.clock.now() + span);
+                    self.hold(id, span);
                     return None;
                 }
                 None => return Some(trap),
@@ -208,15 +208,26 @@ impl World {
         } else if self.is_isolated {
             self.scheduler[thread].free_calls.note_call_on_host(&self.processes[thread], &self.processes);
         }
-        if !is_restart && !self.scheduler[thread].free_calls.covers_call() {
+        if is_restart {
+            return;
+        }
+        let is_free = self.scheduler[thread].free_calls.covers_call();
+        if !is_free {
             self.inspection.checkpoints.note(node, registers.request().number as u64, self.clock.now());
             self.charge_call(thread);
-            if self.processes.is_under_test(&self.processes[thread])
-                && let Some(span) = self.inspection.functions.enter_call(&self.processes[thread], self.clock.elapsed())
-            {
-                self.scheduler.preempt(thread, self.clock.now() + span);
-            }
         }
+        let caller = &self.processes[thread];
+        let functions = &mut self.inspection.functions;
+        let is_holdable =
+            (!is_free && self.processes.is_under_test(caller)) || functions.can_race_in_test(caller, &self.processes);
+        if is_holdable && let Some(span) = functions.enter_call(caller, self.clock.elapsed()) {
+            self.hold(thread, span);
+        }
+    }
+
+    fn hold(&mut self, thread: ThreadId, span: i64) {
+        self.keep_stack_of_test(thread);
+        self.scheduler.preempt(thread, self.clock.now() + span);
     }
 
     /// Charges a thread for one call, in time and from its time slice.
@@ -233,6 +244,9 @@ impl World {
         self.inspection.add_thread(child);
         if self.processes[child].is_main() {
             self.inspection.functions.forked(self.processes[child].process, self.processes[creator].process);
+        }
+        if !is_vfork {
+            self.inspection.functions.cloned(&self.processes[child], &self.processes[creator], &self.processes);
         }
     }
 
@@ -293,6 +307,7 @@ impl World {
         }
         self.timers.delete_posix_timers(thread.process);
         self.inspection.functions.forget_code(thread.process);
+        self.inspection.functions.tests.executed(thread);
         self.scheduler[thread.id].repeat_budget = exec::repeat_budget(thread, self.clock.now());
         let random_bytes = |length| self.machine.random_bytes(thread.program, length);
         exec::prepare_program(thread, &self.watchdog, &self.clock, random_bytes);

@@ -61,7 +61,7 @@ pub(super) const SERVICES: &[AttributeRow] = &[
         "mac_address networks.*.ipv4_address networks.*.mac_address networks.*.interface_name \
          networks.*.priority networks.*.gw_priority",
         "an interface for each network, and a default route unless all are `internal`"),
-    row(Modelled, "ports expose", "clients connect to the port inside the container, and nothing is published"),
+    row(Modelled, "ports expose", "clients connect to the port inside the container; only test commands see published TCP ports"),
     row(Modelled, "pid=private ipc=private ipc=shareable uts=private runtime=runc", "every service has that"),
 
     row(Invisible, "annotations attach develop labels label_file logging deploy.labels volumes.*.volume.labels",

@@ -186,7 +186,11 @@ impl Image {
     }
 
     fn named(name: &str) -> Option<&'static Image> {
-        IMAGES.iter().find(|image| is_in(image.names, name))
+        IMAGES.iter().find(|image| image.is_named(name))
+    }
+
+    pub(super) fn is_named(&self, name: &str) -> bool {
+        is_in(self.names, name)
     }
 
     fn with_purpose(purpose: Purpose) -> Option<&'static Image> {

@@ -53,6 +53,29 @@ impl<'a> DraftedNodes<'a> {
         DraftedNodes { project, all, shape, skipped }
     }
 
+    /// Tests may use every store and every published port, so these services are nodes too. Tests need
+    /// no endpoint, so none is guessed.
+    pub fn for_tests(project: &'a ComposeProject) -> DraftedNodes<'a> {
+        let mut nodes = DraftedNodes::new(project);
+        let published = crate::published::ports(project);
+        let is_used = |it: &&Candidate<'_>| {
+            let keeps_running = !nodes.is_skipped(it) && !matches!(it.role, Role::Job | Role::Sidecar);
+            keeps_running && (it.role == Role::Store || published.iter().any(|port| port.service == it.facts.name))
+        };
+        let mut added = Vec::from_iter(nodes.all.iter().filter(is_used).map(|it| it.facts.name.to_string()));
+        let shape = &mut nodes.shape;
+        if shape.lacks_port {
+            added.extend(shape.endpoints.drain(..).map(|endpoint| endpoint.service));
+        }
+        for name in added {
+            let owner = project.network_owner(&name);
+            if !project.services.keys().any(|it| shape.is_node(it) && project.network_owner(it) == owner) {
+                shape.services.push(name);
+            }
+        }
+        nodes
+    }
+
     pub fn find(&self, name: &str) -> Option<&Candidate<'a>> {
         self.all.iter().find(|it| it.facts.name == name)
     }

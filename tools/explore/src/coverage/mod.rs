@@ -13,6 +13,7 @@ pub(crate) mod crash_points;
 pub(crate) mod failovers;
 pub(crate) mod hold_places;
 pub(crate) mod lookups;
+pub(crate) mod test_places;
 pub(crate) mod rates;
 pub(crate) mod services;
 mod tried_kinds;
@@ -28,6 +29,7 @@ use crate::coverage::costs::SearchCosts;
 use crate::coverage::crash_points::CrashPoints;
 use crate::coverage::failovers::FailoverTimes;
 use crate::coverage::hold_places::HoldPlaces;
+use crate::coverage::test_places::TestPlaces;
 use crate::coverage::rates::RateCosts;
 use crate::coverage::services::ServiceGraph;
 use crate::coverage::tried_kinds::TriedKinds;
@@ -52,6 +54,7 @@ pub(crate) struct Coverage {
     pub points: CrashPoints,
     pub costs: SearchCosts,
     pub functions: HoldPlaces,
+    pub test_places: TestPlaces,
     pub services: ServiceGraph,
     pub calls: CallCoverage,
     pub corpus: Corpus,
@@ -105,6 +108,7 @@ impl Coverage {
             is_new
         });
         self.functions.add(trial, plan);
+        self.test_places.add(trial);
         self.failovers.add(trial);
         self.corpus.add(trial, plan);
         if trial.may_stay_overloaded() {

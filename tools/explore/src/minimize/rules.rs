@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::case::{Case, DrawnFault, Failpoint, LENGTHS};
+use crate::test_hold::TestHold;
 
 /// Makes smaller cases, the most promising first.
 type ShrinkRule = fn(&Case) -> Vec<Case>;
 
-pub(super) const RULES: [ShrinkRule; 12] = [
+pub(super) const RULES: [ShrinkRule; 17] = [
+    without_test_hold,
     with_half_of_the_calls,
     with_last_faults,
     without_later_faults,
@@ -16,6 +18,10 @@ pub(super) const RULES: [ShrinkRule; 12] = [
     with_milder_kinds,
     without_context,
     with_fewer_functions,
+    |case| with_test_holds(case, TestHold::with_fewer_functions),
+    |case| with_test_holds(case, TestHold::with_fewer_calls),
+    |case| with_test_holds(case, TestHold::with_shorter_span),
+    |case| with_test_holds(case, TestHold::with_stacks),
     with_earlier_faults,
     without_settings,
     with_steady_load,
@@ -119,6 +125,14 @@ fn with_fewer_functions(case: &Case) -> Vec<Case> {
         case
     };
     halves.map(with_half).collect()
+}
+
+fn without_test_hold(case: &Case) -> Vec<Case> {
+    Vec::from_iter(case.test_hold.is_some().then(|| Case { test_hold: None, ..case.clone() }))
+}
+
+fn with_test_holds(case: &Case, rule: fn(&TestHold) -> Vec<TestHold>) -> Vec<Case> {
+    case.test_hold.iter().flat_map(rule).map(|hold| Case { test_hold: Some(hold), ..case.clone() }).collect()
 }
 
 /// Leaves the faults as they are: every candidate gets the shortest load that they allow.

@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use crate::case::{Case, DrawnFault};
 use crate::minimize::FailureGroup;
-use crate::reporting::bug_report;
 use crate::reporting::summary::{listed, tally};
+use crate::reporting::{bug_report, test_command};
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
 use crate::trial::Trial;
@@ -39,6 +39,9 @@ pub struct Failure {
     pub faults: BTreeMap<String, usize>,
     /// The nodes and links that those faults have hit.
     pub(crate) targets: BTreeSet<String>,
+    /// Where it has held the threads of test commands, a line each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    held_threads: Vec<String>,
     /// The settings that this run adds to the plan.
     pub settings: BTreeMap<String, String>,
     /// Its seed.
@@ -180,6 +183,7 @@ impl Failure {
             runs: BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| &it.trials)).len(),
             faults: tally(fault_names(&smallest.case).chain(workload_fault)),
             targets: smallest.case.effective_faults().flat_map(DrawnFault::targets).collect(),
+            held_threads: test_command::held_threads(smallest),
             settings: smallest.case.settings.clone(),
             seed: smallest.case.seed,
             plan: String::new(),
@@ -206,6 +210,10 @@ impl Failure {
         let faults: Vec<String> = self.faults.iter().map(|(class, count)| format!("{count} × {class}")).collect();
         let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let mut lines = vec![format!("faults: {}", if faults.is_empty() { "none".into() } else { faults.join(", ") })];
+        if faults.is_empty() && !self.held_threads.is_empty() {
+            lines.clear();
+        }
+        lines.extend(self.held_threads.iter().cloned());
         lines.extend(listed("targets", self.targets.iter().cloned()));
         lines.extend(
             (!settings.is_empty() && !self.names_operations).then(|| format!("settings: {}", settings.join(" "))),

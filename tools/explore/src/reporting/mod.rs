@@ -2,6 +2,7 @@
 //!
 //! - `summary`: the result, as JSON and as lines. `page` shows it, with a `service_map` and the tried `calls`.
 //! - `failure`: one bug, with its saved plan and its `bug_report`.
+//! - `test_command`: what both say about the threads of tests.
 
 mod bug_report;
 pub(crate) mod calls;
@@ -11,3 +12,4 @@ pub(crate) mod files;
 mod page;
 mod service_map;
 pub(crate) mod summary;
+pub(crate) mod test_command;

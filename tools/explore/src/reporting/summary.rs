@@ -12,6 +12,7 @@ use crate::coverage::services::TestedPart;
 use crate::reporting::calls::CallSummary;
 use crate::reporting::failovers::FailoverSummary;
 use crate::reporting::failure::Failure;
+use crate::reporting::test_command::TestCommandSummary;
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
@@ -91,6 +92,8 @@ pub struct ExploreSummary {
     pub(crate) calls: CallSummary,
     #[serde(flatten)]
     failovers: FailoverSummary,
+    #[serde(flatten)]
+    tests: TestCommandSummary,
     /// The errors of the actions that have mostly failed.
     pub failed_actions: Vec<String>,
     /// How many runs had each failure that is known, or fixed by now. They are not among `failed`.
@@ -157,6 +160,7 @@ impl ExploreSummary {
             services: coverage.services.tested_parts(plan),
             calls: CallSummary::new(plan, coverage),
             failovers: FailoverSummary::new(plan, coverage),
+            tests: TestCommandSummary::new(plan, trials, coverage),
             failed_actions: failed_actions(trials),
             excused: tally(trials.iter().flat_map(|trial| trial.excused.clone())),
             reached: trials.iter().map(Trial::reached).sum(),
@@ -183,6 +187,11 @@ impl ExploreSummary {
         }
     }
 
+    pub(crate) fn add_plain_run(&mut self, has_passed: Option<bool>) {
+        self.tests.passed_plain_run = has_passed;
+        self.verdict = self.verdict_name().into();
+    }
+
     /// A search cannot pass before it has ended.
     pub(crate) fn mark_unfinished(&mut self) {
         self.is_unfinished = true;
@@ -197,6 +206,7 @@ impl ExploreSummary {
     /// had an effect. Otherwise 2, and also without a failover that the plan demands.
     pub fn exit_code(&self) -> u8 {
         match self.failed {
+            _ if self.tests.contradiction(self.passed, self.failed).is_some() => 2,
             0 if self.is_unfinished || !self.stop_reasons.is_empty() || self.failovers.is_missing() => 2,
             0 if self.have_most_passed() && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
             0 => 2,
@@ -220,7 +230,11 @@ impl ExploreSummary {
 
     fn result(&self) -> String {
         let runs = counted(self.runs, "run");
+        if let Some(reason) = self.tests.contradiction(self.passed, self.failed) {
+            return format!("undecided after {runs}: {reason}");
+        }
         match self.exit_code() {
+            1 if self.tests.always_fails => format!("the command simply fails: in every schedule, in {runs}"),
             0 if !self.excused.is_empty() => format!("no new failure in {runs}"),
             0 => format!("no failure in {runs}"),
             1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
@@ -239,6 +253,10 @@ impl ExploreSummary {
         lines.extend(self.plan_warnings.iter().map(|warning| format!("warning: {warning}")));
         for (warning, runs) in &self.warnings {
             lines.push(format!("warning in {}: {warning}{}", counted(*runs, "run"), self.example(warning)));
+        }
+        lines.extend(self.tests.line());
+        if self.tests.is_alone {
+            return lines.into_iter().chain(self.undecided_lines()).collect();
         }
         lines.extend(self.api.iter().cloned());
         lines.push(format!("{faults} with an effect, in {minutes:.1} minutes of runs"));
@@ -274,9 +292,7 @@ impl ExploreSummary {
             ));
         }
         lines.extend(self.unreached_assertions.iter().map(|it| format!("never reached or never true: {it}")));
-        for (reason, runs) in &self.undecided {
-            lines.push(format!("{} without a verdict: {reason}{}", counted(*runs, "run"), self.example(reason)));
-        }
+        lines.extend(self.undecided_lines());
         lines.extend(listed("time", percentages(self.seconds_by_part.iter().map(|(part, seconds)| (part, *seconds)))));
         if self.calls_by_node.values().filter(|calls| **calls > 0).count() > 1 {
             let calls = self.calls_by_node.iter().map(|(node, calls)| (node, *calls as f64));
@@ -284,6 +300,12 @@ impl ExploreSummary {
         }
         lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
         lines
+    }
+
+    fn undecided_lines(&self) -> impl Iterator<Item = String> {
+        self.undecided.iter().map(|(reason, runs)| {
+            format!("{} without a verdict: {reason}{}", counted(*runs, "run"), self.example(reason))
+        })
     }
 
     fn example(&self, text: &str) -> String {

@@ -86,8 +86,8 @@ pub(crate) fn run(runner: &TrialRunner<'_>, seed: u64) -> Result<Option<Trial>, 
 
 /// The cheapest case, and then each with one saving less.
 fn attempts(plan: &BasePlan, seed: u64) -> Vec<Case> {
-    let plain =
-        Case { seed, records_functions: plan.records_functions() && plan.applications.is_empty(), ..Case::default() };
+    let records_functions = plan.records_functions() && (plan.applications.is_empty() || plan.is_for_command);
+    let plain = Case { seed, records_functions, ..Case::default() };
     let mut case = Case { takes_shortcuts: plan.may_take_shortcuts, ..plain.clone() };
     let mut cases = Vec::from_iter(plan.has_tests.then_some(plain));
     cases.push(case.clone());

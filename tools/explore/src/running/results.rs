@@ -9,6 +9,7 @@ use runner::oracles::OracleFindings;
 use virtual_backend::activity::Activity;
 use virtual_backend::cost::RunCost;
 use virtual_backend::events;
+use virtual_backend::test_threads::TestThreads;
 use virtual_backend::versions;
 
 use crate::case::Case;
@@ -51,6 +52,7 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     trial.holdable_calls = activity.holdable_calls;
     trial.links = activity.links;
     trial.http_links = activity.http_links;
+    trial.test_threads = folder.read_json(TestThreads::FILE).unwrap_or_default();
     trial.call_profiles = calls::read(trial, plan, folder, Time(load_start_ns));
     trial.assertions = folder.read_json::<OracleFindings>(OracleFindings::FILE).unwrap_or_default().assertions;
     if results.exit_code == 1 {

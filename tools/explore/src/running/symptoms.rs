@@ -8,6 +8,7 @@ use report::signature::Signature;
 use report::{AnomalyType, EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults};
 
 const MAX_LINES: usize = 3;
+const MAX_OUTPUT_LINES: usize = 8;
 const MAX_CHARACTERS: usize = 240;
 /// Words by which programs mark an error in their logs.
 const ERROR_WORDS: [&str; 3] = ["error", "exception", "fatal"];
@@ -95,10 +96,14 @@ pub(crate) fn evidence(results: &RunResults) -> Vec<String> {
         None if of_tasks.is_empty() => Vec::from_iter(results.reasons.first().cloned()),
         None => of_tasks,
     };
+    if let Some(test) = failures.first().filter(|first| first.kind == FindingKind::FailedTest) {
+        let output = Vec::from_iter(test.evidence.iter().filter(|line| line.kind == EvidenceKind::Log));
+        lines.extend(output[output.len().saturating_sub(MAX_OUTPUT_LINES)..].iter().map(ToString::to_string));
+    }
     let is_error = |line: &&EvidenceLine| {
         line.kind == EvidenceKind::Log && ERROR_WORDS.iter().any(|word| line.text.to_lowercase().contains(word))
     };
-    if let Some(first) = failures.first().filter(|first| !is_crash(first)) {
+    if let Some(first) = failures.first().filter(|first| !is_crash(first) && first.kind != FindingKind::FailedTest) {
         lines.extend(first.evidence.iter().find(is_error).map(EvidenceLine::to_string));
     }
     let anomalies = failures.iter().filter(|finding| matches!(finding.kind, FindingKind::Anomaly(_)));

@@ -58,6 +58,8 @@ pub struct Exploration<'a> {
     pub jobs: usize,
     /// Whether the plan runs on its own testbed instead of in virtual time.
     pub real_time: bool,
+    /// Whether the plan's test command has passed outside virtual time, if that was tried.
+    pub passed_plain_run: Option<bool>,
     /// If set, the runs go to Spark through this command of the Python package.
     pub spark_command: Option<Vec<std::ffi::OsString>>,
 }
@@ -113,6 +115,7 @@ impl<'a> Exploration<'a> {
             jobs: usize::MAX,
             real_time: false,
             spark_command: None,
+            passed_plain_run: None,
         }
     }
 
@@ -149,6 +152,7 @@ impl<'a> Exploration<'a> {
         }
         let mut summary = state.summary(plan, &folder);
         summary.add_api(&runner);
+        summary.add_plain_run(self.passed_plain_run);
         summary.failures = failure::save_all(&runner, &folder.join("failures"), groups)?;
         files::write_result(&summary, &state.trials, &runner, &folder)?;
         Ok(summary)

@@ -13,7 +13,7 @@ use virtual_backend::cost::CostPart;
 
 use super::deadline;
 use crate::case::Case;
-use crate::reporting::files;
+use crate::reporting::{files, test_command};
 use crate::running::{TrialRunner, diagnosis, first_run};
 use crate::search::state::{News, SearchState};
 use crate::search::{Exploration, ExploreEvent};
@@ -37,7 +37,8 @@ pub(super) fn search(
     stored_first.inspect(|trial| _ = runner.first_run.set(trial.work_at_full_rate(plan)));
     let first_seed = stored_first.map(|trial| trial.case.seed).or(options.source.seed).unwrap_or(1);
     let first = state.trials.iter().map(|trial| trial.number + 1).max().unwrap_or(0);
-    let kinds = Vec::from_iter(plan.kinds.iter().map(|kind| kind.name));
+    let mut kinds = Vec::from_iter(plan.kinds.iter().map(|kind| kind.name));
+    kinds.extend(plan.is_for_command.then_some("thread schedules and holds in the command"));
     emit(ExploreEvent::Started { folder, kinds: &kinds, seed: first_seed.wrapping_add(first) });
     plan.warnings.iter().for_each(|warning| emit(ExploreEvent::Warning(warning)));
     let state = Mutex::new(state);
@@ -154,6 +155,7 @@ impl Workers<'_> {
     fn check_first_run(&self, trial: &Trial, job: &SeedJob<'_>) -> Result<(), RunError> {
         match trial.outcome {
             Outcome::Passed => return Ok(()),
+            Outcome::Failed(_) if self.runner.plan.varies_only_tests() => return Ok(()),
             Outcome::Error(_) => return Err(diagnosis::start_error(self.runner, trial)),
             _ if diagnosis::points_to_plan(self.runner, trial) => self.stop_if_plan_is_undecided(job)?,
             _ => {}
@@ -170,7 +172,11 @@ impl Workers<'_> {
     fn store(&self, trial: Trial, job: &SeedJob<'_>) -> Result<bool, RunError> {
         let mut state = lock(self.state);
         state.add(trial, self.runner)?.into_iter().for_each(|news| _ = self.news.send(news));
-        let has_failed = state.trials.last().is_some_and(|trial| trial.symptoms().next().is_some());
+        let has_failed = if self.runner.plan.is_for_command {
+            test_command::is_settled(&state.trials)
+        } else {
+            state.trials.last().is_some_and(|trial| trial.symptoms().next().is_some())
+        };
         let mut drawn = state.trials.iter().filter(|trial| trial.number >= self.first.max(1));
         let is_stuck = drawn.clone().count() == MAX_UNDECIDED_RUNS && !drawn.any(Trial::has_verdict);
         drop(state);

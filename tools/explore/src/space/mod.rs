@@ -26,9 +26,10 @@ use crate::case::{Case, DrawnFault};
 use crate::kinds::{HOLD, Kind};
 use crate::space::load::WorkloadFreedom;
 use crate::space::restarts::PlannedRestarts;
+use crate::test_hold::TestHold;
 
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 9] = [
+const REPLACED_SETTINGS: [&str; 11] = [
     "faults.at",
     "faults.random",
     "faults.only",
@@ -38,6 +39,8 @@ const REPLACED_SETTINGS: [&str; 9] = [
     "api.pairs",
     "api.calls",
     versions::SETTING,
+    TestHold::SETTING,
+    TestHold::STACKS_SETTING,
 ];
 
 /// The user's plan, and the facts about it from which cases are drawn.
@@ -100,6 +103,8 @@ pub(crate) struct BasePlan {
     /// Whether its system is a Compose project, whose first start is no part of the test.
     pub has_containers: bool,
     pub has_tests: bool,
+    /// Whether it comes from `assize explore -- COMMAND`.
+    pub is_for_command: bool,
     /// Whether the command of its nodes names no `{dir}`, so that all runs may use one folder.
     pub may_share_data: bool,
     /// The services in which test commands run.
@@ -132,7 +137,12 @@ impl BasePlan {
 
     /// Whether some runs record their functions. Large programs pay for that at each start.
     pub(crate) fn records_functions(&self) -> bool {
-        self.allows(&HOLD)
+        self.allows(&HOLD) || self.varies_only_tests()
+    }
+
+    /// Whether there is nothing to vary but the threads of a test command.
+    pub(crate) fn varies_only_tests(&self) -> bool {
+        self.is_for_command && self.kinds.is_empty()
     }
 
     /// Whether the drawn settings give runs different first starts.

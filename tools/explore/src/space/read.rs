@@ -105,6 +105,7 @@ impl BasePlan {
             has_containers: plan.system.transport() == sut::Transport::Containers,
             may_share_data: root.section("system").get::<String>("start").is_some_and(|it| !it.contains("{dir}")),
             has_tests: plan.settings.has("tests"),
+            is_for_command: is_traced && root.section("virtual").get("tests_inherit") == Some(true),
             test_services: plan.test_services().into_iter().map(String::from).collect(),
             movable_nodes: virtual_backend::movable_nodes(plan).iter().map(NodeId::to_string).collect(),
             saved_start_obstacle: saved_start_obstacle(plan),

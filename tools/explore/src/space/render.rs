@@ -10,6 +10,7 @@ use virtual_backend::versions::{self, RunVersions};
 use super::{REPLACED_SETTINGS, thin_load};
 use crate::case::Case;
 use crate::space::BasePlan;
+use crate::test_hold::TestHold;
 
 /// Speed is not what is tested, so the other objectives are dropped. That on recovery counts from the
 /// start of a fault, so a long drawn one would miss it: `running::warnings` counts from the heal instead.
@@ -57,6 +58,9 @@ impl BasePlan {
             document.set("faults.recover", &format!("{}ms", self.recover_ms))?;
             document.set("faults.at", &case.faults_toml())?;
             case.settings.iter().try_for_each(|(key, value)| document.set(key, &as_setting(key, value)))?;
+            for (key, value) in case.test_hold.iter().flat_map(TestHold::settings) {
+                document.set(&key, &value)?;
+            }
             thin_load::apply(case, document)?;
             let max_calls = case.max_calls.filter(|_| !document.has("virtual.max_calls"));
             max_calls.iter().try_for_each(|calls| document.set("virtual.max_calls", &calls.to_string()))?;

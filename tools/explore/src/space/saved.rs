@@ -9,6 +9,7 @@ use virtual_backend::versions;
 use super::millis;
 use crate::case::{Case, DrawnFault, Failpoint};
 use crate::kinds::{self, FaultOptions};
+use crate::test_hold::TestHold;
 
 /// The keys of a fault that are not among its options.
 const OWN_KEYS: [&str; 12] = [
@@ -39,6 +40,7 @@ pub(super) fn read(settings: &EffectivePlan) -> Option<Case> {
     let mut case = Case {
         seed: root.get("seed")?,
         faults: entries.iter().map(|entry| fault(entry, &literals)).collect::<Option<_>>()?,
+        test_hold: root.section("virtual").table("test_hold").map(|hold| TestHold::from_plan(&hold)),
         takes_shortcuts: root.section("virtual").get("shortcuts") == Some(true),
         uses_saved_start: root.section("virtual").get("saved_start") == Some(true),
         ..Case::default()

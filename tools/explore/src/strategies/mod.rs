@@ -12,6 +12,7 @@ mod request_calls;
 mod sequences;
 mod swarm;
 mod sweep;
+mod test_races;
 pub(crate) mod untried;
 mod upgrade;
 
@@ -26,6 +27,7 @@ use crate::space::BasePlan;
 /// Of two whose turn it is, the earlier one draws.
 static STRATEGIES: &[StrategyKind] = &[
     around::AROUND,
+    test_races::ONLY_TEST_RACES,
     upgrade::PLAIN_UPGRADE,
     untried::UNTRIED,
     longer_load::LONGER_LOAD,
@@ -42,6 +44,7 @@ static STRATEGIES: &[StrategyKind] = &[
     races::RACES,
     sequences::HELD_CRASHES,
     mutate::MUTATE,
+    test_races::TEST_RACES,
 ];
 
 /// A way to draw cases. It does no I/O, and reads no clock.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use base::Time;
 use runner::{FaultState, TestContext};
 
+use super::link::ProxyLink;
 use super::proxy::LinkProxy;
-use super::settings::ProxyLink;
 use super::toxic::ProxyEffect;
 use crate::views;
 
@@ -21,8 +21,7 @@ pub(super) struct ProxyFaults {
 }
 
 struct StartedEffect {
-    /// The index of its proxy.
-    proxy: usize,
+    link: ProxyLink,
     effect: ProxyEffect,
     fault: u32,
     /// When the open connections are to be reset.
@@ -31,7 +30,8 @@ struct StartedEffect {
 
 impl ProxyFaults {
     /// Returns whether the faults match the proxies. The error says why one could not be started.
-    pub fn advance(&mut self, proxies: &[LinkProxy], run: &mut TestContext<'_>) -> Result<bool, String> {
+    /// Its change is then taken back.
+    pub fn advance(&mut self, proxies: &mut [LinkProxy], run: &mut TestContext<'_>) -> Result<bool, String> {
         if let Some(status) = self.awaited.and_then(|id| run.faults.status(id)) {
             if status.state.is_changing() {
                 return Ok(false);
@@ -39,8 +39,9 @@ impl ProxyFaults {
             self.awaited = None;
             // A fault of a link has evidence before its heal only if it could not begin.
             if status.state != FaultState::Healed && !status.record.evidence.is_empty() {
-                if status.state.is_over() {
-                    self.started.retain(|started| started.fault != status.record.id);
+                for failed in self.started.extract_if(.., |started| started.fault == status.record.id) {
+                    undo(proxies, &failed.link, &failed.effect);
+                    self.to_heal.extend((!status.state.is_over()).then_some(failed.fault));
                 }
                 return Err(format!("`{}` is not possible: {}", status.record.text, status.record.evidence.join("; ")));
             }
@@ -50,25 +51,25 @@ impl ProxyFaults {
     }
 
     /// Starts or heals one fault, and returns its id. `None` if there is nothing to do.
-    fn step(&mut self, proxies: &[LinkProxy], run: &mut TestContext<'_>) -> Result<Option<u32>, String> {
+    fn step(&mut self, proxies: &mut [LinkProxy], run: &mut TestContext<'_>) -> Result<Option<u32>, String> {
         if let Some(fault) = self.to_heal.pop() {
             run.faults.heal(fault);
             return Ok(Some(fault));
         }
         // The new form of an updated toxic starts before the old one ends, so no data slips through.
-        if let Some((proxy, effect)) = self.first_missing(proxies) {
-            let fault = start(&proxies[proxy].link, Some(&effect), run)?;
+        if let Some((link, effect)) = self.first_missing(proxies) {
+            let fault = start(&link, Some(&effect), run).inspect_err(|_| undo(proxies, &link, &effect))?;
             let reset_at = effect.resets_after.map(|after| run.now + after);
-            self.started.push(StartedEffect { proxy, effect, fault, reset_at });
+            self.started.push(StartedEffect { link, effect, fault, reset_at });
             return Ok(Some(fault));
         }
-        if let Some(index) = self.started.iter().position(|it| !proxies[it.proxy].effects().contains(&it.effect)) {
-            let StartedEffect { proxy, effect, fault, .. } = self.started.remove(index);
-            let is_updated = proxies[proxy].effects().iter().any(|other| other.toxic == effect.toxic);
+        if let Some(index) = self.started.iter().position(|it| !effects_on(proxies, &it.link).contains(&it.effect)) {
+            let StartedEffect { link, effect, fault, .. } = self.started.remove(index);
+            let is_updated = effects_on(proxies, &link).iter().any(|other| other.toxic == effect.toxic);
             let is_active = run.faults.status(fault).is_some_and(|status| status.state == FaultState::Active);
             self.to_heal.push(fault);
             if effect.resets_at_end && is_active && !is_updated {
-                return self.reset(&proxies[proxy].link, run).map(Some);
+                return self.reset(&link, run).map(Some);
             }
             return self.step(proxies, run);
         }
@@ -76,16 +77,17 @@ impl ProxyFaults {
             return Ok(None);
         };
         due.reset_at = None;
-        let link = &proxies[due.proxy].link;
-        self.reset(link, run).map(Some)
+        let link = due.link.clone();
+        self.reset(&link, run).map(Some)
     }
 
-    /// An effect that has no fault yet, with the index of its proxy.
-    fn first_missing(&self, proxies: &[LinkProxy]) -> Option<(usize, ProxyEffect)> {
-        proxies.iter().enumerate().find_map(|(index, proxy)| {
+    /// An effect that has no fault yet.
+    fn first_missing(&self, proxies: &[LinkProxy]) -> Option<(ProxyLink, ProxyEffect)> {
+        proxies.iter().find_map(|proxy| {
             let is_started =
-                |effect: &ProxyEffect| self.started.iter().any(|it| it.proxy == index && it.effect == *effect);
-            Some((index, proxy.effects().into_iter().find(|effect| !is_started(effect))?))
+                |effect: &ProxyEffect| self.started.iter().any(|it| it.link == proxy.link && it.effect == *effect);
+            let effect = proxy.effects().into_iter().find(|effect| !is_started(effect))?;
+            Some((proxy.link.clone(), effect))
         })
     }
 
@@ -94,6 +96,14 @@ impl ProxyFaults {
         self.to_heal.push(fault);
         Ok(fault)
     }
+}
+
+fn effects_on(proxies: &[LinkProxy], link: &ProxyLink) -> Vec<ProxyEffect> {
+    proxies.iter().filter(|proxy| proxy.link == *link).flat_map(LinkProxy::effects).collect()
+}
+
+fn undo(proxies: &mut [LinkProxy], link: &ProxyLink, effect: &ProxyEffect) {
+    proxies.iter_mut().filter(|proxy| proxy.link == *link).for_each(|proxy| proxy.undo(effect));
 }
 
 /// Requests a fault of a link: a reset, or one with this effect in its place.

@@ -1,69 +1,145 @@
 //! A link of the run, as Toxiproxy's clients see it.
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::settings::ProxyLink;
+use super::link::{NodeViews, ProxyLink};
 use super::toxic::{ProxyEffect, Toxic};
 
+/// The body of a request that creates or updates a proxy. Nothing ever listens on its addresses, or
+/// connects to them.
+#[derive(Clone, Default, Deserialize)]
+pub(super) struct ProxyFields {
+    pub name: Option<String>,
+    pub listen: Option<String>,
+    pub upstream: Option<String>,
+    pub enabled: Option<bool>,
+}
+
+/// Each change lasts until the test commands have ended that may have made it.
+#[derive(Clone, Default)]
 pub(super) struct LinkProxy {
     pub link: ProxyLink,
     pub toxics: Vec<Toxic>,
-    /// A deleted proxy is disabled and not listed, until it is created again.
-    pub is_deleted: bool,
-    /// It is disabled until these test commands have ended.
+    /// The request that has created it.
+    pub requested: ProxyFields,
+    is_in_plan: bool,
+    created_by: Vec<u64>,
     disabled_by: Vec<u64>,
+    deleted_by: Vec<u64>,
 }
 
 impl LinkProxy {
-    pub fn new(link: ProxyLink) -> LinkProxy {
-        LinkProxy { link, toxics: Vec::new(), is_deleted: false, disabled_by: Vec::new() }
+    pub fn from_plan(link: ProxyLink) -> LinkProxy {
+        LinkProxy { is_in_plan: true, ..LinkProxy::from_link(link) }
+    }
+
+    pub fn from_link(link: ProxyLink) -> LinkProxy {
+        LinkProxy { link, ..LinkProxy::default() }
+    }
+
+    /// With other addresses than before, it is a new proxy.
+    pub fn create(&mut self, fields: &ProxyFields, owners: &[u64]) {
+        if self.is_created() && (fields.listen != self.requested.listen || fields.upstream != self.requested.upstream) {
+            self.toxics.clear();
+        }
+        self.requested = fields.clone();
+        self.created_by = owners.to_vec();
+        self.deleted_by.clear();
+        self.set_enabled(fields.enabled.unwrap_or(true), owners);
     }
 
     pub fn set_enabled(&mut self, is_enabled: bool, owners: &[u64]) {
-        self.is_deleted = false;
         self.disabled_by = if is_enabled { Vec::new() } else { owners.to_vec() };
     }
 
     pub fn delete(&mut self, owners: &[u64]) {
         self.set_enabled(false, owners);
         self.toxics.clear();
-        self.is_deleted = true;
+        self.created_by.clear();
+        self.deleted_by = owners.to_vec();
     }
 
     pub fn reset(&mut self) {
-        self.set_enabled(true, &[]);
+        self.disabled_by.clear();
         self.toxics.clear();
+    }
+
+    /// Takes back the change that has this effect.
+    pub fn undo(&mut self, effect: &ProxyEffect) {
+        self.toxics.retain(|toxic| toxic.name != effect.toxic);
+        if *effect == ProxyEffect::disabled() {
+            self.disabled_by.clear();
+            self.deleted_by.clear();
+        }
     }
 
     /// A test command has ended. Undoes the changes that no other one may have made.
     pub fn release(&mut self, command: u64) {
-        self.disabled_by.retain(|owner| *owner != command);
-        self.is_deleted &= !self.is_enabled();
-        self.toxics.iter_mut().for_each(|toxic| toxic.owners.retain(|owner| *owner != command));
+        let of_toxics = self.toxics.iter_mut().map(|toxic| &mut toxic.owners);
+        for owners in of_toxics.chain([&mut self.created_by, &mut self.disabled_by, &mut self.deleted_by]) {
+            owners.retain(|owner| *owner != command);
+        }
         self.toxics.retain(|toxic| !toxic.owners.is_empty());
     }
 
     pub fn effects(&self) -> Vec<ProxyEffect> {
         let mut effects = Vec::from_iter(self.toxics.iter().filter_map(Toxic::effect));
-        if !self.is_enabled() {
+        if !self.disabled_by.is_empty() {
             effects.push(ProxyEffect::disabled());
         }
         effects
     }
 
-    /// Programs connect to the target itself, so `listen` is its address too.
-    pub fn to_json(&self, nodes: &Value) -> Value {
+    /// Programs connect to the target itself, so `listen` is its address.
+    pub fn to_json(&self, nodes: &NodeViews) -> Value {
         let address = self.link.address(nodes);
+        let upstream = self.requested.upstream.as_ref().filter(|_| self.is_created());
         json!({
             "name": self.link.name,
             "listen": address,
-            "upstream": address,
-            "enabled": self.is_enabled(),
+            "upstream": upstream.unwrap_or(&address),
+            "enabled": self.disabled_by.is_empty(),
             "toxics": self.toxics,
         })
     }
 
-    fn is_enabled(&self) -> bool {
-        self.disabled_by.is_empty()
+    pub fn is_in_plan(&self) -> bool {
+        self.is_in_plan
     }
+
+    pub fn is_created(&self) -> bool {
+        !self.created_by.is_empty()
+    }
+
+    pub fn is_listed(&self) -> bool {
+        self.deleted_by.is_empty()
+    }
+
+    /// Whether it can be forgotten.
+    pub fn is_gone(&self) -> bool {
+        !self.is_in_plan && !self.is_created()
+    }
+}
+
+/// Keeps proxies from affecting each other. The error says why that is not possible.
+pub(super) fn separate(proxies: &mut [LinkProxy], nodes: &NodeViews) -> Result<(), String> {
+    let (listed, deleted): (Vec<_>, Vec<_>) = proxies.iter_mut().partition(|proxy| proxy.is_listed());
+    for proxy in deleted {
+        if listed.iter().any(|other| other.link.overlaps(&proxy.link, nodes)) {
+            proxy.reset();
+        }
+    }
+    for proxy in listed.iter().filter(|proxy| !proxy.effects().is_empty()) {
+        // A suite that creates its proxies does not use the plan's others.
+        let mut used = listed.iter().filter(|other| other.is_created() || !proxy.is_created());
+        if let Some(twin) = used.find(|other| other.link.is_twin_of(&proxy.link, nodes)) {
+            return Err(format!(
+                "`{}` and `{}` are the same link, so one cannot break alone; \
+                delete one, or give it another `from` or `port` in `toxiproxy.proxies`",
+                proxy.link.name, twin.link.name
+            ));
+        }
+    }
+    Ok(())
 }

@@ -1,15 +1,16 @@
 //! The requests, with the statuses of Toxiproxy's `api.go`.
 
 use percent_encoding::percent_decode_str;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::proxy::LinkProxy;
+use super::link::{NodeViews, ProxyLink};
+use super::proxy::{self, LinkProxy, ProxyFields};
 use super::toxic::Toxic;
 use crate::http::{Request, Response};
 
 const VERSION: &str = "2.12.0";
+const MAX_PROXIES: usize = 256;
 const MAX_TOXICS: usize = 32;
 
 pub(super) type ProxyResult<T = Response> = Result<T, ProxyError>;
@@ -35,30 +36,34 @@ impl ProxyError {
     }
 }
 
-/// The body of a request that creates or updates a proxy. Nothing ever uses its addresses.
-#[derive(Deserialize)]
-struct ProxyFields {
-    name: Option<String>,
-    listen: Option<String>,
-    upstream: Option<String>,
-    enabled: Option<bool>,
-}
-
 pub(super) struct ProxyCall<'a> {
     pub request: &'a Request,
-    /// The caller's [view of the nodes](crate::views::nodes).
-    pub nodes: &'a Value,
+    pub nodes: &'a NodeViews,
+    /// Whether it may create proxies that the plan does not have.
+    pub allows_any_link: bool,
     /// The test commands that are running. Without a token, the caller may be any of them.
     pub owners: &'a [u64],
 }
 
 impl ProxyCall<'_> {
-    pub fn answer(&self, proxies: &mut [LinkProxy]) -> ProxyResult {
+    /// A request that fails changes nothing.
+    pub fn answer(&self, proxies: &mut Vec<LinkProxy>) -> ProxyResult {
         self.check_caller()?;
+        let mut changed = proxies.clone();
+        let response = self.route(&mut changed)?;
+        if self.request.method != "GET" {
+            changed.retain(|proxy| !proxy.is_gone());
+            proxy::separate(&mut changed, self.nodes).map_err(ProxyError::refused)?;
+            *proxies = changed;
+        }
+        Ok(response)
+    }
+
+    fn route(&self, proxies: &mut Vec<LinkProxy>) -> ProxyResult {
         let segments = self.request.path.split('/').filter(|segment| !segment.is_empty());
         let decoded = Vec::from_iter(segments.map(|segment| percent_decode_str(segment).decode_utf8_lossy()));
         let path: Vec<&str> = decoded.iter().map(AsRef::as_ref).collect();
-        let mut listed = proxies.iter_mut().filter(|proxy| !proxy.is_deleted);
+        let mut listed = proxies.iter_mut().filter(|proxy| proxy.is_listed());
         match (self.request.method.as_str(), path.as_slice()) {
             ("GET", ["version"]) => ok(json!({ "version": VERSION })),
             ("GET", ["proxies"]) => ok(listed.map(|it| (it.link.name.clone(), it.to_json(self.nodes))).collect()),
@@ -66,11 +71,8 @@ impl ProxyCall<'_> {
                 listed.for_each(LinkProxy::reset);
                 no_content()
             }
-            ("POST", ["proxies"]) => Ok(Response::json(201, &self.create(&[self.body()?], proxies)?[0])),
-            ("POST", ["populate"]) => {
-                let created = self.create(&self.body::<Vec<ProxyFields>>()?, proxies)?;
-                Ok(Response::json(201, &json!({ "proxies": created })))
-            }
+            ("POST", ["proxies"]) => self.create(proxies),
+            ("POST", ["populate"]) => self.populate(proxies),
             (_, ["proxies", name, rest @ ..]) => match listed.find(|proxy| proxy.link.name == *name) {
                 Some(proxy) => self.answer_for_proxy(proxy, rest),
                 None => Err(ProxyError::new(404, format!("proxy not found: `{name}`"))),
@@ -91,24 +93,47 @@ impl ProxyCall<'_> {
         Ok(())
     }
 
-    /// Suites begin by creating their proxies. That succeeds for those that the plan has.
-    fn create(&self, wanted: &[ProxyFields], proxies: &mut [LinkProxy]) -> ProxyResult<Vec<Value>> {
-        let find = |fields: &ProxyFields| {
-            let name = fields.name.as_deref().unwrap_or_default();
-            proxies.iter().position(|proxy| proxy.link.name == name).ok_or_else(|| {
-                let known = Vec::from_iter(proxies.iter().map(|proxy| proxy.link.name.as_str())).join(", ");
-                ProxyError::refused(format!(
-                    "the plan has no proxy `{name}`, only {known}; add it to `toxiproxy.proxies`"
-                ))
-            })
-        };
-        let indices = wanted.iter().map(find).collect::<ProxyResult<Vec<usize>>>()?;
-        let mut created = Vec::new();
-        for (index, fields) in indices.into_iter().zip(wanted) {
-            proxies[index].set_enabled(fields.enabled.unwrap_or(true), self.owners);
-            created.push(proxies[index].to_json(self.nodes));
+    /// Suites begin by creating their proxies, so the plan's count as new once.
+    fn create(&self, proxies: &mut Vec<LinkProxy>) -> ProxyResult {
+        let fields: ProxyFields = self.body()?;
+        let name = fields.name.as_deref().unwrap_or_default();
+        if proxies.iter().any(|proxy| proxy.link.name == name && proxy.is_created()) {
+            return Err(ProxyError::new(409, format!("proxy already exists: `{name}`")));
         }
-        Ok(created)
+        Ok(Response::json(201, &self.create_or_replace(&fields, proxies)?))
+    }
+
+    fn populate(&self, proxies: &mut Vec<LinkProxy>) -> ProxyResult {
+        let wanted: Vec<ProxyFields> = self.body()?;
+        let created: ProxyResult<Value> = wanted.iter().map(|fields| self.create_or_replace(fields, proxies)).collect();
+        Ok(Response::json(201, &json!({ "proxies": created? })))
+    }
+
+    fn create_or_replace(&self, fields: &ProxyFields, proxies: &mut Vec<LinkProxy>) -> ProxyResult<Value> {
+        let Some(name) = fields.name.as_deref().filter(|name| !name.is_empty()) else {
+            return Err(ProxyError::refused("missing required field: name"));
+        };
+        proxies.retain(|it| it.link.name != name || it.is_in_plan() || it.requested.upstream == fields.upstream);
+        let index = proxies.iter().position(|proxy| proxy.link.name == name).unwrap_or(proxies.len());
+        if index == proxies.len() {
+            let link = self.new_link(name, fields.upstream.as_deref().unwrap_or_default(), proxies);
+            proxies.push(LinkProxy::from_link(link.map_err(ProxyError::refused)?));
+        }
+        proxies[index].create(fields, self.owners);
+        Ok(proxies[index].to_json(self.nodes))
+    }
+
+    fn new_link(&self, name: &str, upstream: &str, proxies: &[LinkProxy]) -> Result<ProxyLink, String> {
+        if proxies.len() >= MAX_PROXIES {
+            return Err(format!("a run can have {MAX_PROXIES} proxies"));
+        }
+        let hint = "add it to `toxiproxy.proxies`";
+        if !self.allows_any_link {
+            let known = Vec::from_iter(proxies.iter().map(|proxy| proxy.link.name.as_str())).join(", ");
+            return Err(format!("the plan has no proxy `{name}`, only {known}; {hint}"));
+        }
+        ProxyLink::from_upstream(name, upstream, self.nodes)
+            .ok_or_else(|| format!("the plan has no proxy `{name}`, and `{upstream}` names no node; {hint}"))
     }
 
     fn answer_for_proxy(&self, proxy: &mut LinkProxy, path: &[&str]) -> ProxyResult {
@@ -128,8 +153,9 @@ impl ProxyCall<'_> {
 
     fn update(&self, proxy: &mut LinkProxy) -> ProxyResult {
         let fields: ProxyFields = self.body()?;
-        for (key, address) in [("listen", fields.listen), ("upstream", fields.upstream)] {
-            if address.is_some_and(|address| address != proxy.link.address(self.nodes)) {
+        let ProxyFields { listen, upstream, .. } = &proxy.requested;
+        for (key, address, requested) in [("listen", fields.listen, listen), ("upstream", fields.upstream, upstream)] {
+            if address != *requested && address.is_some_and(|address| address != proxy.link.address(self.nodes)) {
                 let name = &proxy.link.name;
                 return Err(ProxyError::refused(format!(
                     "`{name}` is a link of the run, so its `{key}` cannot change"
@@ -174,11 +200,23 @@ impl ProxyCall<'_> {
 
     fn body<T: DeserializeOwned>(&self) -> ProxyResult<T> {
         serde_json::from_slice(&self.request.body)
+            .and_then(|body| serde_json::from_value(with_lowercase_keys(body)))
             .map_err(|why| ProxyError::refused(format!("bad request body: {why}")))
     }
 
     fn no_route(&self) -> ProxyError {
         ProxyError::new(404, format!("assize has no `{} {}`", self.request.method, self.request.path))
+    }
+}
+
+/// Go matches the keys of JSON in any case, and the client for .NET relies on that.
+fn with_lowercase_keys(value: Value) -> Value {
+    match value {
+        Value::Object(fields) => {
+            fields.into_iter().map(|(key, it)| (key.to_lowercase(), with_lowercase_keys(it))).collect()
+        }
+        Value::Array(items) => items.into_iter().map(with_lowercase_keys).collect(),
+        scalar => scalar,
     }
 }
 

@@ -4,8 +4,8 @@ use base::NodeId;
 use plan::reference::{Section, field};
 use plan::{Scalar, Table};
 use runner::ExtensionInput;
-use serde_json::{Value, json};
-use sut::CLIENT_PORT;
+
+use super::link::ProxyLink;
 
 pub(super) const SECTIONS: &[Section] = &[
     Section {
@@ -34,15 +34,8 @@ pub(super) const SECTIONS: &[Section] = &[
 pub(super) struct ToxiproxySettings {
     pub port: u16,
     pub links: Vec<ProxyLink>,
-}
-
-/// The traffic that a proxy stands for.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct ProxyLink {
-    pub name: String,
-    pub target: String,
-    pub from: Option<String>,
-    pub port: Option<String>,
+    /// The plan lists no proxies, so tests may create one for any node.
+    pub allows_any_link: bool,
 }
 
 impl ToxiproxySettings {
@@ -61,7 +54,8 @@ impl ToxiproxySettings {
         let proxies = section.section("proxies");
         let read = |name| ProxyLink::from_plan(name, &proxies.section(name), &targets);
         let mut links = Vec::from_iter(proxies.keys().into_iter().filter_map(read));
-        if links.is_empty() {
+        let allows_any_link = links.is_empty();
+        if allows_any_link {
             links.extend(nodes.into_iter().map(|name| ProxyLink {
                 target: name.clone(),
                 name,
@@ -69,7 +63,7 @@ impl ToxiproxySettings {
                 port: None,
             }));
         }
-        Some(ToxiproxySettings { port: section.or_declared(SECTIONS[0].fields, "port"), links })
+        Some(ToxiproxySettings { port: section.or_declared(SECTIONS[0].fields, "port"), links, allows_any_link })
     }
 }
 
@@ -89,34 +83,5 @@ impl ProxyLink {
             }
         }
         Some(ProxyLink { name: name.into(), target: target?, from, port })
-    }
-
-    /// Where a caller reaches the target, given its [view of the nodes](crate::views::nodes).
-    pub fn address(&self, nodes: &Value) -> String {
-        let node = self.first_target(nodes);
-        let port = self.port.as_deref().unwrap_or(CLIENT_PORT);
-        let number = node["ports"][port].as_u64().or(port.parse().ok()).unwrap_or(0);
-        format!("{}:{number}", node["host"].as_str().unwrap_or_default())
-    }
-
-    /// The settings of a fault that resets its connections. As in Toxiproxy, there need not be any.
-    pub fn reset_settings(&self, nodes: &Value) -> Value {
-        let first = self.first_target(nodes);
-        let target = if first["role"] == self.target { format!("all {}", self.target) } else { self.target.clone() };
-        let mut settings = json!({ "kind": "reset", "target": target, "optional": true });
-        if let Some(from) = &self.from {
-            settings["from"] = json!(from);
-        }
-        if let Some(port) = &self.port {
-            settings["port"] = json!(port);
-        } else if first["address"].is_string() {
-            settings["port"] = json!(CLIENT_PORT);
-        }
-        settings
-    }
-
-    fn first_target<'a>(&self, nodes: &'a Value) -> &'a Value {
-        let mut all = nodes.as_array().into_iter().flatten();
-        all.find(|node| node["name"] == self.target || node["role"] == self.target).unwrap_or(&Value::Null)
     }
 }

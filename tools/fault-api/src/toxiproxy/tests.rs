@@ -1,17 +1,17 @@
 use serde_json::{Value, json};
 
+use super::link::{NodeViews, ProxyLink};
 use super::proxy::LinkProxy;
 use super::routes::ProxyCall;
-use super::settings::ProxyLink;
 use crate::http::Request;
 
-fn proxies() -> [LinkProxy; 1] {
+fn proxies() -> Vec<LinkProxy> {
     let link = ProxyLink { name: "pg".into(), target: "db".into(), from: None, port: Some("5432".into()) };
-    [LinkProxy::new(link)]
+    vec![LinkProxy::from_plan(link)]
 }
 
 /// Sends `METHOD PATH BODY` while the commands 1 and 2 run, and returns the status and the body.
-fn send(proxies: &mut [LinkProxy], line: &str, headers: &[(&str, &str)]) -> (u16, Value) {
+fn send(proxies: &mut Vec<LinkProxy>, line: &str, headers: &[(&str, &str)]) -> (u16, Value) {
     let mut words = line.splitn(3, ' ').map(String::from);
     let request = Request {
         method: words.next().unwrap(),
@@ -20,8 +20,11 @@ fn send(proxies: &mut [LinkProxy], line: &str, headers: &[(&str, &str)]) -> (u16
         headers: headers.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
         ..Request::default()
     };
-    let nodes = json!([{ "name": "db", "host": "db" }]);
-    let answer = ProxyCall { request: &request, nodes: &nodes, owners: &[1, 2] }.answer(proxies);
+    let nodes = NodeViews {
+        of_caller: json!([{ "name": "db", "host": "127.0.0.1", "ports": { "sql": 40000 } }]),
+        of_services: json!([{ "name": "db", "host": "db", "ports": { "sql": 5432 } }]),
+    };
+    let answer = ProxyCall { request: &request, nodes: &nodes, allows_any_link: true, owners: &[1, 2] }.answer(proxies);
     let response = answer.unwrap_or_else(|error| error.to_response());
     (response.status, serde_json::from_slice(&response.body).unwrap())
 }
@@ -49,8 +52,7 @@ fn a_toxic_has_defaults_and_an_update_keeps_what_it_leaves_out() {
 fn what_is_not_supported_is_named_and_changes_nothing() {
     let mut proxies = proxies();
     for (line, status, named) in [
-        (r#"POST /proxies/pg/toxics {"type": "slicer"}"#, 400, "`slicer`"),
-        (r#"POST /proxies/pg/toxics {"type": "timeout", "toxicity": 0.5}"#, 400, "`toxicity`"),
+        (r#"POST /proxies/pg/toxics {"type": "custom"}"#, 400, "`custom`"),
         (r#"POST /proxies/pg/toxics {"type": "timeout", "stream": "both"}"#, 400, "`both`"),
         (r#"POST /proxies/pg/toxics {"type": "timeout", "attributes": {"rate": 1}}"#, 400, "`rate`"),
         (r#"POST /proxies/pg/toxics {"type": "timeout", "attributes": {"timeout": -1}}"#, 400, "`-1`"),
@@ -69,12 +71,30 @@ fn what_is_not_supported_is_named_and_changes_nothing() {
 }
 
 #[test]
-fn a_proxy_that_is_created_again_keeps_the_upstream_of_the_plan() {
+fn listen_leads_into_the_run_whatever_was_requested() {
     let mut proxies = proxies();
-    send(&mut proxies, "DELETE /proxies/pg", &[]);
-    assert_eq!(send(&mut proxies, "GET /proxies", &[]), (200, json!({})));
-    let (status, proxy) = send(&mut proxies, r#"POST /proxies {"name": "pg", "upstream": "other:1"}"#, &[]);
-    assert_eq!((status, &proxy["upstream"], &proxy["enabled"]), (201, &json!("db:5432"), &json!(true)));
+    let mut send = |line| send(&mut proxies, line, &[]);
+    let create = r#"POST /proxies {"Name": "pg", "LISTEN": "127.0.0.1:1", "upstream": "other:1"}"#;
+    let (_, proxy) = send(create);
+    assert_eq!([&proxy["listen"], &proxy["upstream"]], ["127.0.0.1:40000", "other:1"]);
+    assert_eq!(send(create).0, 409);
+    assert_eq!(send(r#"POST /proxies {"name": "unpublished", "upstream": "db:80"}"#).1["listen"], "127.0.0.1:0");
+}
+
+#[test]
+fn no_proxy_breaks_another_one_of_its_link() {
+    let mut proxies = proxies();
+    for (line, status, effects) in [
+        ("DELETE /proxies/pg", 204, 1),
+        (r#"POST /proxies {"name": "next", "upstream": "127.0.0.1:40000"}"#, 201, 0),
+        (r#"POST /proxies {"name": "pg"}"#, 201, 0),
+        (r#"POST /proxies/pg {"Enabled": false}"#, 400, 0),
+        ("DELETE /proxies/next", 204, 0),
+        (r#"POST /proxies/pg {"Enabled": false}"#, 200, 1),
+    ] {
+        assert_eq!(send(&mut proxies, line, &[]).0, status, "{line}");
+        assert_eq!(proxies.iter().flat_map(LinkProxy::effects).count(), effects, "{line}");
+    }
 }
 
 #[test]

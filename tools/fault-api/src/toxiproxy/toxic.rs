@@ -1,24 +1,24 @@
-//! A toxic, and the fault that does to packets what Toxiproxy's `toxics/*.go` do to a stream of bytes.
+//! A toxic as Toxiproxy's clients see it, and its fault.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use fault::{FaultKind, FlowEffect, LinkFaults};
+use fault::{FaultKind, FlowEffect, StreamToxic, ToxicKind};
 use serde::{Deserialize, Serialize};
 
 /// Each type with its attributes.
-const TYPES: [(&str, &[&str]); 4] = [
+const TYPES: [(&str, &[&str]); 7] = [
     ("latency", &["latency", "jitter"]),
     ("bandwidth", &["rate"]),
     ("timeout", &["timeout"]),
     ("reset_peer", &["timeout"]),
+    ("limit_data", &["bytes"]),
+    ("slicer", &["average_size", "size_variation", "delay"]),
+    ("slow_close", &["delay"]),
 ];
 
 /// In the order of a flow's directions.
 const STREAMS: [&str; 2] = ["upstream", "downstream"];
-
-/// Toxiproxy loses no data under a limit, and a shorter queue would make TCP fall below the rate.
-const BANDWIDTH_QUEUE: Duration = Duration::from_secs(60);
 
 /// The body of a request that adds or updates a toxic.
 #[derive(Deserialize)]
@@ -27,7 +27,7 @@ pub(super) struct ToxicFields {
     r#type: Option<String>,
     stream: Option<String>,
     toxicity: Option<f64>,
-    attributes: Option<BTreeMap<String, u32>>,
+    attributes: Option<BTreeMap<String, u64>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -36,7 +36,7 @@ pub(super) struct Toxic {
     r#type: &'static str,
     stream: String,
     toxicity: f64,
-    attributes: BTreeMap<&'static str, u32>,
+    attributes: BTreeMap<&'static str, u64>,
     #[serde(skip)]
     direction: usize,
     /// It is removed when these test commands have ended.
@@ -53,7 +53,7 @@ pub(super) struct ProxyEffect {
     pub description: String,
     /// When the open connections are reset, from its start.
     pub resets_after: Option<Duration>,
-    /// Whether they are reset when it is removed, so that no dropped data arrives later.
+    /// Whether they are reset when it is removed.
     pub resets_at_end: bool,
 }
 
@@ -84,11 +84,8 @@ impl Toxic {
     pub fn updated(&self, fields: &ToxicFields) -> Result<Toxic, String> {
         let mut toxic = self.clone();
         toxic.toxicity = fields.toxicity.unwrap_or(self.toxicity);
-        if 0.0 < toxic.toxicity && toxic.toxicity < 1.0 {
-            return Err(format!("assize has no `toxicity` of {}, only 0 and 1", toxic.toxicity));
-        }
         for (name, value) in fields.attributes.iter().flatten() {
-            let attribute = toxic.attributes.get_mut(name.to_lowercase().as_str());
+            let attribute = toxic.attributes.get_mut(name.as_str());
             *attribute.ok_or_else(|| format!("the toxic `{}` has no attribute `{name}`", self.r#type))? = *value;
         }
         Ok(toxic)
@@ -100,41 +97,46 @@ impl Toxic {
             return None;
         }
         let set = self.attributes.iter().filter(|(_, value)| **value > 0);
-        let attributes = String::from_iter(set.map(|(name, value)| format!(", {name} {value}")));
-        let is_timeout = self.r#type == "timeout";
+        let mut attributes = String::from_iter(set.map(|(name, value)| format!(", {name} {value}")));
+        if self.toxicity < 1.0 {
+            attributes += &format!(", toxicity {}", self.toxicity);
+        }
+        // On real packets, a toxic does not find the connections that stay idle.
+        let resets_all = self.r#type == "timeout" && self.toxicity >= 1.0;
         let timeout = self.milliseconds("timeout");
         Some(ProxyEffect {
             toxic: self.name.clone(),
-            flow: self.flow_effect(),
+            flow: FlowEffect::Toxic(StreamToxic::new(self.kind(), self.direction, self.toxicity)),
             description: format!("toxic {} ({}{attributes})", self.r#type, STREAMS[self.direction]),
-            resets_after: if is_timeout && !timeout.is_zero() { Some(timeout) } else { None },
-            resets_at_end: is_timeout,
+            resets_after: if resets_all && !timeout.is_zero() { Some(timeout) } else { None },
+            resets_at_end: resets_all,
         })
     }
 
-    fn flow_effect(&self) -> FlowEffect {
-        let timeout = self.milliseconds("timeout");
-        let mut rules = [LinkFaults::default(); 2];
-        let rule = &mut rules[self.direction];
+    fn kind(&self) -> ToxicKind {
         match self.r#type {
             "latency" => {
-                rule.messages.delay = self.milliseconds("latency");
-                rule.messages.jitter = self.milliseconds("jitter");
+                ToxicKind::Latency { delay: self.milliseconds("latency"), jitter: self.milliseconds("jitter") }
             }
-            // At the rate 0 data waits. Here it is dropped, and TCP sends it again.
-            "bandwidth" if self.attributes["rate"] == 0 => rule.messages.cut = true,
-            "bandwidth" => {
-                rule.packets.bandwidth = format!("{}kB/s", self.attributes["rate"]).parse().ok();
-                rule.packets.queue = BANDWIDTH_QUEUE;
-            }
-            "timeout" if timeout.is_zero() => rule.messages.cut = true,
-            _ => return FlowEffect::ResetAtData { direction: self.direction, after: timeout },
+            "bandwidth" => ToxicKind::Bandwidth(self.attributes["rate"].saturating_mul(1000)),
+            "slicer" => ToxicKind::Slicer {
+                size: self.clamped("average_size"),
+                variation: self.clamped("size_variation"),
+                delay: Duration::from_micros(self.clamped("delay").into()),
+            },
+            "limit_data" => ToxicKind::LimitData(self.attributes["bytes"]),
+            "slow_close" => ToxicKind::SlowClose(self.milliseconds("delay")),
+            "timeout" => ToxicKind::Timeout(self.milliseconds("timeout")),
+            _ => ToxicKind::ResetPeer(self.milliseconds("timeout")),
         }
-        FlowEffect::DataRules(rules)
     }
 
     fn milliseconds(&self, attribute: &str) -> Duration {
-        Duration::from_millis(self.attributes.get(attribute).map_or(0, |value| u64::from(*value)))
+        Duration::from_millis(self.clamped(attribute).into())
+    }
+
+    fn clamped(&self, attribute: &str) -> u32 {
+        self.attributes.get(attribute).map_or(0, |value| u32::try_from(*value).unwrap_or(u32::MAX))
     }
 }
 
@@ -151,12 +153,11 @@ impl ProxyEffect {
 
     /// The kind under which reports list it.
     pub fn kind(&self) -> &'static FaultKind {
-        match self.flow {
-            FlowEffect::DataRules(rules) if rules.iter().any(|rule| rule.messages.cut) => &fault::PARTITION,
-            FlowEffect::DataRules(rules) if rules.iter().any(|rule| rule.packets.bandwidth.is_some()) => {
-                &fault::BANDWIDTH
-            }
-            FlowEffect::DataRules(_) => &fault::DELAY,
+        let FlowEffect::Toxic(toxic) = self.flow else { return &fault::RESET };
+        match toxic.kind {
+            ToxicKind::Bandwidth(0) | ToxicKind::Timeout(Duration::ZERO) => &fault::PARTITION,
+            ToxicKind::Bandwidth(_) => &fault::BANDWIDTH,
+            ToxicKind::Latency { .. } | ToxicKind::Slicer { .. } | ToxicKind::SlowClose(_) => &fault::DELAY,
             _ => &fault::RESET,
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base::Time;
 use report::signature::without_numbers;
-use report::{BlamedRequest, EvidenceLine, Finding, FindingKind, MetricTable, Review};
+use report::{BlamedRequest, Check, EvidenceLine, Finding, FindingKind, MetricTable, Review, Verdict};
 
 use super::AssertionRecord;
 use crate::plan::RunPlan;
@@ -16,7 +16,7 @@ use crate::run_folder::event::Event;
 use crate::run_folder::folder::Folder;
 use crate::run_folder::record::FaultRecord;
 use crate::run_folder::test_cases::{self, FailureSpan};
-use crate::run_folder::test_runs::{TestOutcome, TestRecord, TestRun};
+use crate::run_folder::test_runs::{Refusals, TestOutcome, TestRecord, TestRun};
 
 /// The runs that are quoted for the first failed test of a command.
 const MAX_QUOTED: usize = 2;
@@ -90,6 +90,9 @@ impl TestResults {
                 notes.push(format!("not every run of `{}` counts: {}", record.name, run.reason));
             }
         }
+        if let Some((command, refusals)) = self.refusals().find(|(_, refusals)| refusals.is_excused) {
+            notes.push(format!("`{command}` has skipped a test, and a fault was refused: {}", refusals.first_reason));
+        }
         notes
     }
 
@@ -123,7 +126,21 @@ impl TestResults {
         let mut review = Review::default();
         review.tables.extend((!table.rows.is_empty()).then_some(table));
         review.tests = test_cases::results(folder, &self.faults, &failed_runs);
+        review.checks.extend(self.refused_fault());
         review
+    }
+
+    /// Many HTTP clients raise no error for a status, so their test goes on without its fault.
+    fn refused_fault(&self) -> Option<Check> {
+        let (command, refusals) = self.refusals().find(|(_, refusals)| !refusals.is_excused)?;
+        let reason = format!("`{command}` has run without a fault that it requested: {}", refusals.first_reason);
+        Some(Check { model: "requested faults".into(), verdict: Verdict::Unknown, reason, ..Check::default() })
+    }
+
+    /// Each with the name of its command.
+    fn refusals(&self) -> impl Iterator<Item = (&str, &Refusals)> {
+        let runs = self.commands.iter().flat_map(|(_, runs)| runs);
+        runs.filter_map(|run| Some((run.command.as_str(), run.refusals.as_ref()?)))
     }
 
     fn was_requested(&self, fault: &FaultRecord) -> bool {

@@ -47,6 +47,10 @@ impl RecoveringNodes {
         self.of_schedule.extend(disturbed_nodes(fault));
     }
 
+    pub fn awaited_nodes(&self) -> BTreeSet<NodeId> {
+        self.awaited.keys().copied().collect()
+    }
+
     /// Advances the probes. Nobody waits for a node that another fault holds `down`.
     pub fn poll(&mut self, down: &BTreeSet<NodeId>, cluster: &mut dyn Cluster) {
         let now = cluster.now();
@@ -99,5 +103,6 @@ impl RecoveringNodes {
 
 /// A fault of the network leaves the processes as they are.
 fn disturbed_nodes(fault: &ResolvedFault) -> Vec<NodeId> {
-    if fault.spec.kind.needs == [Requirement::LinkRules] { Vec::new() } else { fault.nodes(|_| true) }
+    let is_of_network = fault.spec.flows().is_some() || fault.spec.kind.needs == [Requirement::LinkRules];
+    if is_of_network { Vec::new() } else { fault.nodes(|_| true) }
 }

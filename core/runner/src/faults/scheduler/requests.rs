@@ -36,14 +36,18 @@ impl FaultScheduler {
     }
 
     /// Notices the starts, heals and pauses that have taken effect.
-    pub(super) fn follow_requests(&mut self, cluster: &mut dyn Cluster) {
+    pub(super) fn follow_requests(&mut self, cluster: &mut dyn Cluster) -> Result<(), RunError> {
+        self.guard_against_probes(cluster)?;
         for id in self.control.requests_in(FaultState::Starting) {
-            let Some(open) = self.open.get(&id) else { continue };
+            let Some(open) = self.open.get(&id).filter(|_| !self.probe_guard.is_lifted(id)) else { continue };
             let Some(is_in_force) = cluster.is_in_force(&open.fault) else { continue };
             let goes_on = (is_in_force && open.confirmed) || open.fault.spec.optional;
             self.control.set_state(id, if goes_on { FaultState::Active } else { FaultState::Healing });
         }
         self.recovering.poll(&self.down_nodes(), cluster);
+        if self.probe_guard.must_restore(&self.recovering.awaited_nodes()) {
+            return Ok(());
+        }
         for (id, not_ready) in self.recovering.take_finished_requests() {
             self.control.set_healed(id, not_ready);
         }
@@ -54,6 +58,19 @@ impl FaultScheduler {
             self.control.is_pausing = false;
             self.control.not_ready = not_ready;
         }
+        Ok(())
+    }
+
+    fn guard_against_probes(&mut self, cluster: &mut dyn Cluster) -> Result<(), RunError> {
+        self.probe_guard.retain(|id| self.control.is_requested(id), cluster);
+        let probed = &self.recovering.awaited_nodes() - &self.down_nodes();
+        for open in self.open.values_mut() {
+            for evidence in self.probe_guard.lift_or_restore(&open.fault, &probed, cluster)? {
+                open.confirmed &= evidence.holds;
+                open.record.evidence.push(evidence.text);
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn note_healed(&mut self, fault: &ResolvedFault, record: &FaultRecord, now: Time) {

@@ -108,6 +108,46 @@ class Toxics(unittest.TestCase):
             self.assert_took(0.3, start)
             self.assertEqual(self.requests_that_arrived(), arrived)
 
+    def test_latency_delays_a_megabyte_once(self) -> None:
+        add("latency", latency=400)
+        start = time.monotonic()
+        ask(self.open, 1_000_000)
+        self.assert_took(0.4, start)
+        self.assertLess(time.monotonic() - start, 2.4, "a delay for each window takes seven times as long")
+
+    def test_held_data_arrives_after_the_removal(self) -> None:
+        add("latency", latency=60_000)
+        self.open.sendall(b"1000000\n")
+        time.sleep(0.1)
+        api("POST", "/reset")
+        with self.open.makefile("rb") as replies:
+            self.assertEqual(len(replies.readline()), 1_000_001)
+        self.assertEqual(ask(self.open), self.count + 2)
+
+    def test_limit_data_closes_a_share_of_the_connections_in_order(self) -> None:
+        api("POST", "/proxies/store/toxics", Type="limit_data", Toxicity=0.5, Attributes={"Bytes": 3000})
+        lengths = set()
+        for _ in range(24):
+            with self.connect().makefile("rwb") as stream:
+                stream.write(b"5000\n")
+                stream.flush()
+                lengths.add(len(stream.readline()))
+        self.assertEqual(lengths, {3000, 5001})
+
+    def test_a_slicer_pauses_between_its_pieces(self) -> None:
+        add("slicer", average_size=10, delay=20_000)
+        start = time.monotonic()
+        self.assertEqual(ask(self.open, 79), self.count + 1)
+        self.assert_took(0.14, start)
+
+    def test_slow_close_delays_only_the_end(self) -> None:
+        add("slow_close", delay=200)
+        start = time.monotonic()
+        ask(self.open)
+        self.open.shutdown(socket.SHUT_WR)
+        self.assertEqual(self.open.recv(1), b"")
+        self.assert_took(0.2, start)
+
 
 if len(sys.argv) == 3:
     server = socketserver.ThreadingTCPServer((sys.argv[1], int(sys.argv[2])), CountingHandler)

@@ -133,7 +133,12 @@ impl Links {
 
     /// Whether a path carries the replies of a flow.
     pub(super) fn carries_replies(&self, flow: &Flow, path: PacketPath) -> bool {
-        flow.direction(&self.flow_packet(path, 0)) == Some(1)
+        self.direction(flow, path) == Some(1)
+    }
+
+    /// As [`Flow::direction`].
+    pub(super) fn direction(&self, flow: &Flow, path: PacketPath) -> Option<usize> {
+        flow.direction(&self.flow_packet(path, 0))
     }
 
     /// Sends a TCP segment. It may overtake others, so the receiver must restore their order.

@@ -10,13 +10,17 @@
 mod options;
 #[cfg(test)]
 mod tests;
+mod toxics;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::io::Read;
 use std::rc::Rc;
 
+use base::Time;
+
 pub(crate) use self::options::TcpOptions;
+use self::toxics::SenderToxics;
 use crate::time::{MILLISECOND, NEVER, SECOND};
 
 /// The payload of an Ethernet frame. A corked socket holds back less than this.
@@ -130,6 +134,8 @@ pub(crate) struct Tcp {
     outbox: Vec<Segment>,
     segments_sent: u64,
 
+    /// `None` until its flow has a toxic.
+    pub toxics: Option<Box<SenderToxics>>,
     unsent: VecDeque<u8>,
     /// Nothing is sent from the lowest of these positions on.
     holds: Vec<u64>,
@@ -186,20 +192,25 @@ impl Tcp {
 
     /// The free bytes of the send buffer; `None` if the application cannot send.
     pub fn room(&self) -> Option<usize> {
-        let room = (self.options.send_buffer as usize).saturating_sub(self.queued());
+        let is_blocked = self.toxics.as_ref().is_some_and(|toxics| toxics.chain.is_full());
+        let room = if is_blocked { 0 } else { (self.options.send_buffer as usize).saturating_sub(self.queued()) };
         (self.state == TcpState::Established && !self.closing).then_some(room)
     }
 
     /// Queues data. With `expects_more`, a partial frame is held back for a while.
     pub fn write(&mut self, bytes: &[u8], expects_more: bool) {
-        debug_assert!(!self.fin_sent, "no data follows the FIN");
         self.expects_more = expects_more;
+        if let Some(toxics) = &mut self.toxics {
+            return toxics.written.extend(bytes);
+        }
+        debug_assert!(!self.fin_sent, "no data follows the FIN");
         self.unsent.extend(bytes);
     }
 
     /// The position of the next byte that is written.
     pub fn written(&self) -> u64 {
-        self.sent + self.unsent.len() as u64
+        let in_toxics = self.toxics.as_ref().map_or(0, |toxics| toxics.chain.held_bytes());
+        self.sent + (self.unsent.len() + in_toxics) as u64
     }
 
     /// Keeps the data from this position on in the send buffer.
@@ -318,6 +329,9 @@ impl Tcp {
 
     /// Returns the segments to send now, and starts the timers.
     pub fn flush(&mut self, now: i64, round_trip: i64) -> Vec<Segment> {
+        if let Some(toxics) = &mut self.toxics {
+            toxics.flush(Time(now as u64), self.closing, &mut self.unsent);
+        }
         while let Some(length) = self.next_length(now) {
             let mut bytes = vec![0; length];
             self.unsent.read_exact(&mut bytes).expect("a chunk is a part of the unsent bytes");
@@ -354,7 +368,8 @@ impl Tcp {
     /// The length of the next new chunk, if one may be sent.
     fn next_length(&mut self, now: i64) -> Option<usize> {
         if self.unsent.is_empty() {
-            return (self.closing && !self.fin_sent).then_some(0);
+            let has_ended = self.toxics.as_ref().map_or(self.closing, |toxics| toxics.has_ended);
+            return (has_ended && !self.fin_sent).then_some(0);
         }
         let corked = (self.options.cork != 0 || self.expects_more) && !self.closing && self.unsent.len() < MSS;
         if corked && now < *self.corked_until.get_or_insert(now + MAX_CORK_NS) {
@@ -390,7 +405,8 @@ impl Tcp {
             Some(retry) => retry.at.min(retry.since + self.retry_timeout()),
             None => self.next_keepalive().min(self.orphan_deadline()),
         };
-        timer.min(self.corked_until.filter(|until| *until > now).unwrap_or(NEVER))
+        let toxics = self.toxics.as_deref().map_or(NEVER, SenderToxics::deadline);
+        timer.min(toxics).min(self.corked_until.filter(|until| *until > now).unwrap_or(NEVER))
     }
 
     /// Acts on the timers that are due.

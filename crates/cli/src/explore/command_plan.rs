@@ -1,0 +1,107 @@
+//! `assize explore [FILE] -- COMMAND`: makes the plan of a search in a test command.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use base::units::show_duration;
+use plan::Document;
+use plan::toml_text::string;
+use run::{RunError, Stop};
+use runner::folder::rfc3339;
+
+use super::ExploreOptions;
+use super::openapi::SearchPlan;
+use super::plain_run::{self, PlainEnd, PlainRun};
+use crate::arguments::Setting;
+use crate::exit::{CliResult, Exit, usage};
+use crate::test_command::{TEST_NAME, plan_for, shell_line};
+use crate::trial::printable;
+
+/// A plan needs a node. This one only sleeps.
+const WITHOUT_SERVER: &str = r#"
+system = { kind = "command", name = "no server", start = "UNUSED={addr} sleep 1000000", ready.command = "true" }
+phases = { warmup = "0s", load = "1ms", settle = "0s" }
+virtual = { tests_inherit = true, shortcuts = false }
+explore = { faults = [] }
+"#;
+
+/// A short search still leaves time for a small build.
+const MIN_PLAIN_TIME: Duration = Duration::from_secs(30);
+/// A command hangs if it takes so much virtual time more than thrice its plain run.
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(30);
+
+/// The command runs again and again. It may fail during a fault, and must pass again afterwards.
+pub fn with_services(target: &str, command: &[String]) -> CliResult<SearchPlan> {
+    let (name, text) = plan_for(target, command)?;
+    // By the default date, build tools would empty the user's caches as outdated.
+    let of_run = [("phases.load", "15s"), ("virtual.tests_inherit", "true"), ("virtual.date", "today")];
+    let of_test = ["repeat", "may_fail"].map(|key| (format!("tests.{TEST_NAME}.{key}"), "true".to_string()));
+    let set = of_run.into_iter().map(|(key, value)| (key.to_string(), value.to_string())).chain(of_test).collect();
+    Ok(SearchPlan { name, text, set })
+}
+
+/// The plan, and whether a plain run of the command has passed.
+pub fn alone(options: &ExploreOptions, stop: &Stop) -> CliResult<(SearchPlan, Option<bool>)> {
+    if options.real_time {
+        return Err(usage("threads can be held only in virtual time; leave `--real-time` out"));
+    }
+    let line = shell_line(&options.command);
+    if !options.json {
+        println!("running it once as usual: {}", printable(&line));
+    }
+    let limit = options.time.max(MIN_PLAIN_TIME).min(options.run_timeout);
+    let plain = plain_run::run(&line, limit, stop).map_err(RunError::from)?;
+    let has_passed = judge(&plain)?;
+    let program = options.command[0].rsplit('/').next().unwrap_or_default();
+    let text = format!(
+        "name = {}{WITHOUT_SERVER}tests.{TEST_NAME} = {{ command = {}, when = \"before\" }}\n",
+        string(program),
+        string(&line)
+    );
+    let set = options.resume.as_deref().and_then(stored_times).unwrap_or_else(|| times(&plain));
+    Ok((SearchPlan { name: "(command line)".into(), text, set }, has_passed))
+}
+
+/// Whether it has passed; `None` if it was ended while it waited.
+fn judge(plain: &PlainRun) -> CliResult<Option<bool>> {
+    let output = String::from_iter(plain.last_lines.iter().map(|line| format!("\n  | {}", printable(line))));
+    let time = show_duration(plain.time);
+    match plain.end {
+        PlainEnd::Exited(status) if status.success() => Ok(Some(true)),
+        PlainEnd::Exited(status) if matches!(status.code(), Some(126 | 127)) => {
+            Err(usage(format!("the command cannot be started{output}")))
+        }
+        PlainEnd::Exited(status) => {
+            eprintln!("that plain run has failed ({status}){output}");
+            Ok(Some(false))
+        }
+        PlainEnd::Idle => {
+            eprintln!("that plain run was ended after {time}, because it only waited{output}");
+            Ok(None)
+        }
+        PlainEnd::TimedOut => Err(usage(format!(
+            "the command has not ended after {time}; build first, choose fewer tests, or raise `--for` and \
+             `--run-timeout`{output}"
+        ))),
+        PlainEnd::Interrupted => Err(Exit::Interrupted.error("interrupted before the search began")),
+    }
+}
+
+/// The date, at which the build is up to date, and the command's timeout.
+fn times(plain: &PlainRun) -> Vec<Setting> {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let mut set = vec![("virtual.date".to_string(), string(&rfc3339(now.as_secs() + 1)))];
+    if let PlainEnd::Exited(_) = plain.end {
+        let timeout = 3 * plain.time + TIMEOUT_MARGIN;
+        set.push((format!("tests.{TEST_NAME}.timeout"), format!("{}s", timeout.as_secs())));
+    }
+    set
+}
+
+/// The same of an earlier search.
+fn stored_times(search: &Path) -> Option<Vec<Setting>> {
+    let text = std::fs::read_to_string(search.join("search.toml")).ok()?;
+    let texts = Document::parse("search.toml", &text).ok()?.effective_plan().texts();
+    let keys = ["virtual.date".to_string(), format!("tests.{TEST_NAME}.timeout")];
+    Some(texts.into_iter().filter(|(key, _)| keys.contains(key)).map(|(key, text)| (key, string(&text))).collect())
+}

@@ -1,0 +1,160 @@
+//! The places where the threads of test commands can be held, by class.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::coverage::hold_places::synchronization_words;
+use crate::trial::Trial;
+
+const SYSTEM_LIBRARIES: [&str; 6] = ["libc.", "libm.", "libpthread", "libstdc++", "libgcc", "libz."];
+const JAVA_LIBRARIES: [&str; 8] =
+    ["libjvm", "libjava", "libjli", "libjimage", "libnio", "libnet.", "libzip", "libjsvml"];
+/// The entries through which Java code calls the virtual machine.
+const JAVA_ENTRIES: [&str; 8] = [
+    "InterpreterRuntime::resolve_from_cache",
+    "InterpreterRuntime::_new",
+    "InterpreterRuntime::monitor",
+    "Unsafe_Park",
+    "Unsafe_Unpark",
+    "Unsafe_CompareAnd",
+    "JVM_Monitor",
+    "JVM_StartThread",
+];
+/// The first names of paths in the standard libraries of Rust, C++ and Go.
+const STANDARD_PACKAGES: [&str; 32] = [
+    "std",
+    "core",
+    "alloc",
+    "test",
+    "hashbrown",
+    "__rustc",
+    "__gnu_cxx",
+    "bufio",
+    "bytes",
+    "compress",
+    "context",
+    "encoding",
+    "errors",
+    "flag",
+    "fmt",
+    "hash",
+    "internal",
+    "io",
+    "math",
+    "os",
+    "path",
+    "reflect",
+    "regexp",
+    "sort",
+    "strconv",
+    "strings",
+    "sync",
+    "syscall",
+    "testing",
+    "time",
+    "type",
+    "unicode",
+];
+/// An optimiser inlines the body of a thread into these.
+const THREAD_BODIES: [&str; 3] = ["__rust_begin_short_backtrace", "vtable.shim", "_M_run"];
+const GO_OPERATIONS: [&str; 7] = ["chansend", "chanrecv", "closechan", "selectgo", "newproc", "mapassign", "mapaccess"];
+const SYNCHRONIZATION_WORDS: [&str; 6] = ["atomic", "sync.", "sync::", "pthread_cond", "pthread_create", "sem_"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TestPlaceClass {
+    /// The code of the project and its dependencies.
+    Own,
+    Synchronization,
+    /// Code of an interpreter, which may run between any two steps of the test.
+    Interpreter,
+    SystemCall,
+    Library,
+}
+
+#[derive(Default)]
+pub(crate) struct TestPlaces {
+    known: BTreeSet<String>,
+    pub classes: BTreeMap<TestPlaceClass, Vec<String>>,
+    pub has_python: bool,
+    pub has_go: bool,
+}
+
+impl TestPlaces {
+    /// Leaves the trial only what is new.
+    pub(crate) fn add(&mut self, trial: &mut Trial) {
+        for (module, places) in &mut trial.test_threads.places {
+            places.retain(|place| self.known.insert(place.clone()));
+            self.has_python |= module.contains("python");
+            let is_go = places.iter().any(|place| place.starts_with("runtime."));
+            self.has_go |= is_go;
+            // Go's names without a package are assembly of its runtime.
+            for place in places.iter().filter(|place| !is_go || place.contains('.')) {
+                if let Some(class) = classify(module, place) {
+                    self.classes.entry(class).or_default().push(place.clone());
+                }
+            }
+        }
+        trial.test_threads.places.retain(|_, places| !places.is_empty());
+    }
+
+    /// Whether more than shells has run at once.
+    pub(crate) fn has_functions(&self) -> bool {
+        self.classes.keys().any(|class| *class != TestPlaceClass::SystemCall)
+    }
+}
+
+fn classify(module: &str, place: &str) -> Option<TestPlaceClass> {
+    if module.is_empty() {
+        return Some(TestPlaceClass::SystemCall);
+    }
+    if module.starts_with("ld-") || place.ends_with(".init") {
+        return None;
+    }
+    if begins_with_any(module, &JAVA_LIBRARIES) {
+        return begins_with_any(place, &JAVA_ENTRIES).then_some(TestPlaceClass::Interpreter);
+    }
+    if let Some(name) = place.strip_prefix("runtime.").or(place.strip_prefix("runtime/")) {
+        return begins_with_any(name, &GO_OPERATIONS).then_some(TestPlaceClass::Synchronization);
+    }
+    let package = place.trim_start_matches(['<', '&']).split([':', '.', '/']).next().unwrap_or(place);
+    let is_standard = package != place && STANDARD_PACKAGES.contains(&package);
+    let is_python = module.contains("python");
+    let is_foreign = is_standard || is_python || begins_with_any(module, &SYSTEM_LIBRARIES);
+    Some(if !is_foreign || contains_any(place, &THREAD_BODIES) {
+        TestPlaceClass::Own
+    } else if synchronization_words(place) > 0 || contains_any(place, &SYNCHRONIZATION_WORDS) {
+        TestPlaceClass::Synchronization
+    } else if is_python {
+        TestPlaceClass::Interpreter
+    } else {
+        TestPlaceClass::Library
+    })
+}
+
+fn begins_with_any(name: &str, starts: &[&str]) -> bool {
+    starts.iter().any(|start| name.starts_with(start))
+}
+
+fn contains_any(name: &str, parts: &[&str]) -> bool {
+    parts.iter().any(|part| name.contains(part))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::TestPlaceClass::{Library, Own, Synchronization};
+    use super::*;
+
+    #[test]
+    fn the_code_of_a_project_is_told_from_that_of_its_language() {
+        for (place, class) in [
+            ("hash", Some(Own)),
+            ("bank::Account::withdraw", Some(Own)),
+            ("example.com/bank.(*Account).Withdraw", Some(Own)),
+            ("std::sync::poison::mutex::Mutex<T>::lock", Some(Synchronization)),
+            ("runtime.chansend1", Some(Synchronization)),
+            ("<alloc::vec::Vec<T> as core::ops::drop::Drop>::drop", Some(Library)),
+            ("runtime.mallocgc", None),
+        ] {
+            assert_eq!(classify("bank", place), class, "{place}");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! What a search says about the threads of a test command, and about a command that never passes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use base::units::show_duration;
+use serde::Serialize;
+
+use crate::coverage::Coverage;
+use crate::reporting::summary::counted;
+use crate::space::BasePlan;
+use crate::trial::{Outcome, Trial};
+
+/// A command is given up when it has failed so often without a pass, or a few times and for so long.
+const MAX_FAILED_RUNS: usize = 20;
+const MIN_FAILED_RUNS: usize = 3;
+const MAX_FAILED_SECONDS: f64 = 20.0;
+/// No test has a time limit below this.
+const NEGLIGIBLE_WAIT: Duration = Duration::from_millis(1);
+const MAX_NAMED_FUNCTIONS: usize = 4;
+const MAX_STACKS: usize = 2;
+const MAX_FRAMES: usize = 5;
+
+/// A part of `summary.json`.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct TestCommandSummary {
+    /// How often a thread of a test command was held.
+    test_threads_held: u64,
+    /// Whether the command has failed in the first run and in others, and passed in none.
+    pub always_fails: bool,
+    /// Whether it has passed outside virtual time, if that was tried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub passed_plain_run: Option<bool>,
+    #[serde(skip)]
+    pub is_alone: bool,
+    /// The places that holds have had, and all known ones.
+    #[serde(skip)]
+    places: (usize, usize),
+}
+
+impl TestCommandSummary {
+    pub(crate) fn new(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> TestCommandSummary {
+        let holds = trials.iter().filter_map(|trial| trial.case.test_hold.as_ref());
+        let tried = BTreeSet::from_iter(holds.flat_map(|hold| &hold.functions));
+        let known = Vec::from_iter(coverage.test_places.classes.values().flatten());
+        TestCommandSummary {
+            test_threads_held: trials.iter().map(|trial| trial.test_threads.held).sum(),
+            always_fails: plan.is_for_command && has_never_passed(trials) && trials.len() >= MIN_FAILED_RUNS,
+            passed_plain_run: None,
+            is_alone: plan.varies_only_tests(),
+            places: (known.iter().filter(|place| tried.contains(**place)).count(), known.len()),
+        }
+    }
+
+    /// Why there is no verdict, if the runs in virtual time contradict the plain one.
+    pub(crate) fn contradiction(&self, passed: usize, failed: usize) -> Option<&'static str> {
+        match self.passed_plain_run? {
+            true if passed == 0 && failed > 0 => {
+                Some("the command passed its plain run and none in virtual time, which has no way to other servers")
+            }
+            false if failed == 0 && passed > 0 => Some("the command failed its plain run, and none in virtual time"),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn line(&self) -> Option<String> {
+        let (tried, known) = self.places;
+        if self.is_alone && known == 0 {
+            return Some("no thread was held: no program of the command had two threads or processes at once".into());
+        }
+        let times = counted(self.test_threads_held as usize, "time");
+        (tried > 0).then(|| format!("threads of the tests were held {times}; {tried} of {known} places were tried"))
+    }
+}
+
+/// Whether a command has failed, and it is known whether it can also pass.
+pub(crate) fn is_settled(trials: &[Trial]) -> bool {
+    let seconds: f64 = trials.iter().map(|trial| trial.seconds).sum();
+    let enough_runs = if seconds < MAX_FAILED_SECONDS { MAX_FAILED_RUNS } else { MIN_FAILED_RUNS };
+    trials.iter().any(has_failed) && (!has_never_passed(trials) || trials.len() >= enough_runs)
+}
+
+fn has_never_passed(trials: &[Trial]) -> bool {
+    trials.first().is_some_and(has_failed) && trials.iter().all(|trial| trial.outcome != Outcome::Passed)
+}
+
+fn has_failed(trial: &Trial) -> bool {
+    trial.symptoms().next().is_some()
+}
+
+/// Where the threads of a failed run were held, a line each.
+pub(crate) fn held_threads(trial: &Trial) -> Vec<String> {
+    let threads = &trial.test_threads;
+    let Some(hold) = trial.case.test_hold.as_ref().filter(|_| threads.held > 0) else { return Vec::new() };
+    let place = match hold.functions.len() {
+        ..=MAX_NAMED_FUNCTIONS => format!("`{}`", hold.functions.join("`, `")),
+        count => counted(count, "function"),
+    };
+    let time = show_duration(threads.held_for);
+    let mut lines = vec![format!("held: {} of {place}, for {time}", counted(threads.held as usize, "call"))];
+    let stacks = BTreeSet::from_iter(threads.stacks.iter().map(|stack| telling_frames(stack)));
+    lines.extend(stacks.into_iter().take(MAX_STACKS).flatten().map(|frame| format!("  {frame}")));
+    if threads.held_for > NEGLIGIBLE_WAIT {
+        lines.push(format!(
+            "this may be no race: check whether a delay of {time} just exceeds a timeout or a sleep of the test"
+        ));
+    }
+    lines
+}
+
+/// The innermost frame, and the first of the others that are not in Rust's standard library.
+fn telling_frames(stack: &[String]) -> Vec<&String> {
+    let callers = stack.iter().skip(1).filter(|frame| !frame.contains("/rustc/") && !frame.contains("/rustlib/"));
+    stack.first().into_iter().chain(callers).take(MAX_FRAMES).collect()
+}
