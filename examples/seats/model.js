@@ -16,7 +16,8 @@ const operations = [
 /** @type {(seats: number[]) => number[]} */
 const sorted = (seats) => [...seats].sort((a, b) => a - b);
 
-/** The state is the list of the seats that are taken. @type {(message: Message) => object} */
+// The state is the list of the seats that are taken.
+/** @type {(message: Message) => object} */
 function model({ type, f, value, state }) {
   if (type === "describe") return { operations, model: true };
   if (type === "init") return { state: [] };

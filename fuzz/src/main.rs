@@ -24,6 +24,7 @@ mod images;
 mod input;
 mod local;
 mod mutator;
+mod own_models;
 mod padding;
 mod plans;
 mod programs;
@@ -59,6 +60,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("resp", clients::RESP),
     ("postgres", clients::POSTGRES),
     ("stdio", clients::STDIO),
+    ("model-replies", own_models::REPLIES),
     ("probe", clients::PROBE),
     ("maelstrom", clients::MAELSTROM),
     ("wire", protocols::WIRE),

@@ -73,6 +73,30 @@ class Step:
                 self.explore({**branch.values, shown[0]: value})
 
 
+class _Guess:
+    """JSON has made a text of each number that was a key, so both are tried until a comparison tells."""
+
+    def __lt__(self, other: object) -> Any:
+        return self.compare("__lt__", other)
+
+    def __gt__(self, other: object) -> Any:
+        return self.compare("__gt__", other)
+
+    def compare(self, operator: str, other: object) -> Any:
+        result = getattr(super(), operator)(other)
+        if result is NotImplemented and isinstance(other, (str, int)):
+            raise Impossible(f"{self!r} cannot be compared with {other!r}")
+        return result
+
+
+class _GuessedText(_Guess, str):
+    pass
+
+
+class _GuessedNumber(_Guess, int):
+    pass
+
+
 def _call(model: object, name: str, value: Any) -> Any:
     """Other tools' histories have no named arguments: theirs are one value, or a list."""
     name = name.replace("-", "_")
@@ -110,9 +134,13 @@ def _unexplained(actual: Any, expected: Any, placeholders: int) -> list[Any]:
     surplus = Counter(_scalars(actual)) - Counter(_scalars(expected))
     if sum(surplus.values()) > placeholders:
         return []
-    values = [value for value, _ in surplus if value is not None]
-    # JSON has made a text of each number that was a key.
-    return values + [int(key) for key, is_key in surplus if is_key and key.isdecimal()]
+    values: list[Any] = []
+    for value, is_key in surplus:
+        if is_key and value.isdecimal():
+            values += [_GuessedText(value), _GuessedNumber(value)]
+        elif value is not None:
+            values.append(value)
+    return values
 
 
 def _scalars(value: Any) -> Iterator[tuple[Any, bool]]:

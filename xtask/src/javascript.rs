@@ -7,6 +7,8 @@ use crate::{skips, step};
 const SCRIPTS: &str = "crates/report/src/html";
 /// The scripts that have types.
 const TYPED: &str = "crates/report/src/html/timeline.js";
+const EXAMPLE: &str = "examples/seats/model.js";
+const NODE_TYPES: &str = "xtask/src/node.d.ts";
 
 pub fn lint() -> Result<(), String> {
     if !["/usr/bin/eslint", "/usr/bin/tsc"].iter().all(|program| Path::new(program).exists()) {
@@ -16,6 +18,8 @@ pub fn lint() -> Result<(), String> {
     let modules = [("NODE_PATH", "/usr/share/nodejs:/usr/lib/nodejs")];
     // The default format needs packages that Debian only recommends.
     step("/usr/bin/eslint", &["--format", "unix", SCRIPTS], &modules)?;
+    let for_node = ["--format", "unix", "--config", &format!("{SCRIPTS}/.eslintrc.json"), "--env", "node", EXAMPLE];
+    step("/usr/bin/eslint", &for_node, &modules)?;
     let options = "--allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022";
-    step("/usr/bin/tsc", &Vec::from_iter(options.split(' ').chain([TYPED])), &modules)
+    step("/usr/bin/tsc", &Vec::from_iter(options.split(' ').chain([TYPED, EXAMPLE, NODE_TYPES])), &modules)
 }
