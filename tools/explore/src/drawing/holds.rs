@@ -21,6 +21,8 @@ const MAX_SPAN_US: f64 = 30_000.0;
 const OVERLAPPING_REQUESTS: f64 = 2.0;
 /// The system calls with which a server may reply; the first that has run is taken.
 const REPLY_CALLS: [&str; 2] = ["syscall:send", "syscall:write"];
+/// The first ends a critical section, and the others make it long enough for a second thread to wait.
+const HANDOVER_CALLS: [&str; 4] = ["syscall:wake", "syscall:lock", "syscall:read", "syscall:send"];
 const CLASS_WEIGHTS: [(PlaceClass, usize); 4] =
     [(PlaceClass::Rare, 2), (PlaceClass::Synchronization, 12), (PlaceClass::SystemCall, 3), (PlaceClass::Other, 2)];
 /// Parts of names that suggest a change of stored state.
@@ -53,6 +55,13 @@ pub(crate) fn aim(places: &HoldPlaces, hold: &mut DrawnFault, earlier: &[DrawnFa
     if slows_replies {
         slow_replies(places, hold, rng);
     }
+}
+
+/// Lets threads that work at once take turns at their locks. Otherwise one that releases a lock and
+/// takes it again is faster than the thread that it has woken.
+pub(crate) fn hand_over_locks(hold: &mut DrawnFault) {
+    hold.functions = HANDOVER_CALLS.map(String::from).into();
+    hold.options.insert("span".into(), "100us..2ms".to_string().literal());
 }
 
 /// A hold without a time or a target, at whose end threads have been waiting for long.

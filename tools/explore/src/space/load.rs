@@ -24,6 +24,8 @@ pub(crate) struct WorkloadFreedom {
     pub can_vary_length: bool,
     /// The same for `deletes`, if the client can send them.
     pub can_delete: bool,
+    /// Whether it sends several operations on one key at once.
+    pub has_bursts: bool,
 }
 
 impl WorkloadFreedom {
@@ -45,6 +47,7 @@ impl WorkloadFreedom {
             value_size: if sends_padding { workload.get("value_size").map(|Size(bytes)| bytes) } else { None },
             can_vary_length: matches!(workload.get::<String>("kind").as_deref(), Some("register" | "cas-register"))
                 && !plan.settings.has("workload.vary_length"),
+            has_bursts: plan.generator.burst() > 1,
             can_vary_size: plan.workload.name == "register",
             can_delete: matches!(plan.workload.name, "register" | "watch")
                 && plan.initial.is_none()

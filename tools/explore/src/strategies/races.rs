@@ -26,6 +26,7 @@ const OPERATIONS_PER_RUN: u64 = 600;
 const MAX_EXTRA_ROUNDS: u64 = 3;
 const MAX_HOLD_MS: u64 = 1_000;
 const MIN_HOLDS_PER_RUN: u64 = 3;
+const HANDOVER_SHARE: f64 = 0.6;
 /// The spans of holds are made for the plan's latencies, so most cases keep those.
 const SETTINGS: SettingsPolicy = SettingsPolicy { variation: Variation::Share(0.25), needs_overlapping_requests: true };
 
@@ -63,7 +64,11 @@ fn draw_holds(plan: &BasePlan, coverage: &Coverage, rounds: u64, rng: &mut Rng) 
         let target = if plan.may_hit_all() { "all" } else { node };
         let mut hold = DrawnFault::new(&HOLD, at_ms, lasts_ms);
         hold.options.insert("target".into(), target.to_string().literal());
-        holds::aim(places, &mut hold, &case.faults, rng);
+        if plan.workload.has_bursts && rng.chance(HANDOVER_SHARE) {
+            holds::hand_over_locks(&mut hold);
+        } else {
+            holds::aim(places, &mut hold, &case.faults, rng);
+        }
         case.faults.push(hold);
         if has_actions {
             let mut action = DrawnFault::new(&ACTION, at_ms + lasts_ms / 4, lasts_ms / 2);
