@@ -46,6 +46,11 @@ impl ProxyFaults {
                 return Err(format!("`{}` is not possible: {}", status.record.text, status.record.evidence.join("; ")));
             }
         }
+        // The run's own API can heal them too, and a toxic must not stay listed without its effect.
+        let is_over = |fault| run.faults.status(fault).is_some_and(|status| status.state.is_over());
+        for healed in self.started.extract_if(.., |started| is_over(started.fault)) {
+            undo(proxies, &healed.link, &healed.effect);
+        }
         self.awaited = self.step(proxies, run)?;
         Ok(self.awaited.is_none())
     }

@@ -70,7 +70,6 @@ impl LinkProxy {
         self.toxics.retain(|toxic| toxic.name != effect.toxic);
         if *effect == ProxyEffect::disabled() {
             self.disabled_by.clear();
-            self.deleted_by.clear();
         }
     }
 

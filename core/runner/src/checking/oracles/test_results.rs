@@ -14,7 +14,7 @@ use super::AssertionRecord;
 use crate::plan::RunPlan;
 use crate::run_folder::event::Event;
 use crate::run_folder::folder::Folder;
-use crate::run_folder::record::FaultRecord;
+use crate::run_folder::record::{FaultRecord, OPTIONAL_FAULTS_FILE};
 use crate::run_folder::test_cases::{self, FailureSpan};
 use crate::run_folder::test_runs::{Refusals, TestOutcome, TestRecord, TestRun};
 
@@ -27,6 +27,7 @@ pub(super) struct TestResults {
     /// Each command with its runs, in the order of their ends.
     commands: Vec<(TestRecord, Vec<TestRun>)>,
     faults: Vec<FaultRecord>,
+    optional_faults: Vec<u32>,
     failure_spans: Vec<FailureSpan>,
     settle: Duration,
     has_load: bool,
@@ -42,6 +43,7 @@ impl TestResults {
         TestResults {
             commands: records.into_iter().map(|record| (record.clone(), runs_of(&record.name))).collect(),
             faults: read_faults(folder),
+            optional_faults: folder.read_lines(OPTIONAL_FAULTS_FILE),
             failure_spans: test_cases::failure_spans(folder),
             settle: plan.phases.settle,
             has_load: plan.has_load,
@@ -211,7 +213,9 @@ impl TestResults {
 
     /// Commands that run once are not retried. If there are no others, one must outlast the faults.
     fn missing_recovery(&self) -> Option<Finding> {
-        let healed = self.faults.iter().map(|fault| fault.end_ns).max()?;
+        // A suite for Toxiproxy ends by deleting its proxies, which cuts their links.
+        let is_exempt = |fault: &FaultRecord| self.optional_faults.contains(&fault.id) && self.was_requested(fault);
+        let healed = self.faults.iter().filter(|fault| !is_exempt(fault)).map(|fault| fault.end_ns).max()?;
         let shows_recovery = |run: &TestRun| run.outcome == TestOutcome::Passed && run.end_ns >= healed;
         let is_shown = self.has_load || self.chosen().flat_map(|(_, runs)| runs).any(shows_recovery);
         let hint = "add one that repeats or has `when = \"after\"`, or set `recovery.required = false`";
@@ -356,6 +360,7 @@ mod tests {
         let results = TestResults {
             commands: vec![(record, runs)],
             faults,
+            optional_faults: Vec::new(),
             failure_spans: Vec::new(),
             settle: Duration::from_secs(1),
             has_load: false,

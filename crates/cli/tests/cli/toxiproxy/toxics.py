@@ -108,12 +108,12 @@ class Toxics(unittest.TestCase):
             self.assert_took(0.3, start)
             self.assertEqual(self.requests_that_arrived(), arrived)
 
-    def test_latency_delays_a_megabyte_once(self) -> None:
+    def test_latency_delays_a_large_reply_once(self) -> None:
         add("latency", latency=400)
         start = time.monotonic()
-        ask(self.open, 1_000_000)
+        ask(self.open, 300_000)
         self.assert_took(0.4, start)
-        self.assertLess(time.monotonic() - start, 2.4, "a delay for each window takes seven times as long")
+        self.assertLess(time.monotonic() - start, 1.9, "a delay for each window takes five times as long")
 
     def test_held_data_arrives_after_the_removal(self) -> None:
         add("latency", latency=60_000)
