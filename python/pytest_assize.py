@@ -56,13 +56,27 @@ class Assize:
         __tracebackhide__ = True
         url: str | None = self._node(node)["url"]
         if url is None:
-            raise ApiError(f"`{node}` has no endpoint; use `host({node!r})` with a port, or set `system.endpoints`")
+            raise ApiError(f"`{node}` has no endpoint; use `address({node!r}, PORT)`, or set `system.endpoints`")
         return url
 
     def host(self, node: str) -> str:
         """The name or address under which the test reaches a node."""
         __tracebackhide__ = True
-        return str(self._node(node)["host"])
+        found = self._node(node)
+        is_moved = any(name.isdigit() and int(name) != port for name, port in found["ports"].items())
+        # With the container's port number, the test would reach any program of this machine.
+        if found["host"] == "127.0.0.1" and (is_moved or not found["ports"]):
+            raise ApiError(f"`{node}` does not have its own port numbers on 127.0.0.1; use `address({node!r}, PORT)`")
+        return str(found["host"])
+
+    def address(self, node: str, port: int) -> tuple[str, int]:
+        """The host and port at which the test reaches a port of a node's container."""
+        __tracebackhide__ = True
+        found = self._node(node)
+        reached = found["ports"].get(str(port), port)
+        if found["host"] == "127.0.0.1" and reached not in found["ports"].values():
+            raise ApiError(f"the port {port} of `{node}` is not published; list it under the service's `expose`")
+        return found["host"], reached
 
     def fault(self, kind: str, *, source: str | None = None, **settings: object) -> Fault:
         """Starts a fault, and returns when it is in force.

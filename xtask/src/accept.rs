@@ -162,6 +162,12 @@ const STEPS: &[Step] = &[
         run: python::package,
     },
     Step {
+        name: "localhost",
+        promise: "a test command reaches the run's service at its published port, or the run names the port and stops",
+        runs: 1,
+        run: |acceptance| ignored_tests("a_published_port", acceptance),
+    },
+    Step {
         name: "pytest",
         promise: "with the installed wheel, each mistake of `checkout` fails one pytest test, the guide's lines in Go, Java and JavaScript work, and Toxiproxy's clients drive a run",
         runs: 1,

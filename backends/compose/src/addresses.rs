@@ -1,6 +1,5 @@
 //! Decides where clients reach each node: at its container's own address, or at published ports.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use base::NodeId;
@@ -43,12 +42,10 @@ pub(crate) fn layout(
             if project.services[owner].networks().into_iter().all(is_internal) {
                 ports.remove(ComposeSystem::READY_PORT);
             }
-            let inside = BTreeSet::from_iter(ports.values().copied());
-            let reserved = tag.reserve_free_ports(inside.len())?;
-            let outside = BTreeMap::from_iter(inside.into_iter().zip(reserved));
-            let entries = outside.iter().map(|(inside, outside)| format!("127.0.0.1:{outside}:{inside}"));
-            published.entry(owner.to_string()).or_default().extend(entries);
-            ports.values_mut().for_each(|port| *port = outside[&*port]);
+            let entries = published.entry(owner.to_string()).or_default();
+            for port in ports.values_mut() {
+                *port = publish(*port, entries, tag)?;
+            }
         }
         nodes.push(NodeAddress {
             node: NodeId(index as u16),
@@ -57,4 +54,16 @@ pub(crate) fn layout(
         });
     }
     Ok(Layout::new(nodes))
+}
+
+/// The port of 127.0.0.1 that leads to a port of a container. Adds an entry unless there is one.
+fn publish(inside: u16, entries: &mut Vec<String>, tag: &RunTag) -> Result<u16, RunError> {
+    let suffix = format!(":{inside}/tcp");
+    let outside_of = |entry: &String| entry.strip_prefix("127.0.0.1:")?.strip_suffix(&suffix)?.parse::<u16>().ok();
+    if let Some(outside) = entries.iter().find_map(outside_of) {
+        return Ok(outside);
+    }
+    let outside = tag.reserve_free_ports(1)?[0];
+    entries.push(format!("127.0.0.1:{outside}{suffix}"));
+    Ok(outside)
 }

@@ -233,7 +233,8 @@ impl Series<'_> {
     fn run_many(&self) -> Exit {
         let source = PlanSource { name: self.name, text: self.text, set: self.set, seed: Some(1) };
         match run::read_plan(&source) {
-            Ok(plan) if plan.testbed == virtual_backend::NAME => return self.search(),
+            // The search reads its plan from a file, and a command after `--` has none.
+            Ok(plan) if plan.testbed == virtual_backend::NAME && self.foreground.is_none() => return self.search(),
             Ok(_) => {}
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         }

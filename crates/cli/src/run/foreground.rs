@@ -66,7 +66,7 @@ pub(super) struct ForegroundCommand {
 }
 
 impl ForegroundCommand {
-    /// Finds mistakes before the system is started.
+    /// Finds mistakes before the system is started, and names the services that a draft has left out.
     pub fn check(&self, plan: &RunPlan) -> CliResult<()> {
         if self.is_shell && (plan.testbed == virtual_backend::NAME || !plan.has_local_tests()) {
             return Err(usage("a shell gets no input in virtual time or in a service; name the test command itself"));
@@ -75,6 +75,10 @@ impl ForegroundCommand {
             let hint =
                 if self.program.contains(' ') { "; for a line of the shell, write `-- sh -c '...'`" } else { "" };
             return Err(Exit::Unavailable.error(format!("there is no program `{}`{hint}", self.program)));
+        }
+        let skipped: Vec<String> = plan.settings.document().root().section("system").get("skip").unwrap_or_default();
+        for service in skipped {
+            eprintln!("note: `{service}` is not started (`system.skip`), and its ports do not lead into the run");
         }
         Ok(())
     }

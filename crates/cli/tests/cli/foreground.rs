@@ -64,7 +64,7 @@ fn ctrl_c_in_a_shell_leaves_the_system_up() {
 }
 
 #[test]
-#[ignore = "needs Docker: cargo xtask accept pytest"]
+#[ignore = "needs Docker: cargo xtask accept localhost"]
 fn a_published_port_leads_into_the_run_or_stops_it() {
     let Some(image) = TestImage::with("published_port", PROGRAMS) else { return };
     let bench = Bench::exclusive();
@@ -81,4 +81,5 @@ fn a_published_port_leads_into_the_run_or_stops_it() {
     run("testbed=virtual", MEETS_A_KILL).expect(0).says(&["PONG"]);
     drop(own_copy);
     run("testbed=compose", MEETS_A_KILL).expect(0).says(&["PONG"]);
+    run("system.publish=true", r#"[ "$ASSIZE_CACHE_PORT" = "$1" ]; redis-cli -p "$1" ping"#).expect(0);
 }
