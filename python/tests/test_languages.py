@@ -1,4 +1,4 @@
-"""Runs the code of the guide for other languages on the example `checkout`. It needs go, java and node."""
+"""Runs the code of the guide for other languages on the example `checkout`. It needs curl, go, java and node."""
 
 import re
 from pathlib import Path
@@ -10,7 +10,7 @@ from test_plugin import example, images  # noqa: F401
 GO = """
 package shop
 
-import ("io"; "net/http"; "os"; "strings"; "testing")
+import ("encoding/json"; "io"; "net/http"; "os"; "strings"; "testing")
 
 var url = os.Getenv("APP") + "/customers/go/charges"
 
@@ -18,8 +18,9 @@ func placeOrder(t *testing.T) { http.Post(url, "text/plain", strings.NewReader("
 
 func countCharges(t *testing.T) int {
     response, _ := http.Get(url)
-    text, _ := io.ReadAll(response.Body)
-    return strings.Count(string(text), "1")
+    var charges []int
+    if err := json.NewDecoder(response.Body).Decode(&charges); err != nil { t.Fatal(err) }
+    return len(charges)
 }
 
 GUIDE
@@ -34,7 +35,9 @@ class ShopTest {
 
     String send(HttpRequest.Builder request) throws Exception {
         request.uri(URI.create(System.getenv("APP") + "/customers/java/charges"));
-        return HttpClient.newHttpClient().send(request.build(), HttpResponse.BodyHandlers.ofString()).body();
+        var response = HttpClient.newHttpClient().send(request.build(), HttpResponse.BodyHandlers.ofString());
+        assert response.statusCode() < 300 : response.body();
+        return response.body();
     }
 
     void placeOrder() throws Exception {
@@ -60,7 +63,7 @@ GUIDE
 
 PROGRAMS = {
     "go": (GO, "GOPROXY=off go test -v -count=1", "shop_test.go"),
-    "java": (JAVA, "java -ea", "ShopTest.java"),
+    "java": (JAVA, "java -ea -XX:TieredStopAtLevel=1", "ShopTest.java"),
     "js": (JAVASCRIPT, "node --test", "shop.test.mjs"),
 }
 
@@ -72,7 +75,8 @@ PROGRAMS = {
 def test_the_lines_of_the_guide(mistake, call, error):
     guide = read(ROOT / "docs/guides/other-languages.md").replace("^INSERT", f"^{call}")
     blocks = dict(re.findall(r"```(\w+)\n(.*?)```", guide, re.DOTALL))
-    lines = ["export APP=http://{addr}"]
+    # The health check creates the table.
+    lines = ["export APP=http://{addr}", "curl -fsS $APP/health"]
     for language, (program, runner, file) in PROGRAMS.items():
         Path(file).write_text(program.replace("GUIDE", blocks[language]))
         lines.append(f"{runner} {file} >{language}.out 2>&1 && touch {language}.passed")
