@@ -136,7 +136,7 @@ pub fn command(options: ExploreOptions) -> CliResult {
 fn search_plan(target: &str, options: &ExploreOptions) -> CliResult<SearchPlan> {
     match &options.openapi {
         Some(description) => openapi::plan(target, description),
-        None if !options.command.is_empty() => command_plan::with_services(target, &options.command),
+        None if !options.command.is_empty() => command_plan::with_services(target, options),
         None if openapi::is_url(target) || openapi::is_compose_file(target) => Err(usage(
             "to search without a plan, add `--openapi FILE` or `-- COMMAND`; or draft a plan with `assize new system`",
         )),

@@ -29,14 +29,18 @@ explore = { faults = [] }
 const MIN_PLAIN_TIME: Duration = Duration::from_secs(30);
 /// A command hangs if it takes so much virtual time more than thrice its plain run.
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(30);
+/// For a command whose plain run has not shown how long it waits.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The command runs again and again. It may fail during a fault, and must pass again afterwards.
-pub fn with_services(target: &str, command: &[String]) -> CliResult<SearchPlan> {
-    let (name, text) = plan_for(target, command)?;
-    // By the default date, build tools would empty the user's caches as outdated.
-    let of_run = [("phases.load", "15s"), ("virtual.tests_inherit", "true"), ("virtual.date", "today")];
-    let of_test = ["repeat", "may_fail"].map(|key| (format!("tests.{TEST_NAME}.{key}"), "true".to_string()));
-    let set = of_run.into_iter().map(|(key, value)| (key.to_string(), value.to_string())).chain(of_test).collect();
+pub fn with_services(target: &str, options: &ExploreOptions) -> CliResult<SearchPlan> {
+    let (name, text) = plan_for(target, &options.command)?;
+    let of_run = [("phases.load", "10s"), ("virtual.tests_inherit", "true")]
+        .map(|(key, value)| (key.to_string(), value.to_string()));
+    let of_test = [("repeat", "true"), ("may_fail", "true"), ("pause", "500ms")]
+        .map(|(key, value)| (format!("tests.{TEST_NAME}.{key}"), value.to_string()));
+    let date = unless_stored(current_date(), options);
+    let set = of_run.into_iter().chain(of_test).chain([date]).collect();
     Ok(SearchPlan { name, text, set })
 }
 
@@ -58,7 +62,7 @@ pub fn alone(options: &ExploreOptions, stop: &Stop) -> CliResult<(SearchPlan, Op
         string(program),
         string(&line)
     );
-    let set = options.resume.as_deref().and_then(stored_times).unwrap_or_else(|| times(&plain));
+    let set = [current_date(), timeout(&plain)].map(|setting| unless_stored(setting, options)).into();
     Ok((SearchPlan { name: "(command line)".into(), text, set }, has_passed))
 }
 
@@ -87,21 +91,25 @@ fn judge(plain: &PlainRun) -> CliResult<Option<bool>> {
     }
 }
 
-/// The date, at which the build is up to date, and the command's timeout.
-fn times(plain: &PlainRun) -> Vec<Setting> {
+/// With a later date, build tools would take the user's caches for outdated, and miss the next edits.
+fn current_date() -> Setting {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let mut set = vec![("virtual.date".to_string(), string(&rfc3339(now.as_secs() + 1)))];
-    if let PlainEnd::Exited(_) = plain.end {
-        let timeout = 3 * plain.time + TIMEOUT_MARGIN;
-        set.push((format!("tests.{TEST_NAME}.timeout"), format!("{}s", timeout.as_secs())));
-    }
-    set
+    ("virtual.date".into(), string(&rfc3339(now.as_secs() + 1)))
 }
 
-/// The same of an earlier search.
-fn stored_times(search: &Path) -> Option<Vec<Setting>> {
+fn timeout(plain: &PlainRun) -> Setting {
+    let timeout = if let PlainEnd::Idle = plain.end { IDLE_TIMEOUT } else { 3 * plain.time + TIMEOUT_MARGIN };
+    (format!("tests.{TEST_NAME}.timeout"), format!("{}s", timeout.as_secs()))
+}
+
+/// A search that is resumed keeps the value with which it began.
+fn unless_stored((key, value): Setting, options: &ExploreOptions) -> Setting {
+    let stored = options.resume.as_deref().and_then(|search| stored_value(search, &key));
+    (key, stored.unwrap_or(value))
+}
+
+fn stored_value(search: &Path, key: &str) -> Option<String> {
     let text = std::fs::read_to_string(search.join("search.toml")).ok()?;
     let texts = Document::parse("search.toml", &text).ok()?.effective_plan().texts();
-    let keys = ["virtual.date".to_string(), format!("tests.{TEST_NAME}.timeout")];
-    Some(texts.into_iter().filter(|(key, _)| keys.contains(key)).map(|(key, text)| (key, string(&text))).collect())
+    texts.iter().find(|(stored, _)| stored == key).map(|(_, text)| string(text))
 }

@@ -1,6 +1,7 @@
 //! What the trials of a search have shown. Later cases are drawn from that.
 //!
 //! - `calls`, `crash_points`, `hold_places`, `services` and `lookups`: where faults can go, and where they have been.
+//! - `test_places`: where the threads of test commands can be held.
 //! - `failovers`: how long a failover and a catch-up take.
 //! - `tried_kinds`: the kinds of faults that have had their turn.
 //! - `corpus`: the runs that have reached something new.
@@ -13,9 +14,9 @@ pub(crate) mod crash_points;
 pub(crate) mod failovers;
 pub(crate) mod hold_places;
 pub(crate) mod lookups;
-pub(crate) mod test_places;
 pub(crate) mod rates;
 pub(crate) mod services;
+pub(crate) mod test_places;
 mod tried_kinds;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,9 +30,9 @@ use crate::coverage::costs::SearchCosts;
 use crate::coverage::crash_points::CrashPoints;
 use crate::coverage::failovers::FailoverTimes;
 use crate::coverage::hold_places::HoldPlaces;
-use crate::coverage::test_places::TestPlaces;
 use crate::coverage::rates::RateCosts;
 use crate::coverage::services::ServiceGraph;
+use crate::coverage::test_places::TestPlaces;
 use crate::coverage::tried_kinds::TriedKinds;
 use crate::kinds::{Kind, Targets};
 use crate::running::value_size;

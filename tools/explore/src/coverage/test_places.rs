@@ -9,7 +9,7 @@ const SYSTEM_LIBRARIES: [&str; 6] = ["libc.", "libm.", "libpthread", "libstdc++"
 const JAVA_LIBRARIES: [&str; 8] =
     ["libjvm", "libjava", "libjli", "libjimage", "libnio", "libnet.", "libzip", "libjsvml"];
 /// The entries through which Java code calls the virtual machine.
-const JAVA_ENTRIES: [&str; 8] = [
+const JAVA_ENTRIES: [&str; 7] = [
     "InterpreterRuntime::resolve_from_cache",
     "InterpreterRuntime::_new",
     "InterpreterRuntime::monitor",
@@ -17,10 +17,12 @@ const JAVA_ENTRIES: [&str; 8] = [
     "Unsafe_Unpark",
     "Unsafe_CompareAnd",
     "JVM_Monitor",
-    "JVM_StartThread",
 ];
 /// The first names of paths in the standard libraries of Rust, C++ and Go.
-const STANDARD_PACKAGES: [&str; 32] = [
+const STANDARD_PACKAGES: [&str; 35] = [
+    "crypto",
+    "go",
+    "log",
     "std",
     "core",
     "alloc",
@@ -57,7 +59,9 @@ const STANDARD_PACKAGES: [&str; 32] = [
 /// An optimiser inlines the body of a thread into these.
 const THREAD_BODIES: [&str; 3] = ["__rust_begin_short_backtrace", "vtable.shim", "_M_run"];
 const GO_OPERATIONS: [&str; 7] = ["chansend", "chanrecv", "closechan", "selectgo", "newproc", "mapassign", "mapaccess"];
-const SYNCHRONIZATION_WORDS: [&str; 6] = ["atomic", "sync.", "sync::", "pthread_cond", "pthread_create", "sem_"];
+/// The C library calls the last two right after it has created a thread: in the old one, and in the new one.
+const THREAD_STARTS: [&str; 4] = ["pthread_create", "pthread_join", "pthread_attr_destroy", "__ctype_init"];
+const SYNCHRONIZATION_WORDS: [&str; 5] = ["atomic", "sync.", "sync::", "pthread_cond", "sem_"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TestPlaceClass {
@@ -66,6 +70,8 @@ pub(crate) enum TestPlaceClass {
     Synchronization,
     /// Code of an interpreter, which may run between any two steps of the test.
     Interpreter,
+    /// Holds here keep threads apart, so they would hide the races at other places.
+    ThreadStart,
     SystemCall,
     Library,
 }
@@ -76,6 +82,10 @@ pub(crate) struct TestPlaces {
     pub classes: BTreeMap<TestPlaceClass, Vec<String>>,
     pub has_python: bool,
     pub has_go: bool,
+    pub has_java: bool,
+    pub has_rust: bool,
+    /// About how often each place is called in a run.
+    calls: BTreeMap<String, u64>,
 }
 
 impl TestPlaces {
@@ -84,8 +94,10 @@ impl TestPlaces {
         for (module, places) in &mut trial.test_threads.places {
             places.retain(|place| self.known.insert(place.clone()));
             self.has_python |= module.contains("python");
-            let is_go = places.iter().any(|place| place.starts_with("runtime."));
+            let is_go = places.iter().any(|place| begins_with_any(place, &["runtime.", "sync.", "syscall."]));
+            self.has_java |= module.starts_with("libjvm");
             self.has_go |= is_go;
+            self.has_rust |= places.iter().any(|place| place.contains("__rust_"));
             // Go's names without a package are assembly of its runtime.
             for place in places.iter().filter(|place| !is_go || place.contains('.')) {
                 if let Some(class) = classify(module, place) {
@@ -94,6 +106,24 @@ impl TestPlaces {
             }
         }
         trial.test_threads.places.retain(|_, places| !places.is_empty());
+        self.estimate_calls(trial);
+    }
+
+    fn estimate_calls(&mut self, trial: &Trial) {
+        let Some(hold) = &trial.case.test_hold else { return };
+        let threads = &trial.test_threads;
+        let seen = 100 * threads.held / (hold.percent * hold.functions.len() as u64).max(1);
+        let has_used_its_time = threads.held_for.as_millis() >= u128::from(hold.total_ms);
+        let estimate = if has_used_its_time { 2 * (hold.calls.start + seen + 1) } else { seen };
+        for function in &hold.functions {
+            let calls = self.calls.entry(function.clone()).or_default();
+            *calls = estimate.max(*calls);
+        }
+    }
+
+    /// About how many calls these places have together, as far as holds have shown that.
+    pub(crate) fn calls_of(&self, places: &[String]) -> u64 {
+        places.iter().filter_map(|place| self.calls.get(place)).sum()
     }
 
     /// Whether more than shells has run at once.
@@ -106,8 +136,11 @@ fn classify(module: &str, place: &str) -> Option<TestPlaceClass> {
     if module.is_empty() {
         return Some(TestPlaceClass::SystemCall);
     }
-    if module.starts_with("ld-") || place.ends_with(".init") {
+    if module.starts_with("ld-") || module == "java" || place.ends_with(".init") || place.contains(".init.") {
         return None;
+    }
+    if THREAD_STARTS.contains(&place) {
+        return Some(TestPlaceClass::ThreadStart);
     }
     if begins_with_any(module, &JAVA_LIBRARIES) {
         return begins_with_any(place, &JAVA_ENTRIES).then_some(TestPlaceClass::Interpreter);

@@ -74,7 +74,9 @@ pub(super) fn shrink(
         runner.remove_run(&mut std::mem::replace(&mut kept, smaller.clone()));
         on_progress(&smaller.case);
     };
-    let rules = (0..SEEDS_PER_RULE)
+    // With another seed, a hold in a test would hit other calls.
+    let seeds = if runner.plan.varies_only_tests() { 1 } else { SEEDS_PER_RULE };
+    let rules = (0..seeds)
         .flat_map(|attempt| RULES.map(|rule| move |best: &Trial| candidates(rule(&best.case), attempt, runner.plan)));
     Ok(group(shrinker.shrink(repeated, rules, &mut on_result)?, Some(true)))
 }

@@ -234,7 +234,9 @@ impl ExploreSummary {
             return format!("undecided after {runs}: {reason}");
         }
         match self.exit_code() {
-            1 if self.tests.always_fails => format!("the command simply fails: in every schedule, in {runs}"),
+            1 if self.tests.always_fails => {
+                format!("the command simply fails: it has passed under no schedule, in {runs}")
+            }
             0 if !self.excused.is_empty() => format!("no new failure in {runs}"),
             0 => format!("no failure in {runs}"),
             1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),

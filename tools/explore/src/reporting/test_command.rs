@@ -18,8 +18,8 @@ const MAX_FAILED_SECONDS: f64 = 20.0;
 /// No test has a time limit below this.
 const NEGLIGIBLE_WAIT: Duration = Duration::from_millis(1);
 const MAX_NAMED_FUNCTIONS: usize = 4;
-const MAX_STACKS: usize = 2;
-const MAX_FRAMES: usize = 5;
+const MAX_STACKS: usize = 4;
+const MAX_FRAMES: usize = 4;
 
 /// A part of `summary.json`.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -98,8 +98,10 @@ pub(crate) fn held_threads(trial: &Trial) -> Vec<String> {
     };
     let time = show_duration(threads.held_for);
     let mut lines = vec![format!("held: {} of {place}, for {time}", counted(threads.held as usize, "call"))];
-    let stacks = BTreeSet::from_iter(threads.stacks.iter().map(|stack| telling_frames(stack)));
-    lines.extend(stacks.into_iter().take(MAX_STACKS).flatten().map(|frame| format!("  {frame}")));
+    // Earlier holds often only set the scene, so the latest comes first.
+    let mut shown = BTreeSet::new();
+    let stacks = threads.stacks.iter().rev().map(|stack| telling_frames(stack)).filter(|it| shown.insert(it.clone()));
+    lines.extend(stacks.take(MAX_STACKS).flatten().map(|frame| format!("  {frame}")));
     if threads.held_for > NEGLIGIBLE_WAIT {
         lines.push(format!(
             "this may be no race: check whether a delay of {time} just exceeds a timeout or a sleep of the test"

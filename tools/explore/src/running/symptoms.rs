@@ -77,6 +77,7 @@ fn what_clients_saw(failures: &[Finding]) -> Option<String> {
         FindingKind::Anomaly(AnomalyType::IsolationAnomaly) => {
             format!("transactions interfere with each other ({})", first.signature().text)
         }
+        FindingKind::Anomaly(AnomalyType::WrongAnswer) => format!("{} got a wrong answer", first.field("location")?),
         kind => {
             let (initial, rest) = kind.about().trim_end_matches('.').split_at_checked(1)?;
             initial.to_lowercase() + rest
@@ -97,13 +98,14 @@ pub(crate) fn evidence(results: &RunResults) -> Vec<String> {
         None => of_tasks,
     };
     if let Some(test) = failures.first().filter(|first| first.kind == FindingKind::FailedTest) {
-        let output = Vec::from_iter(test.evidence.iter().filter(|line| line.kind == EvidenceKind::Log));
+        let output = Vec::from_iter(test.evidence.iter().filter(|line| line.kind == EvidenceKind::Output));
         lines.extend(output[output.len().saturating_sub(MAX_OUTPUT_LINES)..].iter().map(ToString::to_string));
     }
+    lines.extend(own_explanation(&failures).iter().map(EvidenceLine::to_string));
     let is_error = |line: &&EvidenceLine| {
         line.kind == EvidenceKind::Log && ERROR_WORDS.iter().any(|word| line.text.to_lowercase().contains(word))
     };
-    if let Some(first) = failures.first().filter(|first| !is_crash(first) && first.kind != FindingKind::FailedTest) {
+    if let Some(first) = failures.first().filter(|first| !is_crash(first)) {
         lines.extend(first.evidence.iter().find(is_error).map(EvidenceLine::to_string));
     }
     let anomalies = failures.iter().filter(|finding| matches!(finding.kind, FindingKind::Anomaly(_)));
@@ -111,6 +113,12 @@ pub(crate) fn evidence(results: &RunResults) -> Vec<String> {
     lines.extend(mentions.map(EvidenceLine::to_string));
     lines.dedup();
     lines.iter().map(|line| line.chars().take(MAX_CHARACTERS).collect()).collect()
+}
+
+/// The counterexample of a user's own model or rule, which is short and in the user's words.
+fn own_explanation(failures: &[Finding]) -> &[EvidenceLine] {
+    let kinds = [AnomalyType::WrongAnswer, AnomalyType::BrokenRule].map(FindingKind::Anomaly);
+    failures.first().filter(|first| kinds.contains(&first.kind)).map_or(&[], |first| &first.evidence)
 }
 
 /// The busiest thread of a livelock, the top of a stack, or the end of the log.

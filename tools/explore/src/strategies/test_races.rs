@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use base::Rng;
 
 use crate::case::Case;
+use crate::coverage::test_places::TestPlaceClass::{
+    Interpreter, Library, Own, Synchronization, SystemCall, ThreadStart,
+};
 use crate::coverage::test_places::{TestPlaceClass, TestPlaces};
 use crate::drawing::DrawContext;
 use crate::drawing::settings::{SettingsPolicy, Variation};
@@ -32,23 +35,22 @@ pub(super) const ONLY_TEST_RACES: StrategyKind = StrategyKind {
 };
 
 const SETTINGS: SettingsPolicy = SettingsPolicy { variation: Variation::Never, needs_overlapping_requests: true };
-const CLASS_WEIGHTS: [(TestPlaceClass, usize); 5] = [
-    (TestPlaceClass::Own, 8),
-    (TestPlaceClass::Interpreter, 8),
-    (TestPlaceClass::Synchronization, 5),
-    (TestPlaceClass::SystemCall, 2),
-    (TestPlaceClass::Library, 1),
-];
+const CLASS_WEIGHTS: [(TestPlaceClass, usize); 6] =
+    [(Own, 8), (Interpreter, 16), (Synchronization, 6), (ThreadStart, 2), (SystemCall, 2), (Library, 1)];
 /// These runs have only another schedule. They record their places, since it may lead into other code.
-const SHARE_WITHOUT_HOLD: f64 = 0.08;
+const SHARE_WITHOUT_HOLD: f64 = 0.05;
+/// Without faults, a command need not repeat for long. The run waits for its end.
+const LOAD_MS: u64 = 1_000;
 /// Each call at a breakpoint costs as much as a system call.
 const MAX_CALLS_PER_RUN: u64 = 8_192;
 /// The waits of one run stay below the usual time limits of tests.
 const TOTAL_MS: u64 = 60;
-const PYTHON_TOTAL_MS: u64 = 400;
+const INTERPRETER_TOTAL_MS: u64 = 400;
 const SPANS_US: [u64; 6] = [100, 100, 300, 1_000, 1_000, 10_000];
 /// An idle thread sleeps for a millisecond before it takes over goroutines.
 const GO_SPANS_US: [u64; 4] = [300, 2_000, 2_000, 10_000];
+/// The start of the virtual machine alone has a thousand calls.
+const JAVA_SPANS_US: [u64; 4] = [100, 100, 200, 1_000];
 /// A thread asks for the interpreter's lock after 5 ms.
 const PYTHON_SPANS_US: [u64; 1] = [5_500];
 
@@ -71,6 +73,10 @@ impl Strategy for TestRaces {
         if !has_hold || rng.chance(0.3) {
             case.settings.insert("virtual.threads".into(), "drawn".into());
         }
+        if context.plan.is_for_command && !self.is_only_strategy {
+            case.set_load_ms(LOAD_MS);
+            case.set_recover_ms(0);
+        }
         Some(context.complete(case, SETTINGS, rng))
     }
 
@@ -83,39 +89,60 @@ impl Strategy for TestRaces {
 
 impl TestRaces {
     fn draw_hold(&self, places: &TestPlaces, rng: &mut Rng) -> TestHold {
-        let functions = self.draw_functions(places, rng);
+        let class = draw_class(places, rng);
+        let functions = self.least_tried(&places.classes[&class], rng);
         let (spans_us, total_ms): (&[u64], u64) = match places {
-            TestPlaces { has_python: true, .. } => (&PYTHON_SPANS_US, PYTHON_TOTAL_MS),
+            TestPlaces { has_python: true, .. } => (&PYTHON_SPANS_US, INTERPRETER_TOTAL_MS),
+            TestPlaces { has_java: true, .. } => (&JAVA_SPANS_US, INTERPRETER_TOTAL_MS),
             TestPlaces { has_go: true, .. } => (&GO_SPANS_US, TOTAL_MS),
             _ => (&SPANS_US, TOTAL_MS),
         };
-        let hold = TestHold {
+        let mut hold = TestHold {
             calls: 0..MAX_CALLS_PER_RUN / functions.len() as u64,
             functions,
-            // With a small share the total time lasts until the later tests of a suite.
-            percent: *rng.pick(&[80, 50, 50, 25, 10, 2]),
+            // With all calls, threads go in lockstep. With some, they overtake each other.
+            percent: *rng.pick(&[100, 70, 50, 30]),
             span_us: *rng.pick(spans_us),
             total_ms,
-            is_alone: rng.chance(0.3),
-            consecutive: *rng.pick(&[2, 8, 64, 1_024]),
+            is_alone: rng.chance(0.15),
+            consecutive: *rng.pick(&[4, 64, 1_024]),
             ..TestHold::default()
         };
-        match rng.below(10) {
-            0..5 => TestHold { steps: *rng.pick(&[16, 48, 160]), ..hold },
-            5 => TestHold { atomic: *rng.pick(&[1, 2, 2, 3, 4]), ..hold },
-            _ => hold,
+        match (class, rng.below(10)) {
+            // Rust inlines its locks. Each second atomic instruction is then an unlock.
+            (Own, 4..=7) if places.has_rust => hold.atomic = *rng.pick(&[1, 2, 2, 2, 4]),
+            (Own, 0..6) | (Synchronization | Library, 0..3) => hold.steps = *rng.pick(&[16, 48, 160]),
+            (Own | Synchronization, 9) => hold.atomic = *rng.pick(&[1, 2, 2, 3, 4]),
+            _ => {}
         }
+        spread_over_run(&mut hold, places, rng);
+        hold
     }
 
-    /// The least tried places of one class.
-    fn draw_functions(&self, places: &TestPlaces, rng: &mut Rng) -> Vec<String> {
-        let mut weighted: Vec<&Vec<String>> = Vec::new();
-        for (class, weight) in CLASS_WEIGHTS {
-            weighted.extend(places.classes.get(&class).into_iter().cycle().take(weight));
-        }
-        let mut candidates = Vec::from_iter(rng.pick(&weighted).iter());
+    fn least_tried(&self, places: &[String], rng: &mut Rng) -> Vec<String> {
+        let mut candidates = Vec::from_iter(places);
         rng.shuffle(&mut candidates);
         candidates.sort_by_key(|place| self.tries.get(*place));
         candidates.into_iter().take(*rng.pick(&[2, 8, 16, 64])).cloned().collect()
+    }
+}
+
+fn draw_class(places: &TestPlaces, rng: &mut Rng) -> TestPlaceClass {
+    let present = CLASS_WEIGHTS.into_iter().filter(|(class, _)| places.classes.contains_key(class));
+    *rng.pick(&Vec::from_iter(present.flat_map(|(class, weight)| vec![class; weight])))
+}
+
+/// If the first tests of a suite would use up the total time, the hold may begin later or take fewer calls.
+fn spread_over_run(hold: &mut TestHold, places: &TestPlaces, rng: &mut Rng) {
+    let calls = places.calls_of(&hold.functions);
+    let mean_span_us = 3 * hold.span_us / 2;
+    let affordable_percent = 100 * (1_000 * hold.total_ms / mean_span_us) / calls.max(1);
+    if affordable_percent >= hold.percent {
+        return;
+    }
+    match rng.below(5) {
+        0..2 => hold.percent = affordable_percent.max(1),
+        2..4 => hold.calls.start = rng.below((calls / hold.functions.len() as u64).clamp(1, hold.calls.end)),
+        _ => {}
     }
 }
