@@ -13,6 +13,9 @@ from typing import Any, ClassVar, NoReturn, TypeVar
 
 Option = TypeVar("Option")
 
+_BELOW = -1
+_ABOVE = 1
+
 
 def any_of(options: Iterable[Option]) -> Option:
     """One of these, whichever the server has picked."""
@@ -67,10 +70,15 @@ class Branch:
 
 
 class Placeholder:
-    """A value of `any_value` that no answer has shown yet. It may be less or greater than any other."""
+    """A value of `any_value` that no answer has shown yet. Each comparison is a choice, which narrows it.
 
-    def __init__(self, number: int) -> None:
+    A bound is a value with `_BELOW` or `_ABOVE`: the point just beside that value.
+    """
+
+    def __init__(self, number: int, low: Any, high: Any) -> None:
         self.number = number
+        self.low = low
+        self.high = high
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Placeholder) and other.number == self.number
@@ -78,14 +86,36 @@ class Placeholder:
     def __hash__(self) -> int:
         return self.number
 
+    def __gt__(self, other: object) -> bool:
+        return self.exceeds(other, _ABOVE)
+
+    def __ge__(self, other: object) -> bool:
+        return self.exceeds(other, _BELOW)
+
     def __lt__(self, other: object) -> bool:
-        return self != other and any_of((False, True))
+        return not self >= other
 
     def __le__(self, other: object) -> bool:
-        return self == other or any_of((False, True))
+        return not self > other
 
-    __gt__ = __lt__
-    __ge__ = __le__
+    def exceeds(self, other: object, side: int) -> bool:
+        if isinstance(other, Placeholder):
+            return side == _BELOW if self == other else self.exceeds_placeholder(other)
+        bound = (other, side)
+        if self.low and self.low >= bound:
+            return True
+        if self.high and self.high <= bound:
+            return False
+        if any_of((False, True)):
+            self.low = bound
+            return True
+        self.high = bound
+        return False
+
+    def exceeds_placeholder(self, other: Placeholder) -> bool:
+        greater, less = any_of([(other, self), (self, other)])
+        greater.low = max(filter(None, (greater.low, less.low)), default=None)
+        return greater is self
 
     def __repr__(self) -> str:
         return f"<any value {self.number}>"
@@ -94,9 +124,18 @@ class Placeholder:
         raise TypeError("the result of `any_value()` can only be stored, compared and returned")
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _resolve, (self.number,)
+        return _resolve, (self.number, self.low, self.high)
 
 
-def _resolve(number: int) -> Any:
+def _resolve(number: int, low: Any = None, high: Any = None) -> Any:
     Branch.current.placeholders.add(number)
-    return Branch.current.values.get(number, Placeholder(number))
+    if number not in Branch.current.values:
+        return Placeholder(number, low, high)
+    value = Branch.current.values[number]
+    try:
+        is_within = (not low or low < (value, 0)) and (not high or (value, 0) < high)
+    except TypeError:
+        is_within = False
+    if not is_within:
+        raise Impossible(f"{value!r} does not fit the model's earlier comparisons of that value")
+    return value

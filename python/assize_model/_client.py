@@ -84,7 +84,8 @@ class Client:
         if response.status in ([refused] if isinstance(refused, int) else refused):
             raise Refused(response.status)
         if response.status < 300:
-            return _parse(text)
+            is_text = response.getheader("Content-Type", "").startswith("text/") and not text.startswith(("{", "["))
+            return text if text and is_text else _parse(text)
         quote = " ".join(text.split())[:_MAX_QUOTED_CHARACTERS]
         reason = f"{method} was answered with status {response.status}: {quote}"
         if response.status >= 500 or response.status in _TRANSIENT_STATUSES:

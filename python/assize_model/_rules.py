@@ -7,6 +7,8 @@ import math
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from ._declarations import OPERATIONS
+
 _MAX_VIOLATIONS = 100
 
 
@@ -48,30 +50,39 @@ class Fault:
 class History(list[Op]):
     """Operations in the order of their start."""
 
-    def __init__(self, operations: Iterable[Op], faults: list[Fault]) -> None:
+    def __init__(self, operations: Iterable[Op], faults: list[Fault] | None) -> None:
         super().__init__(operations)
-        self.faults = faults
+        self._faults = faults
+
+    @property
+    def faults(self) -> list[Fault]:
+        if self._faults is None:
+            raise LookupError("only a run folder has the faults, and this history is a file")
+        return self._faults
 
     def of(self, operation: str | Callable[..., Any]) -> History:
         """The calls of one operation, which is given as its function or its name."""
         name = operation if isinstance(operation, str) else operation.__name__
-        return History((op for op in self if op.name == name), self.faults)
+        if OPERATIONS and name not in OPERATIONS:
+            raise LookupError(f"there is no operation `{name}`")
+        return History((op for op in self if op.name == name), self._faults)
 
     def by_key(self) -> list[History]:
         """The history of each key."""
         keys: dict[str, History] = {}
         for op in self:
-            keys.setdefault(repr(op.key), History((), self.faults)).append(op)
+            keys.setdefault(repr(op.key), History((), self._faults)).append(op)
         return list(keys.values())
 
     @property
     def final(self) -> History:
         """The last answer of each node to each final read."""
-        return History((op for op in self if op.is_final), self.faults)
+        return History((op for op in self if op.is_final), self._faults)
 
 
 def violations(rule: Callable[[History], Any], request: dict[str, Any]) -> list[dict[str, Any]]:
-    history = History(map(Op, request["operations"]), [Fault(fields) for fields in request["faults"]])
+    faults = request["faults"] and [Fault(fields) for fields in request["faults"]]
+    history = History(map(Op, request["operations"]), faults)
     found = rule(history)
     if isinstance(found, (bool, str, tuple)):
         raise TypeError(f"a rule must `yield` a message and the operations to blame, not return {found!r}")

@@ -14,6 +14,10 @@ from typing import Any
 _LIBRARY = os.path.dirname(__file__)
 
 
+class Unordered(list[Any]):
+    """A set as JSON has it."""
+
+
 def load(path: str) -> types.ModuleType:
     # Last, so that a script named `queue.py` or `redis.py` hides no module.
     sys.path.append(os.path.dirname(os.path.abspath(path)))
@@ -37,7 +41,7 @@ def plain(value: Any, convert: Callable[[Any], Any] | None = None) -> Any:
     if isinstance(value, Mapping):
         return {as_key(plain(key, convert)): plain(item, convert) for key, item in value.items()}
     if isinstance(value, (set, frozenset)):
-        return sorted((plain(item, convert) for item in value), key=json.dumps)
+        return Unordered(sorted((plain(item, convert) for item in value), key=json.dumps))
     if isinstance(value, Iterable):
         return [plain(item, convert) for item in value]
     if dataclasses.is_dataclass(value):
@@ -54,6 +58,8 @@ def as_key(value: Any) -> str:
 def summary(error: BaseException, path: str) -> str:
     """One line, with the innermost place in the script."""
     text = "".join(traceback.format_exception_only(type(error), error)).strip().splitlines()[-1]
+    if isinstance(error, ImportError) and error.name == "assize":
+        text += "; import from `assize_model`"
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == path]
     return f"{text} ({os.path.basename(path)}, line {lines[-1]})" if lines else text
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import binascii
 import json
+import os
 import sys
 import traceback
 from types import ModuleType
@@ -77,9 +79,12 @@ class _ScriptClient(assize_client.Client):
 
     def is_mistake(self, error: Exception) -> bool:
         """Whether the script itself has stumbled, rather than the network or an SDK."""
-        innermost = traceback.extract_tb(error.__traceback__)[-1]
+        if isinstance(error, (UnexpectedResponse, json.JSONDecodeError, UnicodeDecodeError, binascii.Error)):
+            return True
+        file = traceback.extract_tb(error.__traceback__)[-1].filename
+        is_own_code = os.path.dirname(file) == os.path.dirname(str(self.script.__file__))
         is_bug = isinstance(error, (*assize_client._BUGS, AssertionError, IndexError, ValueError))
-        return isinstance(error, UnexpectedResponse) or (is_bug and innermost.filename == self.script.__file__)
+        return is_bug and is_own_code
 
     def malformed(self, error: Exception) -> Unknown:
         sys.stderr.write(_script.own_traceback(error))

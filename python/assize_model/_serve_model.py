@@ -31,6 +31,8 @@ def serve_model(path: str, replies: TextIO) -> None:
 class _ModelServer:
     def __init__(self, script: ModuleType) -> None:
         self.model_class = _find_model(script)
+        _check_declarations(script, self.model_class)
+        self.class_variables = _class_variables(self.model_class)
         self.states = StateTable()
 
     def answer(self, request: dict[str, Any]) -> Any:
@@ -39,6 +41,8 @@ class _ModelServer:
             return Step(self.states, request).reply()
         Branch([], {})
         if kind == "init":
+            if _class_variables(self.model_class) != self.class_variables:
+                raise TypeError("it changes a class variable, which all keys share; set that in `__init__`")
             self.states = StateTable()
             return {"state": self.states.add(self.model_class())}
         if kind == "show":
@@ -64,6 +68,21 @@ def _find_model(script: ModuleType) -> Any:
     if not leaves and not RULES:
         raise TypeError("the script has no subclass of `Model` and no `@rule`, so nothing would be checked")
     return leaves[0] if leaves else None
+
+
+def _check_declarations(script: ModuleType, model_class: Any) -> None:
+    """Finds what would silently go untested."""
+    own = {name: it for name, it in vars(script).items() if getattr(it, "__module__", None) == script.__name__}
+    for name, value in own.items() if OPERATIONS else ():
+        if inspect.isfunction(value) and name not in OPERATIONS and hasattr(model_class, name):
+            raise TypeError(f"the model has a method `{name}`, but the function `{name}` lacks `@operation`")
+        if model_class is None and inspect.isclass(value) and all(hasattr(value, it) for it in OPERATIONS):
+            raise TypeError(f"`{name}` looks like the model; write `class {name}(Model)`")
+
+
+def _class_variables(model_class: Any) -> str:
+    members = inspect.getmembers(model_class, lambda value: isinstance(value, (list, dict, set)))
+    return repr([value for name, value in members if not name.startswith("__")])
 
 
 def _check_method(model_class: type, operation: dict[str, Any]) -> None:

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import inspect
-from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
-from . import _script
+from . import _matching, _script
 from ._choices import Branch, Impossible, Placeholder
 from ._declarations import Refused
 from ._states import StateTable
 
 _MAX_BRANCHES = 20_000
+_MAX_GUESSED_PLACEHOLDERS = 5
 
 
 class Step:
@@ -22,21 +23,37 @@ class Step:
     def __init__(self, states: StateTable, request: dict[str, Any]) -> None:
         self.states = states
         self.request = request
-        self.answer = request.get("answer")
+        self.answer = request.get("answer") or {}
         self.allowed: list[dict[str, Any]] = []
+        self.is_explained = not self.answer
         self.notes: set[str] = set()
-        self.tried: list[dict[int, Any]] = []
+        self.placeholders: set[int] = set()
+        self.tried: set[frozenset[tuple[int, Any]]] = set()
         self.branches = 0
 
     def reply(self) -> dict[str, Any]:
         self.explore({})
-        return {"next": self.allowed, "notes": sorted(self.notes)}
+        notes = sorted(self.notes)
+        if self.placeholders and not self.is_explained:
+            self.guess_equal_values()
+        return {"next": self.allowed, "notes": notes}
+
+    def guess_equal_values(self) -> None:
+        """A placeholder equals no other value. But a server may use an id again, and `require` may ask for one."""
+        values = _matching.values_in(self.request["value"])
+        if not self.allowed:
+            values += _matching.values_in(self.answer.get("value"))
+        for number in sorted(self.placeholders)[-_MAX_GUESSED_PLACEHOLDERS:]:
+            for value in values:
+                # An argument may be of any type.
+                with contextlib.suppress(TypeError):
+                    self.explore({number: value})
 
     def explore(self, values: dict[int, Any]) -> None:
         """Runs every branch with these values of placeholders."""
-        if values in self.tried:
+        if frozenset(values.items()) in self.tried:
             return
-        self.tried.append(values)
+        self.tried.add(frozenset(values.items()))
         choices: list[int] | None = []
         while choices is not None:
             self.branches += 1
@@ -49,52 +66,38 @@ class Step:
                 # With an open placeholder, some branch always fails.
                 if branch.placeholders <= values.keys():
                     self.notes.add(str(reason))
+            self.placeholders |= branch.placeholders
             choices = branch.next_choices()
 
     def run(self, branch: Branch) -> None:
         model = self.states.copy(self.request["state"])
+        # A copy, since the method may change it.
+        arguments = _script.plain(self.request["value"])
         shown: list[int] = []
-
-        def show(value: object) -> Any:
-            if not isinstance(value, Placeholder):
-                return _script.plain(value)
-            shown.append(value.number)
-            return repr(value)
-
         try:
-            answer = {"value": _script.plain(_call(model, self.request["f"], self.request["value"]), show)}
+            result = _call(model, self.request["f"], arguments)
+            answer = {"value": _script.plain(result, lambda value: _show(value, shown))}
         except Refused:
             answer = {"refused": True}
         _check_invariants(model)
-        if answer == self.answer or not branch.values:
+        if _matching.matches(answer, self.answer):
+            self.is_explained = True
+            self.allowed.append({**self.answer, "state": self.states.add(model)})
+            return
+        if not branch.values:
             self.allowed.append({**answer, "state": self.states.add(model)})
-        if shown and self.answer and "value" in self.answer:
-            for value in _unexplained(self.answer["value"], answer["value"], len(shown)):
-                self.explore({**branch.values, shown[0]: value})
+        if shown and "value" in self.answer:
+            for values in _matching.bindings(answer["value"], self.answer["value"], shown):
+                self.explore({**branch.values, **values})
 
 
-class _Guess:
-    """JSON has made a text of each number that was a key, so both are tried until a comparison tells."""
-
-    def __lt__(self, other: object) -> Any:
-        return self.compare("__lt__", other)
-
-    def __gt__(self, other: object) -> Any:
-        return self.compare("__gt__", other)
-
-    def compare(self, operator: str, other: object) -> Any:
-        result = getattr(super(), operator)(other)
-        if result is NotImplemented and isinstance(other, (str, int)):
-            raise Impossible(f"{self!r} cannot be compared with {other!r}")
-        return result
-
-
-class _GuessedText(_Guess, str):
-    pass
-
-
-class _GuessedNumber(_Guess, int):
-    pass
+def _show(value: object, shown: list[int]) -> Any:
+    if not isinstance(value, Placeholder):
+        return _script.plain(value)
+    shown.append(value.number)
+    text = _matching.ShownPlaceholder(repr(value))
+    text.number = value.number
+    return text
 
 
 def _call(model: object, name: str, value: Any) -> Any:
@@ -127,29 +130,3 @@ def _check_invariants(model: Any) -> None:
             raise TypeError(f"the invariant `{holds.__name__}` must return True or False")
         if not result:
             raise Impossible(f"the invariant `{holds.__name__}` would not hold")
-
-
-def _unexplained(actual: Any, expected: Any, placeholders: int) -> list[Any]:
-    """The values that a placeholder in `expected` may stand for: those that only `actual` has."""
-    surplus = Counter(_scalars(actual)) - Counter(_scalars(expected))
-    if sum(surplus.values()) > placeholders:
-        return []
-    values: list[Any] = []
-    for value, is_key in surplus:
-        if is_key and value.isdecimal():
-            values += [_GuessedText(value), _GuessedNumber(value)]
-        elif value is not None:
-            values.append(value)
-    return values
-
-
-def _scalars(value: Any) -> Iterator[tuple[Any, bool]]:
-    """Each number and text in the value, and whether it is a key."""
-    if isinstance(value, dict):
-        yield from ((key, True) for key in value)
-        value = list(value.values())
-    if not isinstance(value, list):
-        yield value, False
-        return
-    for item in value:
-        yield from _scalars(item)

@@ -28,8 +28,8 @@ const MAX_INVALID_KEYS: usize = 3;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct CheckScope {
-    /// The faults that have taken effect.
-    pub faults: Vec<FaultInterval>,
+    /// The faults that have taken effect; `None` if they are not known.
+    pub faults: Option<Vec<FaultInterval>>,
     /// Whether final reads are missing, so that rules about the end cannot be decided.
     pub lacks_end: bool,
     /// The budget of the search. With `own_run`, each declared operation must have been tested.
@@ -66,7 +66,7 @@ pub fn check(history: &NamedHistory, program: &mut dyn ModelProgram, scope: &Che
 /// Whether a rule that must hold in the end does not hold yet.
 pub fn misses_eventual_rules(history: &NamedHistory, program: &mut dyn ModelProgram, scope: &CheckScope) -> bool {
     let rules = Description::fetch(program).unwrap_or_default().rules;
-    let input = RuleInput::new(history, &scope.faults);
+    let input = RuleInput::new(history, scope.faults.as_deref());
     rules.iter().any(|rule| rule.eventually && matches!(input.apply(&rule.name, program), Ok(Some(_))))
 }
 
@@ -127,7 +127,7 @@ impl CustomChecker<'_> {
     }
 
     fn check_rules(&mut self, description: &Description) {
-        let input = std::cell::LazyCell::new(|| RuleInput::new(self.history, &self.scope.faults));
+        let input = std::cell::LazyCell::new(|| RuleInput::new(self.history, self.scope.faults.as_deref()));
         for rule in &description.rules {
             if rule.eventually && self.scope.lacks_end {
                 self.verdict.undecided.push(format!("the rule `{}` needs all final reads", rule.name));

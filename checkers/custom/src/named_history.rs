@@ -121,7 +121,6 @@ impl NamedOperation {
     /// `book(hour=9) -> 17`.
     pub fn describe(&self) -> String {
         let result = match &self.answer {
-            Some(ModelAnswer::Value(Value::Null)) => "ok".into(),
             Some(answer) => answer.to_string(),
             None if self.is_unknown => "unknown".into(),
             None => "failed".into(),

@@ -73,7 +73,7 @@ pub(crate) enum ModelRequest<'a> {
     Init,
     Step { state: &'a Value, f: &'a str, value: &'a Value, answer: Option<&'a ModelAnswer> },
     Show { state: &'a Value },
-    Rule { name: &'a str, operations: &'a [Value], faults: &'a [FaultInterval] },
+    Rule { name: &'a str, operations: &'a [Value], faults: Option<&'a [FaultInterval]> },
 }
 
 #[derive(Default, Deserialize)]

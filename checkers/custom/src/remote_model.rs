@@ -129,17 +129,21 @@ impl<'a> RemoteModel<'a> {
             answer: step.answer.map(|answer| &self.answers.all[answer as usize]),
         };
         protocol::send(self.program, &request).map_err(|mut error| {
-            if !error.traceback.is_empty() {
-                error.traceback = format!("{}\nstate before: {}", error.traceback.trim_end(), self.show(step.state));
+            if let Some(state) = self.own_text(step.state) {
+                error.traceback = format!("{}\nstate before: {state}", error.traceback.trim_end());
             }
             error.within(format!("the model failed in `{}`", operation.call()))
         })
     }
 
     pub fn show(&mut self, state: u32) -> String {
+        self.own_text(state).unwrap_or_else(|| json::show(&self.states.all[state as usize]))
+    }
+
+    fn own_text(&mut self, state: u32) -> Option<String> {
         let state = &self.states.all[state as usize];
         let reply = protocol::send::<ShowReply>(self.program, &ModelRequest::Show { state });
-        reply.map_or_else(|_| json::show(state), |reply| reply.text)
+        reply.ok().map(|reply| reply.text)
     }
 
     fn fetch(&mut self, step: ModelStep) -> Result<FetchedStep, ModelError> {

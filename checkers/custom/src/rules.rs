@@ -15,11 +15,11 @@ const MAX_SHOWN_OPERATIONS: usize = 12;
 pub(crate) struct RuleInput<'a> {
     history: &'a NamedHistory,
     operations: Vec<Value>,
-    faults: &'a [FaultInterval],
+    faults: Option<&'a [FaultInterval]>,
 }
 
 impl<'a> RuleInput<'a> {
-    pub fn new(history: &'a NamedHistory, faults: &'a [FaultInterval]) -> RuleInput<'a> {
+    pub fn new(history: &'a NamedHistory, faults: Option<&'a [FaultInterval]>) -> RuleInput<'a> {
         let final_answers = history.operations.iter().filter(|it| it.is_final && it.answer.is_some());
         let last = BTreeMap::from_iter(final_answers.map(|it| ((it.key.to_string(), it.call(), &it.node), it.index)));
         let last = BTreeSet::from_iter(last.into_values());

@@ -21,8 +21,8 @@ macro_rules! modules {
 }
 
 const MODULES: &[(&str, &str)] = modules! {
-    "__init__.py" "__main__.py" "_choices.py" "_client.py" "_declarations.py" "_rules.py" "_script.py"
-    "_serve_client.py" "_serve_model.py" "_states.py" "_steps.py"
+    "__init__.py" "__main__.py" "_choices.py" "_client.py" "_declarations.py" "_matching.py" "_rules.py"
+    "_script.py" "_serve_client.py" "_serve_model.py" "_states.py" "_steps.py"
 };
 
 /// The program for the model in a Python script, with the `python3` on `PATH`.

@@ -98,6 +98,13 @@ impl Driver for StdioDriver {
         properties
     }
 
+    /// A script with the workload `custom` does not get here.
+    fn check_client(&self, client: &Table<'_>, _needs: &WorkloadNeeds<'_>) {
+        if client.attached("script").is_some_and(|text| text.is_ok_and(|text| text.contains(custom::PACKAGE))) {
+            client.error("script", "this script has operations of its own", "add `workload.kind = \"custom\"`");
+        }
+    }
+
     fn for_workload(&self, _client: &Table<'_>, needs: &WorkloadNeeds<'_>) -> Option<Arc<dyn Driver>> {
         let mut client = self.python().filter(|_| needs.workload == custom::NAME)?.clone();
         client.has_own_operations = true;

@@ -36,11 +36,23 @@ pub use client::Gateway;
 /// The registry entry.
 pub const SYSTEM: SystemKind = {
     let about = "an etcd 3.4 cluster, through its JSON gateway or gRPC";
-    let mut kind = SystemKind::new("etcd", about, |system, _, _| Some(Etcd::from_plan(system)));
+    let mut kind = SystemKind::new("etcd", about, read_system);
     kind.missing = missing;
     kind.sections = || vec![ETCD];
     kind
 };
+
+/// A client program of the user's own takes the place of the built-in client.
+fn read_system(section: &Table<'_>, client: Option<&Table<'_>>, drivers: &[DriverKind]) -> Option<System> {
+    let mut system = Etcd::from_plan(section);
+    let has_program = |client: &&Table<'_>| client.keys().iter().any(|key| ["script", "command"].contains(key));
+    if let Some(client) = client.filter(has_program) {
+        let programs = drivers.iter().filter(|driver| ["python", "stdio"].contains(&driver.name));
+        let kinds = Vec::from_iter(programs.map(|driver| (driver.name, driver)));
+        system.driver = (client.choice_needed("kind", &kinds)?.read)(client, false)?;
+    }
+    Some(system)
+}
 
 const ETCD: Section = Section {
     path: "system",

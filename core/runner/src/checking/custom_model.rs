@@ -171,7 +171,8 @@ fn scope_of_run(folder: &Folder) -> CheckScope {
     };
     let final_reads = folder.read_json(EndRecord::FILE).map(|end: EndRecord| end.final_reads);
     let mut scope = CheckScope::default();
-    scope.faults = folder.read_lines("faults.jsonl").into_iter().filter(FaultRecord::has_begun).map(interval).collect();
+    let faults = folder.read_lines("faults.jsonl").into_iter().filter(FaultRecord::has_begun);
+    scope.faults = Some(faults.map(interval).collect());
     scope.lacks_end = final_reads.is_none_or(|reads| reads.reads == 0 || reads.unanswered > 0);
     scope.options.own_run = true;
     scope

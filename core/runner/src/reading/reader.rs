@@ -659,6 +659,7 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
             workload::scenario::OBJECT => {
                 "users need a web application: `system.kind = \"command\"`, or `system.endpoints`"
             }
+            _ if workload.is_custom() => "this system takes no client program; `system.kind = \"command\"` does",
             _ => "choose another workload, or another system: `raft-kv` serves this one",
         };
         section.error("kind", message, help);

@@ -78,6 +78,7 @@ class Notes(Model):
 fn the_server_chooses_within_what_the_model_allows() {
     let unseen_ids = ["add; :a; ?", "add; :b; 5", "add; :c; ?", "list; nil; [[3 :a] [5 :b] [8 :c]]"];
     check(NOTES, &unseen_ids).expect(0);
+    check(NOTES, &["add; :a; 9", "add; :b; ?", "list; nil; [[3 :b] [9 :a]]"]).expect(1);
     check(NOTES, &[&unseen_ids[..], &["by-id; nil; {4 :a 5 :b 8 :c}"]].concat()).expect(1);
     check(NOTES, &["add; :a; 1", "add; :b; ?", "by-id; nil; {1 :a 2 :b}", "add; :c; 3"]).expect(0);
     check(NOTES, &["add; :a; 5", "add; :b; 4"])
@@ -142,7 +143,13 @@ fn a_trial_compares_model_and_system() {
     let script = std::fs::read_to_string(bench.path("shop.py")).unwrap();
     bench.write("shop.py", &script.replace("del self.seats[ticket]", "pass"));
     bench.assize(&["try", "shop.toml"]).expect(2).says(&["with one client", "the model allows"]);
-    if testkit::on_path("node") {
-        bench.assize(&["try", "seats/javascript.toml"]).expect(0);
-    }
+    bench.assize(&["try", "shop.toml", "--set=workload.kind=register"]).refuses(65, &["operations of its own"]);
+}
+
+#[test]
+#[ignore = "needs node: cargo xtask test"]
+fn another_language_has_operations_and_a_model() {
+    testkit::require!(virtual time);
+    testkit::require!(&["node"]);
+    seats().assize(&["try", "seats/javascript.toml"]).expect(0).says(&["as the script says"]);
 }

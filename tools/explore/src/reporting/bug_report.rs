@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use report::AnomalyType::{IgnoredPrecondition, ListMismatch, RequestRace, StaleCache};
+use report::AnomalyType::{BrokenRule, IgnoredPrecondition, ListMismatch, RequestRace, StaleCache};
 use report::{FindingCategory, FindingKind, RunResults};
 use runner::folder::shell_word;
 use virtual_backend::RECENT_CALLS_FILE;
@@ -79,6 +79,7 @@ fn expectation(kind: FindingKind) -> &'static str {
             "Two requests at once end as they do one after the other, in either order."
         }
         (FindingKind::Anomaly(ListMismatch), _) => "An object and its entry in a list agree.",
+        (FindingKind::Anomaly(BrokenRule), _) => "The rule below holds, also under faults.",
         (_, FindingCategory::Crash) => {
             "The program keeps running, and starts again after a crash without manual repair."
         }
