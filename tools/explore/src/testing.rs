@@ -98,7 +98,7 @@ pub(crate) fn run_with_http_link() -> Trial {
 
 pub(crate) fn run_with_outage(takeover: Takeover) -> Trial {
     let outage = Outage { kind: &KILL, takeover, catch_up_ms: None };
-    Trial { failovers: usize::from(outage.failover_ms().is_some()), outages: vec![outage], ..passed_run() }
+    Trial { failovers: usize::from(outage.has_failover()), outages: vec![outage], ..passed_run() }
 }
 
 pub(crate) fn passed_run() -> Trial {

@@ -31,11 +31,21 @@ pub(crate) struct Outage {
 pub(crate) enum Takeover {
     NotNeeded,
     After(u64),
+    /// At an unknown time during a fault of this length.
+    Within(u64),
     NotWithin(u64),
 }
 
 impl Outage {
-    pub(crate) fn failover_ms(&self) -> Option<u64> {
+    pub(crate) fn has_failover(&self) -> bool {
+        matches!(self.takeover, Takeover::After(_) | Takeover::Within(_))
+    }
+
+    fn sufficient_ms(&self) -> Option<u64> {
+        if let Takeover::Within(ms) = self.takeover { Some(ms) } else { None }
+    }
+
+    fn failover_ms(&self) -> Option<u64> {
         if let Takeover::After(ms) = self.takeover { Some(ms) } else { None }
     }
 
@@ -56,6 +66,10 @@ impl FailoverTimes {
         self.outages.extend(trial.outages.iter().cloned());
     }
 
+    pub(crate) fn has_measured_failover(&self) -> bool {
+        self.outages.iter().any(Outage::has_failover)
+    }
+
     pub(crate) fn usual_failover_ms(&self) -> Option<u64> {
         upper_quartile(self.outages.iter().filter_map(Outage::failover_ms))
     }
@@ -72,7 +86,8 @@ impl FailoverTimes {
     pub(crate) fn outage_ms(&self, kind: Kind, plan: &BasePlan) -> u64 {
         // One lucky election must not make all faults of its kind too short.
         let learnt = self.failover_ms_after(kind).max(self.usual_failover_ms());
-        learnt.map(with_margin).or(plan.scheduled_failover_ms).unwrap_or(FIRST_OUTAGE_MS)
+        let sufficient = self.outages.iter().filter_map(Outage::sufficient_ms).min();
+        learnt.map(with_margin).or(sufficient).or(plan.scheduled_failover_ms).unwrap_or(FIRST_OUTAGE_MS)
     }
 
     /// The length to try next, if no fault of this kind has caused a failover and a longer one still might.
@@ -81,7 +96,7 @@ impl FailoverTimes {
         let max_ms = if plan.is_traced { MAX_OUTAGE_MS } else { plan.load_ms };
         let is_longest = |ms: u64| ms + MARGIN_MS >= max_ms;
         let never_fails_over = self.count == 0 && self.longest_without_failover_ms().is_some_and(is_longest);
-        if self.failover_ms_after(kind).is_some() || is_longest(tried_ms) || never_fails_over {
+        if self.of_kind(kind).any(Outage::has_failover) || is_longest(tried_ms) || never_fails_over {
             return None;
         }
         Some(self.outage_ms(kind, plan).max(max_ms.min(GROWTH * tried_ms)))
@@ -139,6 +154,15 @@ mod tests {
     fn outages_grow_until_the_system_fails_over_or_never_will() {
         assert_eq!(lengths("", 20_000), [5_000, 15_000, 45_000, 25_500]);
         assert_eq!(lengths("", u64::MAX), [5_000, 15_000, 45_000, 120_000, 5_000]);
+    }
+
+    #[test]
+    fn a_failover_without_a_time_keeps_the_shortest_outage_that_caused_one() {
+        let mut times = FailoverTimes::default();
+        times.add(&run_with_outage(Takeover::Within(15_000)));
+        times.add(&run_with_outage(Takeover::Within(20_000)));
+        assert_eq!(times.probing_outage_ms(&KILL, &cluster("")), None);
+        assert_eq!(times.outage_ms(&KILL, &cluster("")), 15_000);
     }
 
     #[test]

@@ -39,8 +39,8 @@ pub(super) fn read(trial: &mut Trial, plan: &BasePlan, results: &RunResults, fol
         }
     }
     let changes = results.leaders.windows(2).filter(|pair| pair[1].at > start && pair[0].node != pair[1].node);
-    let timed = trial.outages.iter().filter(|outage| outage.failover_ms().is_some());
-    trial.failovers = changes.count().max(timed.count());
+    let takeovers = trial.outages.iter().filter(|outage| outage.has_failover());
+    trial.failovers = changes.count().max(takeovers.count());
 }
 
 /// All its times are seconds of the run.
@@ -97,9 +97,16 @@ impl ObservedRun<'_> {
         let taken_over = if did_writes_need_it { resumed.or(elected) } else { elected };
         match taken_over {
             Some(at) => Takeover::After(millis(at - fault.start)),
+            None if self.have_keys_moved(fault, &owned) => Takeover::Within(millis(fault.end - fault.start)),
             None if has_hit_leader || did_writes_need_it => Takeover::NotWithin(millis(fault.end - fault.start)),
             None => Takeover::NotNeeded,
         }
+    }
+
+    /// A new leader that waits for its only replica acknowledges nothing until the old leader is back.
+    fn have_keys_moved(&self, fault: &Fault, owned: &[u32]) -> bool {
+        let mut writes = self.writes(fault.start..self.next_start(fault)).filter(|write| write.acknowledged.is_some());
+        writes.any(|write| owned.contains(&write.key) && !fault.nodes.contains(write.node))
     }
 
     fn was_just_hit(&self, fault: &Fault) -> bool {
@@ -181,6 +188,12 @@ mod tests {
         assert_eq!(observe(["++++++++", "++++++++---+"]).0, Takeover::After(3_500));
         assert_eq!(observe(["++++++++", "           +"]).0, Takeover::After(3_500));
         assert_eq!(observe(["++++++++", "++++++++------+"]).0, Takeover::NotWithin(6_000));
+    }
+
+    #[test]
+    fn writes_may_show_the_new_leader_only_after_the_heal() {
+        assert_eq!(observe(["++++++++------", "               +"]).0, Takeover::Within(6_000));
+        assert_eq!(observe(["++++++++-------+", ""]).0, Takeover::NotWithin(6_000));
     }
 
     #[test]

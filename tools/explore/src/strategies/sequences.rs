@@ -82,7 +82,7 @@ impl Sequences {
     fn is_probing(&self, context: &DrawContext<'_>) -> bool {
         let max_cases = if context.coverage.expects_failover(context.plan) { MAX_PROBING_CASES } else { 1 };
         self.moves.iter().any(|it| it.name == FAILOVER.name)
-            && context.coverage.failovers.usual_failover_ms().is_none()
+            && !context.coverage.failovers.has_measured_failover()
             && self.draws_of(&FAILOVER) < max_cases
     }
 
