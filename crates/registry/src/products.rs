@@ -40,7 +40,7 @@ products! {
     "zookeeper": "plan.toml" "stale-reads.toml" "no-sync.toml" "client.py";
     "nats": "plan.toml" "power-cut.toml" "direct-get.toml" "client.py" "replica.py";
     "rabbitmq": "plan.toml" "mirrored.toml" "no-confirms.toml" "client.py";
-    "mongodb": "plan.toml" "w1.toml" "stale-reads.toml" "client.py";
+    "mongodb": "plan.toml" "w1.toml" "stale-reads.toml" "client.py" "replace_member.py";
     "consul": "plan.toml" "stale-reads.toml";
     "s3": "plan.toml";
     "minio": "plan.toml" "conditional-writes.toml" "node-failures.toml";
