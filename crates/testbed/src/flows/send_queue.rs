@@ -37,6 +37,9 @@ pub(super) struct SendQueue {
     /// The receiver's latest window, not scaled.
     window: u16,
     pub retry_at: Option<Time>,
+    /// It grows until the queue is empty. On a busy machine the acknowledgements may only be waiting to be
+    /// read, and more retries would make that worse.
+    retry_interval: Duration,
     unanswered_retries: u32,
 }
 
@@ -81,10 +84,13 @@ impl SendQueue {
         if is_retry {
             self.in_flight = 0;
             self.unanswered_retries += 1;
+            self.retry_interval *= 2;
         }
-        if !self.is_empty() {
-            let interval = MIN_RETRY_INTERVAL * (self.unanswered_retries + 1);
-            self.retry_at.get_or_insert(now + interval.min(MAX_RETRY_INTERVAL));
+        if self.is_empty() {
+            self.retry_interval = MIN_RETRY_INTERVAL;
+        } else {
+            self.retry_interval = self.retry_interval.clamp(MIN_RETRY_INTERVAL, MAX_RETRY_INTERVAL);
+            self.retry_at.get_or_insert(now + self.retry_interval);
         }
         // One byte probes a closed window.
         let limit = if self.window > 0 { MAX_BYTES_IN_FLIGHT } else { usize::from(is_retry) };
