@@ -13,7 +13,7 @@ const MAX_GAP_LINES: usize = 8;
 const CAUSE_PREFIXES: [&str; 5] =
     ["Caused by:", "Suppressed:", "[cause]:", "During handling of the above", "The above exception was"];
 /// Lines between a message and its frames.
-const HEADINGS: [&str; 4] = ["goroutine ", "stack backtrace:", "[signal ", "runtime stack:"];
+const HEADINGS: [&str; 5] = ["goroutine ", "stack backtrace:", "[signal ", "runtime stack:", "Current thread 0x"];
 /// The functions that only raise or log a panic.
 const PANIC_FUNCTIONS: [&str; 8] =
     ["std::", "core::", "rust_begin_unwind", "__rustc", "runtime.", "panic(", "log.", "go.uber.org/zap"];
@@ -79,7 +79,9 @@ fn read_stack(lines: &[String], start: usize) -> Option<(PrintedStack, usize)> {
         frames.push(frame);
         end += length;
     }
-    let message = if is_python_frame(frames.first()?) {
+    // Python's `faulthandler` prints the frames of a crash in the order of other languages.
+    let is_innermost_first = lines[..start].last().is_some_and(|line| line.ends_with("(most recent call first):"));
+    let message = if is_python_frame(frames.first()?) && !is_innermost_first {
         frames.reverse();
         lines.get(end)
     } else {

@@ -20,7 +20,7 @@ pub fn show_rate(rate: f64) -> String {
 
 /// Replaces the characters of untrusted text that could control a terminal.
 pub(crate) fn printable(text: &str) -> String {
-    text.chars().map(base::escape::printable).collect()
+    text.replace('\t', "  ").chars().map(base::escape::printable).collect()
 }
 
 pub(crate) const STEP_COLUMNS: [&str; 9] =

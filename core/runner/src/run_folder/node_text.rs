@@ -8,7 +8,7 @@ const MAX_CHARACTERS: usize = 600;
 
 /// The start of a text from a node, without secrets and control characters.
 pub(crate) fn excerpt(text: &str) -> String {
-    plan::secret::redact(text).chars().take(MAX_CHARACTERS).map(base::escape::printable).collect()
+    plan::secret::redact(text).replace('\t', "  ").chars().take(MAX_CHARACTERS).map(base::escape::printable).collect()
 }
 
 /// Like [`excerpt`], but leaves out the middle: the error of a command has its variables and its

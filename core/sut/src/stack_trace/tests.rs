@@ -16,6 +16,14 @@ fn python_prints_the_innermost_frame_last() {
 }
 
 #[test]
+fn pythons_faulthandler_prints_it_first() {
+    check(
+        "Aborted\n\nCurrent thread 0x1 (most recent call first):\n  File \"a\", line 2 in f\n  File \"a\", line 9 in main",
+        &["Aborted|  File \"a\", line 2 in f|  File \"a\", line 9 in main"],
+    );
+}
+
+#[test]
 fn go_is_quoted_without_its_runtime_and_other_goroutines() {
     check(
         "panic: torn\n\ngoroutine 1 [running]:\npanic({0x1})\n\tpanic.go:7 +0x1\nmain.f()\n\ta.go:3 +0x2\n\n\
