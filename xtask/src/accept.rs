@@ -89,6 +89,12 @@ const STEPS: &[Step] = &[
         run: checkers,
     },
     Step {
+        name: "own-models",
+        promise: "a register and a queue in Python give the verdicts of the built-in checkers on 1 000 histories",
+        runs: 1,
+        run: |acceptance| ignored_tests("own_models", acceptance),
+    },
+    Step {
         name: "bench",
         promise: "our store acknowledges more puts than etcd, three nodes each, both durable",
         runs: DEFAULT_RUNS,

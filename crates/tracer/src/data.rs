@@ -227,7 +227,7 @@ pub struct HoldStats {
     /// How many of those calls were held.
     pub held: u64,
     /// The sum of their waits.
-    pub held_for: std::time::Duration,
+    pub held_for: Duration,
     /// The frames of the first threads that were held, if those were asked for.
     pub stacks: Vec<Vec<String>>,
 }

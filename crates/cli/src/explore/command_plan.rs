@@ -55,7 +55,7 @@ pub fn alone(options: &ExploreOptions, stop: &Stop) -> CliResult<(SearchPlan, Op
     }
     let limit = options.time.max(MIN_PLAIN_TIME).min(options.run_timeout);
     let plain = plain_run::run(&line, limit, stop).map_err(RunError::from)?;
-    let has_passed = judge(&plain)?;
+    let has_passed = outcome_of(&plain)?;
     let program = options.command[0].rsplit('/').next().unwrap_or_default();
     let text = format!(
         "name = {}{WITHOUT_SERVER}tests.{TEST_NAME} = {{ command = {}, when = \"before\" }}\n",
@@ -67,7 +67,7 @@ pub fn alone(options: &ExploreOptions, stop: &Stop) -> CliResult<(SearchPlan, Op
 }
 
 /// Whether it has passed; `None` if it was ended while it waited.
-fn judge(plain: &PlainRun) -> CliResult<Option<bool>> {
+fn outcome_of(plain: &PlainRun) -> CliResult<Option<bool>> {
     let output = String::from_iter(plain.last_lines.iter().map(|line| format!("\n  | {}", printable(line))));
     let time = show_duration(plain.time);
     match plain.end {

@@ -33,7 +33,13 @@ fn compare_with_built_in_checkers(count: usize) {
 #[test]
 #[ignore = "slow: cargo xtask test"]
 fn models_give_the_verdicts_of_the_built_in_checkers() {
-    compare_with_built_in_checkers(40);
+    compare_with_built_in_checkers(20);
+}
+
+#[test]
+#[ignore = "takes minutes: cargo xtask accept own-models"]
+fn they_do_on_a_thousand_histories() {
+    compare_with_built_in_checkers(500);
 }
 
 /// Checks operations that follow each other, each given as `NAME; ARGUMENT; ANSWER`.
