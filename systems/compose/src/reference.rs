@@ -59,7 +59,7 @@ pub(crate) const COMPOSE: Section = Section {
         ),
         field(
             "foreign_ports",
-            "list of ports",
+            "list of numbers",
             "none",
             "published ports at which test commands may reach [another program](test-commands.md#addresses) than the run's service",
         ),

@@ -96,7 +96,10 @@ fn a_history_beyond_the_address_space_ends_with_a_message() {
     // Each element takes 2 bytes in the file and 8 in memory.
     bench.write("h.edn", &history(&[&format!("read; nil; ok; [{}]", "1 ".repeat(10_000_000))]));
     let mut limited = Command::new("sh");
-    limited.args(["-c", "ulimit -v 120000; exec \"$0\" check \"$1\"", env!("CARGO_BIN_EXE_assize")]);
+    // The program itself must fit, with its libraries.
+    let program = env!("CARGO_BIN_EXE_assize");
+    let kibibytes = std::fs::metadata(program).expect("the binary").len() / 1024 + 16_000;
+    limited.args(["-c", &format!("ulimit -v {kibibytes}; exec \"$0\" check \"$1\""), program]);
     let ended = limited.arg(bench.path("h.edn")).output().expect("a shell");
     let err = String::from_utf8_lossy(&ended.stderr);
     assert!(ended.status.code() == Some(69) && err.contains("out of memory") && err.contains("ulimit -v"), "{err}");
