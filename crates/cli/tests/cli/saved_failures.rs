@@ -70,7 +70,9 @@ fn a_search_around_a_saved_failure_rejects_wrong_fixes() {
         [("log.write_text('')", 1), (MOVE_ASIDE, 1), ("snapshot.unlink(missing_ok=True)", 1), ("pass", 0)]
     {
         replace_bug(&bench, fix);
-        let search = bench.assize(&["explore", "saved.toml", "--until-invalid", "--times=24", "--minimize-for=0s"]);
+        // With several jobs, the draws depend on which run ends first.
+        let search =
+            bench.assize(&["explore", "saved.toml", "--until-invalid", "--times=24", "--minimize-for=0s", "--jobs=1"]);
         search.expect(code).says(&["around the saved failure"]);
     }
 }
