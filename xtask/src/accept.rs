@@ -90,7 +90,7 @@ const STEPS: &[Step] = &[
     },
     Step {
         name: "own-models",
-        promise: "a register and a queue in Python give the verdicts of the built-in checkers on 999 of 1 000 histories",
+        promise: "a register and a queue in Python give the verdicts of the built-in checkers on 1 000 histories",
         runs: 1,
         run: |acceptance| ignored_tests("own_models", acceptance),
     },

@@ -23,11 +23,7 @@ fn compare_with_built_in_checkers(count: usize) {
         };
         let model = root().join(format!("crates/bench/own_models/{}.py", object.replace('-', "_")));
         let expected = verdicts(["--workload", object]);
-        let mut differing = verdicts(["--model", model.to_str().unwrap()]);
-        assert_eq!(differing.len(), count);
-        differing.retain(|verdict| !expected.contains(verdict));
-        // The general search is exponential on a long queue, and one of the 500 exceeds its budget.
-        assert!(differing.len() <= count / 500 && differing.iter().all(|(_, it)| it == "unknown"), "{differing:?}");
+        assert_eq!(verdicts(["--model", model.to_str().unwrap()]), expected);
         for verdict in ["valid", "invalid"] {
             assert!(expected.iter().filter(|(_, it)| it == verdict).count() > count / 5, "too few are {verdict}");
         }
