@@ -57,7 +57,10 @@ pub fn generator(section: &Table<'_>, seed: Seed, operations: DeclaredOperations
 
 /// The name of a user's own operation; `None` for that of another workload.
 pub fn name(invocation: &Invocation) -> Option<&str> {
-    invocation.body.get("name").filter(|_| invocation.object == CUSTOM.object)?.text()
+    if invocation.object != CUSTOM.object {
+        return None;
+    }
+    invocation.body.get("name")?.text()
 }
 
 /// Whether the system has refused a user's own operation. That is an answer like any other.

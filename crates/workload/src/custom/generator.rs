@@ -127,7 +127,10 @@ impl CustomGenerator {
 
     fn count_write(&mut self, key: u32, outcome: Outcome) {
         // Unknown outcomes cost rules nothing.
-        let Some(slot) = self.keys[key as usize].slot.filter(|_| self.operations.has_model) else { return };
+        if !self.operations.has_model {
+            return;
+        }
+        let Some(slot) = self.keys[key as usize].slot else { return };
         match outcome {
             Outcome::Info => self.slots[slot].count_unknown(key),
             Outcome::Ok => self.slots[slot].count_success(),
