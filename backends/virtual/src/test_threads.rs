@@ -17,7 +17,8 @@ pub(crate) const HOLD_SECTION: Section = Section {
     when: None,
     path: "virtual.test_hold",
     about: "Holds the threads of the test commands beside the clients, for the whole run. \
-            [The search for a flaky test](../guides/flaky-tests.md) writes this.",
+            [The search for a flaky test](../guides/flaky-tests.md) writes this. \
+            It takes the settings of [the fault `hold`](faults.md#hold).",
     fields: fault::HOLD.options,
 };
 

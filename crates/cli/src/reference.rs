@@ -1,6 +1,8 @@
 //! `assize reference`: generates the reference pages of the manual from the registries, so that the
 //! pages cannot fall behind the code.
 
+mod settings;
+
 use std::path::Path;
 
 use plan::reference::{Section, markdown, table};
@@ -65,11 +67,17 @@ fn top_table(section: &Section) -> &'static str {
 }
 
 fn plan_markdown(tables: &[&str]) -> String {
-    // Random faults take the options that `[[faults.at]]` shows just before.
-    let is_repeated = |section: &Section| section.path == "faults.random" && section.when.is_some();
+    // The page of the faults has the options of each kind.
+    let is_repeated = |section: &Section| top_table(section) == "faults" && section.when.is_some();
     let mut sections = plan_sections();
     sections.retain(|section| tables.contains(&top_table(section)) && !is_repeated(section));
-    markdown(&sections)
+    // This section links to the options of the fault `hold`.
+    if let Some(test_hold) = sections.iter_mut().find(|section| section.path == "virtual.test_hold") {
+        test_hold.fields = &[];
+    }
+    // The settings for every kind of system or client come before those of each kind.
+    sections.sort_by_key(|section| section.path != tables[0] || section.when.is_some());
+    settings::render(&sections)
 }
 
 fn plans() -> String {
@@ -111,7 +119,9 @@ fn help() -> String {
     let mut command = crate::arguments::parser().term_width(100);
     let mut out = format!("# Command line\n\n```text\n{}```\n", command.render_long_help());
     for sub in command.get_subcommands_mut().filter(|sub| !sub.is_hide_set() && sub.get_name() != "help") {
-        let help = sub.clone().bin_name(format!("assize {}", sub.get_name())).term_width(100).render_long_help();
+        let named = sub.clone().bin_name(format!("assize {}", sub.get_name()));
+        // Every command has `--help`, so only the first block shows it.
+        let help = named.disable_help_flag(true).term_width(100).render_long_help();
         out.push_str(&format!("\n## {}\n\n```text\n{help}```\n", sub.get_name()));
     }
     out

@@ -98,9 +98,13 @@ impl fmt::Debug for FaultKind {
     }
 }
 
-/// The page about faults, in Markdown: every kind, then the settings of the schedule.
+/// The page about faults, in Markdown: every kind, with its options.
 pub fn page() -> String {
     let mut out = "# Faults\n\n<!-- Generated from the registry of faults; a test compares it. -->\n\n".to_owned();
+    out.push_str(
+        "Every kind of fault, with its own settings. [A plan](plan-faults.md#faultsat) says when and where it\n\
+         happens, and [the testbed](testbeds.md#which-faults-each-offers) decides which kinds are possible.\n\n",
+    );
     for FaultKind { name, about, effect, reveals, evidence, needs, options, .. } in FAULTS {
         let needs: Vec<String> = needs.iter().map(Requirement::to_string).collect();
         out.push_str(&format!("## {name}\n\n{}\n\n", reference::sentence(about)));
@@ -109,7 +113,6 @@ pub fn page() -> String {
         out.push_str(&format!("- evidence: {evidence}\n{needs}\n"));
         out.push_str(&reference::table(options));
     }
-    out.push_str(&reference::markdown(&crate::schedule::SECTIONS));
     out.truncate(out.trim_end().len());
     out.push('\n');
     out

@@ -492,9 +492,6 @@ fn options(path: &'static str, key: &'static str, kind: &FaultKind) -> Section {
     Section { path, when: Some((key, kind.name)), about: kind.about, fields: kind.options }
 }
 
-/// The sections without the options of kinds.
-pub(crate) const SECTIONS: [Section; 4] = [FAULTS_SECTION, AT_SECTION, RANDOM_SECTION, command::SECTION];
-
 const FAULTS_SECTION: Section = Section {
     path: "faults",
     when: None,
@@ -528,7 +525,7 @@ const FAULTS_SECTION: Section = Section {
 const AT_SECTION: Section = Section {
     path: "faults.at[]",
     when: None,
-    about: "One fault at a fixed time, or [at an event](../guides/exploring.md#faults-at-events). The options of its kind go into the same table.",
+    about: "One fault at a fixed time, or [at an event](../guides/exploring.md#faults-at-events). The [options of its kind](faults.md) go into the same table.",
     fields: &[
         field(
             "at",
@@ -610,7 +607,7 @@ const AT_SECTION: Section = Section {
 const RANDOM_SECTION: Section = Section {
     path: "faults.random",
     when: None,
-    about: "Random faults, one after another, chosen by the seed. The options of each kind (as above) can be set here; others are chosen too.",
+    about: "Random faults, one after another, chosen by the seed. The [options of each kind](faults.md) can be set here; others are chosen too.",
     fields: &[
         field("kinds", "list of kinds", "those of `faults.commands`, else kill, pause, partition", "what to draw from"),
         field("targets", "list of targets", "leader, random", "which nodes to affect"),

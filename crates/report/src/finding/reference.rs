@@ -27,7 +27,18 @@ impl FindingKind {
 
 fn entry(Advice { kinds, causes, next }: &Advice) -> String {
     let name = kinds[0].name();
-    format!("\n### {name}\n\n{}\n**Usual causes.** {causes}\n\n**What to do.** {next}\n", table(kinds))
+    let meaning = if kinds.len() == 1 { paragraph(kinds[0]) } else { table(kinds) };
+    format!("\n### {name}\n\n{meaning}\n**Usual causes.** {causes}\n\n**What to do.** {next}\n")
+}
+
+/// A kind that has an entry to itself.
+fn paragraph(kind: FindingKind) -> String {
+    let mut text = format!("{}\n\nCategory: {}.", kind.about(), category(kind));
+    let fields = fields(kind);
+    if !fields.is_empty() {
+        text += &format!(" Fields: {fields}.");
+    }
+    text + "\n"
 }
 
 fn table(kinds: &[FindingKind]) -> String {
@@ -36,17 +47,23 @@ fn table(kinds: &[FindingKind]) -> String {
 }
 
 fn row(kind: FindingKind) -> String {
-    let category = match kind.category() {
+    format!("| `{}` | {} | {} | {} |\n", kind.name(), category(kind), fields(kind), kind.about())
+}
+
+fn category(kind: FindingKind) -> &'static str {
+    match kind.category() {
         FindingCategory::Data => "data",
         FindingCategory::Crash => "crash",
         FindingCategory::Failure => "failure",
         FindingCategory::Summary => "summary",
         FindingCategory::Undecided => "undecided",
         FindingCategory::Warning => "warning",
-    };
-    let fields = match kind {
+    }
+}
+
+fn fields(kind: FindingKind) -> String {
+    match kind {
         FindingKind::Anomaly(_) => "of anomalies".into(),
         _ => Vec::from_iter(kind.fields().iter().map(|field| format!("`{field}`"))).join(", "),
-    };
-    format!("| `{}` | {category} | {fields} | {} |\n", kind.name(), kind.about())
+    }
 }
