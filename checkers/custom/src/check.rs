@@ -6,7 +6,7 @@ use check_search::Interner;
 use check_types::Options;
 
 use crate::counterexample;
-use crate::linearizability::{KeyOutcome, KeySearch, KnownWrites};
+use crate::linearizability::{KeyOutcome, KeySearch, SearchHints};
 use crate::named_history::{NamedHistory, NamedOperation};
 use crate::protocol::{Description, FaultInterval, ModelAnswer, ModelError, ModelProgram};
 use crate::remote_model::{RemoteModel, Undecided};
@@ -15,8 +15,9 @@ use crate::verdict::{CustomVerdict, Violation};
 
 /// Each key may fetch this many steps for each of its operations. An easy key needs two or three.
 const STEPS_PER_OPERATION: usize = 100;
-/// Beyond that, hard keys share this many, which take a model in Python about ten seconds.
-const SPARE_STEPS: usize = 100_000;
+/// Beyond that, hard keys share this many, which take a model in Python about a minute. A hard key
+/// is often an invalid one, so it is worth the wait.
+const SPARE_STEPS: usize = 500_000;
 const STEPS_TO_EXPLAIN: usize = 10_000;
 /// How many steps are repeated, to find a model that is not deterministic.
 const REPEATS_IF_VALID: usize = 20;
@@ -46,7 +47,7 @@ pub fn check(history: &NamedHistory, program: &mut dyn ModelProgram, scope: &Che
         history,
         program,
         scope,
-        writes: RefCell::default(),
+        hints: RefCell::default(),
         spare_steps: SPARE_STEPS,
         verdict: CustomVerdict::default(),
     };
@@ -74,7 +75,7 @@ struct CustomChecker<'a> {
     history: &'a NamedHistory,
     program: &'a mut dyn ModelProgram,
     scope: &'a CheckScope,
-    writes: RefCell<KnownWrites>,
+    hints: RefCell<SearchHints>,
     spare_steps: usize,
     verdict: CustomVerdict,
 }
@@ -108,9 +109,9 @@ impl CustomChecker<'_> {
     fn check_key(&mut self, operations: &[&NamedOperation]) -> Result<Option<Violation>, Undecided> {
         let max_steps = self.spare_steps + STEPS_PER_OPERATION * operations.len();
         let model = RemoteModel::new(self.program, operations, &self.history.echoing, max_steps)?;
-        let search = KeySearch::new(operations, model, &self.writes, (&self.scope.options).into());
+        let search = KeySearch::new(operations, model, &self.hints, (&self.scope.options).into());
         let intervals = search.intervals();
-        let outcome = search.decide(&intervals);
+        let outcome = search.decide_key(&intervals);
         let steps_left = std::mem::replace(&mut search.model.borrow_mut().steps_left, STEPS_TO_EXPLAIN);
         self.spare_steps = SPARE_STEPS.min(steps_left);
         match outcome {

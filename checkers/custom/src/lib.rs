@@ -10,6 +10,7 @@
 
 mod check;
 mod counterexample;
+mod fifo_order;
 mod json;
 mod linearizability;
 mod named_history;

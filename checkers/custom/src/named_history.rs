@@ -89,6 +89,7 @@ impl NamedOperation {
         let extra = |name| pair.invoke.extra().get(name).and_then(|value| value.word()).unwrap_or_default();
         let key = json::from_history(pair.invoke.key());
         let is_own_read = own_name.is_some() && pair.function() == "visit";
+        let completion = if pair.outcome == Outcome::Info { None } else { pair.complete };
         NamedOperation {
             name: own_name.unwrap_or(pair.function()).into(),
             index,
@@ -104,7 +105,7 @@ impl NamedOperation {
             completed: answer.as_ref().map(|_| pair.completed.into()),
             answer,
             start: pair.invoke.time().map(Time),
-            end: pair.complete.filter(|_| pair.outcome != Outcome::Info).and_then(|event| event.time()).map(Time),
+            end: completion.and_then(|event| event.time()).map(Time),
         }
     }
 
@@ -167,5 +168,8 @@ impl NamedOperation {
 fn own_name<'a>(pair: &EventPair<'a>) -> Option<&'a str> {
     let value = pair.invoke.value();
     let is_own = matches!(pair.function(), "visit" | "submit") && value.get("arguments").is_some();
-    value.get("name").filter(|_| is_own)?.word()
+    if !is_own {
+        return None;
+    }
+    value.get("name")?.word()
 }

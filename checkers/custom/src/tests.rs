@@ -1,5 +1,7 @@
 //! Compares the checker with brute force, on a model with choices whose refusals change its state.
 
+use std::collections::VecDeque;
+
 use base::{Rng, Seed};
 use check_types::Verdict;
 use history::import::{self, Format};
@@ -95,4 +97,70 @@ fn a_counterexample_reads_like_a_failed_assertion() {
             "the model allows: refused",
         ]
     );
+}
+
+/// A queue or a stack, which counts its steps.
+struct Collection {
+    is_stack: bool,
+    steps: usize,
+}
+
+impl ModelProgram for Collection {
+    fn exchange(&mut self, request: &str) -> Result<String, ModelError> {
+        let request: Value = serde_json::from_str(request).unwrap();
+        let Some(name) = request["f"].as_str() else { return Ok(json!({"model": true, "state": []}).to_string()) };
+        self.steps += 1;
+        let mut values = VecDeque::from(request["state"].as_array().unwrap().clone());
+        let answer = match name {
+            "put" => {
+                values.push_back(request["value"].clone());
+                None
+            }
+            "list" => Some(json!(values)),
+            _ if self.is_stack => values.pop_back(),
+            _ => values.pop_front(),
+        };
+        Ok(json!({"next": [{"value": answer, "state": values}]}).to_string())
+    }
+}
+
+/// Puts in 0 and 1 at once, then 2 and 3, and so on. Then `read` gets these answers. Also returns the steps.
+fn check_pairs(pairs: u32, is_stack: bool, read: &str, answers: &[Value]) -> (Verdict, usize) {
+    let mut text = String::new();
+    for pair in 0..pairs {
+        for (kind, process) in [("invoke", 0), ("invoke", 1), ("ok", 0), ("ok", 1)] {
+            text += &format!("{{:type :{kind} :process {process} :f :put :value {}}}\n", 2 * pair + process);
+        }
+    }
+    for answer in answers {
+        text += &format!("{{:type :invoke :process 0 :f :{read}}}\n");
+        text += &format!("{{:type :ok :process 0 :f :{read} :value {answer}}}\n");
+    }
+    let events = import::read(text.as_bytes(), Format::find("jepsen-edn").unwrap()).unwrap();
+    let history = NamedHistory::from_events(&events, false).unwrap();
+    let mut model = Collection { is_stack, steps: 0 };
+    let report = check(&history, &mut model, &CheckScope::default()).to_report("", &history);
+    (report.verdict, model.steps)
+}
+
+fn swapped_pairs(pairs: u32) -> Vec<Value> {
+    (0..2 * pairs).map(|value| json!(value ^ 1)).collect()
+}
+
+#[test]
+fn a_long_queue_or_log_takes_few_of_its_million_orders() {
+    for (read, answers) in [("take", swapped_pairs(20)), ("list", vec![json!(swapped_pairs(20))])] {
+        let (verdict, steps) = check_pairs(20, false, read, &answers);
+        assert_eq!(verdict, Verdict::Valid);
+        assert!(steps < 2_500, "{read}: {steps}");
+    }
+}
+
+#[test]
+fn the_order_of_a_queue_decides_no_verdict() {
+    let mut backwards = swapped_pairs(8);
+    backwards.reverse();
+    assert_eq!(check_pairs(8, true, "take", &backwards).0, Verdict::Valid);
+    assert_eq!(check_pairs(8, false, "take", &backwards).0, Verdict::Invalid);
+    assert_eq!(check_pairs(8, true, "take", &swapped_pairs(8)).0, Verdict::Invalid);
 }
