@@ -106,7 +106,10 @@ impl Driver for StdioDriver {
     }
 
     fn for_workload(&self, _client: &Table<'_>, needs: &WorkloadNeeds<'_>) -> Option<Arc<dyn Driver>> {
-        let mut client = self.python().filter(|_| needs.workload == custom::NAME)?.clone();
+        if needs.workload != custom::NAME {
+            return None;
+        }
+        let mut client = self.python()?.clone();
         client.has_own_operations = true;
         Some(Arc::new(StdioDriver { program: StdioProgram::Python(client), ..*self }))
     }

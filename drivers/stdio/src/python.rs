@@ -47,9 +47,12 @@ impl PythonClient {
 
     pub(crate) fn files(&self) -> Vec<(PathBuf, String)> {
         let script = self.built_in.clone().map(|text| ("client.py".into(), text));
-        let package = custom::package_files().filter(|_| self.has_own_operations);
-        let files = [library_file()].into_iter().chain(script).chain(package);
-        files.map(|(name, text)| (Path::new(FOLDER).join(name), text)).collect()
+        let mut files = vec![library_file()];
+        files.extend(script);
+        if self.has_own_operations {
+            files.extend(custom::package_files());
+        }
+        files.into_iter().map(|(name, text)| (Path::new(FOLDER).join(name), text)).collect()
     }
 
     pub(crate) fn command(&self, templates: NodeTemplates<'_>, servers: &Servers<'_>) -> String {

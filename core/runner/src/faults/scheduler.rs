@@ -242,7 +242,8 @@ impl FaultScheduler {
         }
         while self.next_transition() <= now {
             let Some(FaultTransition { begins, injection, hit, .. }) = self.transitions.pop_front() else { break };
-            match injection.spec().trigger.filter(|_| hit.is_none()) {
+            let awaited_trigger = if hit.is_none() { injection.spec().trigger } else { None };
+            match awaited_trigger {
                 // The end of a rolling restart does not shorten a grace period.
                 _ if !begins && self.is_stopping_node(injection.id, now) => {
                     self.schedule(FaultTransition {
@@ -344,8 +345,11 @@ impl FaultScheduler {
     /// # Errors
     /// If the journal cannot be written.
     pub fn interrupt(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        let down = self.open.values().flat_map(|open| taken_down(&open.fault.actions)).filter(|_| self.has_teardown);
-        self.restarting = down.map(|node| (node, cluster.now() + RESTART_TIMEOUT)).collect();
+        self.restarting.clear();
+        if self.has_teardown {
+            let down = self.open.values().flat_map(|open| taken_down(&open.fault.actions));
+            self.restarting.extend(down.map(|node| (node, cluster.now() + RESTART_TIMEOUT)));
+        }
         self.is_interrupted = true;
         self.cancel(cluster, journal)
     }
@@ -385,7 +389,9 @@ impl FaultScheduler {
     ) -> Result<(), RunError> {
         let (now, elapsed) = (cluster.now(), cluster.now().since(Time::ZERO));
         let (leader, trigger) = (cluster.leader(), injection.spec().trigger);
-        if let Some(hit) = hit.as_ref().filter(|_| trigger.as_ref().is_some_and(|it| it.targets_event_node)) {
+        if let Some(hit) = &hit
+            && trigger.as_ref().is_some_and(|it| it.targets_event_node)
+        {
             injection.set_target(FaultTarget::Node(hit.node));
         }
         let awaits_leader =
