@@ -1,6 +1,6 @@
-//! `cargo xtask time-to-bug`: the CPU time that the searches of two binaries need to find known bugs.
+//! `cargo xtask time-to-bug`: the CPU time that the searches of one or two binaries need to find known bugs.
 //!
-//! Each core takes one bug and seed at a time, and searches with both binaries in turn. Results are
+//! Each core takes one bug and seed at a time, and searches with each binary in turn. Results are
 //! stored by the content of the binary, so the command resumes, and a baseline is measured once.
 
 mod bugs;
@@ -27,17 +27,21 @@ struct Binary {
 }
 
 pub fn run(arguments: &[String]) -> Result<(), String> {
-    let [old, new, names @ ..] = arguments else { return Err("name two binaries of assize, the older first".into()) };
-    let binaries = [Binary::open(Path::new(old))?, Binary::open(Path::new(new))?];
+    let binary_count = arguments.iter().take_while(|argument| Path::new(argument).is_file()).count();
+    let (paths, names) = arguments.split_at(binary_count);
+    if !matches!(binary_count, 1 | 2) {
+        return Err("name a binary of assize, or two with the older first".into());
+    }
+    let binaries = paths.iter().map(|path| Binary::open(Path::new(path))).collect::<Result<Vec<_>, _>>()?;
     let bugs = bugs::choose(names)?;
     bugs::install(&bugs, &binaries[0].path)?;
     measure_all(&bugs, &binaries)?;
-    let costs = |bug| {
-        let [old, new] =
-            binaries.each_ref().map(|binary| SEEDS.iter().filter_map(|seed| binary.stored(bug, *seed)).collect());
-        BugCosts { bug, old, new }
-    };
-    print!("{}", table::render(&Vec::from_iter(bugs.iter().map(costs))));
+    if let [old, new] = &binaries[..] {
+        let costs = bugs.iter().map(|bug| BugCosts { bug, old: old.costs(bug), new: new.costs(bug) });
+        print!("{}", table::render_comparison(&Vec::from_iter(costs)));
+    } else {
+        print!("{}", table::render_seeds(bugs.iter().map(|bug| (bug, binaries[0].costs(bug)))));
+    }
     Ok(())
 }
 
@@ -45,7 +49,7 @@ fn folder() -> PathBuf {
     root().join("target/time-to-bug")
 }
 
-fn measure_all(bugs: &[KnownBug], binaries: &[Binary; 2]) -> Result<(), String> {
+fn measure_all(bugs: &[KnownBug], binaries: &[Binary]) -> Result<(), String> {
     let jobs = Vec::from_iter(bugs.iter().flat_map(|bug| SEEDS.map(|seed| (bug, seed))));
     let next = AtomicUsize::new(0);
     let work = |core: usize| {
@@ -79,6 +83,11 @@ impl Binary {
 
     fn stored(&self, bug: &KnownBug, seed: u64) -> Option<SearchCost> {
         SearchCost::read(&self.search_folder(bug, seed))
+    }
+
+    /// By seed.
+    fn costs(&self, bug: &KnownBug) -> Vec<SearchCost> {
+        SEEDS.iter().filter_map(|seed| self.stored(bug, *seed)).collect()
     }
 
     fn measure(&self, bug: &KnownBug, seed: u64, core: usize) -> Result<(), String> {

@@ -15,7 +15,18 @@ const HEADER: &str = "\
 | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |
 ";
 
-pub fn render(all: &[BugCosts<'_>]) -> String {
+/// The searches of one binary.
+pub fn render_seeds<'a>(all: impl Iterator<Item = (&'a KnownBug, Vec<SearchCost>)>) -> String {
+    let seconds = |cost: &SearchCost| if cost.has_found { format!("{:.0}", cost.cpu_seconds) } else { "missed".into() };
+    let mut text = String::from("| bug | CPU-seconds, by seed | runs a CPU-minute |\n| --- | ---: | ---: |\n");
+    for (bug, costs) in all {
+        let by_seed = Vec::from_iter(costs.iter().map(seconds)).join(", ");
+        text += &format!("| `{}` | {by_seed} | {:.0} |\n", bug.name, runs_per_minute(&costs));
+    }
+    text
+}
+
+pub fn render_comparison(all: &[BugCosts<'_>]) -> String {
     let mut text = HEADER.to_string();
     text.extend(all.iter().map(BugCosts::row));
     text += "\nTimes are medians. A search that misses its bug counts with its whole time.\n";
