@@ -28,6 +28,8 @@ macro_rules! examples {
 examples! {
     "bank", "transfers between accounts; the wrong bank loses concurrent ones":
         "accounts.csv" "bank.py" "right.toml" "wrong.toml";
+    "billing", "an API with PostgreSQL in Compose, whose double charge is found without a plan":
+        "app.py" "compose.yaml" "make-images.sh" "openapi.json";
     "broker", "queues and locks over HTTP, right and wrong":
         "broker.py" "lock-wrong.toml" "lock.toml" "queue-wrong.toml" "queue.toml";
     "checkout", "an application with PostgreSQL and Redis in Compose, and five usual mistakes":
