@@ -76,10 +76,9 @@ fn the_commands_of_the_first_pages_work() {
     let bench = Bench::new();
     bench.write("my-server", MY_SERVER);
     std::fs::set_permissions(bench.path("my-server"), std::fs::Permissions::from_mode(0o755)).expect("our file");
-    // The commands of cargo build and run these tests, and a tutorial runs those for `compaction`.
-    run_commands(&bench, "README.md", |it| {
-        !(it.starts_with("cargo ") || it.contains("compaction") || it.contains("shop"))
-    });
+    // The commands of cargo build and run these tests, and the tutorials run the searches.
+    let run_elsewhere = ["cargo ", "compaction", "--openapi", "shop"];
+    run_commands(&bench, "README.md", |line| !run_elsewhere.iter().any(|part| line.contains(part)));
     run_commands(&bench, "docs/guides/start.md", |_| true);
     run_commands(&bench, "docs/guides/load.md", |_| true);
 }

@@ -26,7 +26,13 @@ fn a_crash_bug_is_found_and_corrected() {
 #[ignore = "takes minutes: cargo xtask accept tutorials"]
 fn a_mistake_of_an_application_is_found_and_corrected() {
     let _images = crate::applications::CHECKOUT_IMAGES.lock();
-    follow(&Bench::exclusive(), "docs/tutorials/application.md");
+    let page = "docs/tutorials/application.md";
+    follow(&Bench::exclusive(), page);
+
+    let search = "compose.yaml --openapi /openapi.json ";
+    for page in [page, "README.md"] {
+        assert!(blocks(page, "sh").concat().contains(search), "{page} has another search than `{search}`");
+    }
 }
 
 #[test]
