@@ -48,7 +48,8 @@ fn has_anchor(page: &Path, anchor: &str) -> bool {
 #[test]
 fn relative_links_lead_to_files_and_headings() {
     let mut broken = Vec::new();
-    for page in [pages(""), pages("docs"), pages("corpus"), manual()].concat() {
+    let folders = ["", "docs", "corpus", "crates/check", "checkers/txn", "checkers/verifier"];
+    for page in folders.into_iter().flat_map(pages).chain(manual()) {
         for (file, anchor) in links(&page) {
             if !(file.exists() && (anchor.is_empty() || has_anchor(&file, &anchor))) {
                 broken.push(format!("{}: {}#{anchor}", page.display(), file.display()));
