@@ -10,7 +10,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 pub use self::kinds::{FindingCategory, FindingKind};
-use crate::{BlamedRequest, Check, Problem, SequenceDiagram, Severity, Verdict};
+use crate::{BlamedRequest, Check, FindingSummary, Problem, SequenceDiagram, Severity, Verdict};
 
 mod advice;
 mod crash;
@@ -55,6 +55,8 @@ pub struct Finding {
     pub requests: Vec<BlamedRequest>,
     /// Those requests with their calls, if the run has recorded calls.
     pub diagram: Option<Box<SequenceDiagram>>,
+    /// It in the user's own names. Only the first failure with each signature has one.
+    pub summary: Option<Box<FindingSummary>>,
 }
 
 impl Finding {
@@ -70,6 +72,7 @@ impl Finding {
             evidence: Vec::new(),
             requests: Vec::new(),
             diagram: None,
+            summary: None,
         }
     }
 
@@ -195,6 +198,9 @@ impl Serialize for Finding {
         }
         if let Some(diagram) = &self.diagram {
             map.serialize_entry("diagram", diagram)?;
+        }
+        if let Some(summary) = &self.summary {
+            map.serialize_entry("summary", summary)?;
         }
         map.end()
     }

@@ -6,6 +6,7 @@
 //!   [`to_json`](RunResults::to_json), [`to_junit`](RunResults::to_junit) for CI servers and
 //!   [`to_openmetrics`](RunResults::to_openmetrics) for Prometheus.
 //! - [`Finding`]: a failure or a reason for `unknown`, with a stable [`FindingKind`] and fields.
+//! - [`FindingSummary`]: a failure in the user's own names, with which every output begins.
 //! - [`SequenceDiagram`]: the requests to blame for a finding, with their calls and faults.
 //! - [`junit`]: the writer of JUnit XML, which suites and audits use too.
 //! - [`compare`]: the results of several plans side by side.
@@ -34,6 +35,7 @@ mod show;
 pub mod signature;
 pub mod skipped;
 pub mod stress;
+mod summary;
 mod terminal;
 mod test_results;
 mod timeline;
@@ -56,9 +58,10 @@ pub use results::{
 pub use review::{MetricTable, Review, TaskAttempt};
 pub use sequence::{BlamedRequest, SequenceDiagram, SequenceRow, SequenceRowKind};
 pub use servers::ServerResults;
-pub use show::show_rate;
+pub use show::{capitalize, show_rate};
 pub use skipped::SkippedFault;
 pub use stress::{Overload, Stress};
+pub use summary::FindingSummary;
 pub use terminal::Colour;
 pub use test_results::TestResult;
 pub use timeline::{FailureCause, RowKind, Timeline, TimelineRow};

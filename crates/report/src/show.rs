@@ -18,6 +18,12 @@ pub fn show_rate(rate: f64) -> String {
     }
 }
 
+/// The text with its first letter in upper case.
+pub fn capitalize(text: &str) -> String {
+    let mut chars = text.chars();
+    chars.next().into_iter().flat_map(char::to_uppercase).collect::<String>() + chars.as_str()
+}
+
 /// Replaces the characters of untrusted text that could control a terminal.
 pub(crate) fn printable(text: &str) -> String {
     text.replace('\t', "  ").chars().map(base::escape::printable).collect()

@@ -1,12 +1,12 @@
-//! Renders the terminal summary at the end of a run: the verdict, its reasons, the metrics, and
-//! commands to continue with.
+//! Renders the terminal summary at the end of a run: the verdict, what happened, the reasons, the
+//! metrics, and commands to continue with.
 
 use base::units::show_count;
 
 use crate::results::{Anomaly, ErrorCount, Gap, Objective, ObjectiveStatus, RunResults, Severity, Verdict};
 use crate::show::{self, printable};
-use crate::skipped;
 use crate::stress::Stress;
+use crate::{Command, SequenceDiagram, skipped};
 
 mod steps;
 
@@ -27,6 +27,8 @@ impl RunResults {
     pub fn to_terminal(&self, width: usize, colour: Colour) -> String {
         let mut page = Page { out: String::new(), width: width.clamp(40, 120), colour };
         verdict(&mut page, self);
+        main_failure(&mut page, self);
+        reasons(&mut page, self);
         objectives(&mut page, self);
         metrics(&mut page, self);
         steps::steps(&mut page, self);
@@ -66,6 +68,29 @@ fn verdict(page: &mut Page, results: &RunResults) {
     }
     line.push_str(&page.paint(DIM, &format!(" · seed {}", results.seed)));
     page.line(&line);
+}
+
+fn main_failure(page: &mut Page, results: &RunResults) {
+    let Some(failure) = results.main_failure() else { return };
+    let Some(summary) = &failure.summary else { return };
+    for line in show::wrap(&summary.symptom, page.width - 2) {
+        page.line(&format!("  {}", page.paint(BOLD, &line)));
+    }
+    page.wrapped(2, &summary.circumstances);
+    summary.details.iter().for_each(|line| page.wrapped(4, line));
+    failure.key_quotes().iter().for_each(|line| page.wrapped(4, &line.to_string()));
+    if let Some(diagram) = &summary.diagram {
+        page.blank();
+        page.diagram(diagram);
+    }
+    if let Some(command) = results.repeat.first() {
+        page.blank();
+        page.command(command);
+    }
+    page.heading("reasons");
+}
+
+fn reasons(page: &mut Page, results: &RunResults) {
     let left_out = skipped::describe(&results.left_out);
     let lines = show::success(results).into_iter().chain(results.reasons.iter().cloned()).chain(left_out);
     lines.for_each(|reason| page.wrapped(2, &reason));
@@ -241,13 +266,15 @@ fn explanation(page: &mut Page, anomaly: &Anomaly) {
 
 /// Only the first: the page has the others.
 fn diagram(page: &mut Page, results: &RunResults) {
-    let first = results.findings.iter().find_map(|finding| Some((finding, finding.diagram.as_ref()?)));
+    let first = results.findings.iter().find_map(|finding| Some((finding, finding.diagram.as_deref()?)));
     let Some((finding, diagram)) = first else { return };
+    let on_first_screen = results.main_failure().and_then(|failure| failure.summary.as_ref()?.diagram.as_ref());
+    if on_first_screen == Some(diagram) {
+        return;
+    }
     page.heading("requests");
     page.wrapped(2, &format!("{}:", finding.title()));
-    for line in diagram.to_text(page.width - 2) {
-        page.line(&format!("  {line}"));
-    }
+    page.diagram(diagram);
 }
 
 /// An undecided run has no counterexample that would show where to begin.
@@ -274,10 +301,7 @@ fn ending(page: &mut Page, results: &RunResults) {
     if !results.folder.is_empty() {
         page.line(&format!("  report  {}/report.html", printable(&results.folder)));
     }
-    for command in &results.repeat {
-        let what = page.paint(DIM, &format!("# {}", printable(&command.what)));
-        page.line(&format!("  $ {}  {what}", printable(&command.command)));
-    }
+    results.repeat.iter().for_each(|command| page.command(command));
 }
 
 struct Page {
@@ -315,6 +339,17 @@ impl Page {
             self.blank();
         }
         lines.iter().for_each(|line| self.line(&format!("{:indent$}{line}", "")));
+    }
+
+    fn diagram(&mut self, diagram: &SequenceDiagram) {
+        for line in diagram.to_text(self.width - 2) {
+            self.line(&format!("  {line}"));
+        }
+    }
+
+    fn command(&mut self, command: &Command) {
+        let what = self.paint(DIM, &format!("# {}", printable(&command.what)));
+        self.line(&format!("  $ {}  {what}", printable(&command.command)));
     }
 
     /// Prints a table with padded columns.

@@ -41,7 +41,8 @@ impl RunResults {
         let of_checks = self.checks.iter().filter_map(|check| of_check(check, known));
         let of_faults = self.faults.iter().filter_map(Fault::finding);
         let of_objectives = self.objectives_without_checks().filter_map(Objective::finding);
-        of_checks.chain(of_faults).chain(of_objectives).filter(|finding| !known.contains(finding)).collect()
+        let is_known = |new: &Finding| known.iter().any(|it| it.kind == new.kind && it.sentence() == new.sentence());
+        of_checks.chain(of_faults).chain(of_objectives).filter(|finding| !is_known(finding)).collect()
     }
 }
 

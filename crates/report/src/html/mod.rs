@@ -8,6 +8,7 @@ mod problems;
 mod sections;
 mod sequence;
 mod spectrum;
+mod summary;
 mod tasks;
 mod time_series;
 mod timeline;
@@ -15,6 +16,7 @@ mod timeline;
 use draw::{Markup, html, markup};
 
 use crate::results::{RunResults, Verdict};
+use crate::show::capitalize;
 use crate::{show, skipped};
 pub(crate) use sections::status_mark;
 pub use timeline::without_log_lines;
@@ -36,6 +38,7 @@ impl RunResults {
             tasks::tasks,
             sections::tables,
             sections::tests,
+            summary::metrics,
             sections::agents,
             time_series::charts,
             availability::availability,
@@ -81,6 +84,10 @@ impl RunResults {
 }
 
 fn header(results: &RunResults) -> Markup {
+    summary::header(results).unwrap_or_else(|| verdict_header(results))
+}
+
+fn verdict_header(results: &RunResults) -> Markup {
     // The warning about a late load generator has a box of its own.
     let reasons = results.reasons.iter().filter(|reason| !show::is_lateness_warning(results, reason)).cloned();
     let mut lines = show::success(results).into_iter().chain(reasons).chain(skipped::describe(&results.left_out));
@@ -118,11 +125,6 @@ fn lateness_warning(results: &RunResults) -> Markup {
         reason,
         if results.folder.is_empty() { "" } else { " The consistency verdict stands." }
     )
-}
-
-fn capitalize(text: &str) -> String {
-    let mut chars = text.chars();
-    chars.next().into_iter().flat_map(char::to_uppercase).collect::<String>() + chars.as_str()
 }
 
 /// Keeps a number and its unit on one line.

@@ -99,14 +99,17 @@ fn evidence(results: &RunResults, problem: &Problem, finding: &Finding, index: O
     let span = index.and_then(|index| *results.whole_timeline.problem_spans.get(index)?);
     let linked = |content: Markup| span.map_or(content.clone(), |span| timeline::link(span, index, content));
     let there = span.map(|_| markup!("<p>{}</p>\n", linked(markup!("Show it on the timeline"))));
-    let line = |line: &EvidenceLine| match line.kind {
+    let lines = || html::list("story", finding.evidence.iter().map(evidence_line).collect());
+    let explanation = results.anomaly_of(problem).map_or_else(lines, |anomaly| counterexample(anomaly, &linked));
+    markup!("{}{}{}", finding.diagram.as_deref().map(sequence::diagram), explanation, there)
+}
+
+pub(super) fn evidence_line(line: &EvidenceLine) -> Markup {
+    match line.kind {
         _ if line.is_quote() => markup!("\n<li class=\"quoted log\">{}</li>\n", show::printable(&line.to_string())),
         EvidenceKind::Frame => markup!("<li class=\"quoted\">{}</li>", line.text),
         _ => markup!("<li>{}</li>", html::prose(&line.text)),
-    };
-    let lines = || html::list("story", finding.evidence.iter().map(line).collect());
-    let explanation = results.anomaly_of(problem).map_or_else(lines, |anomaly| counterexample(anomaly, &linked));
-    markup!("{}{}{}", finding.diagram.as_deref().map(sequence::diagram), explanation, there)
+    }
 }
 
 fn counterexample(anomaly: &Anomaly, linked: &dyn Fn(Markup) -> Markup) -> Markup {

@@ -1,0 +1,43 @@
+//! The first screen of a run that failed: what happened, its picture, and the command that repeats it.
+
+use draw::{Markup, html, markup};
+
+use super::{capitalize, lateness_warning, problems, sections, sequence};
+use crate::{RunResults, show, skipped};
+
+/// The header, and below it the verdict with all its reasons. `None` if no failure has a summary.
+pub(super) fn header(results: &RunResults) -> Option<Markup> {
+    let failure = results.main_failure()?;
+    let summary = failure.summary.as_ref()?;
+    let facts = [results.verdict.name(), &results.name, &results.system, &results.testbed, &results.started];
+    let facts: Markup = facts.iter().filter(|it| !it.is_empty()).map(|it| markup!("<span>{}</span>", *it)).collect();
+    let details = summary.details.iter().map(|line| markup!("<li>{}</li>", html::prose(line)));
+    let quotes = failure.key_quotes().into_iter().map(problems::evidence_line);
+
+    let mut content = markup!("<p class=\"about\"><b>assize</b> {}</p>\n", facts);
+    content += markup!("<h1>{}</h1>\n", html::prose(&summary.symptom));
+    content += markup!("<p class=\"lead\">{}</p>\n", html::prose(&summary.circumstances));
+    content += html::list("story", details.chain(quotes).collect());
+    if let Some(diagram) = &summary.diagram {
+        content += sequence::diagram(diagram);
+    }
+    if let Some(repeat) = results.repeat.first() {
+        content += html::paragraph("what", &capitalize(&repeat.what)) + html::code("command", &repeat.command);
+    }
+    Some(markup!("<header class=\"bad failure\">\n{}</header>\n{}", content, verdict(results)))
+}
+
+fn verdict(results: &RunResults) -> Markup {
+    let mut lines = vec![show::verdict(results)];
+    lines.extend(results.reasons.iter().cloned());
+    lines.extend(skipped::describe(&results.left_out));
+    html::section("verdict", "Verdict", html::list("reasons", html::items(&lines)))
+}
+
+/// The figures that other runs have in their header.
+pub(super) fn metrics(results: &RunResults) -> Markup {
+    if results.main_failure().is_none() {
+        return Markup::default();
+    }
+    html::section("metrics", "Metrics", lateness_warning(results) + sections::key_metrics(results))
+}
