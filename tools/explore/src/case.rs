@@ -155,6 +155,11 @@ impl Case {
         format!("[{}]", Vec::from_iter(self.faults.iter().map(DrawnFault::to_toml)).join(", "))
     }
 
+    /// The fault at the crash point that it aims at.
+    pub(crate) fn aimed_fault(&self) -> Option<&DrawnFault> {
+        if self.is_aimed { self.faults.last() } else { None }
+    }
+
     pub(crate) fn longest_fault_ms(&self) -> u64 {
         self.faults.iter().map(|fault| fault.lasts_ms).max().unwrap_or(0)
     }

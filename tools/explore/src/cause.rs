@@ -113,7 +113,14 @@ impl CauseSearch<'_> {
                 results.exit_code == 1 && !texts(&signatures(&results)).is_disjoint(&self.symptoms)
             }))
         };
-        let job = |job: &SeedJob<'_>| (!is_over()).then(|| fails(job)).filter(|_| !is_over());
+        let job = |job: &SeedJob<'_>| {
+            if is_over() {
+                return None;
+            }
+            let has_failed = fails(job);
+            // A run that was cut short has not passed.
+            if is_over() { None } else { Some(has_failed) }
+        };
         // A thread of its own, because a worker stays on its core.
         let search =
             || seeds::search(1..=count.into(), cores.len(), &job, &Result::is_err, &mut |it| outcomes.push(it));

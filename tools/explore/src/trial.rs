@@ -272,8 +272,10 @@ impl Trial {
 
     /// Whether the aimed fault began at its crash point; `None` if the run had none, or no verdict.
     pub(crate) fn has_hit_target(&self) -> Option<bool> {
-        let is_aimed = self.case.is_aimed && !matches!(self.outcome, Outcome::Error(_));
-        let (target, _) = self.case.faults.last().filter(|_| is_aimed)?.trigger.as_ref()?;
+        if matches!(self.outcome, Outcome::Error(_)) {
+            return None;
+        }
+        let (target, _) = self.case.aimed_fault()?.trigger.as_ref()?;
         Some(self.hits.as_ref()?.contains(target))
     }
 

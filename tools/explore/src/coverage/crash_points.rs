@@ -90,7 +90,7 @@ impl CrashPoints {
         self.has_power_cuts = plan.kinds.iter().any(|kind| kind.loses_unsynced_writes());
         self.has_application = !plan.applications.is_empty();
         // Up to its aimed fault, a run only repeats its witness.
-        let aimed_ms = case.faults.last().filter(|_| case.is_aimed).and_then(|fault| fault.began_ms);
+        let aimed_ms = case.aimed_fault().and_then(|fault| fault.began_ms);
         let may_repeat =
             trial.is_repeatable() && case.faults.iter().filter(|it| it.from_start).count() < MAX_AIMED_FAULTS;
         for point in &trial.points {

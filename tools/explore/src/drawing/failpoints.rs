@@ -25,9 +25,13 @@ pub(crate) fn further_faults(
     span_ms: RangeInclusive<u64>,
     rng: &mut Rng,
 ) -> Vec<DrawnFault> {
-    let (mut faults, mut taken, repeats) = (Vec::new(), Vec::new(), rng.chance(0.3));
-    let (mut at_ms, mut next) = (*span_ms.start(), points.next_in_load(rng, &[]));
-    while let Some((point, count)) = next.take().filter(|_| faults.len() < MAX_FURTHER_FAULTS) {
+    let mut faults = Vec::new();
+    let mut taken = Vec::new();
+    let repeats = rng.chance(0.3);
+    let mut at_ms = *span_ms.start();
+    let mut next = points.next_in_load(rng, &[]);
+    while faults.len() < MAX_FURTHER_FAULTS {
+        let Some((point, count)) = next else { break };
         let is_rare = count <= MAX_RARE_COUNT;
         let nth = rng.within(1..=count.clamp(1, MAX_RARE_COUNT));
         let Some(mut fault) = fault_at(plan, point.clone(), nth, rng) else { break };

@@ -91,7 +91,10 @@ fn has_failed(trial: &Trial) -> bool {
 /// Where the threads of a failed run were held, a line each.
 pub(crate) fn held_threads(trial: &Trial) -> Vec<String> {
     let threads = &trial.test_threads;
-    let Some(hold) = trial.case.test_hold.as_ref().filter(|_| threads.held > 0) else { return Vec::new() };
+    let Some(hold) = &trial.case.test_hold else { return Vec::new() };
+    if threads.held == 0 {
+        return Vec::new();
+    }
     let place = match hold.functions.len() {
         ..=MAX_NAMED_FUNCTIONS => format!("`{}`", hold.functions.join("`, `")),
         count => counted(count, "function"),

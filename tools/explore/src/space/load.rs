@@ -12,6 +12,7 @@ const MIN_RATE: f64 = 10.0;
 const MIN_OPERATIONS: f64 = 150.0;
 
 /// What a search may change in the workload.
+#[derive(Default)]
 pub(crate) struct WorkloadFreedom {
     /// The client process count, if the load is an open loop and more processes need no extra
     /// programs.

@@ -44,6 +44,7 @@ const REPLACED_SETTINGS: [&str; 11] = [
 ];
 
 /// The user's plan, and the facts about it from which cases are drawn.
+#[derive(Default)]
 pub(crate) struct BasePlan {
     file: String,
     text: String,

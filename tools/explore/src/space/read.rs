@@ -58,68 +58,86 @@ impl BasePlan {
     ) -> Result<BasePlan, RunError> {
         let document = plan.settings.document();
         let root = document.root();
-        let is_traced = plan.testbed == virtual_backend::NAME;
-        let spared = &plan.system.info().spared_nodes;
-        let hit = || NodeId::all(plan.system.nodes()).filter(|node| !spared.contains(node)).collect();
-        let targets = space.nodes.clone().unwrap_or_else(hit);
-        let (rate_setting, lower_rates) = load::lower_rates(plan, root.section("load").get("rate"));
-        let roles = roles(plan);
-        let failure_model = FailureModel::from_plan(plan, space, &scheduled_kinds(written), &roles);
-        let api = plan.extensions.get::<ApiSettings>();
-        let api_pairs = api.map(ApiSettings::ranked_pairs).transpose().map_err(RunError::Unavailable)?;
-        Ok(BasePlan {
-            has_api: api.is_some(),
-            api_pairs: api_pairs.unwrap_or_default(),
-            api_writes: api.map(ApiSettings::ranked_writes).unwrap_or_default(),
-            is_attached: matches!(plan.system.info().launch, sut::Launch::Attached(_)),
+        let mut base = BasePlan {
             file: source.name.into(),
             text: source.text.into(),
             set: source.set.to_vec(),
             common: common_settings(plan),
             name: plan.name.clone(),
-            is_traced,
             warnings: plan.warnings.clone(),
-            saved_case: None,
-            recovery_objective: root.section("objectives").get("recovery"),
-            plain_recovery_timeout: plain_recovery_timeout(plan),
-            timeout_under_load_ms: timeout_under_load(plan).map(millis),
-            node_count: plan.system.nodes() - spared.len(),
-            applications: spared.iter().map(NodeId::to_string).collect(),
-            load_targets: load_targets(plan),
-            targets: targets.iter().map(NodeId::to_string).collect(),
-            min_gap_ms: space.min_gap.map(millis),
-            has_leader: plan.system.info().reports_leader,
-            scheduled_failover_ms: scheduled_failover(written).map(millis),
-            node_names: NodeId::all(plan.system.nodes()).map(|node| node.to_string()).collect(),
-            kinds: failure_model.kinds,
-            only_between_services: failure_model.only_between_services,
-            restarts: PlannedRestarts::from_settings(written),
-            known_failures: space.known.clone(),
-            roles,
-            actions: actions_by_node(plan, &targets),
-            rate_setting,
-            lower_rates,
-            budget_factor: budget_factor(plan, &root),
-            beyond_quorum: plan.fault_policy.beyond_quorum,
             ranges: space.settings.clone(),
-            has_containers: plan.system.transport() == sut::Transport::Containers,
-            may_share_data: root.section("system").get::<String>("start").is_some_and(|it| !it.contains("{dir}")),
-            has_tests: plan.settings.has("tests"),
-            is_for_command: is_traced && root.section("virtual").get("tests_inherit") == Some(true),
-            test_services: plan.test_services().into_iter().map(String::from).collect(),
-            movable_nodes: virtual_backend::movable_nodes(plan).iter().map(NodeId::to_string).collect(),
-            saved_start_obstacle: saved_start_obstacle(plan),
-            has_steady_load: plan.has_steady_load(),
-            may_take_shortcuts: is_traced && root.section("virtual").get("shortcuts") != Some(false),
-            load_ms: millis(plan.phases.load),
-            recover_ms: millis(root.section("faults").or("recover", Duration::from_secs(3)).min(plan.phases.load / 3)),
-            settle_ms: millis(plan.phases.settle),
-            needs_convergence: needs_convergence(&root),
-            timeout_ms: millis(plan.client.timeout),
-            workload: WorkloadFreedom::from_plan(plan),
-            has_preload: plan.settings.has("workload.preload"),
-            has_posix_disk: root.section("virtual").get::<String>("disk").is_some_and(|disk| disk == "posix"),
-        })
+            known_failures: space.known.clone(),
+            is_traced: plan.testbed == virtual_backend::NAME,
+            ..BasePlan::default()
+        };
+        base.read_nodes(plan, space);
+        base.read_faults(plan, space, written);
+        base.read_testbed(plan, &root);
+        base.read_load(plan, &root);
+        base.read_times(plan, &root);
+        if let Some(api) = plan.extensions.get::<ApiSettings>() {
+            base.has_api = true;
+            base.api_pairs = api.ranked_pairs().map_err(RunError::Unavailable)?;
+            base.api_writes = api.ranked_writes();
+        }
+        Ok(base)
+    }
+
+    fn read_nodes(&mut self, plan: &RunPlan, space: &SearchSpace) {
+        let spared = &plan.system.info().spared_nodes;
+        let hit = || NodeId::all(plan.system.nodes()).filter(|node| !spared.contains(node)).collect();
+        let targets = space.nodes.clone().unwrap_or_else(hit);
+        self.roles = roles(plan);
+        self.node_count = plan.system.nodes() - spared.len();
+        self.node_names = NodeId::all(plan.system.nodes()).map(|node| node.to_string()).collect();
+        self.applications = spared.iter().map(NodeId::to_string).collect();
+        self.load_targets = load_targets(plan);
+        self.targets = targets.iter().map(NodeId::to_string).collect();
+        self.has_leader = plan.system.info().reports_leader;
+        self.actions = actions_by_node(plan, &targets);
+        self.test_services = plan.test_services().into_iter().map(String::from).collect();
+        self.movable_nodes = virtual_backend::movable_nodes(plan).iter().map(NodeId::to_string).collect();
+    }
+
+    fn read_faults(&mut self, plan: &RunPlan, space: &SearchSpace, written: &EffectivePlan) {
+        let failure_model = FailureModel::from_plan(plan, space, &scheduled_kinds(written), &roles(plan));
+        self.kinds = failure_model.kinds;
+        self.only_between_services = failure_model.only_between_services;
+        self.min_gap_ms = space.min_gap.map(millis);
+        self.beyond_quorum = plan.fault_policy.beyond_quorum;
+        self.scheduled_failover_ms = scheduled_failover(written).map(millis);
+        self.restarts = PlannedRestarts::from_settings(written);
+    }
+
+    fn read_testbed(&mut self, plan: &RunPlan, root: &Table<'_>) {
+        self.is_attached = matches!(plan.system.info().launch, sut::Launch::Attached(_));
+        self.has_containers = plan.system.transport() == sut::Transport::Containers;
+        self.may_share_data = root.section("system").get::<String>("start").is_some_and(|it| !it.contains("{dir}"));
+        self.is_for_command = self.is_traced && root.section("virtual").get("tests_inherit") == Some(true);
+        self.saved_start_obstacle = saved_start_obstacle(plan);
+        self.may_take_shortcuts = self.is_traced && root.section("virtual").get("shortcuts") != Some(false);
+        self.has_posix_disk = root.section("virtual").get::<String>("disk").is_some_and(|disk| disk == "posix");
+    }
+
+    fn read_load(&mut self, plan: &RunPlan, root: &Table<'_>) {
+        (self.rate_setting, self.lower_rates) = load::lower_rates(plan, root.section("load").get("rate"));
+        self.has_steady_load = plan.has_steady_load();
+        self.workload = WorkloadFreedom::from_plan(plan);
+        self.has_preload = plan.settings.has("workload.preload");
+        self.has_tests = plan.settings.has("tests");
+        self.needs_convergence = needs_convergence(root);
+    }
+
+    fn read_times(&mut self, plan: &RunPlan, root: &Table<'_>) {
+        self.load_ms = millis(plan.phases.load);
+        self.recover_ms =
+            millis(root.section("faults").or("recover", Duration::from_secs(3)).min(plan.phases.load / 3));
+        self.settle_ms = millis(plan.phases.settle);
+        self.timeout_ms = millis(plan.client.timeout);
+        self.recovery_objective = root.section("objectives").get("recovery");
+        self.plain_recovery_timeout = plain_recovery_timeout(plan);
+        self.timeout_under_load_ms = timeout_under_load(plan).map(millis);
+        self.budget_factor = budget_factor(plan, root);
     }
 
     /// Tries each listed value and both ends of each range, so that a mistake shows at once.

@@ -62,8 +62,11 @@ impl BasePlan {
                 document.set(&key, &value)?;
             }
             thin_load::apply(case, document)?;
-            let max_calls = case.max_calls.filter(|_| !document.has("virtual.max_calls"));
-            max_calls.iter().try_for_each(|calls| document.set("virtual.max_calls", &calls.to_string()))?;
+            if let Some(calls) = case.max_calls
+                && !document.has("virtual.max_calls")
+            {
+                document.set("virtual.max_calls", &calls.to_string())?;
+            }
             if case.records_functions {
                 document.set("virtual.functions", "true")?;
             }

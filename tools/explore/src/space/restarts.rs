@@ -11,6 +11,7 @@ use crate::kinds::{Kind, ROLLING_RESTART};
 /// For an upgrade in `faults.random`, whose times are ranges.
 const DEFAULT_LENGTH: Duration = Duration::from_secs(10);
 
+#[derive(Default)]
 pub(crate) struct PlannedRestarts {
     /// Those with a `bin` or an `image`, in order of time.
     pub upgrades: Vec<DrawnFault>,
