@@ -191,7 +191,7 @@ fn print_searches(searches: &[&IndexedSearch], by_failure: bool) {
             ]
         };
         println!();
-        print_table(["searched", "runs", "repeat it", "signature"], failures.iter().map(row).collect());
+        print_table(["searched", "runs", "repeat it", "failure"], failures.iter().map(row).collect());
     } else if !by_failure && !searches.is_empty() {
         let row = |it: &&IndexedSearch| {
             let finding = draw::shorten(it.findings().next().unwrap_or_default(), 60);
@@ -220,10 +220,10 @@ fn print_failures(groups: &[FailureGroup<'_>]) {
         let runs = format!("{} of {}", group.failed.len(), group.outcomes.len());
         let (good, bad) = (group.last_good.map(IndexedRun::short_commit), group.since.short_commit());
         let since = good.map_or_else(|| bad.clone(), |good| format!("{good}..{bad}"));
-        let signatures = [&[group.signature][..], &group.further_signatures].concat().join("; ");
-        [group.status.name().into(), group.plan.into(), runs, since, group.last().run.clone(), signatures]
+        let failure = group.examples().join("; ");
+        [group.status.name().into(), group.plan.into(), runs, since, group.last().run.clone(), failure]
     };
-    print_table(["status", "plan", "runs", "since", "last seen", "signature"], groups.iter().map(row).collect());
+    print_table(["status", "plan", "runs", "since", "last seen", "failure"], groups.iter().map(row).collect());
 }
 
 fn print_trends(trends: &[RunTrend<'_>]) {

@@ -128,6 +128,14 @@ impl Finding {
         self.fill(self.kind.signatures()).unwrap_or_else(|| self.title())
     }
 
+    /// Like the signature, but with the real numbers.
+    pub(crate) fn example_text(&self) -> String {
+        // A template that begins with `N` hides the node, which the title names.
+        let templates = self.kind.signatures().iter().filter(|template| !template.starts_with("N "));
+        let mut with_numbers = templates.map(|template| template.replace("{#", "{"));
+        with_numbers.find_map(|template| self.fill(&[template.as_str()])).unwrap_or_else(|| self.title())
+    }
+
     fn fill(&self, templates: &[&str]) -> Option<String> {
         let mut fields = self.fields.clone();
         if let FindingKind::Anomaly(anomaly) = self.kind {

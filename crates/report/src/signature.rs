@@ -37,6 +37,16 @@ impl Finding {
     }
 }
 
+impl Signature {
+    /// Its text for people, with the real numbers of the first of these findings that has it.
+    pub fn example(&self, findings: &[Finding]) -> String {
+        match findings.iter().find(|finding| finding.signature().text == self.text) {
+            Some(finding) => shortened(&finding.example_text()),
+            None => self.text.clone(),
+        }
+    }
+}
+
 impl RunResults {
     /// The signatures of a run that failed, sorted; none for other runs.
     pub fn signatures(&self) -> Vec<Signature> {
@@ -179,6 +189,14 @@ mod tests {
         assert_eq!(exit, ["a node ended by itself with exit code 70"]);
         let panic = failed(&[], &[("a has a panic in its log", "r/nodes/a/log:7: panic: index 12 of n3 at 0xc0f3")]);
         assert_eq!(panic, ["a node has a panic in its log: panic: index N of N at N"]);
+    }
+
+    #[test]
+    fn an_example_has_the_numbers_that_its_signature_lacks() {
+        let failed = |message| Finding::new(FindingKind::FailedTest).with("command", "api").with("message", message);
+        let signature = failed("status 500 from 10.0.0.1").signature();
+        let findings = [failed("no route"), failed("status 503 from 10.0.0.2")];
+        assert_eq!(signature.example(&findings), "the test `api` failed: status 503 from 10.0.0.2");
     }
 
     #[test]

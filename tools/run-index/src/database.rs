@@ -12,7 +12,7 @@ use crate::suite::IndexedSuite;
 use crate::variant::Variant;
 
 /// Raise it when a table or the way to fill it changes: an index of another version is rebuilt.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 /// Writers hold the lock only to insert rows that they have read before.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -25,7 +25,7 @@ const SCHEMA: &str = "
         system TEXT, version TEXT, testbed TEXT, machine TEXT, seed TEXT, status TEXT, verdict TEXT,
         reason TEXT, signatures TEXT, git_commit TEXT, branch TEXT, dirty INTEGER, seconds REAL,
         trusted INTEGER, rate REAL, p50_us REAL, p99_us REAL, cpu_us REAL, recovery_us REAL,
-        line_coverage REAL, kinds TEXT);
+        line_coverage REAL, kinds TEXT, examples TEXT);
     CREATE TABLE variants (variant TEXT PRIMARY KEY, settings TEXT);
     CREATE TABLE suites (folder TEXT PRIMARY KEY, stamp TEXT, json TEXT);";
 
@@ -109,7 +109,7 @@ impl Database {
 }
 
 fn insert_runs(connection: &Connection, runs: &[(String, IndexedRun)]) -> Result<()> {
-    let mut insert = connection.prepare(&format!("REPLACE INTO runs VALUES ({})", ["?"; 27].join(", ")))?;
+    let mut insert = connection.prepare(&format!("REPLACE INTO runs VALUES ({})", ["?"; 28].join(", ")))?;
     for (stamp, run) in runs {
         let kinds = serde_json::to_string(&run.kinds).unwrap_or_default();
         // The seed is text because SQLite's integers are signed.
@@ -118,7 +118,7 @@ fn insert_runs(connection: &Connection, runs: &[(String, IndexedRun)]) -> Result
             run.run, stamp, run.started, run.created_ns, run.plan, run.variant, run.system, run.version,
             run.testbed, run.machine, run.seed.to_string(), run.status.name(), run.verdict, run.reason,
             run.signatures, run.commit, run.branch, run.dirty, run.seconds, run.trusted, run.rate,
-            run.p50_us, run.p99_us, run.cpu_us, run.recovery_us, run.line_coverage, kinds,
+            run.p50_us, run.p99_us, run.cpu_us, run.recovery_us, run.line_coverage, kinds, run.examples,
         ])?;
     }
     Ok(())
@@ -152,6 +152,7 @@ fn run_from_row(row: &Row<'_>) -> Result<IndexedRun> {
         recovery_us: row.get(24)?,
         line_coverage: row.get(25)?,
         kinds: serde_json::from_str(&row.get::<_, String>(26)?).map_err(|_| malformed(26))?,
+        examples: row.get(27)?,
         ..IndexedRun::default()
     })
 }

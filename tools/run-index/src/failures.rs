@@ -74,6 +74,17 @@ impl<'a> FailureGroup<'a> {
         groups
     }
 
+    /// Its signature, and then the further ones.
+    pub fn signatures(&self) -> Vec<&'a str> {
+        [&[self.signature][..], &self.further_signatures].concat()
+    }
+
+    /// The same for people: each with the real numbers of its latest run.
+    pub fn examples(&self) -> Vec<&'a str> {
+        let latest = |signature: &'a str| self.failed.iter().rev().copied().find_map(|run| run.example(signature));
+        self.signatures().into_iter().map(|signature| latest(signature).unwrap_or(signature)).collect()
+    }
+
     /// The latest run that had it.
     pub fn last(&self) -> &'a IndexedRun {
         self.failed[self.failed.len() - 1]

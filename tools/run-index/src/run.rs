@@ -112,6 +112,9 @@ pub struct IndexedRun {
     /// The kind of each signature.
     #[serde(skip)]
     pub(crate) kinds: Vec<report::FindingKind>,
+    /// Each signature with its real numbers, a line each.
+    #[serde(skip)]
+    pub(crate) examples: String,
     /// The git commit; empty if none was recorded.
     pub commit: String,
     /// The git branch.
@@ -179,6 +182,12 @@ impl IndexedRun {
         self.started.replace('T', " ").replace('Z', "")
     }
 
+    /// One of its signatures with the real numbers.
+    pub(crate) fn example(&self, signature: &str) -> Option<&str> {
+        let index = self.signatures.lines().position(|own| own == signature)?;
+        self.examples.lines().nth(index)
+    }
+
     /// Identifies the code that was tested; `None` if the commit is unknown or was modified.
     pub(crate) fn build(&self) -> Option<(&str, &str)> {
         (!self.commit.is_empty() && !self.dirty).then_some((&self.commit, &self.version))
@@ -222,6 +231,7 @@ impl IndexedRun {
         } else if case.status == "failed" && self.status == RunStatus::Passed {
             self.reason = case.message.clone().unwrap_or_default();
             self.signatures = message_signature(&self.reason);
+            self.examples.clone_from(&self.reason);
             self.kinds = vec![report::FindingKind::Other];
         }
     }
@@ -240,6 +250,8 @@ impl IndexedRun {
         self.verdict = results.verdict.name().to_string();
         self.reason = results.reasons.first().cloned().unwrap_or_default();
         let signatures = results.signatures();
+        let findings = results.all_findings();
+        self.examples = Vec::from_iter(signatures.iter().map(|signature| signature.example(&findings))).join("\n");
         self.kinds = signatures.iter().map(|signature| signature.kind).collect();
         self.signatures = Vec::from_iter(signatures.into_iter().map(|signature| signature.text)).join("\n");
         (self.seed, self.seconds, self.trusted) = (results.seed, results.seconds, results.trusted);

@@ -122,3 +122,21 @@ fn times_are_dates_or_ages() {
     );
     assert!(parse_time("yesterday").is_err());
 }
+
+#[test]
+fn a_group_of_failures_shows_the_numbers_of_its_latest_run() {
+    let runs = tempfile::tempdir().unwrap();
+    for (name, message) in [("a", "status 500"), ("b", "status 503")] {
+        let mut results = report::RunResults::new("p", 1);
+        results.exit_code = 1;
+        let finding = report::Finding::new(report::FindingKind::FailedTest);
+        results.findings.push(finding.with("command", "api").with("message", message));
+        fs::create_dir(runs.path().join(name)).unwrap();
+        fs::write(runs.path().join(name).join("results.json"), serde_json::to_string(&results).unwrap()).unwrap();
+    }
+    load(runs.path());
+    let (stored, _) = load(runs.path());
+    let groups = FailureGroup::from_runs(&Vec::from_iter(&stored.runs));
+    assert_eq!(groups[0].failed.len(), 2);
+    assert_eq!(groups[0].examples(), ["the test `api` failed: status 503"]);
+}

@@ -72,7 +72,8 @@ impl RepeatRecord {
     pub(crate) fn excuse_fixed(&self, trial: &mut Trial) {
         let number = trial.number;
         for (_, symptom) in self.fixed.iter().filter(|(fixed, _)| *fixed == number) {
-            excuse(trial, symptom, format!("an earlier failure that passes now: {symptom}"));
+            let example = trial.signature(symptom).example(&trial.findings);
+            excuse(trial, symptom, format!("an earlier failure that passes now: {example}"));
         }
     }
 }

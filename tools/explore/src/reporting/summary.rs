@@ -44,6 +44,9 @@ pub struct ExploreSummary {
     pub failed: usize,
     /// How many runs had no verdict, by reason.
     pub undecided: BTreeMap<String, usize>,
+    /// Each of those reasons as its first run has given it, with the real numbers.
+    #[serde(skip)]
+    first_reasons: BTreeMap<String, String>,
     /// How many runs had each warning, such as a loss that the plan allows.
     warnings: BTreeMap<String, usize>,
     /// The warnings about the plan's settings.
@@ -136,6 +139,7 @@ impl ExploreSummary {
             passed: trials.iter().filter(|trial| trial.outcome == Outcome::Passed).count(),
             failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
             undecided,
+            first_reasons: trials.iter().rev().filter_map(reason_by_signature).collect(),
             warnings: tally(trials.iter().flat_map(|trial| trial.warnings.clone())),
             plan_warnings: plan.warnings.clone(),
             stop_reasons: stop_reasons.to_vec(),
@@ -305,8 +309,9 @@ impl ExploreSummary {
     }
 
     fn undecided_lines(&self) -> impl Iterator<Item = String> {
-        self.undecided.iter().map(|(reason, runs)| {
-            format!("{} without a verdict: {reason}{}", counted(*runs, "run"), self.example(reason))
+        self.undecided.iter().map(|(signature, runs)| {
+            let reason = self.first_reasons.get(signature).unwrap_or(signature);
+            format!("{} without a verdict: {reason}{}", counted(*runs, "run"), self.example(signature))
         })
     }
 
@@ -346,6 +351,12 @@ pub(crate) fn reason_signature(outcome: &Outcome) -> Option<String> {
     Some(run_index::message_signature(reason))
 }
 
+fn reason_by_signature(trial: &Trial) -> Option<(String, String)> {
+    const MAX_CHARACTERS: usize = 240;
+    let (Outcome::Undecided(reason) | Outcome::Error(reason)) = &trial.outcome else { return None };
+    Some((reason_signature(&trial.outcome)?, draw::shorten(reason.lines().next()?, MAX_CHARACTERS)))
+}
+
 fn examples(trials: &[Trial]) -> BTreeMap<String, String> {
     let mut examples = BTreeMap::new();
     for trial in trials {
@@ -371,4 +382,19 @@ pub(crate) fn listed(title: &str, items: impl Iterator<Item = String>) -> Option
 
 pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::case::Case;
+    use crate::testing::services;
+
+    #[test]
+    fn reasons_are_counted_without_their_numbers_and_shown_with_them() {
+        let undecided = |reason: &str| Trial::new(Case::default(), Outcome::Undecided(reason.into()));
+        let trials = ["status 500", "status 503"].map(undecided);
+        let summary = ExploreSummary::new(&services(""), Path::new("."), &trials, &Coverage::default(), &[]);
+        assert_eq!(Vec::from_iter(summary.undecided_lines()), ["2 runs without a verdict: status 500"]);
+    }
 }

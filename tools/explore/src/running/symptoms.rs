@@ -66,7 +66,7 @@ fn history_symptom(failures: &[Finding]) -> Option<Signature> {
 pub(crate) fn headline(symptom: &Signature, failures: &[Finding]) -> String {
     match what_clients_saw(failures) {
         Some(seen) if symptom.kind == FindingKind::ModelViolated => format!("{seen}, so {}", symptom.text),
-        _ => symptom.text.clone(),
+        _ => symptom.example(failures),
     }
 }
 

@@ -4,6 +4,7 @@ use draw::{Markup, html, markup};
 use run_index::{FailureGroup, FailureStatus, IndexedRun, IndexedSearch, SearchFailure};
 
 use super::{or_else, status};
+use crate::files::PrivateFiles;
 use crate::site::{Page, Site};
 
 const MAX_OUTCOMES: usize = 40;
@@ -59,16 +60,13 @@ fn row(site: Site<'_>, group: &FailureGroup<'_>) -> Markup {
     };
     let range = group.last_good.filter(|_| group.status != FailureStatus::Fixed && !group.since.commit.is_empty());
     let range = range.map(|good| format!("; not seen in commit {}", good.short_commit()));
+    let texts = texts(site, group);
     markup!(
         "<tr><td>{}</td><td class=\"wide\">{}{}<small>{}{}; {}</small>{}</td>\
          <td><div class=\"bar strip\">{}</div><small>{}</small></td>{}{}</tr>\n",
         status(group.status.name()),
-        html::prose(group.signature),
-        group
-            .further_signatures
-            .iter()
-            .map(|it| markup!("<small>also: {}</small>", html::prose(it)))
-            .collect::<Markup>(),
+        html::prose(texts[0]),
+        texts[1..].iter().map(|it| markup!("<small>also: {}</small>", html::prose(it))).collect::<Markup>(),
         group.plan,
         range,
         site.run_link(group.smallest(), "shortest run"),
@@ -82,4 +80,9 @@ fn row(site: Site<'_>, group: &FailureGroup<'_>) -> Markup {
         seen("since", group.since),
         seen("last", group.last()),
     )
+}
+
+/// What went wrong. If the plan has secrets, a number that a log has printed may be one of them.
+fn texts<'a>(site: Site<'_>, group: &FailureGroup<'a>) -> Vec<&'a str> {
+    if PrivateFiles::new(site.folder, &group.last().run).has_secrets { group.signatures() } else { group.examples() }
 }
