@@ -2,23 +2,22 @@
 
 mod command_plan;
 mod openapi;
+mod output;
 mod plain_run;
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base::units::parse_duration;
 use clap::Args;
-use explore::{Exploration, ExploreEvent, ExploreSummary};
+use explore::Exploration;
 use run::PlanSource;
 use runner::folder::shell_word;
-use runner::folder::short_path;
 
 use self::openapi::SearchPlan;
+use self::output::{SearchView, print_summary};
 use crate::arguments::{Setting, setting};
 use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
-use crate::status_line::StatusLine;
-use crate::trial::printable;
 
 pub const HELP: &str = "\
 The plan needs no fault schedule. Each seed draws its own faults, latencies, client timeouts and workload. Other runs \
@@ -62,7 +61,7 @@ pub struct ExploreOptions {
     /// Stop at the first run that fails
     #[arg(long)]
     until_invalid: bool,
-    /// The time for minimising the failures afterwards
+    /// The longest time for minimising the failures afterwards
     #[arg(long, value_name = "DURATION", default_value = "3m", value_parser = parse_duration)]
     minimize_for: Duration,
     /// Give up on a run that takes longer
@@ -114,13 +113,13 @@ pub fn command(options: ExploreOptions) -> CliResult {
     // Two runs of a command would share the files of the project.
     search.jobs = options.jobs.map_or(if has_command { 1 } else { usize::MAX }, usize::from);
     search.spark_command = options.spark.as_deref().map(crate::python::explore).transpose()?;
-    let (start, mut line) = (Instant::now(), StatusLine::new());
+    let mut view = SearchView::new();
     let summary = search.run(&stop, &mut |event| {
         if !options.json {
-            show(&event, start.elapsed(), &mut line);
+            view.show(&event);
         }
     });
-    drop(line);
+    drop(view);
     let summary = summary?;
     if options.json {
         print!("{}", summary.to_json());
@@ -145,63 +144,4 @@ fn search_plan(target: &str, options: &ExploreOptions) -> CliResult<SearchPlan> 
             Ok(SearchPlan { name, text, set: Vec::new() })
         }
     }
-}
-
-fn show(event: &ExploreEvent<'_>, elapsed: Duration, line: &mut StatusLine) {
-    let clock = format!("{}:{:02}", elapsed.as_secs() / 60, elapsed.as_secs() % 60);
-    match event {
-        ExploreEvent::Started { folder, kinds, seed } => {
-            let kinds = if kinds.is_empty() { "no faults".into() } else { kinds.join(", ") };
-            println!("searching from seed {seed} with {kinds}\nin {}", short_path(folder));
-        }
-        ExploreEvent::Progress(ExploreSummary { runs, passed, failed, reached, runs_since_new, .. }) => {
-            line.show(|| {
-                let events = match runs_since_new {
-                    0 | 1 => format!("; {reached} events reached"),
-                    _ => format!("; {reached} events reached, none new for {runs_since_new} runs"),
-                };
-                let noun = if *runs == 1 { "run" } else { "runs" };
-                format!(
-                    "{clock}  {runs} {noun}, {passed} passed, {failed} failed{}",
-                    if *reached > 0 { &events } else { "" }
-                )
-            })
-        }
-        ExploreEvent::Found { symptom, run } => {
-            line.clear();
-            println!("{clock}  found: {}\n      {}", printable(symptom), short_path(run));
-        }
-        ExploreEvent::Minimizing { symptom, faults: 0 } => {
-            line.show(|| format!("{clock}  minimising: {}", printable(symptom)));
-        }
-        ExploreEvent::Minimizing { symptom, faults } => {
-            let noun = if *faults == 1 { "fault" } else { "faults" };
-            line.show(|| format!("{clock}  minimising, {faults} {noun} left: {}", printable(symptom)));
-        }
-        ExploreEvent::Learning => line.show(|| format!("{clock}  learning the API")),
-        ExploreEvent::Warning(warning) => {
-            line.clear();
-            println!("warning: {}", Vec::from_iter(warning.lines().map(printable)).join("\n  "));
-        }
-        _ => {}
-    }
-}
-
-fn print_summary(summary: &ExploreSummary) {
-    println!("\n{}", summary.headline());
-    summary.details().iter().for_each(|line| println!("  {}", printable(line)));
-    for failure in &summary.failures {
-        println!("\n{} ({} of the runs)", printable(&failure.headline), failure.runs);
-        failure.evidence.iter().chain(&failure.cause()).for_each(|line| println!("  {}", printable(line)));
-        if failure.diagram.is_some() {
-            println!("\n  {}\n", failure.diagram_text().join("\n  "));
-        }
-        println!("  kind: {}", failure.kind.name());
-        println!("  for its maintainer: {}", failure.report);
-        if let Some(script) = &failure.script {
-            println!("  without assize: python3 {}", shell_word(script));
-        }
-        println!("  repeat it: assize run {}", shell_word(&failure.plan));
-    }
-    println!("\nreport  {}/report.html", summary.folder);
 }

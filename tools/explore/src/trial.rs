@@ -89,6 +89,9 @@ pub(crate) struct Trial {
     /// If it has failed, a few lines that say how.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<String>,
+    /// The millisecond of its load at which a fault has hit a request to blame, or else its failure has shown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspect_ms: Option<u64>,
     /// Its drawn value size, if the system turned out not to support it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped_size: Option<String>,
@@ -165,6 +168,7 @@ impl Trial {
             calls: 0,
             threads: 0,
             evidence: Vec::new(),
+            suspect_ms: None,
             dropped_size: None,
             signatures: Vec::new(),
             findings: Vec::new(),

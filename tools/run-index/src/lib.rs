@@ -19,6 +19,7 @@ mod folder;
 mod index;
 mod run;
 mod search;
+mod search_progress;
 mod shifts;
 mod suite;
 mod trends;
@@ -32,6 +33,7 @@ pub use index::RunIndex;
 pub use report::signature::{message_signature, signatures};
 pub use run::{IndexedRun, Metric, RunStatus};
 pub use search::{IndexedSearch, SearchFailure};
+pub use search_progress::{SearchProgress, SearchSample};
 pub use suite::{IndexedSuite, SuiteCase};
 pub use trends::{ChangePoint, MetricChange, MetricSeries, RunTrend};
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::folder::RunsFolder;
 use crate::run::RunStatus;
+use crate::search_progress::SearchProgress;
 
 /// One search, which need not have ended.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -25,6 +26,9 @@ pub struct IndexedSearch {
     pub failures: Vec<SearchFailure>,
     /// How it has ended, or whether it still runs.
     pub status: RunStatus,
+    /// How far it has come, unless it has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<SearchProgress>,
     /// How many runs had each warning.
     warnings: BTreeMap<String, usize>,
 }

@@ -192,6 +192,8 @@ fn the_search_finds_a_crash_point_and_saves_a_regression_test() {
     testkit::require!(&["python3"]);
     let bench = Bench::new();
     let search = bench.assize(&["explore", &plan("wrong"), "--until-invalid", "--minimize-for", "90s"]).expect(1);
+    let parts = ["found/1.toml", "minimising", "distinct failure", "failures/1.toml", "with an effect"];
+    assert!(parts.map(|part| search.out.find(part).expect(part)).is_sorted(), "{}", search.out);
     search.says(&["found: ", ", so the history breaks `linearizable`", "distinct failure", "targets: n1"]);
     let failure = &read_json(&bench.path("runs/explore/latest/summary.json"))["failures"][0];
     let faults: Vec<&String> = failure["faults"].as_object().unwrap().keys().collect();

@@ -66,11 +66,14 @@ fn a_search_is_listed_with_its_findings_while_it_runs_and_after_a_kill() {
     let mut search = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(search.stdout.take().unwrap()).lines().map_while(Result::ok);
     let has_found = lines.any(|line| line.contains("found: "));
+    let repeat = lines.next().unwrap_or_default();
     let while_running = bench.assize(&["runs"]);
     search.kill().unwrap();
     search.wait().unwrap();
     assert!(has_found);
     while_running.says(&["running", "a log matches"]);
-    bench.assize(&["runs", "--failures"]).says(&["plan.toml", "a log matches"]);
+    bench.assize(&["runs", "--failures"]).says(&["found/1.toml", "a log matches"]);
     bench.assize(&["runs"]).says(&["unfinished", "invalid"]);
+    let (_, saved) = repeat.split_once("repeat it: assize run ").unwrap();
+    bench.assize(&["run", saved]).expect(1).says(&["a log matches"]);
 }

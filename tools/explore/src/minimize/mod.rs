@@ -5,6 +5,7 @@
 //! remaining trials probably show another bug.
 
 pub(crate) mod known;
+mod passes;
 mod rules;
 mod shrink;
 
@@ -13,7 +14,7 @@ use std::time::Instant;
 
 use run::RunError;
 
-use crate::case::{Case, DrawnFault};
+use crate::case::DrawnFault;
 use crate::minimize::shrink::shrink;
 use crate::running::TrialRunner;
 use crate::trial::Trial;
@@ -34,40 +35,108 @@ pub(crate) struct FailureGroup {
     pub passes_now: bool,
 }
 
-/// Groups the failures. Shrinking ends at the deadline, and each symptom gets its share of the time.
-pub(crate) fn group(
-    trials: &[Trial],
-    runner: &TrialRunner<'_>,
-    deadline: Instant,
-    on_progress: &mut dyn FnMut(&str, &Case),
-) -> Result<Vec<FailureGroup>, RunError> {
-    let symptoms: BTreeSet<&String> = trials.iter().flat_map(Trial::symptoms).collect();
-    let mut groups = Vec::new();
-    for (done, symptom) in symptoms.iter().enumerate() {
-        let deadline = split_deadline(deadline, symptoms.len() - done);
-        let mut ungrouped: Vec<&Trial> =
-            trials.iter().filter(|trial| trial.symptoms().any(|it| it == *symptom)).collect();
-        ungrouped.sort_by_key(|trial| (trial.case.fault_classes().len(), trial.case.effective_faults().count()));
-        // A fault at a call names the place of the bug.
-        ungrouped.sort_by_key(|trial| !trial.case.effective_faults().all(DrawnFault::is_at_call));
-        // Without time to repeat one, only a run whose folder was kept gives a full report.
-        if Instant::now() >= deadline {
-            ungrouped.sort_by_key(|trial| trial.run.is_none());
-        }
-        for number in 1..=MAX_GROUPS_PER_SYMPTOM {
-            let Some(&first) = ungrouped.first() else { break };
-            let is_last = number == MAX_GROUPS_PER_SYMPTOM || first.signature(symptom).is_specific;
-            let has_others = !is_last && ungrouped.iter().any(|trial| !trial.has_faults_like(first));
-            let deadline = split_deadline(deadline, 1 + usize::from(has_others));
-            let group = shrink(first, symptom, runner, deadline, &mut |case| on_progress(symptom, case))?;
-            let belongs = |it: &&Trial| is_last || it.number == first.number || it.has_faults_like(&group.smallest);
-            let members: Vec<&Trial>;
-            (members, ungrouped) = ungrouped.into_iter().partition(belongs);
-            let trials = members.iter().map(|trial| trial.number).collect();
-            add_group(&mut groups, FailureGroup { trials, ..group });
-        }
+impl FailureGroup {
+    /// A group whose trial has not been repeated yet.
+    pub(crate) fn new(symptom: &str, smallest: Trial) -> FailureGroup {
+        FailureGroup { symptom: symptom.into(), trials: Vec::new(), smallest, repeats: None, passes_now: false }
     }
-    Ok(groups)
+
+    /// Removes the run folder of the previous one. That of the search's own trial stays, because other
+    /// groups may refer to it.
+    fn replace_smallest(&mut self, smaller: Trial, runner: &TrialRunner<'_>) {
+        if self.repeats == Some(true) {
+            runner.remove_run(&mut self.smallest);
+        }
+        self.smallest = smaller;
+        self.repeats = Some(true);
+        self.passes_now = false;
+    }
+}
+
+/// How far the minimising of one failure has come.
+#[derive(Clone, Default)]
+pub(crate) struct ShrinkProgress {
+    pub symptom: String,
+    /// Which of the symptoms it is, from 1.
+    pub number: usize,
+    pub symptoms: usize,
+    pub runs: usize,
+    pub faults_at_first: usize,
+    pub faults: usize,
+}
+
+pub(crate) struct Minimizer<'a> {
+    pub runner: &'a TrialRunner<'a>,
+    /// The trials with lower numbers are from before `--resume`, and may have met another program.
+    pub first_new_trial: u64,
+    pub on_progress: &'a dyn Fn(&ShrinkProgress),
+}
+
+impl Minimizer<'_> {
+    /// Groups the failures. Shrinking ends at the deadline, and each symptom gets its share of the time.
+    pub(crate) fn group(&self, trials: &[Trial], deadline: Instant) -> Result<Vec<FailureGroup>, RunError> {
+        let symptoms: BTreeSet<&String> = trials.iter().flat_map(Trial::symptoms).collect();
+        let mut progress = ShrinkProgress { symptoms: symptoms.len(), ..ShrinkProgress::default() };
+        let mut groups = Vec::new();
+        for symptom in symptoms {
+            let deadline = split_deadline(deadline, progress.symptoms - progress.number);
+            progress.number += 1;
+            progress.symptom.clone_from(symptom);
+            let mut ungrouped = simplest_first(trials, symptom);
+            // Without time to repeat one, only a run whose folder was kept gives a full report.
+            if self.is_over(deadline) {
+                ungrouped.sort_by_key(|trial| trial.run.is_none());
+            }
+            for number in 1..=MAX_GROUPS_PER_SYMPTOM {
+                let Some(&first) = ungrouped.first() else { break };
+                let is_last = number == MAX_GROUPS_PER_SYMPTOM || first.signature(symptom).is_specific;
+                let has_others = !is_last && ungrouped.iter().any(|trial| !trial.has_faults_like(first));
+                let deadline = split_deadline(deadline, 1 + usize::from(has_others));
+                let group = self.shrink(first, deadline, progress.clone())?;
+                let belongs = |it: &&Trial| is_last || it.number == first.number || it.has_faults_like(&group.smallest);
+                let members: Vec<&Trial>;
+                (members, ungrouped) = ungrouped.into_iter().partition(belongs);
+                let trials = members.iter().map(|trial| trial.number).collect();
+                add_group(&mut groups, FailureGroup { trials, ..group });
+            }
+        }
+        Ok(groups)
+    }
+
+    fn shrink(&self, first: &Trial, deadline: Instant, mut progress: ShrinkProgress) -> Result<FailureGroup, RunError> {
+        let symptom = progress.symptom.clone();
+        if self.is_over(deadline) {
+            return Ok(FailureGroup::new(&symptom, first.clone()));
+        }
+        progress.faults_at_first = first.case.effective_faults().count();
+        progress.faults = progress.faults_at_first;
+        (self.on_progress)(&progress);
+        shrink(self, first, &symptom, deadline, &mut |smallest| {
+            progress.runs += 1;
+            progress.faults = smallest.case.effective_faults().count();
+            (self.on_progress)(&progress);
+        })
+    }
+
+    fn is_over(&self, deadline: Instant) -> bool {
+        Instant::now() >= deadline || self.runner.stop.is_set()
+    }
+
+    /// Whether a repetition would only give the run folder that is already there. A test command may
+    /// depend on the files of its project.
+    fn is_sure_to_repeat(&self, trial: &Trial) -> bool {
+        let plan = self.runner.plan;
+        plan.is_traced && !plan.is_for_command && trial.number >= self.first_new_trial && trial.run.is_some()
+    }
+}
+
+/// The trials with a symptom.
+fn simplest_first<'a>(trials: &'a [Trial], symptom: &str) -> Vec<&'a Trial> {
+    let mut failed = Vec::from_iter(trials.iter().filter(|trial| trial.symptoms().any(|it| it == symptom)));
+    failed.sort_by_key(|trial| (trial.case.fault_classes().len(), trial.case.effective_faults().count()));
+    // A fault at a call names the place of the bug.
+    failed.sort_by_key(|trial| !trial.case.effective_faults().all(DrawnFault::is_at_call));
+    failed
 }
 
 /// Merges groups of one symptom unless minimising has told them apart: the faults of a case that was

@@ -6,15 +6,20 @@ use crate::case::{Case, DrawnFault, Failpoint, LENGTHS};
 use crate::test_hold::TestHold;
 
 /// Makes smaller cases, the most promising first.
-type ShrinkRule = fn(&Case) -> Vec<Case>;
+pub(super) type ShrinkRule = fn(&Case) -> Vec<Case>;
 
-pub(super) const RULES: [ShrinkRule; 17] = [
+/// These leave fewer faults.
+pub(super) const REMOVING_RULES: [ShrinkRule; 6] = [
     without_test_hold,
     with_half_of_the_calls,
     with_last_faults,
     without_later_faults,
     without_a_class,
     without_some_faults,
+];
+
+/// These show what it is about a fault that the failure needs.
+pub(super) const NARROWING_RULES: [ShrinkRule; 7] = [
     with_milder_kinds,
     without_context,
     with_fewer_functions,
@@ -22,11 +27,27 @@ pub(super) const RULES: [ShrinkRule; 17] = [
     |case| with_test_holds(case, TestHold::with_fewer_calls),
     |case| with_test_holds(case, TestHold::with_shorter_span),
     |case| with_test_holds(case, TestHold::with_stacks),
-    with_earlier_faults,
-    without_settings,
-    with_steady_load,
-    with_shorter_load,
 ];
+
+/// These only make the run shorter and its plan plainer.
+pub(super) const TIDYING_RULES: [ShrinkRule; 4] =
+    [with_earlier_faults, without_settings, with_steady_load, with_shorter_load];
+
+/// Keeps only the fault that began last before this millisecond of the load, or else all up to that one.
+pub(super) fn with_suspect(case: &Case, at_ms: u64) -> Vec<Case> {
+    let began_ms = case.faults.iter().filter_map(|fault| fault.began_ms).filter(|ms| *ms <= at_ms).max();
+    let alone = filter_faults(case, |_, fault| fault.began_ms == began_ms);
+    let mut cases = Vec::from_iter(with_earlier_faults(&alone).into_iter().take(1));
+    cases.push(alone);
+    cases.push(filter_faults(case, |_, fault| fault.began_ms <= began_ms));
+    cases.retain(|smaller| (1..case.faults.len()).contains(&smaller.faults.len()));
+    cases
+}
+
+pub(super) fn without_faults(case: &Case) -> Vec<Case> {
+    // An aimed case adds its faults to a run that has passed.
+    if case.faults.is_empty() || case.is_aimed { Vec::new() } else { vec![Case { faults: Vec::new(), ..case.clone() }] }
+}
 
 fn filter_faults(case: &Case, keep: impl Fn(usize, &DrawnFault) -> bool) -> Case {
     let kept = case.effective_faults().enumerate().filter(|(index, fault)| keep(*index, fault));
@@ -60,7 +81,7 @@ fn without_later_faults(case: &Case) -> Vec<Case> {
     starts.sort_unstable();
     let count = starts.len();
     let kept: BTreeSet<usize> = [count / 4, count / 2, count * 3 / 4, count.saturating_sub(1)].into();
-    let cuts = kept.into_iter().filter_map(|kept| starts.get(kept).copied());
+    let cuts = kept.into_iter().filter(|kept| *kept > 0).filter_map(|kept| starts.get(kept).copied());
     let mut cases: Vec<Case> = cuts.map(|cut| filter_faults(case, |_, fault| fault.began_ms < Some(cut))).collect();
     cases.extend((count < case.faults.len()).then(|| filter_faults(case, |_, _| true)));
     cases
@@ -160,14 +181,14 @@ fn with_earlier_faults(case: &Case) -> Vec<Case> {
     first_ms.into_iter().flat_map(|first| [first - 2_000, first / 2]).map(shifted).collect()
 }
 
-/// Goes back to the plan's own settings: all of them, then each.
+/// Goes back to all of the plan's own settings.
 fn without_settings(case: &Case) -> Vec<Case> {
+    without_these_settings(case, &Vec::from_iter(case.settings.keys().cloned()))
+}
+
+pub(super) fn without_these_settings(case: &Case, keys: &[String]) -> Vec<Case> {
+    let mut plainer = case.clone();
     // A shorter settle phase could make the run fail for a reason that is no bug.
-    let keys: Vec<&String> = case.settings.keys().filter(|key| !LENGTHS.contains(&key.as_str())).collect();
-    let without = |keys: &[&String]| {
-        let mut case = case.clone();
-        case.settings.retain(|key, _| !keys.contains(&key));
-        case
-    };
-    Some(&keys[..]).filter(|keys| keys.len() > 1).into_iter().chain(keys.chunks(1)).map(without).collect()
+    plainer.settings.retain(|key, _| !keys.contains(key) || LENGTHS.contains(&key.as_str()));
+    if plainer == *case { Vec::new() } else { vec![plainer] }
 }

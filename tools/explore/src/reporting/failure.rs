@@ -102,22 +102,14 @@ pub(crate) fn save_all(
     Ok(failures)
 }
 
-/// One failure for each symptom, as long as none is minimised. Its plan is that of its run folder.
-pub(crate) fn so_far(runner: &TrialRunner<'_>, trials: &[Trial]) -> Vec<Failure> {
-    let with_symptom = |symptom: &String| {
-        let failed = trials.iter().filter(|trial| trial.symptoms().any(|it| it == symptom));
-        let (kept, run) = failed.clone().find_map(|trial| Some((trial, trial.run.as_ref()?)))?;
-        let group = FailureGroup {
-            symptom: symptom.clone(),
-            trials: failed.map(|trial| trial.number).collect(),
-            smallest: kept.clone(),
-            repeats: None,
-            passes_now: false,
-        };
-        let plan = short_path(&runner.runs.join(run).join("plan.toml"));
-        Some(Failure { plan, ..Failure::from_groups(runner.plan, &group, &[]) })
-    };
-    BTreeSet::from_iter(trials.iter().flat_map(Trial::symptoms)).into_iter().filter_map(with_symptom).collect()
+/// Saves the plan of the first kept run with a symptom, as it is.
+pub(crate) fn save_first(runner: &TrialRunner<'_>, folder: &Path, trials: &[Trial], symptom: &str) -> Option<Failure> {
+    let trial = trials.iter().find(|trial| trial.run.is_some() && trial.symptoms().any(|it| it == symptom))?;
+    let failure = Failure::from_groups(runner.plan, &FailureGroup::new(symptom, trial.clone()), &[]);
+    // If the disk is full, the run's own plan still repeats it on this machine.
+    let of_run = runner.runs.join(trial.run.as_ref()?).join("plan.toml");
+    let file = save_plan(runner.plan, &failure, trial, folder).unwrap_or(of_run);
+    Some(Failure { plan: short_path(&file), ..failure })
 }
 
 /// Whether another symptom comes from the same places. Faults at fixed times do not show that.
@@ -230,7 +222,7 @@ impl Failure {
         match self.repeats {
             Some(true) => {}
             Some(false) => lines.push("it did not fail again when it was repeated".into()),
-            None => lines.push("there was no time to repeat and minimise it".into()),
+            None => lines.push("it has not been repeated or minimised".into()),
         }
         lines
     }

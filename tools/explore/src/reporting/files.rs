@@ -6,23 +6,20 @@ use std::{fs, io};
 use api_workload::ApiRecord;
 use run_index::IndexedSearch;
 
+use crate::reporting::page;
 use crate::reporting::summary::ExploreSummary;
-use crate::reporting::{failure, page};
 use crate::running::TrialRunner;
 use crate::trial::Trial;
 
 /// Writes what is known so far, which stays if the search is killed.
 pub(crate) fn write_progress(
-    mut summary: ExploreSummary,
+    summary: &ExploreSummary,
     trials: &[Trial],
     runner: &TrialRunner<'_>,
     folder: &Path,
 ) -> io::Result<()> {
-    summary.mark_unfinished();
-    summary.add_api(runner);
     write_api_record(runner, folder)?;
-    summary.failures = failure::so_far(runner, trials);
-    replace(folder, "report.html", &page::render(&summary, trials, &runner.runs))?;
+    replace(folder, "report.html", &page::render(summary, trials, &runner.runs))?;
     replace(folder, IndexedSearch::PROGRESS_FILE, &summary.to_json())
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use api_workload::ApiRecord;
+use run_index::SearchProgress;
 use runner::folder::short_path;
 use serde::Serialize;
 
@@ -53,8 +54,9 @@ pub struct ExploreSummary {
     plan_warnings: Vec<String>,
     /// Why no run can have a verdict, if that has stopped the search.
     stop_reasons: Vec<String>,
-    #[serde(skip)]
-    is_unfinished: bool,
+    /// Set until the search has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<SearchProgress>,
     /// The folder of the run that is kept for each reason and each warning.
     #[serde(skip)]
     examples: BTreeMap<String, String>,
@@ -143,7 +145,7 @@ impl ExploreSummary {
             warnings: tally(trials.iter().flat_map(|trial| trial.warnings.clone())),
             plan_warnings: plan.warnings.clone(),
             stop_reasons: stop_reasons.to_vec(),
-            is_unfinished: false,
+            progress: None,
             examples: examples(trials),
             // An empty `sum` would be printed as -0.0.
             run_seconds: trials.iter().fold(0.0, |sum, trial| sum + trial.seconds),
@@ -197,8 +199,8 @@ impl ExploreSummary {
     }
 
     /// A search cannot pass before it has ended.
-    pub(crate) fn mark_unfinished(&mut self) {
-        self.is_unfinished = true;
+    pub(crate) fn mark_unfinished(&mut self, progress: SearchProgress) {
+        self.progress = Some(progress);
         self.verdict = self.verdict_name().into();
     }
 
@@ -211,7 +213,7 @@ impl ExploreSummary {
     pub fn exit_code(&self) -> u8 {
         match self.failed {
             _ if self.tests.contradiction(self.passed, self.failed).is_some() => 2,
-            0 if self.is_unfinished || !self.stop_reasons.is_empty() || self.failovers.is_missing() => 2,
+            0 if self.progress.is_some() || !self.stop_reasons.is_empty() || self.failovers.is_missing() => 2,
             0 if self.have_most_passed() && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
             0 => 2,
             _ => 1,
@@ -226,7 +228,7 @@ impl ExploreSummary {
     pub fn headline(&self) -> String {
         let result = self.result();
         match self.warnings.len() {
-            _ if self.is_unfinished => format!("{result}; the search has not ended"),
+            _ if self.progress.is_some() => format!("{result}; the search has not ended"),
             count @ 1.. if self.exit_code() == 0 => format!("{result}, but {}", counted(count, "warning")),
             _ => result,
         }
@@ -245,7 +247,7 @@ impl ExploreSummary {
             0 => format!("no failure in {runs}"),
             1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
             _ if !self.stop_reasons.is_empty() => "undecided: the plan has no verdict even without faults".into(),
-            _ if self.is_unfinished => format!("{runs} so far"),
+            _ if self.progress.is_some() => format!("{runs} so far"),
             _ if self.have_most_passed() && self.faults > 0 => format!("undecided: no failover in {runs}"),
             _ if self.have_most_passed() => format!("undecided: no fault had an effect in {runs}"),
             _ => format!("undecided: only {} of {runs} had a verdict", self.passed),

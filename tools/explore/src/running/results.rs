@@ -31,7 +31,7 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     let load_start_ns = record.load_start_ns.unwrap_or(u64::MAX);
     for fault in results.faults.iter().filter(|fault| fault.proven && !fault.evidence.is_empty()) {
         if let Some(drawn) = (fault.id as usize).checked_sub(1).and_then(|index| trial.case.faults.get_mut(index)) {
-            drawn.began_ms = Some((fault.start * 1e3 - load_start_ns as f64 / 1e6).ceil() as u64);
+            drawn.began_ms = Some(ms_of_load(fault.start, load_start_ns));
             drawn.nodes.clone_from(&fault.nodes);
             trial.has_fault_before_load |= fault.start * 1e9 < load_start_ns as f64 && drawn.from_start;
         }
@@ -56,14 +56,8 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     trial.call_profiles = calls::read(trial, plan, folder, Time(load_start_ns));
     trial.assertions = folder.read_json::<OracleFindings>(OracleFindings::FILE).unwrap_or_default().assertions;
     if results.exit_code == 1 {
-        trial.evidence = symptoms::evidence(&results);
-        trial.signatures = symptoms::signatures(&results);
-        trial.findings = symptoms::failures(&results);
+        read_failures(trial, &results, load_start_ns);
         trial.versions = versions::to_save(folder);
-        for finding in &mut trial.findings {
-            finding.evidence.clear();
-            finding.diagram = None;
-        }
     }
     trial.outcome = match results.exit_code {
         0 => Outcome::Passed,
@@ -73,6 +67,21 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     let end = folder.read_json("end.json").unwrap_or_default();
     let operations = || History::open(folder.path()).unwrap_or_default().iter().collect();
     trial.warnings = warnings::collect(trial, plan, &results, &record, &end, operations);
+}
+
+fn read_failures(trial: &mut Trial, results: &RunResults, load_start_ns: u64) {
+    trial.evidence = symptoms::evidence(results);
+    trial.signatures = symptoms::signatures(results);
+    trial.findings = symptoms::failures(results);
+    trial.suspect_ms = symptoms::suspect_time(&trial.findings).map(|seconds| ms_of_load(seconds, load_start_ns));
+    for finding in &mut trial.findings {
+        finding.evidence.clear();
+        finding.diagram = None;
+    }
+}
+
+fn ms_of_load(seconds_of_run: f64, load_start_ns: u64) -> u64 {
+    (seconds_of_run * 1e3 - load_start_ns as f64 / 1e6).ceil() as u64
 }
 
 fn failed_actions(case: &Case, folder: &Folder) -> Vec<(String, String)> {

@@ -33,6 +33,15 @@ pub(crate) fn signatures(results: &RunResults) -> Vec<Signature> {
     if all.is_empty() { results.signatures() } else { Vec::from_iter(all) }
 }
 
+/// When a fault has hit a request to blame, or else when the first failure has shown.
+pub(crate) fn suspect_time(failures: &[Finding]) -> Option<f64> {
+    let Some(diagram) = failures.iter().find_map(|finding| finding.diagram.as_ref()) else {
+        return failures.iter().filter_map(|finding| finding.at).reduce(f64::min);
+    };
+    let hit = diagram.rows.iter().find(|row| !row.fault.is_empty());
+    hit.or(diagram.rows.last()).map(|row| row.at)
+}
+
 /// The texts by which symptoms are stored and compared.
 pub(crate) fn texts(signatures: &[Signature]) -> BTreeSet<String> {
     signatures.iter().map(|signature| signature.text.clone()).collect()

@@ -1,32 +1,38 @@
 //! The search: draws and runs cases on all cores until its time is up, then minimises the failures.
 //!
 //! Its folder has `search.toml`, the plan that all cases share; `trials.jsonl`, from which it can
-//! resume; `failures/`, the saved plans and their reports; `repeats.json`;
-//! `runs/`; `report.html`; and `summary.json`, or `progress.json` until it has ended.
+//! resume; `found/`, the first plan of each symptom; `failures/`, the minimised plans and their reports;
+//! `repeats.json`; `runs/`; `report.html`; and `summary.json`, or `progress.json` until it has ended.
 //!
 //! The `workers` share one `state`. Its `scheduler` asks the strategies for cases, by their `shares`.
+//! Meanwhile `watch` reports the progress.
 
 mod scheduler;
 mod shares;
 mod state;
+mod watch;
 mod workers;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::mpsc::Sender;
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use api_workload::ApiRecord;
+use base::thread::lock;
 use run::{PlanSource, RunError, Stop};
 use sut::memo::SearchMemo;
 
-use crate::case::Case;
-use crate::minimize;
+use crate::minimize::{Minimizer, ShrinkProgress};
+use crate::reporting::failure::{self, Failure};
+use crate::reporting::files;
 use crate::reporting::summary::ExploreSummary;
-use crate::reporting::{failure, files};
 use crate::running::spark::SparkExecutors;
 use crate::running::{TrialRunner, learning};
 use crate::search::state::SearchState;
+use crate::search::watch::{News, SearchWatch};
+use crate::search::workers::Workers;
 use crate::space::BasePlan;
 
 const PLAN_FILE: &str = "search.toml";
@@ -77,7 +83,7 @@ pub enum ExploreEvent<'a> {
         /// The seed of its first run.
         seed: u64,
     },
-    /// About every second. The summary has no failure groups yet.
+    /// About every second, also while minimising. The summary has one failure for each symptom.
     Progress(&'a ExploreSummary),
     /// A run has failed with a new symptom.
     Found {
@@ -97,6 +103,8 @@ pub enum ExploreEvent<'a> {
     Warning(&'a str),
     /// Several times a second, while the API is being learnt.
     Learning,
+    /// Follows `Found`, with the plan that repeats the failure. That file stays as it is.
+    Saved(&'a Failure),
 }
 
 impl<'a> Exploration<'a> {
@@ -138,23 +146,41 @@ impl<'a> Exploration<'a> {
         let learnt = plan.has_api.then(|| self.learn_api(&runner, &folder, emit)).transpose()?;
         let plan = learnt.as_ref().unwrap_or(&plan);
         let runner = TrialRunner { plan, ..runner };
-        let state = SearchState::load(&folder, plan)?;
-        let mut state = workers::search(self, &runner, state, &folder, emit)?;
-        state.withdraw_disturbed_runs();
-        let mut on_progress = |symptom: &str, case: &Case| {
-            emit(ExploreEvent::Minimizing { symptom, faults: case.effective_faults().count() });
-        };
-        let mut groups = minimize::group(&state.trials, &runner, deadline(self.minimize_time), &mut on_progress)?;
-        if plan.is_traced {
-            state.repeats.update(&mut groups);
-            state.repeats.write(&folder)?;
-            state.trials.iter_mut().for_each(|trial| state.repeats.excuse_fixed(trial));
+        self.search(&runner, &folder, emit)
+    }
+
+    fn search(
+        &self,
+        runner: &TrialRunner<'_>,
+        folder: &Path,
+        emit: &mut dyn FnMut(ExploreEvent<'_>),
+    ) -> Result<ExploreSummary, RunError> {
+        let plan = runner.plan;
+        let state = SearchState::load(folder, plan)?;
+        let first = state.next_number();
+        let mut first_seed = self.source.seed.unwrap_or(1);
+        if let Some(stored) = state.trials.iter().find(|trial| trial.number == 0) {
+            let _ = runner.first_run.set(stored.work_at_full_rate(plan));
+            first_seed = stored.case.seed;
         }
-        let mut summary = state.summary(plan, &folder);
-        summary.add_api(&runner);
+        announce(plan, folder, first_seed.wrapping_add(first), emit);
+
+        let state = &Mutex::new(state);
+        let mut watch = SearchWatch::new(runner, state, folder, self.max_runs, emit);
+        let deadline = deadline_after(self.time);
+        watch.during(deadline, |news| {
+            Workers { options: self, runner, state, deadline, first_seed, first, news }.run()
+        })?;
+        lock(state).withdraw_disturbed_runs();
+        let deadline = deadline_after(self.minimize_time);
+        let failures = watch.during(deadline, |news| minimize(runner, state, folder, first, deadline, &news))?;
+
+        let state = lock(state);
+        let mut summary = state.summary(plan, folder);
+        summary.add_api(runner);
         summary.add_plain_run(self.passed_plain_run);
-        summary.failures = failure::save_all(&runner, &folder.join("failures"), groups)?;
-        files::write_result(&summary, &state.trials, &runner, &folder)?;
+        summary.failures = failures;
+        files::write_result(&summary, &state.trials, runner, folder)?;
         Ok(summary)
     }
 
@@ -198,6 +224,37 @@ impl<'a> Exploration<'a> {
     }
 }
 
+fn announce(plan: &BasePlan, folder: &Path, seed: u64, emit: &mut dyn FnMut(ExploreEvent<'_>)) {
+    let mut kinds = Vec::from_iter(plan.kinds.iter().map(|kind| kind.name));
+    if plan.is_for_command {
+        kinds.push("thread schedules and holds in the command");
+    }
+    emit(ExploreEvent::Started { folder, kinds: &kinds, seed });
+    plan.warnings.iter().for_each(|warning| emit(ExploreEvent::Warning(warning)));
+}
+
+/// Minimises the failures, and saves their plans and reports.
+fn minimize(
+    runner: &TrialRunner<'_>,
+    state: &Mutex<SearchState>,
+    folder: &Path,
+    first_new_trial: u64,
+    deadline: Instant,
+    news: &Sender<News>,
+) -> Result<Vec<Failure>, RunError> {
+    // Copies, because the watch needs the state meanwhile.
+    let failed = Vec::from_iter(lock(state).trials.iter().filter(|trial| trial.symptoms().next().is_some()).cloned());
+    let on_progress = |progress: &ShrinkProgress| _ = news.send(News::Shrinking(progress.clone()));
+    let mut groups = Minimizer { runner, first_new_trial, on_progress: &on_progress }.group(&failed, deadline)?;
+    if runner.plan.is_traced {
+        let state = &mut *lock(state);
+        state.repeats.update(&mut groups);
+        state.repeats.write(folder)?;
+        state.trials.iter_mut().for_each(|trial| state.repeats.excuse_fixed(trial));
+    }
+    failure::save_all(runner, &folder.join("failures"), groups)
+}
+
 /// Begins at a core that depends on the process, so that searches with few jobs do not all share the first.
 fn choose_cores(jobs: usize) -> Vec<usize> {
     let mut cores = run::search::cores();
@@ -207,7 +264,7 @@ fn choose_cores(jobs: usize) -> Vec<usize> {
     cores
 }
 
-fn deadline(time: Duration) -> Instant {
+fn deadline_after(time: Duration) -> Instant {
     const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
     Instant::now() + time.min(CENTURY)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use run::RunError;
@@ -17,17 +17,11 @@ use crate::reporting::summary::{ExploreSummary, reason_signature};
 use crate::running::TrialRunner;
 use crate::running::first_run::SavedStartUse;
 use crate::search::scheduler::Scheduler;
+use crate::search::watch::News;
 use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
 
 const TRIALS_FILE: &str = IndexedSearch::TRIALS_FILE;
-
-/// What the user should hear of at once.
-pub(super) enum News {
-    /// Its headline, and its run folder.
-    Symptom(String, PathBuf),
-    Warning(String),
-}
 
 /// What the workers share.
 pub(super) struct SearchState {
@@ -81,6 +75,11 @@ impl SearchState {
         Ok(state)
     }
 
+    /// The number of the first trial that is not stored yet.
+    pub(super) fn next_number(&self) -> u64 {
+        self.trials.iter().map(|trial| trial.number + 1).max().unwrap_or(0)
+    }
+
     /// A case whose run should not take longer than `time_left`.
     pub(super) fn draw(&mut self, plan: &BasePlan, seed: u64, time_left: Duration) -> Result<Case, RunError> {
         let rounds = self.coverage.costs.rounds(plan, time_left);
@@ -131,9 +130,8 @@ impl SearchState {
         self.scheduler.add(&mut trial, &mut self.coverage, runner.plan);
         let line = serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n";
         self.log.write_all(&plan::secret::redact_file(Path::new(TRIALS_FILE), line.as_bytes()))?;
-        let run = runner.runs.join(trial.run.clone().unwrap_or_default());
         let symptoms = counted.symptoms().filter(|symptom| new.contains(symptom));
-        let mut news = Vec::from_iter(symptoms.map(|symptom| News::Symptom(trial.headline(symptom), run.clone())));
+        let mut news = Vec::from_iter(symptoms.cloned().map(News::Symptom));
         news.extend(trial.warnings.iter().filter(|warning| new.contains(warning)).cloned().map(News::Warning));
         self.trials.push(Trial { outcome: counted.outcome, excused: counted.excused, ..trial });
         Ok(news)

@@ -1,9 +1,8 @@
 //! The loop of a search: each core draws a case, runs it and stores its trial, until the time is up.
 
-use std::path::Path;
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::Mutex;
+use std::sync::mpsc::Sender;
+use std::time::Instant;
 
 use base::thread::lock;
 use report::FindingKind;
@@ -11,79 +10,32 @@ use run::RunError;
 use runner::seeds::{self, SeedJob};
 use virtual_backend::cost::CostPart;
 
-use super::deadline;
 use crate::case::Case;
-use crate::reporting::{files, test_command};
+use crate::reporting::test_command;
 use crate::running::{TrialRunner, diagnosis, first_run};
-use crate::search::state::{News, SearchState};
-use crate::search::{Exploration, ExploreEvent};
+use crate::search::Exploration;
+use crate::search::state::SearchState;
+use crate::search::watch::News;
 use crate::trial::{Outcome, Trial};
 
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 /// If the first so many drawn runs have no verdict, the plan may be the cause.
 const MAX_UNDECIDED_RUNS: usize = 5;
 
-/// Adds trials to `state` until the search is over. The calling thread reports the progress.
-pub(super) fn search(
-    options: &Exploration<'_>,
-    runner: &TrialRunner<'_>,
-    state: SearchState,
-    folder: &Path,
-    emit: &mut dyn FnMut(ExploreEvent<'_>),
-) -> Result<SearchState, RunError> {
-    let plan = runner.plan;
-    let stored_first = state.trials.iter().find(|trial| trial.number == 0);
-    stored_first.inspect(|trial| _ = runner.first_run.set(trial.work_at_full_rate(plan)));
-    let first_seed = stored_first.map(|trial| trial.case.seed).or(options.source.seed).unwrap_or(1);
-    let first = state.trials.iter().map(|trial| trial.number + 1).max().unwrap_or(0);
-    let mut kinds = Vec::from_iter(plan.kinds.iter().map(|kind| kind.name));
-    kinds.extend(plan.is_for_command.then_some("thread schedules and holds in the command"));
-    emit(ExploreEvent::Started { folder, kinds: &kinds, seed: first_seed.wrapping_add(first) });
-    plan.warnings.iter().for_each(|warning| emit(ExploreEvent::Warning(warning)));
-    let state = Mutex::new(state);
-    let (news, received) = mpsc::channel();
-    let workers = Workers { options, runner, state: &state, deadline: deadline(options.time), first_seed, first, news };
-    let write_progress = || {
-        let state = lock(&state);
-        // The trials are stored, and the end of the search reports a disk that is still full.
-        let _ = files::write_progress(state.summary(plan, folder), &state.trials, runner, folder);
-        Instant::now()
-    };
-    base::thread::scope(|scope| {
-        let mut written = write_progress();
-        let workers = scope.spawn(move || workers.run());
-        loop {
-            let next = received.recv_timeout(PROGRESS_INTERVAL);
-            if !matches!(next, Err(RecvTimeoutError::Timeout)) || written.elapsed() >= WRITE_INTERVAL {
-                written = write_progress();
-            }
-            match next {
-                Ok(News::Symptom(symptom, run)) => emit(ExploreEvent::Found { symptom: &symptom, run: &run }),
-                Ok(News::Warning(warning)) => emit(ExploreEvent::Warning(&warning)),
-                Err(RecvTimeoutError::Timeout) => emit(ExploreEvent::Progress(&lock(&state).summary(plan, folder))),
-                Err(RecvTimeoutError::Disconnected) => break,
-            }
-        }
-        workers.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })?;
-    Ok(state.into_inner().unwrap_or_else(PoisonError::into_inner))
-}
-
-struct Workers<'a> {
-    options: &'a Exploration<'a>,
-    runner: &'a TrialRunner<'a>,
-    state: &'a Mutex<SearchState>,
-    deadline: Instant,
+pub(super) struct Workers<'a> {
+    pub options: &'a Exploration<'a>,
+    pub runner: &'a TrialRunner<'a>,
+    pub state: &'a Mutex<SearchState>,
+    pub deadline: Instant,
     /// The seed of trial 0.
-    first_seed: u64,
+    pub first_seed: u64,
     /// The number of the first trial that is not stored yet.
-    first: u64,
-    news: Sender<News>,
+    pub first: u64,
+    pub news: Sender<News>,
 }
 
 impl Workers<'_> {
-    fn run(self) -> Result<(), RunError> {
+    /// Adds trials to the state until the search is over.
+    pub(super) fn run(self) -> Result<(), RunError> {
         let run_trial = |job: &SeedJob<'_>| self.run_trial(job).transpose();
         let is_last = |failed: &Result<bool, RunError>| {
             failed.as_ref().map_or(true, |failed| *failed && self.options.until_invalid)

@@ -1,0 +1,98 @@
+//! What a search prints while it runs, and at its end.
+
+use std::time::Instant;
+
+use explore::{ExploreEvent, ExploreSummary, Failure};
+use run_index::SearchProgress;
+use runner::folder::{shell_word, short_path};
+
+use crate::status_line::StatusLine;
+use crate::trial::printable;
+
+/// Findings go to standard output, and stay. The progress is a status line.
+pub struct SearchView {
+    start: Instant,
+    line: StatusLine,
+    is_minimizing: bool,
+}
+
+impl SearchView {
+    pub fn new() -> SearchView {
+        SearchView { start: Instant::now(), line: StatusLine::new(), is_minimizing: false }
+    }
+
+    pub fn show(&mut self, event: &ExploreEvent<'_>) {
+        let clock = SearchProgress::clock(self.start.elapsed().as_secs_f64());
+        match event {
+            ExploreEvent::Started { folder, kinds, seed } => {
+                let kinds = if kinds.is_empty() { "no faults".into() } else { kinds.join(", ") };
+                self.print(&format!("searching from seed {seed} with {kinds}\nin {}", short_path(folder)));
+            }
+            ExploreEvent::Learning => self.line.show(|| format!("{clock}  learning the API")),
+            ExploreEvent::Progress(summary) => self.line.show(|| format!("{clock}  {}", status(summary))),
+            ExploreEvent::Saved(failure) => {
+                self.print(&format!("{clock}  found: {}", printable(&failure.headline)));
+                self.print(&format!("      repeat it: assize run {}", shell_word(&failure.plan)));
+            }
+            ExploreEvent::Minimizing { .. } if !self.is_minimizing => {
+                self.is_minimizing = true;
+                self.print(&format!("{clock}  minimising; Ctrl-C keeps the smallest plan so far"));
+            }
+            ExploreEvent::Warning(warning) => {
+                self.print(&format!("warning: {}", Vec::from_iter(warning.lines().map(printable)).join("\n  ")));
+            }
+            _ => {}
+        }
+    }
+
+    fn print(&mut self, text: &str) {
+        self.line.clear();
+        println!("{text}");
+    }
+}
+
+fn status(summary: &ExploreSummary) -> String {
+    let ExploreSummary { runs, passed, failed, reached, runs_since_new, .. } = summary;
+    let Some(progress) = &summary.progress else { return String::new() };
+    let mut text = progress.describe();
+    if progress.minimizing.is_some() {
+        return text;
+    }
+    let noun = if *runs == 1 { "run" } else { "runs" };
+    text += &format!(": {runs} {noun}, {passed} passed, {failed} failed");
+    if *reached > 0 && *runs_since_new > 1 {
+        text += &format!("; nothing new in {runs_since_new} runs");
+    } else if *reached > 0 {
+        text += &format!("; {reached} events reached");
+    }
+    text
+}
+
+pub fn print_summary(summary: &ExploreSummary) {
+    println!("\n{}", summary.headline());
+    if !summary.failures.is_empty() {
+        summary.failures.iter().for_each(print_failure);
+        println!("\nwhat was tested");
+    }
+    print_indented(&summary.details());
+    println!("\nreport  {}/report.html", summary.folder);
+}
+
+fn print_failure(failure: &Failure) {
+    println!("\n{} ({} of the runs)", printable(&failure.headline), failure.runs);
+    if failure.diagram.is_some() {
+        println!("\n  {}\n", failure.diagram_text().join("\n  "));
+    }
+    println!("  repeat it: assize run {}", shell_word(&failure.plan));
+    if let Some(script) = &failure.script {
+        println!("  without assize: python3 {}", shell_word(script));
+    }
+    print_indented(&failure.evidence);
+    print_indented(&failure.cause());
+    println!("  kind: {}", failure.kind.name());
+    println!("  for its maintainer: {}", failure.report);
+}
+
+fn print_indented(lines: &[String]) {
+    lines.iter().for_each(|line| println!("  {}", printable(line)));
+}
