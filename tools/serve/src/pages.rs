@@ -5,6 +5,7 @@ pub mod failures;
 pub mod overview;
 mod progress;
 pub mod run;
+mod running_searches;
 pub mod runs;
 pub mod searches;
 pub mod suites;

@@ -68,12 +68,23 @@ fn a_search_is_listed_with_its_findings_while_it_runs_and_after_a_kill() {
     let has_found = lines.any(|line| line.contains("found: "));
     let repeat = lines.next().unwrap_or_default();
     let while_running = bench.assize(&["runs"]);
+    let live_page = overview(&bench);
     search.kill().unwrap();
     search.wait().unwrap();
     assert!(has_found);
     while_running.says(&["running", "a log matches"]);
     bench.assize(&["runs", "--failures"]).says(&["found/1.toml", "a log matches"]);
     bench.assize(&["runs"]).says(&["unfinished", "invalid"]);
+    for part in ["Searches in progress", " left", "found/1.toml", "<svg"] {
+        assert!(live_page.contains(part), "{part}: {live_page}");
+    }
+    assert!(!overview(&bench).contains("Searches in progress"));
     let (_, saved) = repeat.split_once("repeat it: assize run ").unwrap();
     bench.assize(&["run", saved]).expect(1).says(&["a log matches"]);
+}
+
+/// The first page of the site; empty if it cannot be exported.
+fn overview(bench: &Bench) -> String {
+    bench.assize(&["serve", "--export", "site"]);
+    std::fs::read_to_string(bench.path("site/index.html")).unwrap_or_default()
 }

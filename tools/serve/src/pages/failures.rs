@@ -41,7 +41,7 @@ fn found_by_searches(site: Site<'_>) -> Markup {
     )
 }
 
-fn repeat(plan: &str) -> Markup {
+pub fn repeat(plan: &str) -> Markup {
     markup!("<small><code>assize run {}</code></small>", runner::folder::shell_word(plan))
 }
 

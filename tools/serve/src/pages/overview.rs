@@ -3,7 +3,7 @@
 use draw::{Markup, html, markup};
 use run_index::{FailureGroup, FailureStatus, RunStatus, RunTrend};
 
-use super::{failures, or_else, progress, runs, searches, suites, trends};
+use super::{failures, or_else, progress, running_searches, runs, searches, suites, trends};
 use crate::site::{Page, Site};
 
 const MAX_ROWS: usize = 8;
@@ -12,7 +12,8 @@ pub fn page(site: Site<'_>) -> Page {
     let all = site.runs();
     let running = all.iter().filter(|run| run.status == RunStatus::Running);
     let running: Markup = running.take(MAX_ROWS).map(|run| progress::row(site, run)).collect();
-    let is_live = !running.is_empty();
+    let searching = running_searches::section(site);
+    let is_live = !running.is_empty() || !searching.is_empty();
     let mut open = FailureGroup::from_runs(&all);
     open.retain(|group| group.status != FailureStatus::Fixed);
     let warnings = html::items(first(&site.index.warnings));
@@ -20,6 +21,7 @@ pub fn page(site: Site<'_>) -> Page {
     let body = html::list("warnings", warnings)
         + html::paragraph("lead", &summary(site, open.len()))
         + html::section("running", "In progress", html::table("", &[], running))
+        + searching
         + html::section("failures", "Open failures", failures::table(site, first(&open)))
         + html::section(
             "changes",

@@ -3,15 +3,14 @@
 use draw::{Markup, html, markup};
 use run_index::IndexedSearch;
 
-use super::{or_else, status};
+use super::{or_else, running_searches, status};
 use crate::site::{Page, Site};
 
 pub fn list(site: Site<'_>) -> Page {
-    Page::new(
-        "Searches",
-        "Searches",
-        or_else(table(site, &site.index.searches), "There is no search yet. `assize explore PLAN` starts one."),
-    )
+    let running = running_searches::section(site);
+    let is_live = !running.is_empty();
+    let all = or_else(table(site, &site.index.searches), "There is no search yet. `assize explore PLAN` starts one.");
+    Page { is_live, ..Page::new("Searches", "Searches", running + all) }
 }
 
 pub fn table(site: Site<'_>, searches: &[IndexedSearch]) -> Markup {
