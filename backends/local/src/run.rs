@@ -362,6 +362,10 @@ impl LocalRun<'_> {
             }
             scheduler.run_due(nodes, journal)?;
             if load_finished && scheduler.is_over() {
+                // After a stop for an objective, the final reads still run.
+                if !self.is_over() {
+                    self.control.resume();
+                }
                 let _ = healed.send(());
                 load_finished = false;
             }
@@ -380,7 +384,7 @@ impl LocalRun<'_> {
                     journal.load_began(at)?;
                     scheduler.begin(at);
                 }
-                RunMessage::Tick(tick) => journal.tick(&tick, self.check.online.then(|| self.online_progress.get()))?,
+                RunMessage::Tick(tick) => self.record_tick(&tick, nodes, &mut scheduler, journal)?,
                 RunMessage::Note(text) => journal.note(text)?,
                 RunMessage::Finding(finding) => {
                     if self.record_finding(finding, journal)? {
@@ -402,6 +406,22 @@ impl LocalRun<'_> {
         }
     }
 
+    /// Records the progress of the load, and stops it if an objective can no longer be met.
+    fn record_tick(
+        &self,
+        tick: &load::Tick,
+        nodes: &mut LocalCluster<'_>,
+        scheduler: &mut FaultScheduler,
+        journal: &mut Journal<'_>,
+    ) -> Result<(), RunError> {
+        journal.tick(tick, self.check.online.then(|| self.online_progress.get()))?;
+        if scheduler.stops_early(tick, journal)? {
+            self.control.stop();
+            scheduler.drop_schedule(nodes, journal)?;
+        }
+        Ok(())
+    }
+
     /// Records a finding of the online checker, and returns whether it stops the run
     /// (`check.stop`).
     fn record_finding(&self, finding: OnlineFinding, journal: &mut Journal<'_>) -> Result<bool, RunError> {
@@ -413,7 +433,7 @@ impl LocalRun<'_> {
             OnlineFinding::Violation(violation) => violation,
         };
         journal.violation(&violation)?;
-        let stops_run = self.check.stop && !self.control.is_stopped();
+        let stops_run = self.check.stop && !self.is_over();
         if stops_run {
             journal.stopped(violation.at)?;
         }

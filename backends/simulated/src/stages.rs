@@ -66,6 +66,8 @@ struct StageState<'s> {
     generator: Option<&'s mut dyn Generator>,
     /// The response to each operation, if the stage is a list of operations.
     answers: Vec<Option<Answer>>,
+    /// The latencies up to the last tick.
+    latency: Histogram,
 }
 
 impl Stages for SimulatedRun<'_, '_> {
@@ -137,7 +139,8 @@ impl SimulatedRun<'_, '_> {
         self.next_tick = start + TICK;
         let (mut source, generator) = Source::for_work(work, start, self.next_index, self.processes.len())
             .map_err(|error| RunError::Unavailable(error.to_string()))?;
-        let mut stage = StageState { phase, start, generator, answers: vec![None; source.length()] };
+        let mut stage =
+            StageState { phase, start, generator, answers: vec![None; source.length()], latency: Histogram::new() };
         loop {
             let now = self.nodes.now();
             self.poll_scheduler()?;
@@ -150,7 +153,7 @@ impl SimulatedRun<'_, '_> {
                 continue;
             }
             if now >= self.next_tick {
-                self.tick(&source, &stage)?;
+                self.tick(&mut source, &mut stage)?;
             }
             if source.is_over(now) && self.pending.is_empty() {
                 break;
@@ -262,7 +265,8 @@ impl SimulatedRun<'_, '_> {
         source.freed(pending.process, now);
     }
 
-    fn tick(&mut self, source: &Source<'_>, stage: &StageState<'_>) -> Result<(), RunError> {
+    fn tick(&mut self, source: &mut Source<'_>, stage: &mut StageState<'_>) -> Result<(), RunError> {
+        stage.latency.merge(&self.window.latency);
         let now = self.nodes.now();
         let window = now.since(self.next_tick) + TICK;
         let per_second = |count: u64| count as f64 / window.as_secs_f64();
@@ -275,14 +279,19 @@ impl SimulatedRun<'_, '_> {
             achieved_per_s: per_second(self.window.answered),
             p50: self.window.latency.percentile(0.5),
             p99: self.window.latency.percentile(0.99),
-            counts: self.window.counts.clone(),
+            counts: self.window.counts.with_latencies(&stage.latency),
             in_flight: self.pending.len(),
             queued: source.queued(),
         };
         self.window = TickWindow { counts: std::mem::take(&mut self.window.counts), ..TickWindow::default() };
         self.next_tick = now + TICK;
         self.journal.set_now(now);
-        self.journal.tick(&tick, None)
+        self.journal.tick(&tick, None)?;
+        if self.scheduler.stops_early(&tick, self.journal)? {
+            source.stop(now);
+            self.scheduler.drop_schedule(&mut self.nodes, self.journal)?;
+        }
+        Ok(())
     }
 
     fn gauges(&self) -> BTreeMap<String, BTreeMap<String, u64>> {

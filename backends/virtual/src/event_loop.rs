@@ -153,7 +153,12 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
     }
 
     /// Ends the faults if more load would show nothing more. Returns whether the load is to end.
-    pub(crate) fn ends_load_early(&mut self) -> Result<bool, RunError> {
+    pub(crate) fn ends_load_early(&mut self, tick: &load::Tick) -> Result<bool, RunError> {
+        if self.scheduler.stops_early(tick, self.journal)? {
+            self.shared.borrow().events.borrow_mut().load_is_over = true;
+            self.scheduler.drop_schedule(&mut self.nodes, self.journal)?;
+            return Ok(true);
+        }
         let Some(early_end) = self.early_end.as_mut().filter(|it| it.reason.is_none()) else { return Ok(false) };
         let progress = LoadProgress {
             now: self.nodes.now(),

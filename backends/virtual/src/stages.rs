@@ -88,7 +88,7 @@ impl Stages for VirtualStages<'_, '_, '_> {
                 reported = self.run_state.borrow_mut().journal.tick(tick, None);
             }
             if phase == Phase::Load && reported.is_ok() {
-                match self.run_state.borrow_mut().ends_load_early() {
+                match self.run_state.borrow_mut().ends_load_early(tick) {
                     Ok(true) => control.stop(),
                     other => reported = other.map(drop),
                 }

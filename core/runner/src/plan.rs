@@ -22,6 +22,7 @@ use crate::plan::tap::Tap;
 use crate::run_folder::folder::Folder;
 
 mod admin;
+pub(crate) mod budgets;
 pub(crate) mod recovery;
 pub(crate) mod tap;
 pub(crate) mod tasks;
@@ -105,6 +106,8 @@ pub struct RunPlan {
     pub(crate) shows_logs: bool,
     /// The objectives that the run must meet.
     pub objectives: Vec<Objective>,
+    /// Whether the load ends once one of them can no longer be met.
+    pub(crate) stops_early: bool,
     /// The plan's text with its seed, overrides and defaults filled in. Running it repeats the run.
     pub effective: String,
     /// The effective plan as a tree.

@@ -476,7 +476,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
             achieved_per_s: per_second(self.window.answered, window),
             p50: self.window.latency.percentile(0.5),
             p99: self.window.latency.percentile(0.99),
-            counts: self.report.counts.clone(),
+            counts: self.report.counts.with_latencies(&self.report.latency),
             in_flight: self.engine.processes.in_flight(),
             queued: self.source.queued(),
         };

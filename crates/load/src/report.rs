@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::Time;
 use history::{Completion, ErrorKind, Outcome, Phase};
-use measure::{ErrorBar, Histogram, Latency, Trust, lateness};
+use measure::{ErrorBar, Histogram, Latency, LatencySummary, Trust, lateness};
 use serde::{Deserialize, Serialize};
 
 use crate::machine::SchedulerStats;
@@ -26,9 +26,27 @@ pub struct OutcomeCounts {
     pub answered: u64,
     /// The count of each [`ErrorKind`], indexed by its code.
     errors: [u64; ErrorKind::ALL.len()],
+    /// Empty except in a [`Tick`].
+    #[serde(default)]
+    latencies: LatencySummary,
 }
 
 impl OutcomeCounts {
+    /// These counts for a [`Tick`], with the latencies of the same operations.
+    #[must_use]
+    pub fn with_latencies(&self, latency: &Histogram) -> OutcomeCounts {
+        OutcomeCounts { latencies: LatencySummary::from_histogram(latency), ..self.clone() }
+    }
+
+    /// In a [`Tick`]: how many operations certainly count against a latency objective with this limit.
+    pub fn slower_than(&self, limit: Duration) -> u64 {
+        // An objective must hold with wrong answers at their real latency, and also with them as
+        // infinite and without refusals. The summary has the worse of both.
+        let wrong = self.errors[ErrorKind::Unexpected as usize];
+        let refused = self.answered.saturating_sub(self.ok);
+        self.latencies.slower_than(limit).saturating_sub(wrong.min(refused))
+    }
+
     /// The number of finished operations.
     pub fn total(&self) -> u64 {
         self.ok + self.fail + self.info + self.never_sent
@@ -47,6 +65,7 @@ impl OutcomeCounts {
         self.info += other.info;
         self.never_sent += other.never_sent;
         self.answered += other.answered;
+        self.latencies.merge(&other.latencies);
         for (count, more) in self.errors.iter_mut().zip(other.errors) {
             *count += more;
         }

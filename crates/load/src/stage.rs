@@ -117,6 +117,11 @@ impl Control {
         self.state.fetch_max(STOP, Ordering::Relaxed);
     }
 
+    /// Takes back a [`stop`](Control::stop), so that later stages run. An abort stays.
+    pub fn resume(&self) {
+        let _ = self.state.compare_exchange(STOP, 0, Ordering::Relaxed, Ordering::Relaxed);
+    }
+
     /// Stops immediately. Queued operations are never sent, and those in flight end as `info`.
     pub fn abort(&self) {
         self.state.fetch_max(ABORT, Ordering::Relaxed);

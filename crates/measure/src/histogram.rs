@@ -272,14 +272,14 @@ const fn bucket(nanos: u64) -> usize {
 }
 
 /// The smallest value of a bucket.
-fn bottom(bucket: usize) -> u64 {
+pub(crate) fn bottom(bucket: usize) -> u64 {
     let bucket = bucket as u64;
     let shift = (bucket / SUB_BUCKETS).saturating_sub(1);
     (bucket - shift * SUB_BUCKETS) << shift
 }
 
 /// The 1-based rank of a quantile.
-fn rank(quantile: f64, count: u64) -> Option<u64> {
+pub(crate) fn rank(quantile: f64, count: u64) -> Option<u64> {
     // 0.99 * 100 is slightly above 99 in floating point, so subtract an epsilon before rounding up.
     let exact = quantile.clamp(0.0, 1.0) * count as f64;
     (count > 0).then(|| ((exact - exact * 1e-12).ceil() as u64).clamp(1, count))

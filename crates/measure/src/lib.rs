@@ -11,7 +11,7 @@
 //! - [`growth`]: trends over a long run: memory, open files and disk of each node, and latency.
 //!   [`Trend`] tells it from noise.
 //! - [`lateness`]: whether the load generator was at fault.
-//! - [`Objective`]: a threshold that the run must meet.
+//! - [`Objective`]: a threshold that the run must meet; [`LoadBounds`]: when it no longer can.
 //! - [`overload`]: what a system does when the offered load exceeds its capacity, and after that.
 //! - [`Paired`]: whether one thing is faster than another, from runs in pairs; [`Unpaired`]: from
 //!   runs of different times.
@@ -20,6 +20,7 @@
 
 #![forbid(unsafe_code)]
 
+mod budget;
 pub mod capacity;
 mod client_stats;
 mod compat;
@@ -41,6 +42,7 @@ mod steps;
 mod trend;
 mod unpaired;
 
+pub use budget::{LatencySummary, LoadBounds};
 pub use client_stats::ClientStats;
 #[doc(hidden)]
 pub use compat::*;

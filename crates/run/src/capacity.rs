@@ -51,7 +51,11 @@ impl CapacityPlan {
         let has_default_objectives = !parsed.objectives.iter().any(|it| matches!(it, Objective::Latency(..)));
         let limits_errors = parsed.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
         let missing = if limits_errors { &DEFAULT_OBJECTIVES[..1] } else { &DEFAULT_OBJECTIVES[..] };
-        let plan = plan.with(missing.iter().copied().filter(|_| has_default_objectives));
+        let mut plan = plan.with(missing.iter().copied().filter(|_| has_default_objectives));
+        // A rate objective is compared with the capacity, so it must not stop a single run.
+        if parsed.objectives.iter().any(|it| matches!(it, Objective::Rate(_))) {
+            plan = plan.with([("objectives.stop_early", "false")]);
+        }
         let (start_rate, objectives) = (rate.unwrap_or(DEFAULT_START_RATE), plan.read(1)?.objectives);
         Ok(CapacityPlan {
             plan,

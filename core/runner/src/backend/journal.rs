@@ -16,8 +16,8 @@ use crate::run_folder::end_record::{self, EndRecord};
 use crate::run_folder::event::{Event, Tick};
 use crate::run_folder::folder::{Folder, JsonLinesFile, log_tail, short_path};
 use crate::run_folder::record::{
-    AdminRecord, CAUSE_FILE, FORMAT, FaultRecord, LeaderRecord, Metrics, NODE_FINDINGS_FILE, NodeProblem,
-    OPTIONAL_FAULTS_FILE, RunRecord,
+    AdminRecord, CAUSE_FILE, EarlyStopRecord, FORMAT, FaultRecord, LeaderRecord, Metrics, NODE_FINDINGS_FILE,
+    NodeProblem, OPTIONAL_FAULTS_FILE, RunRecord,
 };
 use crate::run_folder::secrets::{as_stored, redact_folder};
 
@@ -141,7 +141,8 @@ impl<'a> Journal<'a> {
             seconds: plan.phases.total().as_secs_f64(),
         })?;
         let regions = plan.regions.as_ref().map(|regions| format!("regions: {regions}"));
-        for note in notes.iter().chain(&regions).chain(&plan.warnings) {
+        let early_stop = plan.early_stop_warning();
+        for note in notes.iter().chain(&regions).chain(&plan.warnings).chain(&early_stop) {
             self.note(note.clone())?;
         }
         Ok(())
@@ -264,10 +265,33 @@ impl<'a> Journal<'a> {
 
     /// Records that the load ends now, before its time. `reason` follows "because".
     pub fn load_ends_early(&mut self, reason: &str) -> Result<(), RunError> {
-        let length = self.now().since(Time(self.record.load_start_ns.unwrap_or_default()));
+        let length = self.shorten_load(self.now());
+        self.note(format!("the load was ended after {:.1} s, because {reason}", length.as_secs_f64()))
+    }
+
+    /// Records that the load ends at this time, because these objectives can no longer be met.
+    pub(crate) fn objectives_lost(&mut self, at: Time, objectives: Vec<String>, why: &str) -> Result<(), RunError> {
+        let planned = Time(self.record.load_length_ns).seconds();
+        let lasted = self.shorten_load(at).as_secs_f64();
+        let reason = format!("the load ended after {lasted:.1} s of {planned} s, because {why}");
+        let record = EarlyStopRecord { at_ns: at.nanos(), objectives, reason: reason.clone() };
+        self.folder.write_json(EarlyStopRecord::FILE, &record)?;
+        self.save_record()?;
+        self.emit(Event::Stopped { at: at.seconds(), reason })
+    }
+
+    /// Lets the measured load end at this time, and returns its length.
+    fn shorten_load(&mut self, end: Time) -> std::time::Duration {
+        let length = end.since(Time(self.record.load_start_ns.unwrap_or_default()));
         self.record.load_length_ns = self.record.load_length_ns.min(length.as_nanos() as u64 + 1);
         self.ends_by_count = false;
-        self.note(format!("the load was ended after {:.1} s, because {reason}", length.as_secs_f64()))
+        length
+    }
+
+    /// Whether the time of the load phase has begun, and is not over.
+    pub(crate) fn is_in_load(&self, now: Time) -> bool {
+        let is_within = |start: u64| now.nanos() < start.saturating_add(self.record.load_length_ns);
+        self.record.stopped_ns.is_none() && self.record.load_start_ns.is_some_and(is_within)
     }
 
     /// Records that the run has no final reads and probes, because a node has failed.

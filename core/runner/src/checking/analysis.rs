@@ -25,13 +25,14 @@ use crate::registry::Registry;
 use crate::run_folder::end_record::{self, EndRecord};
 use crate::run_folder::folder::{Folder, rfc3339, shell_word, short_path};
 use crate::run_folder::record::{
-    AdminRecord, FaultRecord, LeaderRecord, Metrics, OPTIONAL_FAULTS_FILE, RunRecord, Usage,
+    AdminRecord, EarlyStopRecord, FaultRecord, LeaderRecord, Metrics, OPTIONAL_FAULTS_FILE, RunRecord, Usage,
 };
 
 mod blame;
 mod context;
 mod cut_short;
 mod diagram;
+mod early_stop;
 mod findings;
 mod lost_writes;
 mod mentions;
@@ -136,6 +137,7 @@ struct StoredRun {
     /// Missing if the run was killed.
     metrics: Option<Metrics>,
     end: Option<EndRecord>,
+    early_stop: Option<EarlyStopRecord>,
     /// Empty for simulated runs and those of older versions.
     clients: ClientStats,
     /// Resource samples of the nodes; empty for runs in virtual time and those of older versions.
@@ -188,6 +190,7 @@ impl StoredRun {
             admin,
             metrics,
             end,
+            early_stop: folder.read_json(EarlyStopRecord::FILE),
             clients: folder.read_json(ClientStats::FILE).unwrap_or_default(),
             footprints,
             review,
@@ -197,6 +200,7 @@ impl StoredRun {
         if !run.record.complete {
             run.excuse_early_end();
         }
+        run.excuse_early_stop();
         Ok(run)
     }
 
@@ -243,6 +247,7 @@ impl StoredRun {
             findings::add_reason(&mut results, finding);
         }
         self.conclude(&mut results, evidence.checks);
+        results.reasons.extend(self.early_stop.iter().map(|stop| stop.reason.clone()));
         results.reasons.extend(self.allowed_losses(check, &lost));
         // Lost writes of other objects than registers are anomalies too.
         let anomalies = check.anomalies.iter().map(|anomaly| anomaly.indices.clone());
@@ -634,7 +639,11 @@ impl StoredRun {
         let mut notes = record.notes.clone();
         notes.extend(self.admin.iter().map(|done| format!("admin operation {}", done.describe())));
         if !self.dropped_faults.is_empty() {
-            notes.push(format!("optional faults that were skipped or had no effect: {}", self.dropped_faults.len()));
+            let which = match self.early_stop {
+                Some(_) => "faults that had not come or had no effect when the load was stopped",
+                None => "optional faults that were skipped or had no effect",
+            };
+            notes.push(format!("{which}: {}", self.dropped_faults.len()));
         }
         let missed = self.faults.iter().filter(|fault| !fault.has_begun());
         notes.extend(missed.map(|fault| format!("fault #{}: {}", fault.id, fault.evidence.join("; "))));

@@ -23,6 +23,7 @@ use crate::backend::interface::{Cluster, FaultEvidence, PacketTraffic, ResolvedF
 use crate::backend::journal::Journal;
 use crate::extension::fault_control::{FaultControl, FaultState};
 use crate::extension::hook::{HookContext, Outages, RunHooks};
+use crate::plan::budgets::ObjectiveBudget;
 use crate::plan::{AdminStep, RunPlan};
 use crate::run_folder::event::Event;
 use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderRecord};
@@ -30,6 +31,7 @@ use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderRecord};
 mod after_start;
 mod compat;
 mod down_limit;
+mod early_stop;
 mod events;
 mod probe_guard;
 mod recovery;
@@ -83,6 +85,8 @@ pub struct FaultScheduler {
     probe_guard: ProbeGuard,
     /// The ends of the faults that are over.
     outages: Outages,
+    /// The schedule ends when one of these is exceeded.
+    budgets: Vec<ObjectiveBudget>,
 }
 
 /// The start or end of a fault.
@@ -142,6 +146,7 @@ impl FaultScheduler {
             recovering: RecoveringNodes::default(),
             probe_guard: ProbeGuard::default(),
             outages: Outages::default(),
+            budgets: Vec::new(),
         }
     }
 
@@ -152,6 +157,7 @@ impl FaultScheduler {
             grace_periods: plan.system.info().grace_periods.clone(),
             has_teardown: !plan.system.fixture.teardown.is_empty(),
             hooks: plan.start_hooks(),
+            budgets: plan.budgets(),
             control: FaultControl::new(plan.fault_catalog.clone(), plan.system.clone()),
             support: Some(FaultSupport::from_plan(plan)),
             recovering: RecoveringNodes::new(plan.recovery.timeout.max(plan.system.info().start_timeout)),

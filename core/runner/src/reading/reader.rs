@@ -438,6 +438,7 @@ impl PlanSections {
             tasks: checks.tasks,
             check,
             objectives: checks.objectives,
+            stops_early: checks.stops_early,
             effective: String::new(),
             settings: EffectivePlan::default(),
             warnings: Vec::new(),
@@ -574,6 +575,7 @@ struct CheckSections {
     tasks: Option<TaskSettings>,
     online: OnlineCheck,
     objectives: Vec<Objective>,
+    stops_early: bool,
     oracles: OracleSettings,
     shows_logs: bool,
 }
@@ -590,6 +592,7 @@ impl CheckSections {
             } else {
                 Vec::new()
             },
+            stops_early: root.table("objectives").and_then(|table| table.get("stop_early")).unwrap_or(false),
             oracles: oracles::read(&root.section("check"), system, backend),
             shows_logs: root.table("report").and_then(|report| report.get("logs")).unwrap_or(true),
         }

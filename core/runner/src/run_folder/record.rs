@@ -65,6 +65,21 @@ pub struct RunRecord {
 /// Has a line with the id of each fault that was requested as optional, or was cut short by a pause.
 pub(crate) const OPTIONAL_FAULTS_FILE: &str = "optional-faults.jsonl";
 
+/// Why `objectives.stop_early` has ended the load.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct EarlyStopRecord {
+    /// When, in nanoseconds of the run.
+    pub at_ns: u64,
+    /// The names of the objectives that could no longer be met.
+    pub objectives: Vec<String>,
+    /// When and why, in a sentence.
+    pub reason: String,
+}
+
+impl EarlyStopRecord {
+    pub(crate) const FILE: &str = "early-stop.json";
+}
+
 /// A list of the Compose services behind the endpoints that had no traffic once all were ready.
 pub const IDLE_NODES_FILE: &str = "idle-nodes.json";
 

@@ -29,6 +29,7 @@ mod compose_virtual;
 mod container;
 mod damage;
 mod drafts;
+mod early_stop;
 mod endings;
 mod exhaustive;
 mod explore;

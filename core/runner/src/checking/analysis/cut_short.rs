@@ -55,7 +55,7 @@ impl StoredRun {
     /// Makes a performance objective `unknown` if the run was cut short: it covers the whole load.
     pub(super) fn unless_cut_short(&self, result: ObjectiveResult) -> ObjectiveResult {
         match self.record.complete {
-            true => result,
+            true => self.unless_stopped_early(result),
             false => ObjectiveResult { standing: ObjectiveStatus::Unknown, reason: REASON.into(), ..result },
         }
     }

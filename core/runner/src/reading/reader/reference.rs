@@ -64,6 +64,12 @@ pub(super) const SECTIONS: &[Section] = &[
             field("files_growth", "rate", "none", "no node's open files grow by more than this: `2/min`, or `0/min`"),
             field("disk_growth", "growth", "none", "no node's data on disk grows by more than this: `1GB/h`"),
             field("slowdown", "share", "none", "the median latency grows by at most this over the run"),
+            field(
+                "stop_early",
+                "true or false",
+                "`false`",
+                "whether the load [ends once an objective can no longer be met](load.md#stopping-early)",
+            ),
         ],
     },
 ];

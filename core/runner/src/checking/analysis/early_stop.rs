@@ -1,0 +1,35 @@
+//! The rules for a load that `objectives.stop_early` has ended. Its history is checked as usual, but
+//! its figures cover only a part of the plan.
+
+use measure::{Objective, ObjectiveResult, ObjectiveStatus};
+
+use super::StoredRun;
+
+const UNDECIDED: &str = "the load was stopped early";
+const DECIDED: &str = "whatever the rest of the load had done";
+
+impl StoredRun {
+    /// Takes out of the plan what the stop has prevented.
+    pub(super) fn excuse_early_stop(&mut self) {
+        let Some(stop) = &self.early_stop else { return };
+        self.plan.admin.truncate(self.admin.len());
+        let had_its_time = |id: &u32| self.faults.iter().any(|fault| fault.id == *id && fault.end_ns < stop.at_ns);
+        self.plan.failovers.retain(had_its_time);
+    }
+
+    /// Makes a performance objective `unknown` if the rest of the load could have changed it.
+    pub(super) fn unless_stopped_early(&self, result: ObjectiveResult) -> ObjectiveResult {
+        let Some(stop) = &self.early_stop else { return result };
+        let is_lost = stop.objectives.contains(&result.name);
+        let is_recovery =
+            self.plan.objectives.iter().any(|it| matches!(it, Objective::Recovery(_)) && it.name() == result.name);
+        let (standing, reason) = match result.standing {
+            // Under a falling load, the rate so far may still be high enough.
+            ObjectiveStatus::Met if is_lost => (ObjectiveStatus::Missed, DECIDED),
+            ObjectiveStatus::Missed if is_recovery => return result,
+            _ if is_lost => return result,
+            _ => (ObjectiveStatus::Unknown, UNDECIDED),
+        };
+        ObjectiveResult { standing, reason: reason.into(), ..result }
+    }
+}
