@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::histogram::{Histogram, Latency};
+use crate::lateness::LIMIT;
 
 /// The delays that a load generator has added to the operations of a stage.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -17,6 +18,9 @@ pub struct ErrorBar {
     bounds: Vec<(u64, u64)>,
     /// The mean delay, as a share of the mean service time.
     share: f64,
+    /// Whether the p99 of a kind of delay is above [`LIMIT`].
+    #[serde(default)]
+    pub(crate) is_wide: bool,
 }
 
 /// The shares of operations that a bound leaves out, of each kind of delay.
@@ -37,7 +41,8 @@ impl ErrorBar {
                 Some((count + (delays.count() as f64 * left_out) as u64, nanos + delay))
             })
         };
-        ErrorBar { bounds: LEFT_OUT.iter().filter_map(bound).collect(), share }
+        let is_wide = own.iter().any(|delays| delays.percentile(0.99) > Some(Latency::from(LIMIT)));
+        ErrorBar { bounds: LEFT_OUT.iter().filter_map(bound).collect(), share, is_wide }
     }
 
     /// The lowest that a percentile of these latencies could have been.
@@ -107,6 +112,26 @@ mod tests {
         let error_bar = ErrorBar::new([&histogram(late()), &none], &none, &service);
         let least = error_bar.least_latency(&histogram(late().map(|late| late + 150 * MS)), 0.99);
         assert!((149e3..151e3).contains(&least.micros()), "{least}");
+    }
+
+    #[test]
+    fn a_trusted_figure_misses_only_a_limit_beyond_the_lateness() {
+        use crate::{LoopMode, Measurement, Objective, ObjectiveInputs, ObjectiveStatus, Span, Trust};
+
+        let none = Histogram::new();
+        let error_bar = ErrorBar::new([&histogram([42 * MS; 100]), &none], &none, &histogram([7458 * MS; 100]));
+        let span = Span { start: base::Time::ZERO, end: base::Time(1000 * MS) };
+        let mut measured = Measurement::new(Vec::new, span, &[], LoopMode::Open);
+        measured.latency = histogram([7500 * MS; 100]);
+        let inputs = ObjectiveInputs { measured: &measured, trust: &Trust::Trusted, lost_writes: None, models: &[] };
+        let standing = |limit_ms| {
+            Objective::Latency(0.99, Duration::from_millis(limit_ms))
+                .evaluate_within(&inputs, Some(&error_bar))
+                .standing
+        };
+        assert_eq!(standing(200), ObjectiveStatus::Missed);
+        assert_eq!(standing(7480), ObjectiveStatus::Unknown);
+        assert_eq!(standing(7600), ObjectiveStatus::Met);
     }
 
     #[test]

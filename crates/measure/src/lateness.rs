@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use crate::histogram::{Histogram, Latency};
 
-/// More lateness than this at the 99th percentile makes any latency untrusted.
+/// Lateness up to this, at the 99th percentile, is compared only with the reported p99.
 pub const LIMIT: Duration = Duration::from_millis(1);
-/// Lateness above this share of the reported p99 also makes latencies untrusted.
+/// Lateness above this share of a reported percentile makes latencies untrusted.
 pub const LIMIT_SHARE: f64 = 0.1;
 
 /// Whether latencies and rates are trustworthy.
@@ -46,7 +46,8 @@ impl Trust {
 }
 
 /// Compares the generator's own lateness with the reported latency. A run is untrusted when the p99
-/// of the lateness is more than [`LIMIT_SHARE`] of the reported p99, or more than [`LIMIT`].
+/// of the lateness is more than [`LIMIT_SHARE`] of the reported p99, or if it is above [`LIMIT`] and
+/// the same holds for p50 or p90.
 pub fn trust(lateness: &Histogram, latency: &Histogram) -> Trust {
     let Some(late) = lateness.percentile(0.99) else {
         return Trust::Untrusted("the load generator sent nothing, so its lateness is not known".into());
@@ -54,17 +55,35 @@ pub fn trust(lateness: &Histogram, latency: &Histogram) -> Trust {
     let Some(reported) = latency.percentile(0.99) else {
         return Trust::Untrusted("no operation was due, so there is no latency".into());
     };
-    let limit = Latency::from(LIMIT);
-    if late > limit {
-        return Trust::Late(format!("the load generator was late: p99 {late} (the limit is {limit})"));
+    if late <= Latency::from(LIMIT) && late.micros() <= reported.micros() * LIMIT_SHARE {
+        return Trust::Trusted;
     }
-    if late.micros() > reported.micros() * LIMIT_SHARE {
-        let share = LIMIT_SHARE * 100.0;
-        return Trust::Late(format!(
-            "the load generator was late: p99 {late}, more than {share} % of the reported p99 of {reported}"
-        ));
+    match [99, 90, 50].into_iter().find_map(|percent| distortion(lateness, latency, percent)) {
+        Some(how) => Trust::Late(format!("the load generator was late: {how}")),
+        None => Trust::Trusted,
     }
-    Trust::Trusted
+}
+
+/// Describes the lateness at a percentile, if it is too much for the latency there.
+fn distortion(lateness: &Histogram, latency: &Histogram, percent: u8) -> Option<String> {
+    let quantile = f64::from(percent) / 100.0;
+    let late = lateness.percentile(quantile)?;
+    let mut reported = latency.percentile(quantile)?;
+    let mut whose = "reported";
+    // Operations without an answer would excuse any lateness.
+    if reported == Latency::Infinite {
+        let answered = latency.count() - latency.infinite();
+        if answered == 0 {
+            return Some(format!("p{percent} {late}, and nothing was answered"));
+        }
+        reported = latency.percentile(quantile * answered as f64 / latency.count() as f64)?;
+        whose = "answers'";
+    }
+    if late.micros() <= reported.micros() * LIMIT_SHARE {
+        return None;
+    }
+    let share = LIMIT_SHARE * 100.0;
+    Some(format!("p{percent} {late}, more than {share} % of the {whose} p{percent} of {reported}"))
 }
 
 #[cfg(test)]
@@ -88,9 +107,19 @@ mod tests {
             describe(&always(200_000), &always(1_000_000)),
             "the load generator was late: p99 200 us, more than 10 % of the reported p99 of 1.00 ms"
         );
+    }
+
+    #[test]
+    fn lateness_is_compared_with_each_figure() {
+        let late = always(42_000_000);
+        let mut latency = always(7_500_000_000);
+        assert_eq!(describe(&late, &latency), "trusted");
+        latency.record_infinite();
+        assert_eq!(describe(&late, &latency), "trusted");
+        (0..5).for_each(|_| latency.record(50_000_000));
         assert_eq!(
-            describe(&always(1_100_000), &always(1_000_000_000)),
-            "the load generator was late: p99 1.10 ms (the limit is 1.00 ms)"
+            describe(&late, &latency),
+            "the load generator was late: p50 42.0 ms, more than 10 % of the reported p50 of 50.0 ms"
         );
     }
 

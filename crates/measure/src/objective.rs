@@ -135,8 +135,24 @@ impl Objective {
                 Some(certain) => reason = certain,
                 None => (standing, reason) = (ObjectiveStatus::Unknown, format!("untrusted: {warning}")),
             }
+        } else if needs_trust && error_bar.is_some_and(|it| self.is_too_close(standing, inputs.measured, it)) {
+            standing = ObjectiveStatus::Unknown;
+            reason = TOO_CLOSE.into();
         }
         ObjectiveResult { name: self.name(), target: self.target(), measured, standing, reason }
+    }
+
+    /// Whether lateness that is small beside the figure may still have decided the objective.
+    fn is_too_close(&self, standing: ObjectiveStatus, measured: &Measurement, error_bar: &ErrorBar) -> bool {
+        if !error_bar.is_wide {
+            return false;
+        }
+        match (self, standing) {
+            (_, ObjectiveStatus::Unknown) => false,
+            (Objective::Slowdown(_), _) => !error_bar.is_negligible(),
+            (_, ObjectiveStatus::Met) => false,
+            (_, ObjectiveStatus::Missed) => self.certain_miss(measured, error_bar).is_none(),
+        }
     }
 
     /// Why the objective would be missed with a punctual load generator too, if it would.
@@ -194,6 +210,7 @@ impl ObjectiveStatus {
 }
 
 const UNANSWERED: &str = "too many operations got no answer";
+const TOO_CLOSE: &str = "the load generator was late by enough to decide it";
 const NOT_MEASURED: &str = "not measured";
 
 /// Evaluates the worst recovery, from a fault or from an overload.

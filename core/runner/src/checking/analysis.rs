@@ -314,7 +314,7 @@ impl StoredRun {
     /// The objectives of the plan, then those of its steps.
     fn objectives(&self, steps: &StepStats<'_>, inputs: &ObjectiveInputs) -> Vec<report::Objective> {
         let plan_results = self.plan.objectives.iter().map(|objective| self.evaluate(objective, inputs));
-        let step_results = steps.evaluate(inputs, self.clients.error_bar.as_ref(), self.timed_history());
+        let step_results = steps.evaluate(inputs, self.error_bar(), self.timed_history());
         let step_results = step_results.into_iter().map(|it| self.unless_token_expired(self.unless_cut_short(it)));
         plan_results.chain(step_results).map(report::Objective::from).collect()
     }
@@ -548,7 +548,7 @@ impl StoredRun {
         let span = self.span();
         let all = self.timed_history().iter().chain(self.timed_history().never_sent.iter());
         let measured = all.filter(|operation| operation.phase != Phase::Final && span.contains(operation.due));
-        let result = evidence::load::evaluate(objective, inputs, self.clients.error_bar.as_ref(), measured);
+        let result = evidence::load::evaluate(objective, inputs, self.error_bar(), measured);
         let is_safety = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
         let disk_was_full = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
         let result = match objective {
@@ -606,6 +606,11 @@ impl StoredRun {
         let mut measured = Measurement::from_history(self.timed_history(), self.span(), &faults, mode);
         measured.growths.extend(measure::growth::node_trends(&self.footprints, self.span()));
         measured
+    }
+
+    /// A closed loop has no schedule for which its generator could be late.
+    fn error_bar(&self) -> Option<&measure::ErrorBar> {
+        if self.record.closed_loop { None } else { self.clients.error_bar.as_ref() }
     }
 
     fn trust(&self) -> Trust {

@@ -235,8 +235,8 @@ pub(super) fn method(results: &RunResults) -> Markup {
          infinite and counts in every percentile.</li><li>Recovery time counts from a fault's start until goodput is \
          at least 90 % and p99 at most twice of the 2 s before it, for 2 s. Faults that overlap, or begin before the \
          recovery from another, share one.</li><li>The longest gap is the longest time without an <i>ok</i> while \
-         operations were due.</li><li>The load generator's own lateness was {} at the 99th percentile; above 1 ms or \
-         a tenth of the reported p99 a run is untrusted.</li>",
+         operations were due.</li><li>The load generator's own lateness was {} at the 99th percentile; above \
+         a tenth of the reported latency a run is untrusted.</li>",
         show::micros(results.lateness_us.p99)
     );
     html::section("method", "Notes", html::list("", html::items(&notes) + definitions))
