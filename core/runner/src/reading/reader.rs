@@ -35,6 +35,7 @@ mod checkout;
 mod custom;
 mod files;
 mod fixture;
+mod forgotten_kind;
 mod generated;
 mod init_output;
 mod oracles;
@@ -224,7 +225,8 @@ impl Registry {
         generated::restore(&mut document, with_secrets);
         document
             .finish()
-            .inspect_err(|_| inherited.extend(document.settings_of_other_kinds(&[("client", "system")])))?;
+            .inspect_err(|_| inherited.extend(document.settings_of_other_kinds(&[("client", "system")])))
+            .map_err(|errors| forgotten_kind::explain(self, &document, errors))?;
         if !inherited.is_empty() {
             let list = format!("`remove = ['{}']`", inherited.join("', '"));
             left_out.push(format!("inherited settings of another kind are left out; to confirm that, write {list}"));

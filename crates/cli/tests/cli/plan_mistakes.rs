@@ -164,3 +164,20 @@ fn a_guessed_encoding_is_named_in_any_file_of_a_plan() {
     }
     assert!(bench.assize(&["suite", "suite.toml"]).expect(0).err.contains("suite.toml` is not UTF-8"));
 }
+
+#[test]
+fn a_forgotten_kind_is_one_error_that_names_it() {
+    let bench = Bench::new();
+    let scenario = "workload.scenario = [{ name = 'visit', step = [{ request = 'GET /' }] }]";
+    let client = "client.read.request = 'GET /{key}'\nclient.write.request = 'PUT /{key}/{value}'";
+    for (settings, line) in [
+        (format!("load.rate = '5/s'\n{scenario}"), "`kind = \"scenario\"`"),
+        (format!("load.processes = 4\n{client}"), "`profile = \"closed\"`"),
+        (format!("load = {{ to = '9/s', over = '5s' }}\n{client}"), "`profile = \"ramp\"`"),
+        ("load.rate = '5/s'\nclient.sql.read = 'SELECT 1'".to_string(), "`kind = \"postgres\"`"),
+    ] {
+        bench.write("plan.toml", &format!("system = {{ kind = 'command', start = 'true {{addr}}' }}\n{settings}"));
+        let errors = bench.assize(&["run", "plan.toml"]).expect(65).says(&[line]).err;
+        assert_eq!(errors.matches("error:").count(), 1, "{errors}");
+    }
+}
