@@ -71,26 +71,18 @@ fn run_with_progress(
     job: Option<&Job>,
     stop: &::run::Stop,
 ) -> Result<LoadResults, RunError> {
-    let mut view: Option<Box<dyn View>> = match (options.json || options.quiet, std::io::stdout().is_terminal()) {
-        (true, _) => None,
-        (false, true) => Some(Box::new(LiveView::new())),
-        (false, false) => Some(Box::new(PlainView::new())),
-    };
     let is_open_ended = options.requests.is_some() && options.length.is_none();
     let seconds = if is_open_ended { 0.0 } else { (config.warmup + config.length).as_secs_f64() };
+    let mut view: Option<Box<dyn View>> = match (options.json || options.quiet, std::io::stdout().is_terminal()) {
+        (true, _) => None,
+        (false, true) => Some(Box::new(LiveView::for_load(url, seconds))),
+        (false, false) => Some(Box::new(PlainView::new())),
+    };
     if let Some(view) = &mut view
         && std::io::stdout().is_terminal()
+        && !config.warmup.is_zero()
     {
-        view.show(&Event::Started {
-            run: String::new(),
-            folder: String::new(),
-            plan: url.to_string(),
-            seed: 0,
-            system: String::new(),
-            testbed: String::new(),
-            nodes: 1,
-            seconds,
-        });
+        view.show(&Event::Phase { at: 0.0, phase: "warm-up".into() });
     }
     let mut on_tick = |tick: &load::Tick| {
         series.add(tick);

@@ -33,6 +33,7 @@ pub struct LiveView {
     phase: String,
     active_faults: Vec<(u32, String)>,
     drawn_lines: usize,
+    is_load_only: bool,
 }
 
 impl LiveView {
@@ -47,7 +48,18 @@ impl LiveView {
             phase: "deploy".into(),
             active_faults: Vec::new(),
             drawn_lines: 0,
+            is_load_only: false,
         }
+    }
+
+    /// A view of a load that deploys nothing, and has no checks and faults.
+    pub fn for_load(title: &str, seconds: f64) -> LiveView {
+        let mut view = LiveView::new();
+        view.title = title.into();
+        view.seconds = seconds;
+        view.phase = "warm-up".into();
+        view.is_load_only = true;
+        view
     }
 
     fn draw(&mut self, event_line: Option<String>) {
@@ -67,13 +79,16 @@ impl LiveView {
     fn block(&self, width: usize) -> Vec<String> {
         let tick = &self.tick;
         let share = if self.seconds > 0.0 { (tick.at / self.seconds).clamp(0.0, 1.0) } else { 0.0 };
-        let bar_width = width.saturating_sub(40).min(40);
+        // A long title shortens the bar, so that the time and the phase still fit.
+        let text_width = (console::measure_text_width(&self.title) + 20).max(40);
+        let bar_width = width.saturating_sub(text_width).min(40);
         let full = (share * bar_width as f64) as usize;
         let bar = format!("{}{}", "━".repeat(full), style("─".repeat(bar_width - full)).dim());
         let faults: Vec<&str> = self.active_faults.iter().map(|(_, text)| text.as_str()).collect();
         let faults = if faults.is_empty() { style("none".to_string()).dim() } else { style(faults.join(", ")).red() };
-        vec![
-            format!("{} {bar} {:>5.1} s  {}", style(&self.title).bold(), tick.at, style(&self.phase).cyan()),
+        let phase = if self.is_load_only && tick.phase == "load" { &tick.phase } else { &self.phase };
+        let mut lines = vec![
+            format!("{} {bar} {:>5.1} s  {}", style(&self.title).bold(), tick.at, style(phase).cyan()),
             format!(
                 "  rate    {:>6.0}/s offered  {:>6.0}/s achieved   p50 {:>8}   p99 {:>8}",
                 tick.asked,
@@ -82,9 +97,12 @@ impl LiveView {
                 latency(tick.p99_us)
             ),
             format!("  ended   {}", outcomes(tick)),
-            format!("  check   {}", checked(tick).unwrap_or_else(|| "after the load".into())),
-            format!("  faults  {faults}"),
-        ]
+        ];
+        if !self.is_load_only {
+            lines.push(format!("  check   {}", checked(tick).unwrap_or_else(|| "after the load".into())));
+            lines.push(format!("  faults  {faults}"));
+        }
+        lines
     }
 }
 
@@ -245,6 +263,17 @@ pub fn width() -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_load_without_a_plan_shows_only_what_it_does() {
+        let mut view = LiveView::for_load("http://127.0.0.1:8080/price", 10.0);
+        assert!(console::measure_text_width(&view.block(80)[0]) <= 80);
+        assert!(view.block(80)[0].contains("warm-up"));
+        view.tick.phase = history::Phase::Load.name().into();
+        let block = view.block(80).join("\n");
+        assert!(block.contains("load"), "{block}");
+        assert!(["deploy", "check", "faults"].iter().all(|word| !block.contains(word)), "{block}");
+    }
 
     #[test]
     fn rates_are_the_mean_of_the_last_second() {

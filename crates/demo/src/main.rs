@@ -8,6 +8,7 @@
 mod exit;
 #[path = "../../cli/src/node/options.rs"]
 mod node;
+#[allow(dead_code, reason = "only `assize load` has a view without a plan")]
 #[path = "../../cli/src/view.rs"]
 mod view;
 
