@@ -67,7 +67,7 @@ pub fn command(category: Option<Category>, json: bool) -> Exit {
 fn entries(category: Category) -> Vec<ListEntry> {
     let entry = |name: &str, about: &str| ListEntry {
         name: name.into(),
-        about: about.into(),
+        about: without_links(about),
         unavailable: Vec::new(),
         bugs: Vec::new(),
     };
@@ -101,6 +101,20 @@ fn entries(category: Category) -> Vec<ListEntry> {
         Category::Plans => registry::plans::descriptions().iter().map(|(name, about)| entry(name, about)).collect(),
         Category::Examples => crate::examples::EXAMPLES.iter().map(|it| entry(it.name, it.about)).collect(),
     }
+}
+
+/// Replaces each Markdown link by its label. The manual is made from the same descriptions.
+fn without_links(text: &str) -> String {
+    let mut plain = String::new();
+    let mut rest = text;
+    while let Some((head, tail)) = rest.split_once("](")
+        && let Some((before, label)) = head.rsplit_once('[')
+        && let Some((_, after)) = tail.split_once(')')
+    {
+        plain.extend([before, label]);
+        rest = after;
+    }
+    plain + rest
 }
 
 fn testbed_problems(name: &str) -> Vec<String> {

@@ -323,3 +323,9 @@ fn a_history_that_says_nothing_is_not_called_valid() {
         .expect(64)
         .says(&["did you mean `snapshot-isolation`?"]);
 }
+
+#[test]
+fn lists_have_no_markdown_links() {
+    let listed = Bench::new().assize(&["list", "--json"]).expect(0).says(&["one of the system's actions is sent"]);
+    assert!(!listed.out.contains("]("), "{}", listed.out);
+}
