@@ -69,9 +69,15 @@ pub type CliResult<T = Exit> = Result<T, CliError>;
 
 impl CliError {
     pub fn print(self) -> Exit {
-        eprintln!("{}", self.text);
+        eprintln!("{}", printable_lines(&self.text));
         self.exit
     }
+}
+
+/// An error may quote another program. Its lines stay, but it cannot control the terminal.
+fn printable_lines(text: &str) -> String {
+    let printable = |c: char| if matches!(c, '\n' | '\t') { c } else { base::escape::printable(c) };
+    console::strip_ansi_codes(text).replace("\r\n", "\n").chars().map(printable).collect()
 }
 
 impl From<&RunError> for CliError {
@@ -137,4 +143,14 @@ pub fn page() -> String {
         "# Exit codes\n\nThe worst of several runs or files counts: 1 before 2 before 0.\n\n| code | meaning |\n| ---: | --- |\n{}",
         TABLE.iter().map(row).collect::<String>()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_keeps_its_lines_and_loses_its_control_characters() {
+        assert_eq!(printable_lines("\x1b[31mfailed\x1b[0m:\r\n\tweb\x07\n"), "failed:\n\tweb\u{fffd}\n");
+    }
 }

@@ -24,9 +24,10 @@ pub fn capitalize(text: &str) -> String {
     chars.next().into_iter().flat_map(char::to_uppercase).collect::<String>() + chars.as_str()
 }
 
-/// Replaces the characters of untrusted text that could control a terminal.
+/// Replaces the characters of untrusted text that could control a terminal. Lines are joined.
 pub(crate) fn printable(text: &str) -> String {
-    text.replace('\t', "  ").chars().map(base::escape::printable).collect()
+    let line = Vec::from_iter(text.lines()).join(" ");
+    line.replace('\t', "  ").chars().map(base::escape::printable).collect()
 }
 
 pub(crate) const STEP_COLUMNS: [&str; 9] =
@@ -227,6 +228,11 @@ pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_message_of_several_lines_stays_readable_and_harmless() {
+        assert_eq!(wrap("no such\r\n  service\nweb\x1b[2J\r", 80), ["no such service web\u{fffd}[2J\u{fffd}"]);
+    }
 
     #[test]
     fn a_share_is_never_rounded_up_to_all() {
