@@ -164,7 +164,7 @@ fn attached_project(system: &Table<'_>) -> Result<Option<ComposeProject>, ()> {
     let parse = |json| serde_json::from_str::<ComposeProject>(json).map_err(|error| error.to_string());
     let project = attached.map_err(String::from).and_then(parse).map_err(|reason| {
         let help = "a path counts from the plan's folder, and `docker compose config` must accept the file";
-        system.error("file", format!("the Compose file cannot be read: {reason}"), help);
+        system.error("file", format!("the Compose file cannot be read: {}", one_line(&reason)), help);
     })?;
     for (name, service) in &project.services {
         if let found @ [_, ..] = &violations(&project, service)[..] {
@@ -381,5 +381,29 @@ impl Lifecycle for ComposeSystem {
     fn after_start(&self, node: NodeId, site: &Site) -> Option<String> {
         let command = self.after_start.as_ref().filter(|_| self.is_member(node))?;
         Some(self.fill(&format!("set -e; {command}"), node, site))
+    }
+}
+
+/// Joins the lines of Compose's message, because an error in a plan has only one.
+fn one_line(message: &str) -> String {
+    // A secret may have line breaks too.
+    let message = plan::secret::redact(message);
+    let mut joined = String::new();
+    for line in message.lines().map(str::trim).filter(|line| !line.is_empty()) {
+        if !joined.is_empty() {
+            joined += if joined.ends_with([':', '.', ',']) { " " } else { "; " };
+        }
+        joined += line;
+    }
+    joined
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lines_of_an_error_are_joined() {
+        assert_eq!(one_line("2 errors:\r\n\n  bad port\n  no image\n"), "2 errors: bad port; no image");
     }
 }
