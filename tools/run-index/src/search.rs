@@ -42,6 +42,8 @@ pub struct SearchFailure {
     pub symptom: String,
     /// Earlier versions did not store it.
     headline: Option<String>,
+    /// The same in the names of the user's requests and services; empty in earlier versions.
+    pub what_happened: String,
     /// Whether it is one bug whatever the faults; earlier versions did not store that.
     is_specific: Option<bool>,
     /// How many runs had it.

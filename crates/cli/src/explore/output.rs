@@ -31,7 +31,11 @@ impl SearchView {
             ExploreEvent::Learning => self.line.show(|| format!("{clock}  learning the API")),
             ExploreEvent::Progress(summary) => self.line.show(|| format!("{clock}  {}", status(summary))),
             ExploreEvent::Saved(failure) => {
-                self.print(&format!("{clock}  found: {}", printable(&failure.headline)));
+                self.print(&format!("{clock}  found: {}", printable(&failure.what_happened)));
+                // Only the program's own message tells two crashes apart.
+                if failure.is_specific {
+                    self.print(&format!("      {}", printable(&failure.headline)));
+                }
                 self.print(&format!("      repeat it: assize run {}", shell_word(&failure.plan)));
             }
             ExploreEvent::Minimizing { .. } if !self.is_minimizing => {
@@ -79,15 +83,19 @@ pub fn print_summary(summary: &ExploreSummary) {
 }
 
 fn print_failure(failure: &Failure) {
-    println!("\n{} ({} of the runs)", printable(&failure.headline), failure.runs);
-    if failure.diagram.is_some() {
-        println!("\n  {}\n", failure.diagram_text().join("\n  "));
+    println!("\n{}", printable(&failure.what_happened));
+    let picture = failure.picture_text();
+    if !picture.is_empty() {
+        println!();
+        print_indented(&picture);
+        println!();
     }
     println!("  repeat it: assize run {}", shell_word(&failure.plan));
     if let Some(script) = &failure.script {
         println!("  without assize: python3 {}", shell_word(script));
     }
-    print_indented(&failure.evidence);
+    println!("\n  {} ({} of the runs)", printable(&failure.headline), failure.runs);
+    print_indented(&Vec::from_iter(failure.evidence.iter().filter(|line| !picture.contains(line)).cloned()));
     print_indented(&failure.cause());
     println!("  kind: {}", failure.kind.name());
     println!("  for its maintainer: {}", failure.report);

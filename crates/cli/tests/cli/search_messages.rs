@@ -66,7 +66,7 @@ fn a_search_is_listed_with_its_findings_while_it_runs_and_after_a_kill() {
     let mut search = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(search.stdout.take().unwrap()).lines().map_while(Result::ok);
     let has_found = lines.any(|line| line.contains("found: "));
-    let repeat = lines.next().unwrap_or_default();
+    let repeat = lines.find(|line| line.contains("repeat it")).unwrap_or_default();
     let while_running = bench.assize(&["runs"]);
     let live_page = overview(&bench);
     search.kill().unwrap();

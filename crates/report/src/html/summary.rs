@@ -3,7 +3,7 @@
 use draw::{Markup, html, markup};
 
 use super::{capitalize, lateness_warning, problems, sections, sequence};
-use crate::{RunResults, show, skipped};
+use crate::{Finding, RunResults, show, skipped};
 
 /// The header, and below it the verdict with all its reasons. `None` if no failure has a summary.
 pub(super) fn header(results: &RunResults) -> Option<Markup> {
@@ -11,20 +11,26 @@ pub(super) fn header(results: &RunResults) -> Option<Markup> {
     let summary = failure.summary.as_ref()?;
     let facts = [results.verdict.name(), &results.name, &results.system, &results.testbed, &results.started];
     let facts: Markup = facts.iter().filter(|it| !it.is_empty()).map(|it| markup!("<span>{}</span>", *it)).collect();
-    let details = summary.details.iter().map(|line| markup!("<li>{}</li>", html::prose(line)));
-    let quotes = failure.key_quotes().into_iter().map(problems::evidence_line);
 
     let mut content = markup!("<p class=\"about\"><b>assize</b> {}</p>\n", facts);
     content += markup!("<h1>{}</h1>\n", html::prose(&summary.symptom));
     content += markup!("<p class=\"lead\">{}</p>\n", html::prose(&summary.circumstances));
-    content += html::list("story", details.chain(quotes).collect());
-    if let Some(diagram) = &summary.diagram {
-        content += sequence::diagram(diagram);
-    }
+    content += failure.picture_html();
     if let Some(repeat) = results.repeat.first() {
         content += html::paragraph("what", &capitalize(&repeat.what)) + html::code("command", &repeat.command);
     }
     Some(markup!("<header class=\"bad failure\">\n{}</header>\n{}", content, verdict(results)))
+}
+
+impl Finding {
+    /// What follows the sentences of its summary: details, quotes and the diagram.
+    pub fn picture_html(&self) -> Markup {
+        let Some(summary) = &self.summary else { return Markup::default() };
+        let details = summary.details.iter().map(|line| markup!("<li>{}</li>", html::prose(line)));
+        let quotes = self.key_quotes().into_iter().map(problems::evidence_line);
+        let diagram = summary.diagram.as_ref().map(sequence::diagram).unwrap_or_default();
+        html::list("story", details.chain(quotes).collect()) + diagram
+    }
 }
 
 fn verdict(results: &RunResults) -> Markup {

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::kinds::{self, Kind, Targets};
 use crate::space::BasePlan;
+use crate::space::service_names::ServiceNames;
 use crate::trial::Trial;
 
 /// Who has connected, and to whom.
@@ -35,6 +36,9 @@ pub(crate) struct ServiceGraph {
 pub(crate) struct TestedPart {
     pub from: Option<String>,
     pub node: String,
+    /// For people.
+    #[serde(skip)]
+    pub name: String,
     /// Those with an effect, by kind.
     pub faults: BTreeMap<String, usize>,
 }
@@ -114,10 +118,11 @@ impl ServiceGraph {
     pub(crate) fn tested_parts(&self, plan: &BasePlan) -> Vec<TestedPart> {
         let links = BTreeSet::from_iter(self.links.iter().cloned().chain(self.links_to_break(plan)));
         let nodes = BTreeSet::from_iter(plan.roles.keys().chain(links.iter().flat_map(|(from, to)| [from, to])));
+        let names = ServiceNames::from_plan(plan);
         let mut parts = Vec::new();
         for node in nodes {
             let faults = self.count(|it| it.from.is_none() && it.node == *node);
-            parts.push(TestedPart { from: None, node: node.clone(), faults });
+            parts.push(TestedPart { from: None, node: node.clone(), name: names.node(node), faults });
         }
         for (from, to) in &links {
             let joins_nodes = plan.roles.contains_key(from) && plan.roles.contains_key(to);
@@ -125,7 +130,12 @@ impl ServiceGraph {
                 Some(source) => source == from && it.node == *to,
                 None => joins_nodes && it.kind.fits_on_link() && [from, to].contains(&&it.node),
             });
-            parts.push(TestedPart { from: Some(from.clone()), node: to.clone(), faults });
+            parts.push(TestedPart {
+                from: Some(from.clone()),
+                node: to.clone(),
+                name: names.part(Some(from), to),
+                faults,
+            });
         }
         parts
     }
@@ -140,10 +150,6 @@ impl ServiceGraph {
 }
 
 impl TestedPart {
-    pub(crate) fn name(&self) -> String {
-        part_name(self.from.as_deref(), &self.node)
-    }
-
     /// A search breaks neither the clients nor their links.
     pub(crate) fn is_of_clients(&self) -> bool {
         self.from.as_ref().unwrap_or(&self.node) == "clients"

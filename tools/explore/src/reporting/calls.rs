@@ -7,10 +7,10 @@ use serde::Serialize;
 
 use crate::coverage::Coverage;
 use crate::coverage::calls::{CallImpact, CallOrigin, LinkCall, MAX_CALLS};
-use crate::coverage::services::part_name;
 use crate::kinds::KILL;
 use crate::reporting::summary::listed;
 use crate::space::BasePlan;
+use crate::space::service_names::ServiceNames;
 use crate::strategies::calls::kinds_for;
 
 pub(crate) const STYLE: &str = ".tried-calls td, .tried-calls code { white-space: normal } \
@@ -31,6 +31,9 @@ pub(crate) struct CallSummary {
 struct TestedCall {
     #[serde(flatten)]
     call: LinkCall,
+    /// For people.
+    #[serde(skip)]
+    link: String,
     impact: CallImpact,
     origin: CallOrigin,
     /// The hits of each kind that the failure model has for it.
@@ -40,16 +43,18 @@ struct TestedCall {
 impl CallSummary {
     pub(crate) fn new(plan: &BasePlan, coverage: &Coverage) -> CallSummary {
         let mut summary = CallSummary { is_cut_short: coverage.calls.is_full(), ..CallSummary::default() };
+        let names = ServiceNames::from_plan(plan);
         for profile in coverage.calls.targets(plan, &coverage.services) {
             let call = profile.call.clone();
             if profile.impact == CallImpact::Write && plan.allows(&KILL) && !plan.targets.contains(&call.from) {
-                summary.spared_callers.insert(call.from.clone());
+                summary.spared_callers.insert(names.node(&call.from));
             }
             let kinds = kinds_for(profile, plan).into_iter();
             let faults =
                 BTreeMap::from_iter(kinds.map(|(kind, _)| (kind.name, coverage.calls.tries(&call, kind).hits)));
             if !faults.is_empty() {
-                summary.calls.push(TestedCall { call, impact: profile.impact, origin: profile.origin, faults });
+                let link = names.part(Some(&call.from), &call.to);
+                summary.calls.push(TestedCall { call, link, impact: profile.impact, origin: profile.origin, faults });
             }
         }
         summary.calls.sort_by_key(|call| (call.origin, call.impact));
@@ -88,8 +93,7 @@ impl CallSummary {
 
 impl TestedCall {
     fn row(&self) -> Markup {
-        let LinkCall { from, to, name } = &self.call;
         let faults = Vec::from_iter(self.faults.iter().map(|(kind, hits)| format!("{kind}\u{a0}{hits}"))).join(", ");
-        markup!("<tr><td><code>{}</code></td><td>{}</td><td>{}</td></tr>", name, part_name(Some(from), to), faults)
+        markup!("<tr><td><code>{}</code></td><td>{}</td><td>{}</td></tr>", self.call.name, self.link, faults)
     }
 }

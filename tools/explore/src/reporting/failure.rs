@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use draw::Markup;
 use report::{Finding, FindingKind, RunResults, SequenceDiagram};
 use run::{Folder, RunError};
 use runner::folder::short_path;
@@ -15,13 +16,18 @@ use crate::reporting::summary::{listed, tally};
 use crate::reporting::{bug_report, test_command};
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
+use crate::space::service_names::ServiceNames;
 use crate::trial::Trial;
+
+const DIAGRAM_WIDTH: usize = 100;
 
 /// Failed runs that probably show one bug.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Failure {
-    /// What went wrong, for people.
+    /// The request, the wrong answer and the fault of the smallest run, in the user's own names.
+    pub what_happened: String,
+    /// What went wrong in all its runs, in a few words.
     pub headline: String,
     /// What its runs have in common, by which failures are compared.
     pub symptom: String,
@@ -39,6 +45,9 @@ pub struct Failure {
     pub faults: BTreeMap<String, usize>,
     /// The nodes and links that those faults have hit.
     pub(crate) targets: BTreeSet<String>,
+    /// The same by the names of their services.
+    #[serde(skip)]
+    services: BTreeSet<String>,
     /// Where it has held the threads of test commands, a line each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     held_threads: Vec<String>,
@@ -54,6 +63,9 @@ pub struct Failure {
     pub repeats: Option<bool>,
     /// What else has gone wrong after the same faults.
     pub other_symptoms: Vec<String>,
+    /// The same for people.
+    #[serde(skip)]
+    other_headlines: Vec<String>,
     /// Whether a fault of the smallest run has hit the nodes' first start.
     pub is_in_first_start: bool,
     /// What the disk must lose in a crash: `nothing`, or what `ext4` or `posix` allows. `None` without a crash.
@@ -69,6 +81,12 @@ pub struct Failure {
     /// Whether it comes from named operations of an API, so that its settings are no cause.
     #[serde(skip)]
     names_operations: bool,
+    /// The finding that `what_happened` tells.
+    #[serde(skip)]
+    pub(super) main_finding: Option<Finding>,
+    /// All that the smallest run has to show for it, for the page.
+    #[serde(skip)]
+    pub(super) evidence_html: Markup,
 }
 
 /// Saves the plan and the report of each bug. Those of an earlier part of the search stay.
@@ -84,6 +102,8 @@ pub(crate) fn save_all(
         let group = groups.remove(0);
         let others = Vec::from_iter(groups.extract_if(.., |other| has_same_cause(&group, other)));
         let mut failure = Failure::from_groups(runner.plan, &group, &others);
+        let results = read_results(runner, &group.smallest).unwrap_or_default();
+        failure.add_results(&results);
         let file = save_plan(runner.plan, &failure, &group.smallest, folder)?;
         let report = file.with_extension("md");
         failure.plan = short_path(&file);
@@ -93,9 +113,6 @@ pub(crate) fn save_all(
             plan::secret::write_file(&script, text)?;
             failure.script = Some(short_path(&script));
         }
-        let read = |run: &String| Folder::open(&runner.runs.join(run)).ok()?.read_json::<RunResults>("results.json");
-        let results = failure.run.as_ref().and_then(read).unwrap_or_default();
-        failure.diagram = results.diagram_of(failure.kind, &failure.symptom).cloned();
         plan::secret::write_file(&report, bug_report::render(&failure, &results, &group.smallest.case, runner))?;
         failures.push(failure);
     }
@@ -105,11 +122,16 @@ pub(crate) fn save_all(
 /// Saves the plan of the first kept run with a symptom, as it is.
 pub(crate) fn save_first(runner: &TrialRunner<'_>, folder: &Path, trials: &[Trial], symptom: &str) -> Option<Failure> {
     let trial = trials.iter().find(|trial| trial.run.is_some() && trial.symptoms().any(|it| it == symptom))?;
-    let failure = Failure::from_groups(runner.plan, &FailureGroup::new(symptom, trial.clone()), &[]);
+    let mut failure = Failure::from_groups(runner.plan, &FailureGroup::new(symptom, trial.clone()), &[]);
+    failure.add_results(&read_results(runner, trial).unwrap_or_default());
     // If the disk is full, the run's own plan still repeats it on this machine.
     let of_run = runner.runs.join(trial.run.as_ref()?).join("plan.toml");
     let file = save_plan(runner.plan, &failure, trial, folder).unwrap_or(of_run);
     Some(Failure { plan: short_path(&file), ..failure })
+}
+
+fn read_results(runner: &TrialRunner<'_>, trial: &Trial) -> Option<RunResults> {
+    Folder::open(&runner.runs.join(trial.run.as_ref()?)).ok()?.read_json("results.json")
 }
 
 /// Whether another symptom comes from the same places. Faults at fixed times do not show that.
@@ -150,6 +172,15 @@ fn fault_names(case: &Case) -> impl Iterator<Item = String> {
     case.effective_faults().map(class)
 }
 
+fn hit_services(plan: &BasePlan, case: &Case) -> BTreeSet<String> {
+    let names = ServiceNames::from_plan(plan);
+    let mut services = BTreeSet::new();
+    for fault in case.effective_faults() {
+        services.extend(fault.nodes.iter().map(|node| names.part(fault.name_in("from"), node)));
+    }
+    services
+}
+
 fn disk_assumption(plan: &BasePlan, trial: &Trial) -> Option<&'static str> {
     if trial.case.effective_faults().all(|fault| !fault.kind.loses_unsynced_writes()) {
         return trial.case.effective_faults().any(|fault| fault.kind.is_crash()).then_some("nothing");
@@ -162,8 +193,10 @@ impl Failure {
     fn from_groups(plan: &BasePlan, group: &FailureGroup, others: &[FailureGroup]) -> Failure {
         let FailureGroup { symptom, smallest, repeats, .. } = group;
         let signature = smallest.signature(symptom);
+        let with_other_symptom = || others.iter().filter(|other| other.symptom != *symptom);
         let workload_fault = smallest.api_finding(symptom).and_then(|finding| finding.fault.clone());
         Failure {
+            what_happened: smallest.headline(symptom),
             headline: smallest.headline(symptom),
             symptom: symptom.clone(),
             kind: signature.kind,
@@ -175,26 +208,54 @@ impl Failure {
             runs: BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| &it.trials)).len(),
             faults: tally(fault_names(&smallest.case).chain(workload_fault)),
             targets: smallest.case.effective_faults().flat_map(DrawnFault::targets).collect(),
+            services: hit_services(plan, &smallest.case),
             held_threads: test_command::held_threads(smallest),
             settings: smallest.case.settings.clone(),
             seed: smallest.case.seed,
             plan: String::new(),
             run: smallest.run.clone(),
             repeats: *repeats,
-            other_symptoms: others.iter().map(|it| it.symptom.clone()).filter(|other| other != symptom).collect(),
+            other_symptoms: with_other_symptom().map(|it| it.symptom.clone()).collect(),
+            other_headlines: with_other_symptom().map(|it| it.smallest.headline(&it.symptom)).collect(),
             is_in_first_start: smallest.has_fault_before_load && !smallest.case.uses_saved_start,
             disk: disk_assumption(plan, smallest).map(String::from),
             report: String::new(),
             script: None,
             names_operations: smallest.case.names_operations(),
             diagram: None,
+            main_finding: None,
+            evidence_html: Markup::default(),
         }
+    }
+
+    /// Adds what only the folder of the smallest run has.
+    fn add_results(&mut self, results: &RunResults) {
+        self.diagram = results.diagram_of(self.kind, &self.symptom).cloned();
+        self.evidence_html = results.evidence_html(&self.symptom);
+        // The search has its own text for the symptom of a history.
+        let of_kind = || results.findings.iter().find(|finding| finding.kind == self.kind);
+        let finding = results
+            .failure_with_signature(&self.symptom)
+            .or_else(|| results.failure_with_signature(&of_kind()?.signature().text));
+        if let Some(finding) = finding {
+            self.what_happened = results.what_happened(finding);
+            self.main_finding = Some(finding.clone());
+        }
+    }
+
+    /// The lines that follow `what_happened`: details, and a short diagram.
+    pub fn picture_text(&self) -> Vec<String> {
+        let Some(summary) = self.main_finding.as_ref().and_then(|finding| finding.summary.as_ref()) else {
+            return self.diagram_text();
+        };
+        let mut lines = summary.details.clone();
+        lines.extend(summary.diagram.iter().flat_map(|diagram| diagram.to_text(DIAGRAM_WIDTH)));
+        lines
     }
 
     /// The lines of its diagram; empty if it has none.
     pub fn diagram_text(&self) -> Vec<String> {
-        const WIDTH: usize = 100;
-        self.diagram.as_ref().map(|diagram| diagram.to_text(WIDTH)).unwrap_or_default()
+        self.diagram.as_ref().map(|diagram| diagram.to_text(DIAGRAM_WIDTH)).unwrap_or_default()
     }
 
     /// The faults and settings of the minimised run, one line each.
@@ -206,7 +267,7 @@ impl Failure {
             lines.clear();
         }
         lines.extend(self.held_threads.iter().cloned());
-        lines.extend(listed("targets", self.targets.iter().cloned()));
+        lines.extend(listed("targets", self.services.iter().cloned()));
         lines.extend(
             (!settings.is_empty() && !self.names_operations).then(|| format!("settings: {}", settings.join(" "))),
         );
@@ -218,7 +279,7 @@ impl Failure {
             "ext4" => "disk: the power cut loses unsynced changes, as ext4 may with its default options".into(),
             _ => "disk: the power cut loses unsynced changes in any order that POSIX allows; ext4 is stricter".into(),
         }));
-        lines.extend(self.other_symptoms.iter().map(|symptom| format!("also seen: {symptom}")));
+        lines.extend(self.other_headlines.iter().map(|headline| format!("also seen: {headline}")));
         match self.repeats {
             Some(true) => {}
             Some(false) => lines.push("it did not fail again when it was repeated".into()),

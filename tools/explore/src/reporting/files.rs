@@ -19,7 +19,7 @@ pub(crate) fn write_progress(
     folder: &Path,
 ) -> io::Result<()> {
     write_api_record(runner, folder)?;
-    replace(folder, "report.html", &page::render(summary, trials, &runner.runs))?;
+    replace(folder, "report.html", &page::render(summary, trials))?;
     replace(folder, IndexedSearch::PROGRESS_FILE, &summary.to_json())
 }
 
@@ -29,7 +29,7 @@ pub(crate) fn write_result(
     runner: &TrialRunner<'_>,
     folder: &Path,
 ) -> io::Result<()> {
-    replace(folder, "report.html", &page::render(summary, trials, &runner.runs))?;
+    replace(folder, "report.html", &page::render(summary, trials))?;
     write_api_record(runner, folder)?;
     replace(folder, "summary.json", &summary.to_json())?;
     match fs::remove_file(folder.join(IndexedSearch::PROGRESS_FILE)) {

@@ -1,10 +1,9 @@
 //! The page of a search: its failures, and whether it still reaches anything new.
 
-use std::path::Path;
 use std::sync::LazyLock;
 
 use draw::{Axis, Chart, Markup, html, markup};
-use report::RunResults;
+use report::{Finding, RunResults};
 use runner::folder::shell_word;
 
 use crate::reporting::failure::Failure;
@@ -12,19 +11,40 @@ use crate::reporting::summary::{ExploreSummary, counted};
 use crate::reporting::{calls, service_map};
 use crate::trial::Trial;
 
-static STYLE: LazyLock<String> = LazyLock::new(|| {
-    format!(
-        "{}{}{}.plot .failed {{ fill: var(--bad); opacity: .35 }} .problem .lead {{ margin-bottom: 4px }}\n",
-        RunResults::STYLE,
-        calls::STYLE,
-        service_map::STYLE
-    )
-});
+const OWN_STYLE: &str = "\
+.plot .failed { fill: var(--bad); opacity: .35 }
+header.bad h1 { font-size: 27px; letter-spacing: 0; margin: 0 0 14px } header.bad .about { margin-bottom: 14px }
+.finding { margin-bottom: 48px } .finding > .lead { font-size: 21px; max-width: none }
+.finding > .story { list-style: none; padding: 0 } .finding > .story li { margin: 0; white-space: pre-wrap }
+.finding > .sequence { max-width: none } .finding > .sequence li { padding: 2px 0 }
+";
 
-/// `runs` has the folders of the runs that are kept.
-pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial], runs: &Path) -> String {
-    let class = ["good", "bad", "warning"][usize::from(summary.exit_code())];
-    let facts = [summary.name.as_str(), &summary.fault_kinds.join(", "), &format!("assize {}", summary.version)];
+static STYLE: LazyLock<String> =
+    LazyLock::new(|| [RunResults::STYLE, calls::STYLE, service_map::STYLE, OWN_STYLE].concat());
+
+pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial]) -> String {
+    let body = header(summary)
+        + html::section("services", "Where the faults went", service_map::render(&summary.services))
+        + html::section("calls", "Calls between services", summary.calls.to_html())
+        + html::section("progress", "Progress", progress(trials))
+        + html::section("method", "What was tested", html::list("", lines(&summary.details())));
+    html::page(&format!("{}: {}", summary.name, summary.headline()), &STYLE, body)
+}
+
+fn header(summary: &ExploreSummary) -> Markup {
+    let facts = [summary.name.as_str(), &format!("assize {}", summary.version)];
+    let headline = summary.headline();
+    let lead = html::paragraph("lead", &headline);
+    let failures: Markup = summary.failures.iter().map(failure).collect();
+    let content = markup!("<div id=\"failures\">{}</div>\n", failures) + figures(summary);
+    match summary.exit_code() {
+        0 => html::header("good", "assize explore", &facts, "No failure", lead + content),
+        1 => html::header("bad", "assize explore", &facts, &headline, content),
+        _ => html::header("warning", "assize explore", &facts, "Undecided", lead + content),
+    }
+}
+
+fn figures(summary: &ExploreSummary) -> Markup {
     let figures = [
         ("Runs", summary.runs),
         ("Passed", summary.passed),
@@ -34,41 +54,26 @@ pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial], runs: &Path) ->
     ];
     let figures: Markup =
         figures.iter().map(|(name, count)| markup!("<div><dt>{}</dt><dd>{}</dd></div>", *name, *count)).collect();
-    let headline = match summary.failures.len() {
-        0 => ["No failure", "Failed", "Undecided"][usize::from(summary.exit_code())].into(),
-        count => counted(count, "failure"),
-    };
-    let lead = html::paragraph("lead", &summary.headline()) + markup!("<dl class=\"figures\">{}</dl>\n", figures);
-    let body = html::header(class, "assize explore", &facts, &headline, lead)
-        + html::section("failures", "Failures", summary.failures.iter().map(|it| failure(it, runs)).collect())
-        + html::section("services", "Where the faults went", service_map::render(&summary.services))
-        + html::section("calls", "Calls between services", summary.calls.to_html())
-        + html::section("progress", "Progress", progress(trials))
-        + html::section("method", "What was tested", html::list("", lines(&summary.details())));
-    html::page(&format!("{}: {}", summary.name, summary.headline()), &STYLE, body)
+    markup!("<dl class=\"figures\">{}</dl>\n", figures)
 }
 
 fn lines(lines: &[String]) -> Markup {
     lines.iter().map(|line| markup!("<li>{}</li>", html::prose(line))).collect()
 }
 
-fn failure(failure: &Failure, runs: &Path) -> Markup {
-    let read =
-        |run: &String| RunResults::from_json(&std::fs::read_to_string(runs.join(run).join("results.json")).ok()?).ok();
-    let evidence = failure.run.as_ref().and_then(read).map(|results| results.evidence_html(&failure.symptom));
-    let link = failure
-        .run
-        .as_ref()
-        .map(|run| markup!(r#"; <a href="runs/{}/report.html">the report of the smallest</a>"#, run));
-    markup!(
-        "<article class=\"problem\"><p class=\"lead\">{}</p><p class=\"what\">Seen in {}{}</p>{}{}{}</article>\n",
-        html::prose(&failure.headline),
-        counted(failure.runs, "run"),
-        link,
-        html::list("story", lines(&failure.cause())),
-        evidence.filter(|it| !it.is_empty()).unwrap_or_else(|| html::list("story", html::items(&failure.evidence))),
-        html::code("command", &format!("assize run {}", shell_word(&failure.plan))),
-    )
+fn failure(failure: &Failure) -> Markup {
+    let link = failure.run.as_ref().map(|run| markup!(r#"; <a href="runs/{}/report.html">this run's report</a>"#, run));
+    let mut evidence = failure.evidence_html.clone();
+    if evidence.is_empty() {
+        evidence = html::list("story", html::items(&failure.evidence));
+    }
+    let content = markup!("<p class=\"lead\">{}</p>", html::prose(&failure.what_happened))
+        + failure.main_finding.as_ref().map(Finding::picture_html).unwrap_or_default()
+        + html::code("command", &format!("assize run {}", shell_word(&failure.plan)))
+        + markup!("<p class=\"what\">Seen in {}{}</p>", counted(failure.runs, "run"), link)
+        + html::list("story", lines(&failure.cause()))
+        + markup!("<details><summary>Evidence: {}</summary>{}</details>", html::prose(&failure.headline), evidence);
+    markup!("<article class=\"problem finding\">{}</article>\n", content)
 }
 
 /// The coverage curve. If it is flat, more time will not help, but a wider plan may.

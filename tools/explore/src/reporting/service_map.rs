@@ -26,7 +26,7 @@ const MAX_NAME_CHARACTERS: usize = 16;
 const MAX_DRAWN_NODES: usize = 12;
 
 pub(crate) fn render(parts: &[TestedPart]) -> Markup {
-    let row = |part: &TestedPart| markup!("<tr><td>{}</td><td>{}</td></tr>", part.name(), faults(part));
+    let row = |part: &TestedPart| markup!("<tr><td>{}</td><td>{}</td></tr>", part.name, faults(part));
     let rows = parts.iter().filter(|part| !part.is_of_clients()).map(row).collect();
     markup!(
         "<div class=\"services\">{}</div>{}",
@@ -58,7 +58,7 @@ fn picture(parts: &[TestedPart]) -> Option<Markup> {
             (0.3 * start.0 + 0.7 * tip.0, 0.3 * start.1 + 0.7 * tip.1 + 4.0)
         } else {
             svg.rect(class(part), (x - BOX.0 / 2.0, y - BOX.1 / 2.0), BOX).tooltip(&faults(part));
-            svg.text("", (x, y - 3.0), &draw::shorten(&part.node, MAX_NAME_CHARACTERS));
+            svg.text("", (x, y - 3.0), &draw::shorten(&part.name, MAX_NAME_CHARACTERS));
             (x, y + 14.0)
         };
         if !part.is_of_clients() {

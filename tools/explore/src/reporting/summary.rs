@@ -16,6 +16,7 @@ use crate::reporting::failure::Failure;
 use crate::reporting::test_command::TestCommandSummary;
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
+use crate::space::service_names::ServiceNames;
 use crate::trial::{Outcome, Trial};
 
 /// How many executables and libraries the details name.
@@ -66,6 +67,8 @@ pub struct ExploreSummary {
     pub seconds_by_part: BTreeMap<String, f64>,
     /// The system calls of each node, and of the programs beside the `clients`.
     pub calls_by_node: BTreeMap<String, u64>,
+    #[serde(skip)]
+    names: ServiceNames,
     /// What could be changed to make the search faster.
     pub hints: Vec<String>,
     /// The faults that had an effect.
@@ -151,6 +154,7 @@ impl ExploreSummary {
             run_seconds: trials.iter().fold(0.0, |sum, trial| sum + trial.seconds),
             seconds_by_part: coverage.costs.seconds_by_part(),
             calls_by_node: coverage.costs.calls_by_node(),
+            names: ServiceNames::from_plan(plan),
             hints: coverage.costs.hints(plan),
             faults: faults_by_kind.values().sum(),
             faults_by_kind,
@@ -272,7 +276,7 @@ impl ExploreSummary {
         lines.extend(self.failovers.line());
         let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
         if !self.fault_kinds.is_empty() {
-            lines.extend(listed("not yet targeted", untested.map(TestedPart::name)));
+            lines.extend(listed("not yet targeted", untested.map(|part| part.name.clone())));
         }
         lines.extend(self.calls.lines());
         lines.extend(self.failed_actions.iter().map(|error| format!("an action is hardly tested: {error}")));
@@ -301,9 +305,12 @@ impl ExploreSummary {
         }
         lines.extend(self.unreached_assertions.iter().map(|it| format!("never reached or never true: {it}")));
         lines.extend(self.undecided_lines());
-        lines.extend(listed("time", percentages(self.seconds_by_part.iter().map(|(part, seconds)| (part, *seconds)))));
+        lines.extend(listed(
+            "time",
+            percentages(self.seconds_by_part.iter().map(|(part, seconds)| (part.clone(), *seconds))),
+        ));
         if self.calls_by_node.values().filter(|calls| **calls > 0).count() > 1 {
-            let calls = self.calls_by_node.iter().map(|(node, calls)| (node, *calls as f64));
+            let calls = self.calls_by_node.iter().map(|(node, calls)| (self.names.node(node), *calls as f64));
             lines.extend(listed("system calls", percentages(calls)));
         }
         lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
@@ -369,7 +376,7 @@ fn examples(trials: &[Trial]) -> BTreeMap<String, String> {
 }
 
 /// Each name with its share, like `boot 12 %`, the largest first. Those below 1 % are left out.
-fn percentages<'a>(amounts: impl Iterator<Item = (&'a String, f64)>) -> impl Iterator<Item = String> {
+fn percentages(amounts: impl Iterator<Item = (String, f64)>) -> impl Iterator<Item = String> {
     let mut amounts = Vec::from_iter(amounts);
     let percent = amounts.iter().map(|(_, amount)| amount).sum::<f64>() / 100.0;
     amounts.retain(|(_, amount)| *amount >= percent);

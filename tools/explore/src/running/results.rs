@@ -77,6 +77,7 @@ fn read_failures(trial: &mut Trial, results: &RunResults, load_start_ns: u64) {
     for finding in &mut trial.findings {
         finding.evidence.clear();
         finding.diagram = None;
+        finding.summary = None;
     }
 }
 

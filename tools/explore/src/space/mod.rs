@@ -4,6 +4,7 @@
 //! - `render`: the plain plan of a case, with its `thin_load`.
 //! - `restarts`: the upgrades of its schedule.
 //! - `saved`: the case of a plan that is a saved failure.
+//! - `service_names`: what people call its nodes.
 //! - `stored`: whether a stored search had the same plan.
 
 mod failure_model;
@@ -12,6 +13,7 @@ mod read;
 mod render;
 mod restarts;
 mod saved;
+pub(crate) mod service_names;
 mod stored;
 mod thin_load;
 

@@ -26,7 +26,7 @@ fn found_by_searches(site: Site<'_>) -> Markup {
         };
         markup!(
             "<tr><td class=\"wide\">{}<small>{}</small>{}</td><td class=\"tight\">{}</td><td class=\"tight\">{}</td></tr>\n",
-            html::prose(smallest.headline()),
+            super::searches::describe(smallest),
             search.name,
             repeat(&smallest.plan),
             group.iter().map(occurrence).collect::<Markup>(),

@@ -32,7 +32,7 @@ fn finding(site: Site<'_>, search: &IndexedSearch, failure: &SearchFailure) -> M
     let report = search.run_folder(failure).map(|run| site.file_link(&format!("{run}/report.html"), "report"));
     markup!(
         "<tr><td class=\"wide\">{}{}</td><td class=\"number\" data-name=\"runs\">{}</td><td class=\"tight\">{}</td></tr>\n",
-        html::prose(failure.headline()),
+        searches::describe(failure),
         failures::repeat(&failure.plan),
         failure.runs,
         report,

@@ -1,7 +1,7 @@
 //! The searches of `assize explore`, each with a link to its page.
 
 use draw::{Markup, html, markup};
-use run_index::IndexedSearch;
+use run_index::{IndexedSearch, SearchFailure};
 
 use super::{or_else, running_searches, status};
 use crate::site::{Page, Site};
@@ -28,4 +28,13 @@ pub fn table(site: Site<'_>, searches: &[IndexedSearch]) -> Markup {
 
 pub fn link(site: Site<'_>, search: &IndexedSearch) -> Markup {
     site.file_link(&format!("{}/report.html", search.folder), search.folder.trim_start_matches("explore/"))
+}
+
+/// What happened in one run, and below it what all runs with the failure have in common.
+pub fn describe(failure: &SearchFailure) -> Markup {
+    let headline = html::prose(failure.headline());
+    if failure.what_happened.is_empty() {
+        return headline;
+    }
+    markup!("{}<small>{}</small>", html::prose(&failure.what_happened), headline)
 }

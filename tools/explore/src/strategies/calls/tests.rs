@@ -103,7 +103,7 @@ fn stored_trials_restore_the_coverage() {
     let expected = [
         "calls of requests tried: 2 of 2, and 1 in every way",
         "background calls tried: 0 of 1, and 0 in every way",
-        "not killed after their writes, because `system.services` or `explore.nodes` spares them: n1",
+        "not killed after their writes, because `system.services` or `explore.nodes` spares them: web",
     ];
     assert_eq!(CallSummary::new(&plan, &resumed).lines(), expected);
 }
