@@ -137,6 +137,8 @@ pub struct DriverProperties {
     pub can_delete: bool,
     /// Whether its clients serve the workload `watch`.
     pub can_watch: bool,
+    /// How reports name its requests: a template like `SET {key} {value}` for each function.
+    pub request_templates: Vec<(&'static str, String)>,
 }
 
 /// The capability of a [`Driver`] whose clients can use TLS.

@@ -154,7 +154,14 @@ fn report(run: &Path, open: bool) -> CliResult {
     let folder = ::run::Folder::open(run).map_err(RunError::from)?;
     let exit_code = match ::audit::AuditReport::rewrite(&folder)? {
         Some(audit) => audit.exit_code,
-        None => runner::analysis::write_reports(&::run::REGISTRY, &folder)?.exit_code,
+        None => {
+            let results = runner::analysis::write_reports(&::run::REGISTRY, &folder)?;
+            // Standard output has only the path, for scripts.
+            if let Some(failure) = results.main_failure() {
+                eprintln!("{}", results.what_happened(failure));
+            }
+            results.exit_code
+        }
     };
     let file = folder.file("report.html");
     println!("{}", file.display());

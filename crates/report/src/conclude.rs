@@ -60,6 +60,8 @@ impl RunResults {
                 (false, true) if show::is_workload_rules(model) => {
                     "not known whether it keeps the rules of its workload".to_string()
                 }
+                (false, true) if model == "expected-answers" => "not known whether the answers are as expected".into(),
+                (false, true) if !show::is_adjective(model) => format!("not known whether `{model}` holds"),
                 (true, true) => format!("not {model}"),
                 (false, true) => format!("not known whether it is {model}"),
                 (true, false) => format!("`{model}` does not hold"),

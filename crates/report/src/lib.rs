@@ -58,7 +58,7 @@ pub use results::{
 pub use review::{MetricTable, Review, TaskAttempt};
 pub use sequence::{BlamedRequest, SequenceDiagram, SequenceRow, SequenceRowKind};
 pub use servers::ServerResults;
-pub use show::{capitalize, show_rate};
+pub use show::{capitalize, show_rate, wrap};
 pub use skipped::SkippedFault;
 pub use stress::{Overload, Stress};
 pub use summary::FindingSummary;

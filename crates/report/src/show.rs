@@ -109,6 +109,11 @@ pub(crate) fn is_workload_rules(model: &str) -> bool {
     model == "jepsen"
 }
 
+/// Whether "it is MODEL" is a sentence, as with `serializable` and unlike with `snapshot-isolation`.
+pub(crate) fn is_adjective(model: &str) -> bool {
+    ["able", "al", "consistent", "atomic", "specified", "once"].iter().any(|ending| model.ends_with(ending))
+}
+
 /// The summary of a run in which all went well; `None` if there are reasons to show instead.
 pub(crate) fn success(results: &RunResults) -> Option<String> {
     if results.checks.is_empty() || results.reasons.iter().any(|reason| !is_lateness_warning(results, reason)) {
@@ -214,7 +219,7 @@ pub(crate) fn shared(fault: &Fault) -> String {
 }
 
 /// Printable lines of at most `width` characters, unless a word is longer.
-pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
+pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in printable(text).split_whitespace() {
         match lines.last_mut() {

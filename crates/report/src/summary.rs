@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::show::capitalize;
+use crate::show::{capitalize, printable};
 use crate::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults, SequenceDiagram, Verdict};
 
 const MAX_QUOTES: usize = 3;
@@ -26,10 +26,11 @@ pub struct FindingSummary {
 impl RunResults {
     /// A finding in a few sentences of plain text, with the user's names in backticks.
     pub fn what_happened(&self, finding: &Finding) -> String {
-        match &self.explaining(finding).summary {
+        let text = match &self.explaining(finding).summary {
             Some(summary) => format!("{} {}", summary.symptom, summary.circumstances),
             None => format!("{}.", capitalize(&finding.sentence())),
-        }
+        };
+        printable(&text)
     }
 
     /// The failure that a report begins with. `None` unless the run failed and has a summary.

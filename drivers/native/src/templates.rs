@@ -95,6 +95,16 @@ impl Templates<String> {
         Templates(std::array::from_fn(|index| section.get(Action::ALL[index].name())))
     }
 
+    /// The name of each action, with the plan's template or else the default.
+    pub fn texts(
+        &self,
+        data: DataType,
+        default: fn(DataType, Action) -> Option<&'static str>,
+    ) -> Vec<(&'static str, String)> {
+        let text = |action| self.get(action).map(String::as_str).or_else(|| default(data, action));
+        Action::ALL.iter().filter_map(|action| Some((action.name(), text(*action)?.to_string()))).collect()
+    }
+
     /// The default `delete` fits only the default `read` and `write`.
     fn knows_delete(&self) -> bool {
         let has = |action| self.get(action).is_some();

@@ -116,6 +116,7 @@ impl Driver for PostgresDriver {
         properties.needs_setup = true;
         properties.can_delete = self.0.statements.get(Action::Delete).is_some();
         properties.keeps_error_texts = true;
+        properties.request_templates = self.0.configured_sql.texts(self.0.data, statement::default);
         properties
     }
 

@@ -110,6 +110,9 @@ impl Driver for RespDriver {
         properties.needs_setup = true;
         properties.can_delete = self.0.commands.get(Action::Delete).is_some();
         properties.keeps_error_texts = true;
+        properties.request_templates = self.0.configured_commands.texts(self.0.data, command::default);
+        // The start of a script says less than the name of its function.
+        properties.request_templates.retain(|(_, text)| !text.starts_with("EVAL"));
         properties
     }
 

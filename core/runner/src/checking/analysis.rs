@@ -37,7 +37,9 @@ mod findings;
 mod lost_writes;
 mod mentions;
 mod servers;
+mod service_names;
 mod steps;
+mod summary;
 mod timeline;
 
 /// Analyzes a run folder and writes `results.json`, `report.html` and `junit.xml` into it.
@@ -217,7 +219,8 @@ impl StoredRun {
             }
             self.conclude(&mut results, evidence.checks);
             self.add_timeline(&mut results, &[], None);
-            self.add_diagrams(&mut results);
+            let traffic = self.add_diagrams(&mut results);
+            self.add_summaries(&mut results, &[], traffic.as_ref());
             drop_untested_faults(&mut results, &evidence.untested_faults);
             return Ok(results);
         }
@@ -258,7 +261,8 @@ impl StoredRun {
             Vec::from_iter(lost.finding().map(|_| first_loss.unwrap_or_default()).into_iter().chain(anomalies));
         self.add_timeline(&mut results, &witnesses, None);
         self.blame_requests(&mut results, &witnesses);
-        self.add_diagrams(&mut results);
+        let traffic = self.add_diagrams(&mut results);
+        self.add_summaries(&mut results, &check.anomalies, traffic.as_ref());
         drop_untested_faults(&mut results, &evidence.untested_faults);
         Ok(results)
     }

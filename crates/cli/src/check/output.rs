@@ -45,6 +45,7 @@ struct RunVerdict {
     /// The verdict on the recorded operations alone.
     history_verdict: Verdict,
     has_task_findings: bool,
+    what_happened: Option<String>,
 }
 
 /// Describes a certificate in the output.
@@ -204,6 +205,7 @@ impl FileVerdict {
             exit_code,
             history_verdict,
             has_task_findings,
+            what_happened: results.main_failure().map(|failure| results.what_happened(failure)),
         };
         FileVerdict { report, run: Some(run), ..self }
     }
@@ -312,6 +314,9 @@ impl FileVerdict {
                 println!("  the recorded operations: {history_verdict}");
             }
             None => println!("{file}: {workload}: {history_verdict}"),
+        }
+        if let Some(RunVerdict { what_happened: Some(text), .. }) = &self.run {
+            println!("  {text}");
         }
         if let Some(remark) = &self.remark {
             println!("  {remark}");

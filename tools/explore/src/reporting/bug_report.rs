@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use report::AnomalyType::{BrokenRule, IgnoredPrecondition, ListMismatch, RequestRace, StaleCache};
-use report::{FindingCategory, FindingKind, RunResults};
+use report::{FindingCategory, FindingKind, RunResults, SequenceDiagram};
 use runner::folder::shell_word;
 use virtual_backend::RECENT_CALLS_FILE;
 
@@ -13,6 +13,8 @@ use crate::kinds;
 use crate::reporting::failure::Failure;
 use crate::running::{TrialRunner, symptoms};
 
+/// A code block does not wrap by itself.
+const WIDTH: usize = 96;
 const MAX_CALLS: usize = 25;
 /// These come often, and would crowd out the calls on files and sockets.
 const IRRELEVANT_CALLS: [&str; 4] = ["futex", "getrandom", "sched_yield", "fstat"];
@@ -23,12 +25,14 @@ const MAX_EVIDENCE_LINES: usize = 16;
 const AFTER_FAULT_SECONDS: f64 = 0.001;
 
 pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runner: &TrialRunner<'_>) -> String {
-    let mut text = format!("# Bug report\n\n{}", block(&[format!("{}: {}", runner.plan.name, failure.headline)]));
+    let mut text = first_screen(failure, results, &runner.plan.name);
     let versions = results.versions.iter().map(|fact| format!("{}: {}", fact.name, fact.value));
     text += &section("Versions", &Vec::from_iter(versions));
     text += &format!("## Expected\n\n{}\n\n", expectation(failure.kind));
     text += &section("Seen", &observations(failure, results));
-    text += &section("The requests and their calls", &failure.diagram_text());
+    if overview(failure, results) != failure.diagram.as_ref() {
+        text += &section("All their calls", &failure.diagram_text());
+    }
     text += &section("Conditions", &failure.cause());
     let mut faults = Vec::from_iter(&results.faults);
     faults.sort_by(|a, b| a.start.total_cmp(&b.start));
@@ -44,16 +48,34 @@ pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runne
         let calls = runner.inspect_at(case, fault.start + AFTER_FAULT_SECONDS, |run| last_calls(run, fault));
         text += &section(&format!("The last system calls before {:.3} s", fault.start), &calls.unwrap_or_default());
     }
+    if let Some(fault) = moment {
+        text += "## The files of that moment\n\n\
+                 After you have repeated the run, this leaves them in `runs/replay/latest/nodes/*/data`. They are\n\
+                 not redacted, so look for secrets before you share them.\n\n";
+        text += &block(&[format!("assize replay runs/latest --until {:.6}s", fault.start + AFTER_FAULT_SECONDS)]);
+    }
+    text.trim_end().to_string() + "\n"
+}
+
+/// What happened, its picture, and the commands that repeat it.
+fn first_screen(failure: &Failure, results: &RunResults, plan_name: &str) -> String {
+    let mut text = "# Bug report\n\n".to_string();
+    if let Some(finding) = results.failure_with_signature(&failure.symptom) {
+        text += &block(&report::wrap(&results.what_happened(finding), WIDTH));
+    }
+    text += &block(&[format!("{plan_name}: {}", failure.headline)]);
+    if let Some(diagram) = overview(failure, results) {
+        text += &section("The requests and their calls", &diagram.to_text(WIDTH));
+    }
     if let Some(script) = &failure.script {
         text += &section("Without assize", &[format!("python3 {} URL 'Authorization: ...'", shell_word(script))]);
     }
     text += &section("Repeating it", &[format!("assize run {}", shell_word(&failure.plan))]);
-    if let Some(fault) = moment {
-        text += "This then leaves the files of that moment in `runs/replay/latest/nodes/*/data`. They are not\n\
-                 redacted, so look for secrets before you share them.\n\n";
-        text += &block(&[format!("assize replay runs/latest --until {:.6}s", fault.start + AFTER_FAULT_SECONDS)]);
-    }
-    text.trim_end().to_string() + "\n"
+    text
+}
+
+fn overview<'r>(failure: &Failure, results: &'r RunResults) -> Option<&'r SequenceDiagram> {
+    results.failure_with_signature(&failure.symptom)?.summary.as_ref()?.diagram.as_ref()
 }
 
 /// The diagram takes their place, unless a disk is involved.

@@ -130,7 +130,7 @@ fn written_value(request: &history::Request) -> Option<String> {
     (request.function.is_mutation() && request.argument != history::NIL).then(|| request.argument.to_string())
 }
 
-fn request_line(invocation: Value<'_>) -> Option<String> {
+pub(super) fn request_line(invocation: Value<'_>) -> Option<String> {
     match invocation.get("send") {
         Some(step) => Some(Vec::from_iter(step.items().take(2).filter_map(Value::word)).join(" ")),
         None => invocation.get("request")?.word().map(String::from),

@@ -5,15 +5,15 @@
 //! 3. `selection` chooses the calls to draw.
 //! 4. `rows` lays them out, with the faults.
 
-use std::collections::BTreeMap;
-
 use base::Time;
 use calls::CallProtocol;
 use report::{BlamedRequest, RunResults, SequenceDiagram};
 
 use self::origins::CallContext;
+pub(super) use self::rows::fault_title;
 use super::StoredRun;
 use super::blame::ClientOperation;
+use super::service_names::ServiceNames;
 use crate::run_folder::calls::{self as call_file, CLIENTS, CallRecord};
 use crate::run_folder::record::FaultRecord;
 
@@ -27,51 +27,58 @@ mod tests;
 const MAX_DIAGRAMS: usize = 20;
 
 impl StoredRun {
-    pub(super) fn add_diagrams(&self, results: &mut RunResults) {
+    /// Returns what they were made from.
+    pub(super) fn add_diagrams(&self, results: &mut RunResults) -> Option<RecordedTraffic<'_>> {
         let failures =
             Vec::from_iter(results.findings.iter_mut().filter(|it| it.is_failure() && !it.requests.is_empty()));
         if failures.is_empty() {
-            return;
+            return None;
         }
         let calls = call_file::read(&self.folder);
         if calls.is_empty() {
-            return;
+            return None;
         }
         let mut traffic = RecordedTraffic::new(calls, self.client_operations().collect(), &self.faults);
-        traffic.service_names = self.service_names();
+        traffic.service_names = ServiceNames::from_deployment(self.plan.system.info());
         for finding in failures.into_iter().take(MAX_DIAGRAMS) {
             finding.diagram = traffic.diagram(&finding.requests).map(Box::new);
         }
-    }
-
-    fn service_names(&self) -> BTreeMap<String, String> {
-        let info = self.plan.system.info();
-        let name = |node: base::NodeId| {
-            let role = info.role_of(node).filter(|role| !role.name.is_empty())?;
-            let name = if role.nodes.len() == 1 { role.name.clone() } else { format!("{} {node}", role.name) };
-            Some((node.to_string(), name))
-        };
-        base::NodeId::all(info.nodes).skip(info.node_names.len()).filter_map(name).collect()
+        Some(traffic)
     }
 }
 
+/// A call with the text of its arrow.
+pub(super) struct LabelledCall<'r> {
+    pub call: &'r CallRecord,
+    pub label: String,
+}
+
 /// What all diagrams of a run are made from.
-struct RecordedTraffic<'r> {
+pub(super) struct RecordedTraffic<'r> {
     /// In order of sending.
     calls: Vec<CallRecord>,
     /// One for each call.
     contexts: Vec<CallContext>,
     operations: Vec<ClientOperation>,
     faults: &'r [FaultRecord],
-    /// For nodes that have only a number and a role.
-    service_names: BTreeMap<String, String>,
+    service_names: ServiceNames,
 }
 
 impl<'r> RecordedTraffic<'r> {
     fn new(mut calls: Vec<CallRecord>, operations: Vec<ClientOperation>, faults: &'r [FaultRecord]) -> Self {
         calls.sort_by_key(|call| call.sent);
         let contexts = origins::contexts(&calls, faults);
-        RecordedTraffic { calls, contexts, operations, faults, service_names: BTreeMap::new() }
+        RecordedTraffic { calls, contexts, operations, faults, service_names: ServiceNames::default() }
+    }
+
+    /// The decoded calls that are known to serve these requests, in order of sending.
+    pub(super) fn calls_of(&self, blamed: &[BlamedRequest]) -> Vec<LabelledCall<'_>> {
+        let requests = requests::find(self, blamed).requests;
+        let origins = origins::trace(self, &requests);
+        let has_value = |call: &CallRecord| requests.iter().flat_map(|it| &it.value).any(|it| call.values.contains(it));
+        let mut drawn = selection::select(&self.calls, &requests, &origins).calls;
+        drawn.retain(|it| it.call.protocol != CallProtocol::Turns && (it.request.is_some() || has_value(it.call)));
+        drawn.iter().map(|it| LabelledCall { call: it.call, label: rows::label(it) }).collect()
     }
 
     /// `None` if no call to draw was decoded.

@@ -7,7 +7,7 @@ use calls::{CallKind, CallProtocol};
 use report::{SequenceDiagram, SequenceRow, SequenceRowKind};
 
 use super::selection::DrawnCall;
-use super::{CLIENTS, RecordedTraffic, last_seen};
+use super::{CLIENTS, RecordedTraffic, ServiceNames, last_seen};
 use crate::checking::analysis::timeline::RESTARTING;
 use crate::run_folder::calls::CallRecord;
 use crate::run_folder::record::FaultRecord;
@@ -50,7 +50,7 @@ pub(super) fn lay_out(traffic: &RecordedTraffic<'_>, calls: &[DrawnCall<'_>]) ->
     fold(&mut rows, RowImportance::Call, MAX_CALLS, "rows");
     fold(&mut rows, RowImportance::Essential, MAX_ROWS, "rows");
     let mut diagram = SequenceDiagram::default();
-    diagram.lanes = lanes.iter().map(|node| with_service_names(traffic, node)).collect();
+    diagram.lanes = lanes.iter().map(|node| traffic.service_names.rename(node)).collect();
     diagram.rows = rows.into_iter().map(|ranked| ranked.row).collect();
     diagram
 }
@@ -92,7 +92,7 @@ fn importance(call: &CallRecord) -> RowImportance {
 }
 
 /// The record lacks some values, so only a path that has all of its own gets them back in place.
-fn label(DrawnCall { call, value, .. }: &DrawnCall<'_>) -> String {
+pub(super) fn label(DrawnCall { call, value, .. }: &DrawnCall<'_>) -> String {
     let mut name = plan::secret::redact(&call.name);
     let mut values = call.values.clone();
     if call.protocol == CallProtocol::Http && name.matches('?').count() == values.len() {
@@ -111,7 +111,8 @@ fn mark_fault(
 ) {
     let Some(fault) = &call.fault else { return };
     let record = traffic.faults.iter().find(|record| record.id == fault.id);
-    let title = record.map_or(format!("#{} {}", fault.id, fault.kind), |record| fault_title(traffic, record));
+    let title =
+        record.map_or(format!("#{} {}", fault.id, fault.kind), |record| fault_title(&traffic.service_names, record));
     let kills_caller = RESTARTING.contains(&&*fault.kind) && record.is_some_and(|it| it.nodes.contains(&call.from));
     match (&*fault.kind, reply) {
         (kind, Some(reply)) if kills_caller || matches!(kind, "lost-reply" | "reset") => {
@@ -145,7 +146,7 @@ fn fault_rows(traffic: &RecordedTraffic<'_>, calls: &[DrawnCall<'_>]) -> Vec<Seq
     let row = |kind, at: u64, text| SequenceRow::new(kind, Time(at).seconds(), text);
     let mut rows = Vec::new();
     for fault in faults.iter().take(MAX_FAULTS) {
-        rows.push(row(SequenceRowKind::Fault, fault.start_ns, fault_title(traffic, fault)));
+        rows.push(row(SequenceRowKind::Fault, fault.start_ns, fault_title(&traffic.service_names, fault)));
         if fault.end_ns <= last {
             rows.push(row(SequenceRowKind::Fault, fault.end_ns, format!("#{} {} is over", fault.id, fault.kind)));
         }
@@ -156,23 +157,14 @@ fn fault_rows(traffic: &RecordedTraffic<'_>, calls: &[DrawnCall<'_>]) -> Vec<Seq
     rows
 }
 
-fn fault_title(traffic: &RecordedTraffic<'_>, fault: &FaultRecord) -> String {
+pub(in crate::checking::analysis) fn fault_title(names: &ServiceNames, fault: &FaultRecord) -> String {
     let mut title = format!("#{} {}", fault.id, fault.text);
     // `kill leader` does not say which node that was.
-    let is_named = |node: &String| title.contains(node) || title.contains(&with_service_names(traffic, node));
+    let is_named = |node: &String| title.contains(node) || title.contains(&names.rename(node));
     if !fault.nodes.iter().all(is_named) {
         title += &format!(" ({})", fault.nodes.join(", "));
     }
-    with_service_names(traffic, &title)
-}
-
-fn with_service_names(traffic: &RecordedTraffic<'_>, text: &str) -> String {
-    const SEPARATORS: [char; 5] = [' ', ',', ':', '(', ')'];
-    let rename = |part: &str| {
-        let word = part.trim_end_matches(SEPARATORS);
-        traffic.service_names.get(word).map_or(part.into(), |name| part.replacen(word, name, 1))
-    };
-    text.split_inclusive(SEPARATORS).map(rename).collect()
+    names.rename(&title)
 }
 
 /// Replaces the middle of each run of more than `max` rows of at most this importance.

@@ -65,7 +65,7 @@ fn a_retry_is_drawn_with_its_faults_and_without_its_login() {
         ..FaultRecord::default()
     }];
     let mut traffic = traffic(calls, &pause);
-    traffic.service_names.insert("n2".into(), "db".into());
+    traffic.service_names.by_node.insert("n2".into(), "db".into());
     let expected = [
         "           clients  app   db",
         "0.010 s  P |------->|     |  POST with 7",

@@ -1,0 +1,99 @@
+//! Says what happened in each failure, in the names of the user's own requests and services.
+//!
+//! 1. `selection` chooses the requests that show the failure, and `requests` names them.
+//! 2. `symptom` says what was wrong, with `anomalies` for the counterexamples of checkers.
+//! 3. `circumstances` chooses the faults that bear on them, and `fault_phrases` words those.
+//! 4. `overview` draws both.
+//!
+//! A sentence states what was recorded, and in which order. It never claims a cause.
+
+use std::collections::BTreeSet;
+
+use base::Time;
+use report::{Finding, FindingKind, FindingSummary, RunResults};
+
+use self::requests::{NamedRequest, RequestNamer};
+use super::StoredRun;
+use super::diagram::{LabelledCall, RecordedTraffic};
+use super::service_names::ServiceNames;
+use crate::run_folder::record::{AdminRecord, FaultRecord};
+
+mod anomalies;
+mod circumstances;
+mod fault_phrases;
+mod overview;
+mod requests;
+mod selection;
+mod symptom;
+#[cfg(test)]
+mod tests;
+mod wording;
+
+const MAX_SUMMARIES: usize = 20;
+
+/// What is known about one failure.
+struct FailureFacts<'r> {
+    finding: &'r Finding,
+    /// The checker's explanation; empty unless it is an anomaly.
+    explanation: &'r [String],
+    /// In order of sending.
+    requests: Vec<NamedRequest>,
+    /// The calls that served them.
+    calls: Vec<LabelledCall<'r>>,
+    /// From the first request until the failure showed, if that is known.
+    span: Option<(Time, Time)>,
+    faults: &'r [FaultRecord],
+    admin: &'r [AdminRecord],
+    names: &'r ServiceNames,
+}
+
+impl StoredRun {
+    /// Gives a summary to the first failure with each signature.
+    pub(super) fn add_summaries(
+        &self,
+        results: &mut RunResults,
+        anomalies: &[check::Anomaly],
+        traffic: Option<&RecordedTraffic<'_>>,
+    ) {
+        if results.exit_code != 1 {
+            return;
+        }
+        let names = ServiceNames::from_deployment(self.plan.system.info());
+        let namer = RequestNamer::from_run(self);
+        let mut anomalies = anomalies.iter();
+        let mut spans = results.whole_timeline.problem_spans.iter();
+        let mut signatures = BTreeSet::new();
+        for finding in &mut results.findings {
+            let anomaly = if matches!(finding.kind, FindingKind::Anomaly(_)) { anomalies.next() } else { None };
+            let on_timeline = if finding.is_problem() { spans.next().copied().flatten() } else { None };
+            let is_wanted = finding.is_failure() && !finding.repeats_anomalies() && signatures.len() < MAX_SUMMARIES;
+            if !is_wanted || !signatures.insert(finding.signature().text) {
+                continue;
+            }
+            let calls = traffic.map(|traffic| traffic.calls_of(&finding.requests)).unwrap_or_default();
+            let requests = selection::requests(self, &namer, finding, &calls);
+            let facts = FailureFacts {
+                finding,
+                explanation: anomaly.map(|anomaly| anomaly.story.as_slice()).unwrap_or_default(),
+                span: selection::span(finding, &requests, on_timeline),
+                requests,
+                calls,
+                faults: &self.faults,
+                admin: &self.admin,
+                names: &names,
+            };
+            let summary = summarize(&facts);
+            finding.summary = Some(Box::new(summary));
+        }
+    }
+}
+
+fn summarize(facts: &FailureFacts<'_>) -> FindingSummary {
+    let faults = circumstances::relevant_faults(facts);
+    let mut summary = FindingSummary::default();
+    summary.symptom = wording::sentence(&symptom::describe(facts));
+    summary.circumstances = circumstances::describe(facts, &faults);
+    summary.details = symptom::details(facts);
+    summary.diagram = overview::diagram(facts, &faults);
+    summary
+}

@@ -1,0 +1,126 @@
+//! Words the counterexample of a checker. The common ones have a sentence of their own, which is used
+//! only if the recorded answers bear it out. The others get their requests and the checker's conclusion.
+
+use base::units::show_duration;
+use report::{AnomalyType, capitalize};
+
+use super::FailureFacts;
+use super::requests::{NamedRequest, RequestAnswer};
+use super::wording::{listed, quoted, shortened, times, with_clients};
+
+const MAX_CONCLUSION_CHARACTERS: usize = 160;
+/// Those of the workload `api`.
+const API_ANOMALIES: [AnomalyType; 6] = [
+    AnomalyType::RequestRace,
+    AnomalyType::IgnoredPrecondition,
+    AnomalyType::StaleCache,
+    AnomalyType::ListMismatch,
+    AnomalyType::LostOrRepeatedRequest,
+    AnomalyType::HalfDoneRequest,
+];
+
+pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String {
+    use AnomalyType::*;
+    if facts.requests.is_empty() {
+        return format!("{}. {}", facts.finding.title(), capitalize(&conclusion(facts, anomaly)));
+    }
+    let location = facts.finding.field("location").unwrap_or_default();
+    let name = facts.finding.field("anomaly").unwrap_or(anomaly.title());
+    let labels = listed(facts.last_requests().iter().map(NamedRequest::label));
+    let line = |index: usize| facts.explanation.get(index).map(|it| shortened(it, MAX_CONCLUSION_CHARACTERS));
+    let own_sentence = match anomaly {
+        Duplicate => repeated_write(facts),
+        StaleRead | LostElement | LostValue | LastWriteUnseen | OwnWriteUnseen | CausalWriteUnseen => {
+            missed_write(facts)
+        }
+        IsolationAnomaly => Some(of_transactions(facts, name)),
+        WrongAnswer => against_model(facts),
+        BrokenRule => line(0).map(|why| format!("{labels} broke the rule {}: {why}", quoted(location))),
+        UnexpectedAnswer => line(1).map(|why| format!("{labels} got an unexpected answer: {why}")),
+        _ if API_ANOMALIES.contains(&anomaly) => Some(format!("{}, but {location}", facts.last_exchanges())),
+        _ => None,
+    };
+    own_sentence
+        .unwrap_or_else(|| format!("{name}: {}. {}", facts.last_exchanges(), capitalize(&conclusion(facts, anomaly))))
+}
+
+pub(super) fn details(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> Vec<String> {
+    let lines = facts.explanation.iter();
+    match anomaly {
+        AnomalyType::IsolationAnomaly => lines.map(|line| with_clients(line)).collect(),
+        AnomalyType::WrongAnswer => lines.filter(|line| line.starts_with("state before")).cloned().collect(),
+        _ if API_ANOMALIES.contains(&anomaly) => lines.filter(|line| !line.starts_with("The fault")).cloned().collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// An acknowledged write, and a later read that does not show it.
+pub(super) fn missed_write(facts: &FailureFacts<'_>) -> Option<String> {
+    let read = facts.requests.iter().rfind(|it| it.written.is_none() && it.answer.is_success())?;
+    let is_missed = |write: &&NamedRequest| {
+        let is_earlier = write.answer == RequestAnswer::Acknowledged && write.done <= read.sent;
+        is_earlier && write.key == read.key && write.written.as_ref().is_some_and(|value| read.count(value) == 0)
+    };
+    let write = facts.requests.iter().rfind(is_missed)?;
+    let is_overwritten = |old: &NamedRequest| {
+        old.answer.is_success() && old.done <= write.sent && old.written.as_ref().is_some_and(|it| read.count(it) > 0)
+    };
+    let answer = match &read.answer {
+        _ if read.elements.is_some() => format!("did not list {}", write.written.as_ref()?),
+        RequestAnswer::Value(value) if facts.requests.iter().any(is_overwritten) => {
+            format!("returned the older {value}")
+        }
+        answer => answer.phrase(),
+    };
+    let gap = show_duration(read.sent.since(write.done));
+    Some(format!("{}, but {gap} later {} {answer}", facts.exchange(write), facts.label(read)))
+}
+
+/// A write whose element came back more than once.
+pub(super) fn repeated_write(facts: &FailureFacts<'_>) -> Option<String> {
+    facts.requests.iter().find_map(|write| {
+        let element = write.written.as_ref()?;
+        let read = facts.requests.iter().filter(|it| it.written.is_none()).max_by_key(|it| it.count(element))?;
+        // What is taken out of a queue adds up.
+        let taken: usize =
+            facts.requests.iter().filter(|it| it.is_write && it.written.is_none()).map(|it| it.count(element)).sum();
+        let count = taken.max(read.count(element));
+        let sent = facts.requests.iter().filter(|it| it.written == write.written).count();
+        if count <= sent {
+            return None;
+        }
+        let [write, read] = [write, read].map(|request| facts.label(request));
+        Some(format!("{write} was sent {}, but {read} returned {element} {}", times(sent), times(count)))
+    })
+}
+
+fn of_transactions(facts: &FailureFacts<'_>, name: &str) -> String {
+    let subject = match &facts.requests[..] {
+        [only] => format!("the transaction {}", only.label()),
+        [first, second] => format!("the transactions {} and {}", first.label(), second.label()),
+        [first, .., last] => format!("the transactions from {} to {}", first.label(), last.label()),
+        [] => "transactions".into(),
+    };
+    format!("{subject} got results that the level {} forbids ({name})", facts.finding.check)
+}
+
+/// The stored verdict of a user's model has only these lines.
+fn against_model(facts: &FailureFacts<'_>) -> Option<String> {
+    let after = |prefix: &str| facts.explanation.iter().find_map(|line| line.strip_prefix(prefix));
+    let (exchange, _process) = after("the system: ")?.rsplit_once(" (p")?;
+    let (call, answer) = exchange.split_once(" -> ")?;
+    let exchange = format!("{} was answered with {}", quoted(call), quoted(answer));
+    Some(match after("the model allows: ") {
+        Some(allowed) => format!("{exchange}, but your model allows {}", quoted(allowed)),
+        None => format!("{exchange}, which your model does not allow"),
+    })
+}
+
+/// The checkers of objects end with a clause that stands by itself, before any steps of scenarios.
+/// Those of registers argue in whole sentences, of which the last says little.
+fn conclusion(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String {
+    match facts.explanation.iter().rfind(|line| !line.contains(" at `") && !line.ends_with(':')) {
+        Some(line) if !line.ends_with('.') => shortened(&with_clients(line), MAX_CONCLUSION_CHARACTERS),
+        _ => anomaly.about().into(),
+    }
+}

@@ -1,0 +1,122 @@
+//! Chooses the faults that bear on a failure, and says when they happened.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use base::Time;
+use base::units::show_duration;
+use report::FindingKind;
+
+use super::requests::NamedRequest;
+use super::wording::{quoted, sentence};
+use super::{FailureFacts, fault_phrases};
+use crate::run_folder::record::FaultRecord;
+
+const MAX_FAULTS: usize = 2;
+/// Of a fault that ended earlier than this before the failure, the sentence says how much earlier.
+const AFTERMATH: Duration = Duration::from_secs(1);
+/// The faults that destroy what a node has in memory or on disk.
+const DESTRUCTIVE: [&str; 7] =
+    ["kill", "power-cut", "wipe", "kill-process", "flip-bit", "truncate-file", "rolling-restart"];
+
+/// In order of time: those that hit the requests' calls or were in force, or else the last one before.
+pub(super) fn relevant_faults<'r>(facts: &FailureFacts<'r>) -> Vec<&'r FaultRecord> {
+    let (from, to) = facts.span.unwrap_or((Time::ZERO, Time::MAX));
+    let distance = |fault: &FaultRecord| from.since(Time(fault.end_ns));
+    let mut faults = Vec::from_iter(facts.faults.iter().filter(|it| it.has_begun() && Time(it.start_ns) <= to));
+    let Some(last) = faults.iter().copied().max_by_key(|fault| fault.end_ns) else { return Vec::new() };
+    faults.retain(|fault| distance(fault) <= AFTERMATH);
+    if faults.is_empty() {
+        return vec![last];
+    }
+    faults.sort_by_key(|fault| Reverse(relevance(facts, fault)));
+    let has_hit = facts.call_hit_by(faults[0]).is_some();
+    let is_in_force = distance(faults[0]).is_zero();
+    faults.retain(|fault| match facts.call_hit_by(fault) {
+        Some(_) => true,
+        None if has_hit => is_destructive(fault) && distance(fault).is_zero(),
+        None => is_destructive(fault) || distance(fault).is_zero() || !is_in_force,
+    });
+    faults.truncate(MAX_FAULTS);
+    faults.sort_by_key(|fault| fault.start_ns);
+    faults
+}
+
+fn is_destructive(fault: &FaultRecord) -> bool {
+    DESTRUCTIVE.contains(&fault.kind.as_str())
+}
+
+/// The criteria, the weightiest first.
+fn relevance(facts: &FailureFacts<'_>, fault: &FaultRecord) -> [bool; 6] {
+    let overlaps = |from: Time, to: Time| Time(fault.start_ns) <= to && from <= Time(fault.end_ns);
+    [
+        facts.call_hit_by(fault).is_some(),
+        fault.proven,
+        fault.nodes.iter().any(|node| facts.finding.field("node") == Some(node.as_str())),
+        facts.span.is_none_or(|(from, to)| overlaps(from, to)),
+        is_destructive(fault),
+        facts.requests.iter().any(|request| overlaps(request.sent, request.done)),
+    ]
+}
+
+pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> String {
+    let mut sentences: Vec<String> = Vec::new();
+    let mut last_timing = String::new();
+    for fault in faults {
+        let timing = timing(facts, fault);
+        let phrase = fault_phrases::describe(facts, fault);
+        match sentences.last_mut() {
+            Some(last) if timing == last_timing && last.ends_with(&phrase) => last.push_str(", twice"),
+            Some(last) if timing == last_timing => last.push_str(&format!(", and {phrase}")),
+            _ => sentences.push(format!("{timing}, {phrase}")),
+        }
+        last_timing = timing;
+    }
+    let others = facts.faults.iter().filter(|fault| fault.has_begun()).count() - faults.len();
+    match others {
+        0 if faults.is_empty() => sentences.push("no fault was injected".into()),
+        _ if faults.is_empty() => sentences.push("no fault had been injected yet".into()),
+        0 => {}
+        1 => sentences.push("the run had 1 other fault".into()),
+        _ => sentences.push(format!("the run had {others} other faults")),
+    }
+    let is_over = |fault: &&FaultRecord| facts.span.is_some_and(|(from, _)| Time(fault.end_ns) < from);
+    if faults.iter().all(is_over) {
+        sentences.extend(overlap(facts));
+    }
+    let admin = facts.admin.iter().rfind(|it| facts.span.is_none_or(|(_, to)| Time(it.sent_ns) <= to));
+    sentences.extend(admin.map(|it| format!("the last admin operation was {}", quoted(&it.action))));
+    Vec::from_iter(sentences.iter().map(|text| sentence(text))).join(" ")
+}
+
+fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
+    let Some((from, _)) = facts.span else { return "during the run".into() };
+    let start = Time(fault.start_ns);
+    let since_end = from.since(Time(fault.end_ns));
+    let follows_one = facts.requests.iter().any(|request| request.done < start);
+    let precedes_one = facts.requests.iter().any(|request| start < request.sent);
+    if facts.call_hit_by(fault).is_some() {
+        "meanwhile".into()
+    } else if since_end > AFTERMATH {
+        format!("no fault was in force; {} earlier", show_duration(from.since(start)))
+    } else if !since_end.is_zero() || (start < from && is_destructive(fault)) {
+        "before that".into()
+    } else if follows_one && precedes_one {
+        "in between".into()
+    } else {
+        "meanwhile".into()
+    }
+}
+
+/// Names two requests of a counterexample that ran at once.
+fn overlap(facts: &FailureFacts<'_>) -> Option<String> {
+    if !matches!(facts.finding.kind, FindingKind::Anomaly(_) | FindingKind::LostWrites) {
+        return None;
+    }
+    let overlaps = |pair: &&[NamedRequest]| pair[1].sent < pair[0].done;
+    let pair = facts.requests.windows(2).rfind(overlaps)?;
+    if facts.requests.len() == 2 {
+        return Some("the two requests overlapped".into());
+    }
+    Some(format!("{} overlapped with {}", pair[0].label(), pair[1].label()))
+}

@@ -1,0 +1,295 @@
+//! Names operations as the plan does: by their HTTP request, command, statement or own operation.
+
+use std::collections::BTreeMap;
+
+use base::Time;
+use check_custom::NamedOperation;
+use history::event::{EventPair, Operations, Value};
+use history::{ErrorKind, Function, History, NIL, Outcome};
+
+use super::wording::{quoted, shortened, show_value};
+use super::{LabelledCall, StoredRun};
+use crate::checking::analysis::blame::request_line;
+
+const MAX_ANSWER_CHARACTERS: usize = 70;
+const MAX_ERROR_CHARACTERS: usize = 140;
+/// The functions whose HTTP request has another name in `[client]`.
+const HTTP_SETTINGS: [(&str, &str); 2] = [("read", "get"), ("write", "put")];
+
+/// A request of a client, with its answer.
+#[derive(Clone, Default)]
+pub(super) struct NamedRequest {
+    /// `POST /orders/13`.
+    pub name: String,
+    /// What it has sent, unless the name shows that.
+    pub body: Option<String>,
+    pub node: String,
+    pub sent: Time,
+    /// The same as `sent` if it never completed.
+    pub done: Time,
+    pub answer: RequestAnswer,
+    pub is_write: bool,
+    pub key: String,
+    /// The value or element that it writes.
+    pub written: Option<String>,
+    /// The elements of its answer, if that is a list.
+    pub elements: Option<Vec<String>>,
+}
+
+#[derive(Clone, Default, PartialEq)]
+pub(super) enum RequestAnswer {
+    Acknowledged,
+    Value(String),
+    Error(String),
+    #[default]
+    Missing,
+}
+
+impl RequestAnswer {
+    fn from_error(error: &str) -> RequestAnswer {
+        if error.is_empty() || error == ErrorKind::None.name() || error.starts_with(ErrorKind::Timeout.name()) {
+            return RequestAnswer::Missing;
+        }
+        let message = error.split_once(": ").map_or(error, |(_, message)| message);
+        let message = message.split_once("answered with ").map_or(message, |(_, status)| status);
+        let message = message.replace(", which is not in its `ok`", "").replace('`', "");
+        RequestAnswer::Error(shortened(&message, MAX_ERROR_CHARACTERS))
+    }
+
+    fn from_value(value: Value<'_>) -> RequestAnswer {
+        RequestAnswer::Value(shortened(&show_value(value), MAX_ANSWER_CHARACTERS))
+    }
+
+    pub fn is_success(&self) -> bool {
+        matches!(self, RequestAnswer::Acknowledged | RequestAnswer::Value(_))
+    }
+
+    /// What follows the request in a sentence.
+    pub fn phrase(&self) -> String {
+        match self {
+            RequestAnswer::Acknowledged => "was acknowledged".into(),
+            RequestAnswer::Value(value) => format!("returned {value}"),
+            RequestAnswer::Error(error) => format!("failed ({error})"),
+            RequestAnswer::Missing => "got no answer".into(),
+        }
+    }
+}
+
+impl NamedRequest {
+    /// A request of a test command, which is in no history.
+    pub fn from_call(LabelledCall { call, label }: &LabelledCall<'_>) -> NamedRequest {
+        let answer = match &call.reply {
+            None => RequestAnswer::Missing,
+            Some(reply) if reply.is_error => RequestAnswer::Error(reply.text.clone()),
+            Some(reply) => RequestAnswer::Value(reply.text.clone()),
+        };
+        NamedRequest {
+            name: label.clone(),
+            node: call.to.clone(),
+            sent: call.sent,
+            done: call.replied.unwrap_or(call.sent),
+            answer,
+            ..NamedRequest::default()
+        }
+    }
+
+    /// `` `PUT /a` with 4 ``.
+    pub fn label(&self) -> String {
+        match &self.body {
+            Some(body) => format!("{} with {}", quoted(&self.name), shortened(body, MAX_ANSWER_CHARACTERS)),
+            None => quoted(&self.name),
+        }
+    }
+
+    /// How often its answer has this element.
+    pub fn count(&self, element: &str) -> usize {
+        match (&self.elements, &self.answer) {
+            (Some(elements), _) => elements.iter().filter(|it| *it == element).count(),
+            (None, RequestAnswer::Value(value)) => usize::from(value == element),
+            _ => 0,
+        }
+    }
+
+    /// Without a template, the name is like `write(key=3, value=4)`.
+    pub fn set_name(&mut self, function: &str, template: Option<&str>, arguments: &[(String, String)]) {
+        let assignment = |(name, value): &(String, String)| format!("{name}={value}");
+        let Some(template) = template else {
+            self.name = format!("{function}({})", Vec::from_iter(arguments.iter().map(assignment)).join(", "));
+            return;
+        };
+        self.name = Vec::from_iter(template.split_whitespace()).join(" ");
+        let mut others = Vec::new();
+        for argument @ (name, value) in arguments {
+            let placeholder = format!("{{{name}}}");
+            if template.contains(&placeholder) {
+                self.name = self.name.replace(&placeholder, value);
+            } else if name != "key" || value != "0" {
+                others.push(argument);
+            }
+        }
+        // A history with one key leaves it out.
+        self.name = self.name.replace("{key}", "0");
+        self.body = match others[..] {
+            [] => None,
+            [(name, value)] if name == "value" => Some(value.clone()),
+            _ => Some(Vec::from_iter(others.iter().copied().map(assignment)).join(", ")),
+        };
+    }
+}
+
+/// Names the operations of one run.
+pub(super) struct RequestNamer<'r> {
+    history: &'r History,
+    /// `None` for registers.
+    pub operations: Option<Operations<'r>>,
+    /// By function.
+    templates: BTreeMap<String, String>,
+    is_custom: bool,
+}
+
+impl<'r> RequestNamer<'r> {
+    pub fn from_run(run: &'r StoredRun) -> RequestNamer<'r> {
+        let of_driver = run.plan.system.driver_properties().request_templates;
+        let mut templates = BTreeMap::from_iter(of_driver.into_iter().map(|(name, text)| (name.to_string(), text)));
+        for (path, text) in run.plan.settings.texts() {
+            if let Some(setting) = path.strip_prefix("client.").and_then(|rest| rest.strip_suffix(".request")) {
+                templates.insert(setting.into(), text);
+            }
+        }
+        let mut operations = None;
+        if run.uses_registers() {
+            for (function, setting) in HTTP_SETTINGS {
+                if let Some(text) = templates.remove(setting) {
+                    templates.insert(function.into(), text);
+                }
+            }
+        } else {
+            operations = run.events().ok().and_then(|events| events.operations().ok());
+        }
+        RequestNamer { history: &run.history, operations, templates, is_custom: run.plan.workload.is_custom() }
+    }
+
+    /// The operation with this index in the history.
+    pub fn request(&self, index: usize) -> Option<NamedRequest> {
+        match &self.operations {
+            Some(operations) if index < operations.len() => Some(self.of_object(&operations.get(index))),
+            None if index < self.history.len() => Some(self.of_register(&self.history.operations.get(index))),
+            _ => None,
+        }
+    }
+
+    fn template(&self, function: &str) -> Option<&str> {
+        self.templates.get(function).map(String::as_str)
+    }
+
+    fn of_register(&self, operation: &history::Operation) -> NamedRequest {
+        let history::Operation { request, completion, sent, done, node, .. } = *operation;
+        let show = |value: u64| if value == NIL { "nothing".to_string() } else { value.to_string() };
+        let is_write = request.function.is_mutation();
+        let mut named = NamedRequest {
+            node: node.to_string(),
+            sent,
+            done: if done == Time::MAX { sent } else { done },
+            answer: match completion.outcome {
+                Outcome::Ok if is_write => RequestAnswer::Acknowledged,
+                Outcome::Ok => RequestAnswer::Value(show(completion.result)),
+                _ => RequestAnswer::from_error(completion.error.name()),
+            },
+            is_write,
+            key: self.history.key_name(request.key),
+            written: if is_write { Some(show(request.argument)) } else { None },
+            ..NamedRequest::default()
+        };
+        let mut arguments = vec![("key".to_string(), named.key.clone())];
+        if request.function == Function::Cas {
+            arguments.push(("expected".into(), show(request.expected)));
+        }
+        if is_write && request.argument != NIL {
+            arguments.push(("value".into(), show(request.argument)));
+        }
+        let function = match request.function {
+            Function::Write if request.argument == NIL => "delete",
+            Function::Cas if request.expected == NIL && self.template("create").is_some() => "create",
+            function => function.name(),
+        };
+        named.set_name(function, self.template(function), &arguments);
+        named
+    }
+
+    pub fn of_object(&self, pair: &EventPair<'_>) -> NamedRequest {
+        let mut named = unnamed(pair);
+        let argument = pair.invoke.value();
+        let mut answer = named.answer.clone();
+        if self.is_custom {
+            let described = NamedOperation::from_pair(0, pair).describe();
+            let (call, result) = described.split_once(") -> ").unwrap_or_default();
+            named.name = format!("{call})");
+            answer = RequestAnswer::Value(shortened(result, MAX_ANSWER_CHARACTERS));
+        } else if let Some(line) = request_line(argument) {
+            named.name = line;
+            let body = argument.get("send").and_then(|parts| parts.items().nth(3)?.word());
+            named.body = body.filter(|body| !body.is_empty()).map(String::from);
+            let extracted = pair.value().get("took").filter(|values| values.items().next().is_some());
+            let result = extracted.or(pair.value().get("status"));
+            answer = result.map_or(RequestAnswer::Acknowledged, RequestAnswer::from_value);
+        } else if pair.function() == Function::Txn.name() {
+            named.name = Vec::from_iter(pair.value().items().map(transaction_step)).join("; ");
+            named.elements = None;
+            answer = RequestAnswer::Acknowledged;
+        } else {
+            named.set_name(pair.function(), self.template(pair.function()), &arguments(pair));
+        }
+        if pair.outcome == Outcome::Ok {
+            named.answer = answer;
+        }
+        named
+    }
+}
+
+fn unnamed(pair: &EventPair<'_>) -> NamedRequest {
+    let argument = pair.invoke.value();
+    let result = pair.value();
+    let sent = pair.invoke.time().map_or(Time::ZERO, Time);
+    let is_write = Function::ALL.iter().any(|it| it.name() == pair.function() && it.is_mutation());
+    let is_list = pair.outcome == Outcome::Ok && result.is_sequence();
+    let takes_element = [Function::Dequeue.name(), Function::Pop.name()].contains(&pair.function());
+    NamedRequest {
+        node: pair.invoke.extra().get("node").and_then(Value::word).unwrap_or_default().into(),
+        sent,
+        done: pair.complete.and_then(|event| event.time()).map_or(sent, Time),
+        answer: match pair.outcome {
+            Outcome::Ok if is_write && !takes_element && result.same(argument) => RequestAnswer::Acknowledged,
+            Outcome::Ok => RequestAnswer::from_value(result),
+            _ => RequestAnswer::from_error(pair.error().word().unwrap_or_default()),
+        },
+        is_write,
+        key: pair.invoke.key().to_string(),
+        written: if is_write { argument.integer().map(|value| value.to_string()) } else { None },
+        elements: if is_list { Some(result.items().map(|item| item.to_string()).collect()) } else { None },
+        ..NamedRequest::default()
+    }
+}
+
+fn arguments(pair: &EventPair<'_>) -> Vec<(String, String)> {
+    let mut arguments = Vec::new();
+    if !pair.invoke.key().is_nil() {
+        arguments.push(("key".to_string(), pair.invoke.key().to_string()));
+    }
+    let value = pair.invoke.value();
+    if value.is_map() {
+        arguments.extend(value.pairs().map(|(name, it)| (name.to_string(), show_value(it))));
+    } else if !value.is_nil() {
+        arguments.push(("value".into(), show_value(value)));
+    }
+    arguments
+}
+
+/// `append(3, 17)` or `read(3) = [17]`.
+fn transaction_step(step: Value<'_>) -> String {
+    let Some([function, key, value]) = step.tuple::<3>() else { return show_value(step) };
+    match function.word() {
+        Some("r") => format!("read({key}) = {}", show_value(value)),
+        Some("w") => format!("write({key}, {value})"),
+        _ => format!("{function}({key}, {value})"),
+    }
+}

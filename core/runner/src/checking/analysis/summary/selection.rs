@@ -1,0 +1,121 @@
+//! Chooses the requests that show a failure, and the time in which it came about.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::Time;
+use history::event::EventPair;
+use history::{Operation, Outcome, Phase};
+use report::{AnomalyType, BlamedRequest, Finding, FindingCategory, FindingKind};
+
+use super::requests::{NamedRequest, RequestNamer};
+use super::{LabelledCall, StoredRun};
+use crate::run_folder::calls::CLIENTS;
+
+/// In order of sending.
+pub(super) fn requests(
+    run: &StoredRun,
+    namer: &RequestNamer<'_>,
+    finding: &Finding,
+    calls: &[LabelledCall<'_>],
+) -> Vec<NamedRequest> {
+    if let Some(index) = example(run, finding) {
+        return Vec::from_iter(namer.request(index));
+    }
+    let mut requests = Vec::new();
+    for blamed in &finding.requests {
+        match blamed {
+            BlamedRequest::Operation(index) => requests.extend(namer.request(*index as usize)),
+            _ => requests.extend(calls.iter().filter(|it| it.call.from == CLIENTS).map(NamedRequest::from_call)),
+        }
+    }
+    match finding.kind {
+        FindingKind::LostTasks | FindingKind::RepeatedTasks => requests.extend(last_read(namer, &requests)),
+        FindingKind::Anomaly(AnomalyType::Duplicate) => requests.extend(missing_write(namer, &requests)),
+        _ => {}
+    }
+    requests.sort_by_key(|request| request.sent);
+    requests
+}
+
+/// The index of one operation that stands for many slow or failed ones.
+fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
+    let subject = finding.field("objective").or(finding.field("step")).unwrap_or(&finding.detail);
+    let names_step = |name: &workload::StepName| {
+        finding.field("step") == Some(name.step.as_str())
+            || subject.contains(&format!("`{}`", name.step))
+            || subject.contains(&format!("{}: {}", name.scenario, name.step))
+    };
+    let step = run.steps.iter().position(names_step);
+    let all = run.history.iter().enumerate().filter(|(_, it)| step.is_none_or(|step| step == it.request.key as usize));
+    if finding.kind == FindingKind::NoRecovery && finding.field("test").is_none() {
+        return start_of_outage(all);
+    }
+    let has_failed = |(_, it): &(usize, Operation)| !it.completion.is_answer();
+    let is_about = |words: &[&str]| words.iter().any(|word| subject.contains(word));
+    let mut of_load = all.filter(|(_, it)| it.phase == Phase::Load);
+    let found = match finding.kind {
+        FindingKind::FailedStep => of_load.find(has_failed),
+        FindingKind::ObjectiveMissed if is_about(&["latency"]) => of_load.max_by_key(|(_, it)| it.done.since(it.sent)),
+        FindingKind::ObjectiveMissed if is_about(&["error", "availability"]) => of_load.find(has_failed),
+        FindingKind::UnreadableKey => {
+            let has_key = |it: &Operation| finding.field("key") == Some(&*run.history.key_name(it.request.key));
+            run.history.iter().enumerate().filter(|it| has_failed(it) && has_key(&it.1)).last()
+        }
+        _ => None,
+    };
+    found.map(|(index, _)| index)
+}
+
+/// The first failed operation after which its function never succeeded again.
+fn start_of_outage(operations: impl Iterator<Item = (usize, Operation)>) -> Option<usize> {
+    let mut failing_since = BTreeMap::new();
+    for (index, operation) in operations {
+        let function = operation.request.function.name();
+        if operation.completion.is_answer() {
+            failing_since.remove(function);
+        } else {
+            failing_since.entry(function).or_insert(index);
+        }
+    }
+    failing_since.into_values().min()
+}
+
+/// The last read of what the first request has written to.
+fn last_read(namer: &RequestNamer<'_>, requests: &[NamedRequest]) -> Option<NamedRequest> {
+    let key = &requests.first()?.key;
+    let reads = namer.operations.as_ref()?.iter().filter(|it| it.function() == "read" && it.outcome == Outcome::Ok);
+    reads.filter(|it| it.invoke.key().to_string() == *key).last().map(|read| namer.of_object(&read))
+}
+
+/// The write of a repeated element, if the counterexample has only its reads.
+fn missing_write(namer: &RequestNamer<'_>, requests: &[NamedRequest]) -> Option<NamedRequest> {
+    let read = requests.last()?;
+    let mut seen = BTreeSet::new();
+    let repeated = read.elements.as_ref()?.iter().find(|element| !seen.insert(*element))?;
+    if requests.iter().any(|request| request.written.as_ref() == Some(repeated)) {
+        return None;
+    }
+    let number: i64 = repeated.parse().ok()?;
+    let wrote_it =
+        |it: &EventPair<'_>| it.invoke.value().integer() == Some(number) && it.invoke.key().to_string() == read.key;
+    namer.operations.as_ref()?.iter().find(wrote_it).map(|write| namer.of_object(&write))
+}
+
+pub(super) fn span(
+    finding: &Finding,
+    requests: &[NamedRequest],
+    on_timeline: Option<(f64, f64)>,
+) -> Option<(Time, Time)> {
+    let in_nanos = |(from, to): (f64, f64)| (Time((from * 1e9).round() as u64), Time((to * 1e9).round() as u64));
+    if let Some(BlamedRequest::Test(from, to)) = finding.requests.first() {
+        return Some(in_nanos((*from, *to)));
+    }
+    let first = requests.iter().map(|request| request.sent).min();
+    let last = requests.iter().map(|request| request.done).max();
+    match finding.kind {
+        // Nothing says when those came about.
+        FindingKind::LateTasks | FindingKind::UnreadableKey => None,
+        kind if kind.category() == FindingCategory::Crash => on_timeline.map(|(_, end)| in_nanos((end, end))),
+        _ => first.zip(last).or(on_timeline.map(in_nanos)),
+    }
+}
