@@ -31,6 +31,7 @@ pub mod memo;
 mod node_call;
 mod node_start;
 mod probe;
+mod process_group;
 pub mod proto_files;
 mod requirement;
 mod router;
@@ -61,6 +62,7 @@ pub use probe::{
     LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe, run_command, run_command_in,
     run_command_until,
 };
+pub use process_group::ProcessGroup;
 pub use requirement::{REQUIREMENT_FIELDS, Requirement};
 pub use router::{LogSettings, MessageRecord, MessageRouter, MessageTrace, SentOperation, StdioProtocol};
 pub use shell_runner::{ShellOutput, run_shell};

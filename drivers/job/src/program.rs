@@ -11,7 +11,7 @@ use std::time::Instant;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use stdio_driver::built_in::{self, OperationError};
-use sut::shell;
+use sut::{ProcessGroup, shell};
 use workload::job::BASELINE;
 
 use crate::records;
@@ -78,15 +78,13 @@ impl JobRunner<'_> {
         let folder = self.folder.join(job);
         let values = [(OUTPUT, folder.join("output").display().to_string()), ("{job}", job.to_string())];
         let log = File::options().create(true).append(true).open(folder.join("stderr"))?;
-        // The watchdog kills the job's process group when its input closes: below, or when this
-        // program is killed.
-        let mut watchdog = sh("read _; kill -KILL 0").stdin(Stdio::piped()).process_group(0).spawn()?;
+        let group = ProcessGroup::new()?;
         let status = sh(&shell::fill(command, &values))
             .stdout(File::create(folder.join(stdout))?)
             .stderr(log)
-            .process_group(watchdog.id() as i32)
+            .process_group(group.id())
             .status();
-        watchdog.wait()?;
+        drop(group);
         match status? {
             status if status.success() => Ok(()),
             status => Err(io::Error::other(format!(

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use run::Stop;
 use rustix::fs::{MemfdFlags, memfd_create};
+use sut::ProcessGroup;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A command that uses no processor for so long builds nothing. Virtual time skips its waits.
@@ -33,24 +34,17 @@ pub enum PlainEnd {
 /// Runs a line of the shell. Its process group is killed afterwards.
 pub fn run(line: &str, limit: Duration, stop: &Stop) -> io::Result<PlainRun> {
     let output = File::from(memfd_create("output", MemfdFlags::CLOEXEC)?);
-    // Its input also ends if assize is killed.
-    let mut leader = shell("read line; kill -KILL 0").stdin(Stdio::piped()).process_group(0).spawn()?;
+    let group = ProcessGroup::new()?;
     let start = Instant::now();
-    let mut command = shell(line);
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", line]);
     command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
-    let mut child = command.process_group(leader.id().cast_signed()).spawn()?;
-    let end = wait(&mut child, leader.id(), limit, stop);
-    // This closes its input first.
-    leader.wait()?;
+    let mut child = command.process_group(group.id()).spawn()?;
+    let end = wait(&mut child, group.id().cast_unsigned(), limit, stop);
+    drop(group);
     child.kill()?;
     child.wait()?;
     Ok(PlainRun { end: end?, time: start.elapsed(), last_lines: last_lines(output)? })
-}
-
-fn shell(line: &str) -> Command {
-    let mut command = Command::new("/bin/sh");
-    command.args(["-c", line]);
-    command
 }
 
 fn wait(child: &mut Child, group: u32, limit: Duration, stop: &Stop) -> io::Result<PlainEnd> {

@@ -6,12 +6,12 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use check_custom::{ModelError, ModelProgram};
 use rustix::process::{Pid, Signal};
-use sut::ModelCommand;
+use sut::{ModelCommand, ProcessGroup};
 use tempfile::TempDir;
 
 use crate::backend::startup;
@@ -27,13 +27,11 @@ const TIME_IF_INTERRUPTED: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_REPLY_BYTES: u64 = 64 << 20;
 const MAX_LOG_BYTES: u64 = 2_000;
-/// Its input ends when assize does. The model may be a grandchild, as with `go run`.
-const WATCHER: &str = "trap '' INT; read -r _; kill -9 0";
 
 pub(super) struct ModelProcess {
     child: Child,
-    /// Leads the process group, and runs [`WATCHER`].
-    watcher: Child,
+    /// The model may be a grandchild, as with `go run`.
+    group: ProcessGroup,
     /// Its standard input and output. Unlike a pipe, a socket has timeouts.
     socket: BufReader<UnixStream>,
     log: File,
@@ -53,13 +51,13 @@ impl ModelProcess {
         ours.set_read_timeout(Some(POLL_INTERVAL))?;
         ours.set_write_timeout(Some(REPLY_TIMEOUT))?;
         let log = tempfile::tempfile()?;
-        let watcher = Command::new("sh").args(["-c", WATCHER]).stdin(Stdio::piped()).process_group(0).spawn()?;
+        let group = ProcessGroup::new()?;
         let mut command = Command::new("sh");
-        command.args(["-c", &model.command, "model"]).arg(files.path()).process_group(watcher.id() as i32);
+        command.args(["-c", &model.command, "model"]).arg(files.path()).process_group(group.id());
         command.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs)).stderr(log.try_clone()?);
         Ok(ModelProcess {
             child: command.spawn()?,
-            watcher,
+            group,
             socket: BufReader::new(ours),
             log,
             files: Some(files),
@@ -116,7 +114,9 @@ impl ModelProcess {
     }
 
     fn signal(&self, signal: Signal) {
-        let _ = rustix::process::kill_process_group(Pid::from_child(&self.watcher), signal);
+        if let Some(group) = Pid::from_raw(self.group.id()) {
+            let _ = rustix::process::kill_process_group(group, signal);
+        }
     }
 }
 
@@ -141,6 +141,5 @@ impl Drop for ModelProcess {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
         let _ = self.child.wait();
-        let _ = self.watcher.wait();
     }
 }
