@@ -186,12 +186,19 @@ impl RelayedStream {
         let mut items = Vec::new();
         while let Some(index) = self.out_of_order.iter().position(|it| !is_before(self.received, it.sequence)) {
             let next = self.out_of_order.remove(index);
+            if self.has_ended {
+                continue;
+            }
             let offset = self.received.wrapping_sub(next.sequence) as usize;
-            let Some(bytes) = next.bytes.get(offset..).filter(|_| !self.has_ended) else { continue };
+            let Some(bytes) = next.bytes.get(offset..) else { continue };
             self.received = next.end();
             self.has_ended = next.has_fin;
-            items.extend((!bytes.is_empty()).then(|| StreamItem::Data(bytes.to_vec())));
-            items.extend(next.has_fin.then_some(StreamItem::End));
+            if !bytes.is_empty() {
+                items.push(StreamItem::Data(bytes.to_vec()));
+            }
+            if next.has_fin {
+                items.push(StreamItem::End);
+            }
         }
         items
     }

@@ -41,7 +41,9 @@ impl ProxyFaults {
             if status.state != FaultState::Healed && !status.record.evidence.is_empty() {
                 for failed in self.started.extract_if(.., |started| started.fault == status.record.id) {
                     undo(proxies, &failed.link, &failed.effect);
-                    self.to_heal.extend((!status.state.is_over()).then_some(failed.fault));
+                    if !status.state.is_over() {
+                        self.to_heal.push(failed.fault);
+                    }
                 }
                 return Err(format!("`{}` is not possible: {}", status.record.text, status.record.evidence.join("; ")));
             }

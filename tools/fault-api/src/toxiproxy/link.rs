@@ -28,8 +28,10 @@ impl ProxyLink {
         nodes.of_caller.as_array()?.iter().find_map(|node| {
             let port = if node["name"] == host {
                 port.to_string()
+            } else if node["host"] == host {
+                port_name(node, port.into())?.clone()
             } else {
-                port_name(node, port.into()).filter(|_| node["host"] == host)?.clone()
+                return None;
             };
             Some(ProxyLink { name: name.into(), target: node["name"].as_str()?.into(), from: None, port: Some(port) })
         })

@@ -93,7 +93,7 @@ impl LinkProxy {
     /// Programs connect to the target itself, so `listen` is its address.
     pub fn to_json(&self, nodes: &NodeViews) -> Value {
         let address = self.link.address(nodes);
-        let upstream = self.requested.upstream.as_ref().filter(|_| self.is_created());
+        let upstream = if self.is_created() { self.requested.upstream.as_ref() } else { None };
         json!({
             "name": self.link.name,
             "listen": address,

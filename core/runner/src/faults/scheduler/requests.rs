@@ -39,7 +39,10 @@ impl FaultScheduler {
     pub(super) fn follow_requests(&mut self, cluster: &mut dyn Cluster) -> Result<(), RunError> {
         self.guard_against_probes(cluster)?;
         for id in self.control.requests_in(FaultState::Starting) {
-            let Some(open) = self.open.get(&id).filter(|_| !self.probe_guard.is_lifted(id)) else { continue };
+            if self.probe_guard.is_lifted(id) {
+                continue;
+            }
+            let Some(open) = self.open.get(&id) else { continue };
             let Some(is_in_force) = cluster.is_in_force(&open.fault) else { continue };
             let goes_on = (is_in_force && open.confirmed) || open.fault.spec.optional;
             self.control.set_state(id, if goes_on { FaultState::Active } else { FaultState::Healing });
