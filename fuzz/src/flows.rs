@@ -16,6 +16,8 @@ mod call_faults;
 #[allow(dead_code, reason = "only the testbed asks for the evidence")]
 #[path = "../../crates/testbed/src/flows/interceptor.rs"]
 pub mod interceptor;
+#[path = "../../crates/testbed/src/flows/ipv6.rs"]
+mod ipv6;
 #[path = "../../crates/testbed/src/flows/packet.rs"]
 pub mod packet;
 #[path = "../../crates/testbed/src/flows/relayed_connection.rs"]
@@ -47,6 +49,15 @@ fn intercept(input: &[u8]) {
     }
     relay_with(ToxicKind::LimitData(30), input);
     relay_with(ToxicKind::Bandwidth(100), input);
+    translate(input);
+}
+
+fn translate(input: &[u8]) {
+    let mut translator = ipv6::Ipv6Translator::default();
+    let Some(translated) = translator.translate(input) else { return };
+    for segment in translator.translate_back(&translated).unwrap_or_default() {
+        assert!(translator.translate(&segment).is_some());
+    }
 }
 
 fn relay_with(kind: ToxicKind, input: &[u8]) {

@@ -14,6 +14,8 @@ use testbed::nftables::Ruleset;
 /// The chain of packets for the node.
 pub(crate) const INCOMING: &str = "in";
 const OUTGOING: &str = "out";
+/// Older kernels can reject a packet only after they have routed it.
+const ARRIVED: &str = "arrived";
 const LEAVING: &str = "leaving";
 
 /// The marks of the faults lie between [`DISCARD_MARK`] and this one.
@@ -23,6 +25,7 @@ const ENDS_WRITE: &str = "tcp flags & psh == psh";
 /// nftables cannot compute the length of TCP's data. A segment with data either ends a write, or is
 /// longer than any headers.
 const WITH_DATA: [&str; 2] = [ENDS_WRITE, "tcp flags & psh == 0 meta length > 100"];
+const SYN: &str = "tcp flags & (syn | ack) == syn";
 const SYN_ACK: &str = "tcp flags & (syn | ack) == syn | ack";
 
 /// The name of a fault's counter.
@@ -34,6 +37,7 @@ pub(crate) fn counter(fault: u32) -> String {
 pub(crate) fn add_chains(ruleset: &mut Ruleset) {
     ruleset.chain(INCOMING, "prerouting", -300);
     ruleset.rule(INCOMING, &format!("meta mark {DISCARD_MARK} drop"));
+    ruleset.chain(ARRIVED, "input", 0);
     ruleset.route_chain(OUTGOING, 0);
     // A socket that is bound to an interface ignores the route to `lo`.
     ruleset.chain(LEAVING, "postrouting", 0);
@@ -65,6 +69,12 @@ pub(crate) fn add_rules(ruleset: &mut Ruleset, fault: u32, flow: &Flow, peer: Ip
                 chosen.only(data).add_reset(ruleset, after);
             }
         }
+        FlowEffect::Refuse if peer.is_ipv6() => {
+            // Whatever its mark: the relay of the toxics has passed it on before it gets here.
+            let port = flow.port.map_or(String::new(), |port| format!("tcp dport {port}"));
+            let packets = format!("ip6 saddr {peer} {port} {SYN}");
+            ruleset.apply(ARRIVED, &packets, 1.0, &incoming.counter, "reject with tcp reset");
+        }
         FlowEffect::Refuse => outgoing.only(SYN_ACK).add_reset(ruleset, Duration::ZERO),
         FlowEffect::HttpError | FlowEffect::Call(_) if peer.is_ipv4() => {
             // The helper may answer in either direction, and the higher mark passes the rules of both.
@@ -76,12 +86,16 @@ pub(crate) fn add_rules(ruleset: &mut Ruleset, fault: u32, flow: &Flow, peer: Ip
     }
 }
 
-/// Gives the TCP packets from and to an IPv4 peer to the relay of the toxics.
+/// Gives the TCP packets from and to a peer to the relay of the toxics.
 pub(crate) fn add_relay_rules(ruleset: &mut Ruleset, peer: IpAddr, port: Option<u16>) {
     let port = port.map_or("1-65535".into(), |port| port.to_string());
+    let family = if peer.is_ipv4() { "ip" } else { "ip6" };
     let divert = format!("meta mark != {TOXIC_MARK} {}", log(TOXIC_PREFIX));
-    ruleset.rule(INCOMING, &format!("ip saddr {peer} tcp dport {port} {divert} drop"));
-    ruleset.rule(OUTGOING, &format!("ip daddr {peer} tcp sport {port} {divert} meta mark set {DISCARD_MARK} accept"));
+    ruleset.rule(INCOMING, &format!("{family} saddr {peer} tcp dport {port} {divert} drop"));
+    ruleset.rule(
+        OUTGOING,
+        &format!("{family} daddr {peer} tcp sport {port} {divert} meta mark set {DISCARD_MARK} accept"),
+    );
 }
 
 /// The packets of a fault from one peer, or to it.

@@ -33,15 +33,11 @@ impl NodeToxics {
         helper: Option<&mut NetworkShell>,
     ) -> Result<(), String> {
         let Some(toxic) = AddressedToxic::from_flow(flow, peers, None) else { return Ok(()) };
-        // The clients get only IPv4 addresses.
-        if flow.from != [None] && peers.iter().any(IpAddr::is_ipv6) {
-            return Err("toxics between containers need a network without `enable_ipv6`".into());
-        }
         if let Some(helper) = helper {
             send(helper, &ToxicRequest::Begin(fault, toxic.clone()))?;
         }
         self.active.insert(fault, (toxic, 0));
-        self.relayed.extend(peers.iter().filter(|peer| peer.is_ipv4()).map(|peer| (*peer, flow.port)));
+        self.relayed.extend(peers.iter().map(|peer| (*peer, flow.port)));
         Ok(())
     }
 

@@ -6,7 +6,7 @@
 //! - `http` answers HTTP requests with TCP `segment`s of its own, and `call_faults` hits chosen calls.
 //!   `interceptor` is either of them, and `payload_faults` controls them in a helper.
 //! - `toxic_relay` applies toxics to each `relayed_connection`, which has a `send_queue` for either end.
-//!   `toxic_control` controls it in a helper.
+//!   `toxic_control` controls it in a helper, where `ipv6` translates for it.
 //! - `helper` is the program that does all that for a container.
 
 mod call_faults;
@@ -14,6 +14,7 @@ pub(crate) mod connections;
 mod helper;
 mod http;
 pub(crate) mod interceptor;
+mod ipv6;
 pub(crate) mod packet;
 mod payload_faults;
 mod queue;

@@ -9,7 +9,7 @@
 //! A DNS query whose prefix is a [`DnsAnswer`], such as `dns fail`, gets that answer.
 
 use std::io::{self, BufRead, Write};
-use std::net::{IpAddr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Mutex};
@@ -21,6 +21,7 @@ use fault::DnsAnswer;
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SendFlags, SocketType, ipproto};
 
+use super::ipv6::Ipv6Translator;
 use super::payload_faults::{MarkedPacket, PAYLOAD, PayloadFaults, sendable};
 use super::queue::PacketQueues;
 use super::toxic_control::{TOXIC_MARK, TOXIC_PREFIX, ToxicRequest};
@@ -136,6 +137,7 @@ fn relay(
     let epoch = Instant::now();
     let now = || Time::ZERO + epoch.elapsed();
     let mut queues = PacketQueues::default();
+    let mut link = ToxicLink::new(raw);
     let mut rng = Seed(0).rng();
     loop {
         let timers = [queues.next_due(), lock(payload_faults).next_due(), lock(toxics).next_due()];
@@ -149,14 +151,14 @@ fn relay(
                 send_all(raw, &lock(payload_faults).accept(now(), &prefix, &bytes, &mut rng));
             }
             Ok(LoggedPacket { prefix, bytes }) if prefix == TOXIC_PREFIX => {
-                apply_toxics(&mut lock(toxics), now(), Some(&bytes), &mut rng, raw);
+                link.apply(&mut lock(toxics), now(), Some(&bytes), &mut rng);
             }
             Ok(LoggedPacket { prefix, bytes }) => queues.accept(now(), &prefix, &bytes, &mut rng),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
         send_all(raw, &lock(payload_faults).take_due(now()));
-        apply_toxics(&mut lock(toxics), now(), None, &mut rng, raw);
+        link.apply(&mut lock(toxics), now(), None, &mut rng);
         while let Some((mark, mut bytes)) = queues.take_due(now()) {
             packet::set_checksums(&mut bytes);
             send(raw, mark, &bytes);
@@ -164,15 +166,38 @@ fn relay(
     }
 }
 
-fn apply_toxics(toxics: &mut ToxicRelay, now: Time, packet: Option<&[u8]>, rng: &mut Rng, raw: &OwnedFd) {
-    let mut forged = Vec::new();
-    toxics.advance(now, rng, &mut forged);
-    if let Some(packet) = packet
-        && toxics.accept(now, packet, rng, &mut forged)
-    {
-        send_all(raw, &sendable(TOXIC_MARK, packet));
+/// Carries packets of both IP versions to the relay of the toxics, and from it.
+struct ToxicLink<'a> {
+    ipv4: &'a OwnedFd,
+    /// `None` if the kernel has no IPv6.
+    ipv6: Option<OwnedFd>,
+    translator: Ipv6Translator,
+}
+
+impl<'a> ToxicLink<'a> {
+    fn new(ipv4: &'a OwnedFd) -> ToxicLink<'a> {
+        let ipv6 = net::socket(AddressFamily::INET6, SocketType::RAW, Some(ipproto::RAW)).ok();
+        ToxicLink { ipv4, ipv6, translator: Ipv6Translator::default() }
     }
-    forged.iter().for_each(|packet| send(raw, TOXIC_MARK, packet));
+
+    fn apply(&mut self, toxics: &mut ToxicRelay, now: Time, packet: Option<&[u8]>, rng: &mut Rng) {
+        let mut forged = Vec::new();
+        toxics.advance(now, rng, &mut forged);
+        let translated = packet.and_then(|packet| self.translator.translate(packet));
+        if let Some(packet) = translated.as_deref().or(packet)
+            && toxics.accept(now, packet, rng, &mut forged)
+        {
+            sendable(TOXIC_MARK, packet).iter().for_each(|(_, segment)| self.send(segment));
+        }
+        forged.iter().for_each(|packet| self.send(packet));
+    }
+
+    fn send(&self, packet: &[u8]) {
+        match (&self.ipv6, self.translator.translate_back(packet)) {
+            (Some(raw), Some(segments)) => segments.iter().for_each(|segment| send_ipv6(raw, TOXIC_MARK, segment)),
+            _ => send(self.ipv4, TOXIC_MARK, packet),
+        }
+    }
 }
 
 fn answer_query(query: &LoggedPacket, raw: &OwnedFd) {
@@ -189,8 +214,7 @@ fn send_all(raw: &OwnedFd, packets: &[MarkedPacket]) {
 /// A packet that cannot be sent is lost, as on any network.
 fn send(raw: &OwnedFd, mark: u32, packet: &[u8]) {
     let Some(&[a, b, c, d]) = packet.get(16..20) else { return };
-    // SAFETY: the call reads the four bytes of `mark`.
-    if unsafe { libc::setsockopt(raw.as_raw_fd(), libc::SOL_SOCKET, libc::SO_MARK, (&raw const mark).cast(), 4) } < 0 {
+    if !set_mark(raw, mark) {
         return;
     }
     let receiver = SocketAddrV4::new([a, b, c, d].into(), 0);
@@ -199,4 +223,17 @@ fn send(raw: &OwnedFd, mark: u32, packet: &[u8]) {
     if send_whole(packet) == Err(Errno::MSGSIZE) {
         let _ = packet::fragments(packet).iter().try_for_each(|fragment| send_whole(fragment).map(drop));
     }
+}
+
+fn send_ipv6(raw: &OwnedFd, mark: u32, packet: &[u8]) {
+    let Some(receiver) = packet.get(24..).and_then(<[u8]>::first_chunk::<16>) else { return };
+    if set_mark(raw, mark) {
+        let _ = net::sendto(raw, packet, SendFlags::DONTWAIT, &SocketAddrV6::new((*receiver).into(), 0, 0, 0));
+    }
+}
+
+/// Returns whether the socket's next packets have the mark.
+fn set_mark(raw: &OwnedFd, mark: u32) -> bool {
+    // SAFETY: the call reads the four bytes of `mark`.
+    unsafe { libc::setsockopt(raw.as_raw_fd(), libc::SOL_SOCKET, libc::SO_MARK, (&raw const mark).cast(), 4) == 0 }
 }

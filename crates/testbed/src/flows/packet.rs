@@ -92,14 +92,19 @@ pub(crate) fn udp_reply(packet: &[u8], respond: impl Fn(&[u8]) -> Option<Vec<u8>
 /// Splits a TCP packet as a network card does: inside the kernel it can have 64 KB. Other packets
 /// stay whole. The caller sets the checksums.
 pub(crate) fn segments(packet: &[u8]) -> Vec<Vec<u8>> {
+    segments_up_to(MAX_SEGMENT_BYTES, packet)
+}
+
+/// The same for another MTU.
+pub(super) fn segments_up_to(mtu: usize, packet: &[u8]) -> Vec<Vec<u8>> {
     let start = match transport(packet) {
-        Some((TCP, start)) if packet.len() > MAX_SEGMENT_BYTES => start,
+        Some((TCP, start)) if packet.len() > mtu => start,
         _ => return vec![packet.to_vec()],
     };
     let header_words = usize::from(packet[start + 12] >> 4).max(5);
     let (headers, data) = packet.split_at(start + 4 * header_words);
     let first_sequence = u32::from_be_bytes([4, 5, 6, 7].map(|at| packet[start + at]));
-    split(headers, data, MAX_SEGMENT_BYTES - headers.len(), |segment, offset, is_last| {
+    split(headers, data, mtu - headers.len(), |segment, offset, is_last| {
         segment[start + 4..start + 8].copy_from_slice(&first_sequence.wrapping_add(offset as u32).to_be_bytes());
         if !is_last {
             segment[start + 13] &= !(PUSH | FIN);
@@ -149,7 +154,7 @@ pub(crate) fn set_checksums(packet: &mut [u8]) {
 }
 
 /// RFC 1071.
-fn checksum(bytes: &[u8]) -> [u8; 2] {
+pub(super) fn checksum(bytes: &[u8]) -> [u8; 2] {
     let words = bytes.chunks(2).map(|pair| u16::from_be_bytes([pair[0], pair.get(1).copied().unwrap_or(0)]));
     let add = |sum: u16, word| {
         let (sum, carry) = sum.overflowing_add(word);

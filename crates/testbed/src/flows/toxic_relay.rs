@@ -17,9 +17,9 @@ use base::{Rng, Time};
 use fault::{ActiveToxic, Flow, FlowEffect, StreamToxic};
 use serde::{Deserialize, Serialize};
 
-use super::packet;
 use super::relayed_connection::{Acknowledgement, RelayedConnection};
 use super::segment::{ACK, RST, SYN, TcpSegment, by_end};
+use super::{ipv6, packet};
 
 /// The sender repeats further ones.
 const MAX_PACKETS_BEFORE_JOIN: usize = 256;
@@ -49,7 +49,7 @@ impl AddressedToxic {
     fn sender(&self, ends: ConnectionEnds) -> Option<usize> {
         (0..2).find(|sender| {
             let [peer, node] = by_end((sender + self.toxic.direction) % 2, ends);
-            self.peers.contains(&IpAddr::V4(*peer.ip()))
+            self.peers.iter().any(|it| ipv6::relay_address(*it) == *peer.ip())
                 && self.node.is_none_or(|ip| ip == *node.ip())
                 && self.port.is_none_or(|port| port == node.port())
         })
