@@ -478,6 +478,13 @@ impl FlowControl for ComposeNodes<'_> {
         endpoint.map(|endpoint| endpoint.port).or(self.system.ports.get(name).copied())
     }
 
+    fn alias_port(&self, node: NodeId, alias: u16, port: u16) -> Result<(), String> {
+        if let Some(unsupported) = self.no_filter.get_or_init(|| self.enter_networks()) {
+            return Err(unsupported.to_string());
+        }
+        self.change_filter(node, |filter| filter.alias_port(alias, port))?
+    }
+
     fn begin_flow(&self, fault: u32, flow: &Flow) -> Result<(), String> {
         let addresses = |host: &Option<NodeId>| match host {
             Some(node) => lock(&self.tracked)[node.index()].addresses.clone(),

@@ -9,7 +9,7 @@ use base::NodeId;
 use fault::{CallFilter, DnsAnswer, Flow, FlowEffect, LinkRule};
 use runner::Unsupported;
 use sut::LinkCounters;
-use testbed::flows::{PayloadFilter, replace_payload_filter};
+use testbed::flows::{ALIAS_PREFIX, PayloadFilter, replace_payload_filter};
 use testbed::nftables::{self, Ruleset};
 
 use crate::engine::ContainerState;
@@ -35,6 +35,8 @@ pub(crate) struct NodeFilter {
     /// By fault. The helper has copies, which do the counting.
     payload_filters: BTreeMap<u32, PayloadFilter>,
     toxics: NodeToxics,
+    /// The ports that the helper forwards, each with the port that it leads to.
+    aliases: BTreeMap<u16, u16>,
     /// By fault.
     dns_faults: BTreeMap<u32, DnsAnswer>,
     /// Counted in the namespaces of earlier starts, and by the helper.
@@ -58,6 +60,15 @@ impl NodeFilter {
         let request = peers.iter().fold(port.unwrap_or(0).to_string(), |line, peer| format!("{line} {peer}"));
         let answer = self.helper.as_mut().ok_or(NOT_ENTERED)?.ask(&request);
         answer.parse().map_err(|_| answer)
+    }
+
+    /// Leads a further port to `port`, also after each restart.
+    pub fn alias_port(&mut self, alias: u16, port: u16) -> Result<(), String> {
+        if let Some(helper) = &mut self.helper {
+            open_alias(helper, alias, port)?;
+        }
+        self.aliases.insert(alias, port);
+        Ok(())
     }
 
     /// Adds a flow. A reset takes effect at once, and the others with [`install`](Self::install).
@@ -153,6 +164,9 @@ impl NodeFilter {
         if with_helper && self.helper.is_none() {
             let helper = self.helper.insert(tools.flow_helper(container).map_err(|error| error.to_string())?);
             self.toxics.enter(helper)?;
+            for (alias, port) in &self.aliases {
+                open_alias(helper, *alias, *port)?;
+            }
             for (fault, filter) in &self.payload_filters {
                 replace_payload_filter(*fault, Some(filter), |line| helper.ask(line))?;
             }
@@ -192,6 +206,11 @@ impl NodeFilter {
         self.current.iter().for_each(|(name, count)| *total.entry(name.clone()).or_default() += *count);
         total
     }
+}
+
+fn open_alias(helper: &mut NetworkShell, alias: u16, port: u16) -> Result<(), String> {
+    let error = helper.ask(&format!("{ALIAS_PREFIX} {alias} {port}"));
+    if error.is_empty() { Ok(()) } else { Err(error) }
 }
 
 /// Why packet filtering is unsupported; `None` if a test rule works in an empty network namespace.

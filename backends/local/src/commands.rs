@@ -136,6 +136,13 @@ impl CommandHost for LocalCluster<'_> {
         self.deployed.port(node, name)
     }
 
+    fn alias_port(&self, node: NodeId, alias: u16, port: u16) -> Result<(), String> {
+        self.deployed
+            .as_flow_control()
+            .ok_or("this testbed has no faults on single links")?
+            .alias_port(node, alias, port)
+    }
+
     fn delayed_logs(&mut self) -> Vec<OutputLine> {
         let mut lines = Vec::new();
         self.deployed.timed_logs(self.epoch, &mut |line| lines.push(line));

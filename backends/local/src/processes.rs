@@ -134,6 +134,10 @@ impl LinkTraffic for DeployedSystem {
 }
 
 impl FlowControl for DeployedSystem {
+    fn alias_port(&self, node: NodeId, alias: u16, port: u16) -> Result<(), String> {
+        self.testbed().ok_or(ATTACHED)?.alias_port(node, alias, port).map_err(|error| error.to_string())
+    }
+
     fn begin_flow(&self, fault: u32, flow: &Flow) -> Result<(), String> {
         self.testbed().ok_or(ATTACHED)?.begin_flow(fault, flow).map_err(|error| error.to_string())
     }

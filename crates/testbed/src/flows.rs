@@ -7,6 +7,7 @@
 //!   `interceptor` is either of them, and `payload_faults` controls them in a helper.
 //! - `toxic_relay` applies toxics to each `relayed_connection`, which has a `send_queue` for either end.
 //!   `toxic_control` controls it in a helper, where `ipv6` translates for it.
+//! - `port_alias` gives a server a further port, which has flows of its own.
 //! - `helper` is the program that does all that for a container.
 
 mod call_faults;
@@ -17,6 +18,7 @@ pub(crate) mod interceptor;
 mod ipv6;
 pub(crate) mod packet;
 mod payload_faults;
+pub(crate) mod port_alias;
 mod queue;
 mod relayed_connection;
 mod segment;
@@ -28,6 +30,7 @@ pub use connections::reset_opened_by;
 pub use helper::{DISCARD_MARK, LOG_GROUP, serve};
 pub use interceptor::PayloadFilter;
 pub use payload_faults::{payload_prefix, payload_prefix as http_prefix, replace_http_filter, replace_payload_filter};
+pub use port_alias::ALIAS_PREFIX;
 pub use queue::{queue_prefix, reset_prefix};
 pub use toxic_control::{TOXIC_MARK, TOXIC_PREFIX, ToxicRequest};
 pub use toxic_relay::AddressedToxic;

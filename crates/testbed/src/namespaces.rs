@@ -24,6 +24,7 @@ use self::watchdog::Watchdog;
 use crate::error::{Error, IoContext, Result};
 use crate::evidence::Evidence;
 use crate::flows::connections;
+use crate::flows::port_alias::PortAlias;
 use crate::nodes::Nodes;
 use crate::registry::Guard;
 use crate::testbed::{Capability, ClientNamespace, LinkChange, Testbed};
@@ -54,6 +55,7 @@ pub struct Namespaces {
     load: ClientNamespace,
     /// The active rules, each with the link's counters when it was set.
     rules: BTreeMap<(NodeId, NodeId), (LinkRule, LinkCounters)>,
+    aliases: BTreeMap<(NodeId, u16), PortAlias>,
 }
 
 impl Namespaces {
@@ -70,6 +72,7 @@ impl Namespaces {
             clients: ClientNamespace::default(),
             load: ClientNamespace::default(),
             rules: BTreeMap::new(),
+            aliases: BTreeMap::new(),
         })
     }
 
@@ -254,6 +257,14 @@ impl Testbed for Namespaces {
 
     fn set_packet_rule(&mut self, from: NodeId, to: NodeId, rule: PacketRule) -> Result<()> {
         self.change_link(from, to, |link| link.shaper.rule = rule)
+    }
+
+    fn alias_port(&mut self, node: NodeId, alias: u16, port: u16) -> Result<()> {
+        let network = self.nodes.network(node).ok_or_else(|| Error::State("there is no network".into()))?;
+        self.aliases.remove(&(node, alias));
+        let opened = network.run_inside(|| PortAlias::open((Host::of_node(node).ip(), alias).into(), port));
+        self.aliases.insert((node, alias), opened.context(|| format!("listen on the port {alias} of {node}"))?);
+        Ok(())
     }
 
     fn begin_flow(&mut self, fault: u32, flow: &Flow) -> Result<()> {

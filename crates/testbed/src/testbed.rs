@@ -67,6 +67,12 @@ pub trait Testbed: Send {
         })
     }
 
+    /// Leads the TCP connections to the port `alias` of a node to its `port`.
+    fn alias_port(&mut self, _node: NodeId, _alias: u16, _port: u16) -> Result<()> {
+        let what = "a node has no network of its own here".into();
+        Err(crate::Error::Unsupported { what, way_out: "choose `testbed = \"namespaces\"`" })
+    }
+
     /// Applies the effect of a fault to a flow.
     fn begin_flow(&mut self, _fault: u32, _flow: &Flow) -> Result<()> {
         let what = "a fault on one link is not possible here".into();

@@ -60,6 +60,7 @@ methods! {
     limit_polling(&mut Self, ProgramId);
     set_networks(&mut Self, usize, crate::NodeNetworks) -> io::Result<()>;
     publish_addresses(&mut Self, usize);
+    alias_port(&mut Self, usize, u16, u16);
     publish_port(&mut Self, SocketAddrV4, SocketAddrV4);
     begin_dns_fault(&mut Self, u32, usize, fault::DnsAnswer);
     end_dns_fault(&mut Self, u32, usize) -> u64;

@@ -3,13 +3,15 @@
 //!
 //! - `settings`: `[toxiproxy]`, which names the `link` of each proxy.
 //! - `routes`: the requests, which change the `proxy` and `toxic` objects. All three are pure.
+//! - `separation`: gives each further proxy of a link a port of its own.
 //! - `faults`: starts and heals faults until they match those objects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, OnceLock};
 
 use report::{Check, Review, Verdict};
+use runner::record::FaultRecord;
 use runner::{Extension, ExtensionSettings, Folder, TestContext, TestServer, TestStart};
 use sut::RunError;
 
@@ -17,6 +19,7 @@ use self::faults::ProxyFaults;
 use self::link::NodeViews;
 use self::proxy::LinkProxy;
 use self::routes::{ProxyCall, ProxyError, ProxyResult};
+use self::separation::ProxyPorts;
 use self::settings::ToxiproxySettings;
 use crate::http::{HttpServer, Reply, Request, Response};
 use crate::views;
@@ -25,6 +28,7 @@ mod faults;
 mod link;
 mod proxy;
 mod routes;
+mod separation;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -125,8 +129,15 @@ impl TestServer for ToxiproxyServer {
                 of_caller: views::nodes(run.host, request.service.is_some()),
                 of_services: views::nodes(run.host, true),
             };
-            let call =
-                ProxyCall { request, nodes: &nodes, allows_any_link: self.allows_any_link, owners: &run.running };
+            let open_alias = |node, alias, port| run.host.alias_port(node, alias, port);
+            let ports = ProxyPorts { nodes: &nodes, open_alias: &open_alias };
+            let call = ProxyCall {
+                request,
+                nodes: &nodes,
+                ports,
+                allows_any_link: self.allows_any_link,
+                owners: &run.running,
+            };
             let answer = call.answer(&mut self.proxies);
             let slot = Arc::new(OnceLock::new());
             self.waiting.push((answer, Arc::clone(&slot)));
@@ -135,12 +146,28 @@ impl TestServer for ToxiproxyServer {
     }
 }
 
-/// Some clients ignore the status of a response. Their test would pass without its fault.
 fn review(_: &ExtensionSettings, folder: &Folder) -> io::Result<Review> {
     let mut review = Review::default();
-    if let Some(refusals) = folder.read_json::<Vec<String>>(REFUSALS_FILE) {
-        let reason = format!("a test's request was refused: {}", refusals.join("; "));
+    if let Some(reason) = refused_request(folder).or_else(|| bypassed_proxy(folder)) {
         review.checks.push(Check { model: "toxiproxy".into(), verdict: Verdict::Unknown, reason, ..Check::default() });
     }
     Ok(review)
+}
+
+/// Some clients ignore the status of a response. Their test would pass without its fault.
+fn refused_request(folder: &Folder) -> Option<String> {
+    let refusals: Vec<String> = folder.read_json(REFUSALS_FILE)?;
+    Some(format!("a test's request was refused: {}", refusals.join("; ")))
+}
+
+/// So would a test that breaks a proxy with an alias, while the application uses the usual port.
+fn bypassed_proxy(folder: &Folder) -> Option<String> {
+    let at_aliases: BTreeMap<String, Vec<u32>> = folder.read_json(faults::ALIASES_FILE)?;
+    let records: Vec<FaultRecord> = folder.read_lines("faults.jsonl");
+    let proven = BTreeSet::from_iter(records.iter().filter(|fault| fault.proven).map(|fault| fault.id));
+    let (name, _) = at_aliases.iter().find(|(_, faults)| !faults.iter().any(|id| proven.contains(id)))?;
+    Some(format!(
+        "no fault of the proxy `{name}` met any traffic: another proxy has its link, so it has only the \
+         connections to the `listen` address that the API returns"
+    ))
 }

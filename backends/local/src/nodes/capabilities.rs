@@ -41,6 +41,14 @@ pub trait FlowControl {
     /// As [`FlowNetwork::port`](runner::FlowNetwork::port).
     fn port(&self, node: NodeId, name: &str) -> Option<u16>;
 
+    /// As [`CommandHost::alias_port`](runner::CommandHost::alias_port).
+    ///
+    /// # Errors
+    /// Why that is not possible.
+    fn alias_port(&self, _node: NodeId, _alias: u16, _port: u16) -> Result<(), String> {
+        Err("this testbed cannot open further ports".into())
+    }
+
     /// As [`FlowNetwork::begin_flow`](runner::FlowNetwork::begin_flow).
     ///
     /// # Errors

@@ -78,6 +78,12 @@ impl CommandHost for VirtualCluster<'_> {
         listener.ok_or("its service is not running")?.map_err(|error| error.to_string())
     }
 
+    fn alias_port(&self, node: NodeId, alias: u16, port: u16) -> Result<(), String> {
+        let mut shared = self.shared.borrow_mut();
+        shared.world.world_mut().ok_or("these nodes have no network")?.alias_port(node.index(), alias, port);
+        Ok(())
+    }
+
     fn wake(&mut self, service: Option<&str>) {
         self.on_machine_of(service, World::wake_node);
     }

@@ -68,6 +68,15 @@ pub trait CommandHost {
         Some(self.deployed().1.layout.address(node, name)?.port())
     }
 
+    /// Leads the TCP connections to the port `alias` of a node to its `port`, also after a restart. A
+    /// fault on one of the two ports spares the connections of the other.
+    ///
+    /// # Errors
+    /// Why that is not possible.
+    fn alias_port(&self, _node: NodeId, _alias: u16, _port: u16) -> Result<(), String> {
+        Err("this testbed cannot open further ports".into())
+    }
+
     /// The log lines so far, if they reach the run folder only at the end.
     fn delayed_logs(&mut self) -> Vec<OutputLine> {
         Vec::new()

@@ -7,7 +7,9 @@ use crate::compose::TestImage;
 
 const TESTS: &str = "seed = 1\nphases = { load = '100ms', settle = '100ms' }\n\
     tests.toxics = { command = '/usr/bin/python3 toxics.py', repeat = false }\n\
-    toxiproxy = { port = 0, proxies.store = { from = 'clients', target = 'db' } }\n";
+    toxiproxy.port = 0\n\
+    toxiproxy.proxies.store = { from = 'clients', target = 'db' }\n\
+    toxiproxy.proxies.twin = { from = 'clients', target = 'db' }\n";
 const PROCESSES: &str = "system = { kind = 'command', roles.db.start = '/usr/bin/python3 toxics.py {ip} {port}' }";
 const CONTAINERS: &str = "system = { kind = 'compose', file = 'compose.yaml', endpoints = ['db:80'] }";
 

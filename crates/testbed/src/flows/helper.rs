@@ -4,12 +4,13 @@
 //! the helper sends it again later, and with the prefix `reset` it sends a reset in its place. For
 //! each line `PORT PEER...` of its input it resets connections, and prints their number. Port 0
 //! means all. Lines and prefixes that start with `payload` are for [`PayloadFaults`], and those with
-//! `toxic` for the [`ToxicRelay`].
+//! `toxic` for the [`ToxicRelay`]. Lines with `alias` open a [`PortAlias`].
 //!
 //! A DNS query whose prefix is a [`DnsAnswer`], such as `dns fail`, gets that answer.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
-use std::net::{IpAddr, SocketAddrV4, SocketAddrV6};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Mutex};
@@ -23,6 +24,7 @@ use rustix::net::{self, AddressFamily, SendFlags, SocketType, ipproto};
 
 use super::ipv6::Ipv6Translator;
 use super::payload_faults::{MarkedPacket, PAYLOAD, PayloadFaults, sendable};
+use super::port_alias::{ALIAS_PREFIX, PortAlias};
 use super::queue::PacketQueues;
 use super::toxic_control::{TOXIC_MARK, TOXIC_PREFIX, ToxicRequest};
 use super::toxic_relay::ToxicRelay;
@@ -71,6 +73,7 @@ pub fn serve(_arguments: &[String], input: &mut dyn BufRead, output: &mut dyn Wr
     let toxics = Arc::new(Mutex::new(ToxicRelay::default()));
     let shared_toxics = Arc::clone(&toxics);
     base::thread::spawn(move || relay(&logged, &relay_raw, &shared, &shared_toxics));
+    let mut aliases = BTreeMap::new();
     writeln!(output, "ready")?;
     for line in input.lines() {
         let line = line?;
@@ -85,13 +88,26 @@ pub fn serve(_arguments: &[String], input: &mut dyn BufRead, output: &mut dyn Wr
             writeln!(output, "{answer}")?;
             continue;
         }
-        let port = line.split(' ').next().and_then(|port| port.parse().ok()).filter(|port| *port != 0);
-        let peers: Vec<IpAddr> = line.split(' ').filter_map(|word| word.parse().ok()).collect();
-        match connections::reset(&peers, port) {
-            Ok(count) => writeln!(output, "{count}")?,
-            Err(error) => writeln!(output, "{error}")?,
-        }
+        let answer = match line.strip_prefix(ALIAS_PREFIX) {
+            Some(request) => open_alias(request, &mut aliases).map(|()| String::new()),
+            None => reset_connections(&line).map(|count| count.to_string()),
+        };
+        writeln!(output, "{}", answer.unwrap_or_else(|error| error.to_string()))?;
     }
+    Ok(())
+}
+
+fn reset_connections(request: &str) -> io::Result<u64> {
+    let port = request.split(' ').next().and_then(|port| port.parse().ok()).filter(|port| *port != 0);
+    let peers: Vec<IpAddr> = request.split(' ').filter_map(|word| word.parse().ok()).collect();
+    connections::reset(&peers, port)
+}
+
+fn open_alias(request: &str, aliases: &mut BTreeMap<u16, PortAlias>) -> io::Result<()> {
+    let ports: Vec<u16> = request.split(' ').filter_map(|word| word.parse().ok()).collect();
+    let [alias, port] = ports[..] else { return Err(io::Error::other("it needs two ports")) };
+    aliases.remove(&alias);
+    aliases.insert(alias, PortAlias::open((Ipv4Addr::UNSPECIFIED, alias).into(), port)?);
     Ok(())
 }
 

@@ -114,6 +114,10 @@ impl Network {
         result
     }
 
+    pub fn alias_port(&mut self, node: NodeIndex, alias: u16, port: u16) {
+        self.topology.port_aliases.insert((node, alias), port);
+    }
+
     pub fn publish_port(&mut self, local: SocketAddrV4, target: SocketAddrV4) {
         self.topology.published_ports.insert(local, target);
     }
@@ -173,11 +177,12 @@ impl Network {
     pub(super) fn enqueue_for_accept(&mut self, env: &mut NetworkEnv, id: EndpointId) -> Result<(), Errno> {
         debug_assert!(id.is_passive());
         let Endpoint { node, addresses, .. } = self.endpoints[&id];
-        if self.choose_listener(env, node, addresses.local.into()) == Backlog::Full {
+        let to = self.topology.behind_alias(node, addresses.local);
+        if self.choose_listener(env, node, to.into()) == Backlog::Full {
             return Err(Errno::AGAIN);
         }
         let host = &mut self.hosts[node];
-        let (proxy, address) = match host.namespace.connect_proxy(id.connection(), addresses.local) {
+        let (proxy, address) = match host.namespace.connect_proxy(id.connection(), to) {
             Err(Errno::ALREADY) => return Err(Errno::AGAIN),
             result => result?,
         };

@@ -332,7 +332,8 @@ impl Network {
 
     /// Creates the passive end of a connection.
     fn answer_syn(&mut self, env: &mut NetworkEnv, syn: &Packet) -> Result<(), Errno> {
-        match self.choose_listener(env, syn.transit.path.to, syn.addresses.local.into()) {
+        let to = self.topology.behind_alias(syn.transit.path.to, syn.addresses.local);
+        match self.choose_listener(env, syn.transit.path.to, to.into()) {
             Backlog::Closed => Err(Errno::CONNREFUSED),
             Backlog::Full => Err(Errno::AGAIN),
             Backlog::Open(listener) => {

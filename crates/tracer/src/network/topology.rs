@@ -22,6 +22,8 @@ pub(crate) struct Topology {
     published: BTreeMap<Ipv4Addr, NodeIndex>,
     /// Where the clients' connections to these loopback addresses go.
     pub published_ports: BTreeMap<SocketAddrV4, SocketAddrV4>,
+    /// The TCP ports of a node that lead to another one of it.
+    pub port_aliases: BTreeMap<(NodeIndex, u16), u16>,
 }
 
 impl Topology {
@@ -37,6 +39,7 @@ impl Topology {
             peers: BTreeMap::new(),
             published: BTreeMap::new(),
             published_ports: BTreeMap::new(),
+            port_aliases: BTreeMap::new(),
         }
     }
 
@@ -69,6 +72,11 @@ impl Topology {
     pub fn forwarded(&self, to: SocketAddrV4) -> SocketAddrV4 {
         let interface = self.published.get(to.ip()).and_then(|node| self.interface_towards(*node, *to.ip()));
         interface.map_or(to, |interface| SocketAddrV4::new(interface.address.addr(), to.port()))
+    }
+
+    /// The address on which a node's program accepts the connections to `to`.
+    pub fn behind_alias(&self, node: NodeIndex, to: SocketAddrV4) -> SocketAddrV4 {
+        self.port_aliases.get(&(node, to.port())).map_or(to, |port| SocketAddrV4::new(*to.ip(), *port))
     }
 
     pub fn has_default_route(&self, node: NodeIndex) -> bool {

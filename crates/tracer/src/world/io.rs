@@ -260,6 +260,11 @@ impl World {
         self.network.publish_addresses(NodeIndex(node));
     }
 
+    /// Leads the TCP connections of other nodes to the port `alias` of a node to its `port`.
+    pub fn alias_port(&mut self, node: usize, alias: u16, port: u16) {
+        self.network.alias_port(NodeIndex(node), alias, port);
+    }
+
     /// Leads the TCP connections of programs on the clients' node from a loopback address to `target`.
     pub fn publish_port(&mut self, local: SocketAddrV4, target: SocketAddrV4) {
         self.network.publish_port(local, target);

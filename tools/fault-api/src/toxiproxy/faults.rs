@@ -1,6 +1,7 @@
 //! Starts and heals faults until they match the proxies. It takes one step at a time, because their
 //! order matters: a connection must be reset while new ones are refused, or its data is still dropped.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base::Time;
@@ -11,6 +12,9 @@ use super::proxy::LinkProxy;
 use super::toxic::ProxyEffect;
 use crate::views;
 
+/// In the run folder: the faults of each proxy that has an alias.
+pub(super) const ALIASES_FILE: &str = "toxiproxy-aliases.json";
+
 #[derive(Default)]
 pub(super) struct ProxyFaults {
     started: Vec<StartedEffect>,
@@ -18,6 +22,8 @@ pub(super) struct ProxyFaults {
     awaited: Option<u32>,
     /// The faults that the next steps heal.
     to_heal: Vec<u32>,
+    /// The faults of the proxies that have an alias, by their names.
+    at_aliases: BTreeMap<String, Vec<u32>>,
 }
 
 struct StartedEffect {
@@ -67,6 +73,10 @@ impl ProxyFaults {
         if let Some((link, effect)) = self.first_missing(proxies) {
             let fault = start(&link, Some(&effect), run).inspect_err(|_| undo(proxies, &link, &effect))?;
             let reset_at = effect.resets_after.map(|after| run.now + after);
+            if proxies.iter().any(|proxy| proxy.link == link && proxy.is_listed()) && link.alias.is_some() {
+                self.at_aliases.entry(link.name.clone()).or_default();
+            }
+            self.record(&link, fault, run);
             self.started.push(StartedEffect { link, effect, fault, reset_at });
             return Ok(Some(fault));
         }
@@ -101,7 +111,16 @@ impl ProxyFaults {
     fn reset(&mut self, link: &ProxyLink, run: &mut TestContext<'_>) -> Result<u32, String> {
         let fault = start(link, None, run)?;
         self.to_heal.push(fault);
+        self.record(link, fault, run);
         Ok(fault)
+    }
+
+    fn record(&mut self, link: &ProxyLink, fault: u32, run: &mut TestContext<'_>) {
+        let Some(faults) = self.at_aliases.get_mut(&link.name) else { return };
+        faults.push(fault);
+        if let Err(error) = run.folder.write_json(ALIASES_FILE, &self.at_aliases) {
+            run.notes.push(format!("the faults of the proxy `{}` cannot be recorded: {error}", link.name));
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use base::NodeId;
 use serde_json::{Value, json};
 use sut::CLIENT_PORT;
 
@@ -12,6 +13,8 @@ pub(super) struct ProxyLink {
     pub from: Option<String>,
     /// A name, or the number on which the target itself listens.
     pub port: Option<String>,
+    /// A further port of the target that leads to `port`. The link then has only its connections.
+    pub alias: Option<u16>,
 }
 
 /// Two [views of the nodes](crate::views::nodes). Their ports differ where Docker publishes them.
@@ -33,7 +36,8 @@ impl ProxyLink {
             } else {
                 return None;
             };
-            Some(ProxyLink { name: name.into(), target: node["name"].as_str()?.into(), from: None, port: Some(port) })
+            let target = node["name"].as_str()?.into();
+            Some(ProxyLink { name: name.into(), target, port: Some(port), ..ProxyLink::default() })
         })
     }
 
@@ -43,7 +47,7 @@ impl ProxyLink {
         let host = node["host"].as_str().unwrap_or_default();
         let mut port = self.own_port(nodes);
         // There, the target's own number may belong to any program of this machine.
-        if host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()) {
+        if self.is_on_loopback(nodes) {
             port = port.and_then(|own| {
                 let name = port_name(self.first_target(&nodes.of_services), own);
                 node["ports"][name.cloned().unwrap_or(own.to_string())].as_u64()
@@ -76,7 +80,9 @@ impl ProxyLink {
         if let Some(from) = &self.from {
             settings["from"] = json!(from);
         }
-        if let Some(port) = &self.port {
+        if let Some(alias) = self.alias {
+            settings["port"] = json!(alias);
+        } else if let Some(port) = &self.port {
             settings["port"] = json!(port);
         } else if first["address"].is_string() {
             settings["port"] = json!(CLIENT_PORT);
@@ -84,8 +90,23 @@ impl ProxyLink {
         settings
     }
 
-    /// `None` means all ports.
-    fn own_port(&self, nodes: &NodeViews) -> Option<u64> {
+    /// The nodes of its target.
+    pub fn target_nodes(&self, nodes: &NodeViews) -> Vec<NodeId> {
+        let all = (0..).map(NodeId).zip(nodes.of_caller.as_array().into_iter().flatten());
+        all.filter(|(_, node)| has_name(node, &self.target)).map(|(id, _)| id).collect()
+    }
+
+    /// Whether the caller reaches the target at ports of its own loopback device.
+    pub fn is_on_loopback(&self, nodes: &NodeViews) -> bool {
+        let host = self.first_target(&nodes.of_caller)["host"].as_str().unwrap_or_default();
+        host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    }
+
+    /// The port at which its connections arrive. `None` means all ports.
+    pub fn own_port(&self, nodes: &NodeViews) -> Option<u64> {
+        if let Some(alias) = self.alias {
+            return Some(alias.into());
+        }
         let port = self.port.as_deref().unwrap_or(CLIENT_PORT);
         port.parse().ok().or(self.first_target(&nodes.of_services)["ports"][port].as_u64())
     }

@@ -23,6 +23,10 @@ pub(super) struct LinkProxy {
     pub toxics: Vec<Toxic>,
     /// The request that has created it.
     pub requested: ProxyFields,
+    /// The commands that may know its address, which must not change for them.
+    pub used_by: Vec<u64>,
+    /// Why it got no port of its own, although another proxy has its link.
+    pub alias_error: Option<String>,
     is_in_plan: bool,
     created_by: Vec<u64>,
     disabled_by: Vec<u64>,
@@ -76,10 +80,14 @@ impl LinkProxy {
     /// A test command has ended. Undoes the changes that no other one may have made.
     pub fn release(&mut self, command: u64) {
         let of_toxics = self.toxics.iter_mut().map(|toxic| &mut toxic.owners);
-        for owners in of_toxics.chain([&mut self.created_by, &mut self.disabled_by, &mut self.deleted_by]) {
+        let of_proxy = [&mut self.used_by, &mut self.created_by, &mut self.disabled_by, &mut self.deleted_by];
+        for owners in of_toxics.chain(of_proxy) {
             owners.retain(|owner| *owner != command);
         }
         self.toxics.retain(|toxic| !toxic.owners.is_empty());
+        if self.used_by.is_empty() {
+            self.link.alias = None;
+        }
     }
 
     pub fn effects(&self) -> Vec<ProxyEffect> {
@@ -115,30 +123,13 @@ impl LinkProxy {
         self.deleted_by.is_empty()
     }
 
+    pub fn is_used(&self) -> bool {
+        self.is_listed() && !self.used_by.is_empty()
+    }
+
     /// Whether it can be forgotten.
     pub fn is_gone(&self) -> bool {
-        !self.is_in_plan && !self.is_created()
+        let keeps_alias_closed = self.link.alias.is_some() && !self.disabled_by.is_empty();
+        !self.is_in_plan && !self.is_created() && !keeps_alias_closed
     }
-}
-
-/// Keeps proxies from affecting each other. The error says why that is not possible.
-pub(super) fn separate(proxies: &mut [LinkProxy], nodes: &NodeViews) -> Result<(), String> {
-    let (listed, deleted): (Vec<_>, Vec<_>) = proxies.iter_mut().partition(|proxy| proxy.is_listed());
-    for proxy in deleted {
-        if listed.iter().any(|other| other.link.overlaps(&proxy.link, nodes)) {
-            proxy.reset();
-        }
-    }
-    for proxy in listed.iter().filter(|proxy| !proxy.effects().is_empty()) {
-        // A suite that creates its proxies does not use the plan's others.
-        let mut used = listed.iter().filter(|other| other.is_created() || !proxy.is_created());
-        if let Some(twin) = used.find(|other| other.link.is_twin_of(&proxy.link, nodes)) {
-            return Err(format!(
-                "`{}` and `{}` are the same link, so one cannot break alone; \
-                delete one, or give it another `from` or `port` in `toxiproxy.proxies`",
-                proxy.link.name, twin.link.name
-            ));
-        }
-    }
-    Ok(())
 }

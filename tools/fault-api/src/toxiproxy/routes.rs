@@ -5,7 +5,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::link::{NodeViews, ProxyLink};
-use super::proxy::{self, LinkProxy, ProxyFields};
+use super::proxy::{LinkProxy, ProxyFields};
+use super::separation::ProxyPorts;
 use super::toxic::Toxic;
 use crate::http::{Request, Response};
 
@@ -39,6 +40,7 @@ impl ProxyError {
 pub(super) struct ProxyCall<'a> {
     pub request: &'a Request,
     pub nodes: &'a NodeViews,
+    pub ports: ProxyPorts<'a>,
     /// Whether it may create proxies that the plan does not have.
     pub allows_any_link: bool,
     /// The test commands that are running. Without a token, the caller may be any of them.
@@ -51,11 +53,9 @@ impl ProxyCall<'_> {
         self.check_caller()?;
         let mut changed = proxies.clone();
         let response = self.route(&mut changed)?;
-        if self.request.method != "GET" {
-            changed.retain(|proxy| !proxy.is_gone());
-            proxy::separate(&mut changed, self.nodes).map_err(ProxyError::refused)?;
-            *proxies = changed;
-        }
+        self.ports.separate(&mut changed).map_err(ProxyError::refused)?;
+        changed.retain(|proxy| !proxy.is_gone());
+        *proxies = changed;
         Ok(response)
     }
 
@@ -63,20 +63,26 @@ impl ProxyCall<'_> {
         let segments = self.request.path.split('/').filter(|segment| !segment.is_empty());
         let decoded = Vec::from_iter(segments.map(|segment| percent_decode_str(segment).decode_utf8_lossy()));
         let path: Vec<&str> = decoded.iter().map(AsRef::as_ref).collect();
-        let mut listed = proxies.iter_mut().filter(|proxy| proxy.is_listed());
         match (self.request.method.as_str(), path.as_slice()) {
             ("GET", ["version"]) => ok(json!({ "version": VERSION })),
-            ("GET", ["proxies"]) => ok(listed.map(|it| (it.link.name.clone(), it.to_json(self.nodes))).collect()),
+            ("GET", ["proxies"]) => {
+                self.ports.prepare_list(proxies, self.owners);
+                let listed = proxies.iter().filter(|proxy| proxy.is_listed());
+                ok(listed.map(|it| (it.link.name.clone(), it.to_json(self.nodes))).collect())
+            }
             ("POST", ["reset"]) => {
-                listed.for_each(LinkProxy::reset);
+                proxies.iter_mut().filter(|proxy| proxy.is_listed()).for_each(LinkProxy::reset);
                 no_content()
             }
             ("POST", ["proxies"]) => self.create(proxies),
             ("POST", ["populate"]) => self.populate(proxies),
-            (_, ["proxies", name, rest @ ..]) => match listed.find(|proxy| proxy.link.name == *name) {
-                Some(proxy) => self.answer_for_proxy(proxy, rest),
-                None => Err(ProxyError::new(404, format!("proxy not found: `{name}`"))),
-            },
+            (_, ["proxies", name, rest @ ..]) => {
+                let Some(index) = proxies.iter().position(|proxy| proxy.is_listed() && proxy.link.name == *name) else {
+                    return Err(ProxyError::new(404, format!("proxy not found: `{name}`")));
+                };
+                self.ports.note_use(proxies, index, self.owners);
+                self.answer_for_proxy(&mut proxies[index], rest)
+            }
             _ => Err(self.no_route()),
         }
     }
@@ -118,6 +124,11 @@ impl ProxyCall<'_> {
         if index == proxies.len() {
             let link = self.new_link(name, fields.upstream.as_deref().unwrap_or_default(), proxies);
             proxies.push(LinkProxy::from_link(link.map_err(ProxyError::refused)?));
+        }
+        if proxies[index].is_created() {
+            self.ports.note_use(proxies, index, self.owners);
+        } else {
+            self.ports.assign(proxies, index, self.owners);
         }
         proxies[index].create(fields, self.owners);
         Ok(proxies[index].to_json(self.nodes))

@@ -59,8 +59,7 @@ impl ToxiproxySettings {
             links.extend(nodes.into_iter().map(|name| ProxyLink {
                 target: name.clone(),
                 name,
-                from: None,
-                port: None,
+                ..ProxyLink::default()
             }));
         }
         Some(ToxiproxySettings { port: section.or_declared(SECTIONS[0].fields, "port"), links, allows_any_link })
@@ -82,6 +81,6 @@ impl ProxyLink {
                 );
             }
         }
-        Some(ProxyLink { name: name.into(), target: target?, from, port })
+        Some(ProxyLink { name: name.into(), target: target?, from, port, alias: None })
     }
 }

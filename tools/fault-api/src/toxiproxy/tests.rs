@@ -3,15 +3,24 @@ use serde_json::{Value, json};
 use super::link::{NodeViews, ProxyLink};
 use super::proxy::LinkProxy;
 use super::routes::ProxyCall;
+use super::separation::ProxyPorts;
 use crate::http::Request;
 
 fn proxies() -> Vec<LinkProxy> {
-    let link = ProxyLink { name: "pg".into(), target: "db".into(), from: None, port: Some("5432".into()) };
+    let link = ProxyLink { name: "pg".into(), target: "db".into(), port: Some("5432".into()), ..ProxyLink::default() };
     vec![LinkProxy::from_plan(link)]
 }
 
 /// Sends `METHOD PATH BODY` while the commands 1 and 2 run, and returns the status and the body.
 fn send(proxies: &mut Vec<LinkProxy>, line: &str, headers: &[(&str, &str)]) -> (u16, Value) {
+    send_from(json!([{ "name": "db", "host": "127.0.0.1", "ports": { "sql": 40000 } }]), proxies, line, headers)
+}
+
+fn view_of_services() -> Value {
+    json!([{ "name": "db", "host": "db", "ports": { "sql": 5432 } }])
+}
+
+fn send_from(of_caller: Value, proxies: &mut Vec<LinkProxy>, line: &str, headers: &[(&str, &str)]) -> (u16, Value) {
     let mut words = line.splitn(3, ' ').map(String::from);
     let request = Request {
         method: words.next().unwrap(),
@@ -20,11 +29,10 @@ fn send(proxies: &mut Vec<LinkProxy>, line: &str, headers: &[(&str, &str)]) -> (
         headers: headers.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
         ..Request::default()
     };
-    let nodes = NodeViews {
-        of_caller: json!([{ "name": "db", "host": "127.0.0.1", "ports": { "sql": 40000 } }]),
-        of_services: json!([{ "name": "db", "host": "db", "ports": { "sql": 5432 } }]),
-    };
-    let answer = ProxyCall { request: &request, nodes: &nodes, allows_any_link: true, owners: &[1, 2] }.answer(proxies);
+    let nodes = NodeViews { of_caller, of_services: view_of_services() };
+    let ports = ProxyPorts { nodes: &nodes, open_alias: &|_, _, _| Ok(()) };
+    let answer =
+        ProxyCall { request: &request, nodes: &nodes, ports, allows_any_link: true, owners: &[1, 2] }.answer(proxies);
     let response = answer.unwrap_or_else(|error| error.to_response());
     (response.status, serde_json::from_slice(&response.body).unwrap())
 }
@@ -82,7 +90,25 @@ fn listen_leads_into_the_run_whatever_was_requested() {
 }
 
 #[test]
-fn no_proxy_breaks_another_one_of_its_link() {
+fn a_further_proxy_of_a_link_gets_its_own_port() {
+    let mut proxies = proxies();
+    for (line, listen) in [
+        (r#"POST /proxies {"name": "first", "upstream": "db:5432"}"#, Some("db:5432")),
+        (r#"POST /proxies {"name": "second", "upstream": "db:5432"}"#, Some("db:61001")),
+        ("GET /proxies/pg", Some("db:61002")),
+        ("DELETE /proxies/first", None),
+        (r#"POST /proxies/second {"enabled": false}"#, Some("db:61001")),
+        ("DELETE /proxies/second", None),
+        (r#"POST /proxies {"name": "third", "upstream": "db:5432"}"#, Some("db:5432")),
+        (r#"POST /proxies {"name": "fourth", "upstream": "db:5432"}"#, Some("db:61001")),
+    ] {
+        assert_eq!(send_from(view_of_services(), &mut proxies, line, &[]).1["listen"].as_str(), listen, "{line}");
+    }
+    assert_eq!(proxies.iter().flat_map(LinkProxy::effects).count(), 0);
+}
+
+#[test]
+fn no_proxy_breaks_another_one_of_a_published_port() {
     let mut proxies = proxies();
     for (line, status, effects) in [
         ("DELETE /proxies/pg", 204, 1),

@@ -134,6 +134,20 @@ class Toxics(unittest.TestCase):
                 lengths.add(len(stream.readline()))
         self.assertEqual(lengths, {3000, 5001})
 
+    def test_two_proxies_of_a_link_are_independent(self) -> None:
+        def connect(name: str) -> socket.socket:
+            host, port = api("GET", "/proxies")[name]["listen"].split(":")
+            return self.enterContext(socket.create_connection((host, port), timeout=10))
+
+        for broken, spared in [("store", "twin"), ("twin", "store")]:
+            kept = connect(spared)
+            api("POST", f"/proxies/{broken}/toxics", type="reset_peer")
+            self.assertRaises(ConnectionResetError, ask, connect(broken))
+            api("POST", f"/proxies/{broken}", enabled=False)
+            self.assertRaises(ConnectionRefusedError, connect, broken)
+            self.assertEqual(ask(kept) + 1, ask(connect(spared)))
+            api("POST", "/reset")
+
     def test_a_slicer_pauses_between_its_pieces(self) -> None:
         add("slicer", average_size=10, delay=20_000)
         start = time.monotonic()
