@@ -25,7 +25,7 @@ import tempfile
 import time
 from collections.abc import Generator, Iterator
 from pathlib import Path
-from typing import IO, Any, TypedDict
+from typing import IO, Any, ClassVar, TypedDict
 from urllib.parse import urlsplit
 
 import pytest
@@ -228,6 +228,8 @@ def call_api(method: str, path: str, body: object = None) -> Any:
     except (OSError, ValueError) as error:
         raise ApiError(f"the run does not answer, and may have ended: {error}") from None
     if int(head.split()[1]) >= 400:
+        if "refusal" in answer:
+            RunPlugin.refusals.append(answer["refusal"])
         raise ApiError(answer["error"])
     return answer
 
@@ -255,10 +257,13 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 class RunPlugin:
-    """Adds the faults and logs of the run to the report of a failed test."""
+    """Adds the faults and logs of the run to the report of a failed test, and tells the run of skips."""
 
     api = ""
     """The address of the run's fault API. Tests may clear the environment."""
+
+    refusals: ClassVar[list[int]] = []
+    """The ids of the refusals in the current setup, call or teardown of a test."""
 
     def __init__(self) -> None:
         self.test_start: float | None = None
@@ -276,6 +281,13 @@ class RunPlugin:
             with contextlib.suppress(ApiError):
                 sections = [("Faults", describe_faults(since)), ("Logs of the services", describe_logs(since))]
                 report.sections += [(title, text) for title, text in sections if text]
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.skipped and not hasattr(report, "wasxfail"):
+            with contextlib.suppress(ApiError):
+                for refusal in RunPlugin.refusals:
+                    call_api("DELETE", f"/refusals/{refusal}")
+        RunPlugin.refusals.clear()
 
 
 class ChildRunPlugin:
@@ -305,7 +317,6 @@ class ChildRunPlugin:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if self.outcomes.get(report.nodeid) != "failed" and (report.when == "call" or not report.passed):
-            # A skip excuses a refused fault, and an expected failure does not.
             is_expected_failure = report.skipped and hasattr(report, "wasxfail")
             self.outcomes[report.nodeid] = "xfailed" if is_expected_failure else report.outcome
 

@@ -67,6 +67,7 @@ def test_the_last_test_hides_no_crash(last):
 
 def test_only_a_skip_excuses_a_refused_fault():
     check(PASS + REFUSED + "pytest.skip()", 0, "the run is valid")
+    check(REFUSED + "pass\n" + SKIP, 1, "without a fault that it requested")
     check(PASS + REFUSED + "pytest.xfail()", 1, "without a fault that it requested")
 
 

@@ -11,7 +11,7 @@ use crate::http::{Reply, Request, Response};
 use crate::views;
 
 const ROUTES: &str = "GET /run, /nodes, /logs, /faults, /faults/ID and /faults/ID/end; \
-                      POST /faults and /pause; DELETE /faults, /faults/ID and /pause";
+                      POST /faults and /pause; DELETE /faults, /faults/ID, /refusals/ID and /pause";
 
 #[derive(Clone, Copy)]
 pub(crate) struct RunInfo {
@@ -43,6 +43,7 @@ impl Call<'_> {
             ("POST", ["faults"]) => self.start(run),
             ("DELETE", ["faults"]) => Ok(self.heal_all(run)),
             ("DELETE", ["faults", id]) => self.heal(id, run),
+            ("DELETE", ["refusals", id]) => self.excuse(id, run),
             ("POST", ["pause"]) => self.pause(run),
             ("DELETE", ["pause"]) => {
                 run.faults.resume(self.caller);
@@ -61,11 +62,13 @@ impl Call<'_> {
         let fault = self.body().and_then(|body| run.faults.read(&body));
         let fault = fault.map_err(|why| self.reject(400, &why, run))?;
         let id = run.faults.submit(fault, &[self.caller]).map_err(|why| self.reject(429, &why, run))?;
+        let caller = self.caller;
         Ok(Reply::later(move |run| {
             let status = run.faults.status(id).filter(|status| !status.state.is_changing())?;
             let failure = |what| format!("`{}` {what}: {}", status.record.text, status.record.evidence.join("; "));
             Some(if status.state == FaultState::Refused {
-                error(501, &failure("is not possible"))
+                let why = failure("is not possible");
+                if status.is_optional { error(501, &why) } else { refusal(501, &why, caller, run) }
             } else if status.state.is_over() && !status.record.proven && !status.is_optional {
                 error(409, &failure("did not take effect"))
             } else {
@@ -76,10 +79,17 @@ impl Call<'_> {
 
     /// Refuses a fault, and lets that count for the verdict.
     fn reject(&self, status: u16, why: &str, run: &mut TestContext<'_>) -> Response {
-        if !self.body().is_ok_and(|body| body["optional"] == true) {
-            run.faults.reject(self.caller, why);
+        let is_optional = self.body().is_ok_and(|body| body["optional"] == true);
+        if is_optional { error(status, why) } else { refusal(status, why, self.caller, run) }
+    }
+
+    /// Only the test that was refused knows the id, so the skip of another one excuses nothing.
+    fn excuse(&self, id: &str, run: &mut TestContext<'_>) -> Result<Reply, Response> {
+        if id.parse().is_ok_and(|number| run.faults.excuse(self.caller, number)) {
+            Ok(ok(json!({})))
+        } else {
+            Err(error(404, &format!("this command has got no refusal `{id}`")))
         }
-        error(status, why)
     }
 
     fn heal(&self, id: &str, run: &mut TestContext<'_>) -> Result<Reply, Response> {
@@ -140,6 +150,12 @@ impl Call<'_> {
 
 pub(crate) fn error(status: u16, text: &str) -> Response {
     Response::json(status, &json!({ "error": plan::secret::redact(text) }))
+}
+
+/// An error that counts for the verdict.
+fn refusal(status: u16, why: &str, caller: u64, run: &mut TestContext<'_>) -> Response {
+    let id = run.faults.reject(caller, why);
+    Response::json(status, &json!({ "error": plan::secret::redact(why), "refusal": id }))
 }
 
 fn ok(body: Value) -> Reply {

@@ -10,6 +10,7 @@ use serde_json::Value;
 use sut::System;
 
 use crate::extension::fault_settings::{FaultCatalog, FaultRequest};
+use crate::run_folder::node_text::excerpt;
 use crate::run_folder::record::FaultRecord;
 use crate::run_folder::test_runs::Refusals;
 
@@ -31,7 +32,7 @@ pub struct FaultControl {
     /// The requested faults that are not over, each with those of its owners that have not ended.
     open_requests: BTreeMap<u32, Vec<u64>>,
     /// For each owner that has not ended, its requests that did not become a fault.
-    rejections: BTreeMap<u64, Refusals>,
+    rejections: BTreeMap<u64, Vec<Rejection>>,
     /// The owners who have paused the schedule without a limit.
     paused_by: BTreeSet<u64>,
     paused_until: Time,
@@ -39,6 +40,11 @@ pub struct FaultControl {
     pub(crate) is_pausing: bool,
     /// The nodes that did not get ready then.
     pub(crate) not_ready: Vec<String>,
+}
+
+struct Rejection {
+    reason: String,
+    is_excused: bool,
 }
 
 /// How far a fault has got.
@@ -130,10 +136,20 @@ impl FaultControl {
         Ok(id)
     }
 
-    /// Records that an owner needs a fault that could not be submitted. As after [`FaultState::Refused`],
-    /// the run is then `unknown`, unless the owner skips a test.
-    pub fn reject(&mut self, owner: u64, why: &str) {
-        self.rejections.entry(owner).or_default().add(why);
+    /// Records that an owner needs a fault that was refused, and returns the number of the refusal.
+    /// The run is then `unknown`, unless that is [excused](Self::excuse).
+    pub fn reject(&mut self, owner: u64, why: &str) -> usize {
+        let rejections = self.rejections.entry(owner).or_default();
+        rejections.push(Rejection { reason: excerpt(why), is_excused: false });
+        rejections.len()
+    }
+
+    /// The test that has got this refusal skips. Returns whether the owner has such a refusal.
+    pub fn excuse(&mut self, owner: u64, number: usize) -> bool {
+        let rejections = self.rejections.get_mut(&owner);
+        let Some(rejection) = rejections.and_then(|all| all.get_mut(number.checked_sub(1)?)) else { return false };
+        rejection.is_excused = true;
+        true
     }
 
     /// Requests the heal of a fault that was [submitted](Self::submit) here, unless it is over.
@@ -202,13 +218,13 @@ impl FaultControl {
 
     /// The faults that an owner has needed and not got.
     pub(crate) fn take_refusals(&mut self, owner: u64) -> Option<Refusals> {
-        let mut refusals = self.rejections.remove(&owner);
-        let needed = self.statuses().filter(|status| status.owners.contains(&owner) && !status.is_optional);
-        for FaultStatus { record, .. } in needed.filter(|status| status.state == FaultState::Refused) {
-            let why = format!("`{}` is not possible: {}", record.text, record.evidence.join("; "));
-            refusals.get_or_insert_default().add(&why);
-        }
-        refusals
+        let rejections = self.rejections.remove(&owner)?;
+        let first = rejections.iter().find(|it| !it.is_excused).or(rejections.first())?;
+        Some(Refusals {
+            count: rejections.len() as u64,
+            first_reason: first.reason.clone(),
+            is_excused: first.is_excused,
+        })
     }
 
     pub(crate) fn is_paused(&self, now: Time) -> bool {

@@ -3,8 +3,6 @@
 use serde::{Deserialize, Serialize};
 use test_output::summary::FailedCase;
 
-use super::node_text::excerpt;
-
 /// A command of the run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -60,18 +58,10 @@ impl TestRun {
 #[serde(default)]
 pub(crate) struct Refusals {
     pub count: u64,
+    /// That of the first one without an excuse, if there is one.
     pub first_reason: String,
-    /// Whether the command has skipped a test for each.
+    /// Whether the test of each has reported that it skips.
     pub is_excused: bool,
-}
-
-impl Refusals {
-    pub fn add(&mut self, why: &str) {
-        if self.count == 0 {
-            self.first_reason = excerpt(why);
-        }
-        self.count += 1;
-    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -87,9 +87,6 @@ impl CommandReport {
         run.outcome = outcome;
         run.reason = excerpt(&reason);
         run.failed_checks = self.summary.failed_checks.as_deref().map(excerpt);
-        if let Some(refusals) = &mut run.refusals {
-            refusals.is_excused = self.summary.skipped >= refusals.count;
-        }
         if outcome == TestOutcome::Passed {
             run.output.clear();
         }

@@ -32,7 +32,9 @@ fn requested_faults_repeat_in_virtual_time() {
     run(&bench, "is_refused", &["system.nodes=2"]).expect(2).says(&["without a fault that it requested"]);
     run(&bench, "is_impossible false 0", &["system.nodes=2"]).expect(2).says(&["is not possible"]);
     run(&bench, "is_impossible true 0", &["system.nodes=2"]).expect(0);
-    run(&bench, "is_impossible false 1", &["system.nodes=2"]).expect(0);
+    run(&bench, "is_impossible false 1", &["system.nodes=2"]).expect(2);
+    run(&bench, "skips_after_refusals 1 1", &["system.nodes=2"]).expect(2).says(&["`kil`"]);
+    run(&bench, "skips_after_refusals 1 2", &["system.nodes=2"]).expect(0);
     run(&bench, "meets_nothing false", &[]).expect(2);
     run(&bench, "meets_nothing true", &[]).expect(0);
 }

@@ -46,6 +46,14 @@ is_impossible() {
     echo "1 passed, $2 skipped in 0.01s"
 }
 
+# skips_after_refusals ID...: of two tests that are refused, these skip.
+skips_after_refusals() {
+    call POST /faults '{"kind": "bandwidth", "target": "n1"}' 'status 501' '"refusal":1'
+    call POST /faults '{"kind": "kil", "target": "n1"}' 'status 400' '"refusal":2'
+    call DELETE /refusals/3 '' 'status 404'
+    for id; do call DELETE "/refusals/$id" '' 'status 200'; done
+}
+
 restarts() {
     call POST /faults '{"kind": "kill", "target": "n1"}' 'status 201'
     call DELETE "/faults/$1" '' '"not_ready":[]'

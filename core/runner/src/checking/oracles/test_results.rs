@@ -135,7 +135,9 @@ impl TestResults {
     /// Many HTTP clients raise no error for a status, so their test goes on without its fault.
     fn refused_fault(&self) -> Option<Check> {
         let (command, refusals) = self.refusals().find(|(_, refusals)| !refusals.is_excused)?;
-        let reason = format!("`{command}` has run without a fault that it requested: {}", refusals.first_reason);
+        let hint = "a test that skips instead reports that with `DELETE /refusals/ID`";
+        let reason =
+            format!("`{command}` has run without a fault that it requested: {} ({hint})", refusals.first_reason);
         Some(Check { model: "requested faults".into(), verdict: Verdict::Unknown, reason, ..Check::default() })
     }
 
