@@ -29,6 +29,16 @@ services:
       --key-load-delay 20000 --loading-process-events-interval-bytes 1024
 """
 
+RESTARTED_REDIS = """
+services:
+  cache:
+    image: checkout-redis
+    dns: 127.0.0.1
+    ports: ["6379"]
+    restart: always
+    command: sh -c 'redis-server --protected-mode no; exit $CODE'
+"""
+
 RECOVERY = """
 import socket
 
@@ -63,6 +73,15 @@ def test_the_start_is_no_time_of_a_test():
 )
 def test_the_last_test_hides_no_crash(last):
     check(f"{CRASH}def test_last(assize): {last}", 1, "the run is invalid")
+
+
+@pytest.mark.parametrize(
+    ("exit_code", "code", "text"), [(0, 0, "the run is valid"), (3, 1, "exit code 3"), (139, 1, "exit code 139")]
+)
+def test_a_restart_policy_hides_no_crash(exit_code, code, text):
+    Path("restarted.yaml").write_text(RESTARTED_REDIS.replace("$CODE", str(exit_code)))
+    options = ["--assize=restarted.yaml", "--assize-set=system.keep_restart_policy=true"]
+    check(CRASH.replace("n1", "cache"), code, text, *options)
 
 
 def test_only_a_skip_excuses_a_refused_fault():

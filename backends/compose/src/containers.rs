@@ -202,7 +202,7 @@ impl<'a> ComposeNodes<'a> {
     fn refresh(&self) -> MutexGuard<'_, Vec<TrackedNode>> {
         let mut tracked = lock(&self.tracked);
         let mut states = engine::inspect(self.tools.docker, self.project.services.keys());
-        lock(&self.restart_log).observe(&states);
+        lock(&self.restart_log).observe(self.tools.docker, &states);
         for (node, services) in tracked.iter_mut().zip(&self.services) {
             // The engine counts from 0 after each `docker start`.
             let restarts_before = node.states.first().map_or(u64::MAX, |state| state.restarts);
@@ -354,6 +354,7 @@ impl LocalNodes for ComposeNodes<'_> {
         let nodes = Vec::from_iter(NodeId::all(self.services.len()));
         crate::restarts::apply(self.system, self.project, self.tools.docker, self.services.iter().flatten())?;
         drop(self.refresh());
+        lock(&self.restart_log).ready_services = self.services.concat();
         let mut failures = self.after_start(&nodes);
         self.save_logs();
         if self.has_link_faults {
@@ -429,6 +430,9 @@ impl LocalNodes for ComposeNodes<'_> {
     }
 
     fn node_exit(&self, node: NodeId) -> Option<NodeExit> {
+        if let Some(crash) = lock(&self.restart_log).crash(&self.services[node.index()]) {
+            return Some(crash);
+        }
         let (tracked, node_service) = (lock(&self.tracked), &self.system.selection.nodes[node.index()]);
         let mut states = self.services[node.index()].iter().zip(&tracked[node.index()].states);
         states.find_map(|(service, state)| {

@@ -126,6 +126,17 @@ pub(crate) fn inspect<'a>(
         .collect()
 }
 
+/// The codes of a container's latest exits, the last one first. A restart clears the code in its state,
+/// and the engine keeps only a few hundred events, so call this soon.
+pub(crate) fn latest_exit_codes(docker: &DockerProject, container: &ContainerState) -> Vec<i32> {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let until = format!("--until={}.{:09}", now.as_secs(), now.subsec_nanos());
+    let filter = format!("--filter=container={}", container.id);
+    let format = "--format={{.Actor.Attributes.exitCode}}";
+    let codes = docker.run(["events", "--since=1", &until, &filter, "--filter=event=die", format]);
+    codes.unwrap_or_default().lines().rev().filter_map(|code| code.parse().ok()).collect()
+}
+
 /// Writes a service's output, across all restarts, into a file, after that of its `earlier` containers.
 pub(crate) fn save_log(docker: &DockerProject, service: &str, earlier: &[u8], file: &Path) -> io::Result<()> {
     let (reader, writer) = io::pipe()?;

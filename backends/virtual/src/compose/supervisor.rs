@@ -424,8 +424,12 @@ impl Supervisor {
             (state.restarts, state.late_restarts) =
                 (state.restarts + 1, state.late_restarts + u64::from(self.is_ready));
             state.phase = Phase::Restarting(now + state.delay);
-            let how = format!("with {}", describe_exit(exit));
-            self.new_restarts.push(OutputLine::policy_restart(now, service.name.clone(), Some(how)));
+            let how = describe_exit(exit);
+            self.new_restarts.push(if is_final && exit != Exit::Code(0) {
+                OutputLine::restart_after_failure(now, service.name.clone(), how)
+            } else {
+                OutputLine::policy_restart(now, service.name.clone(), Some(format!("with {how}")))
+            });
         }
     }
 

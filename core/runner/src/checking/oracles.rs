@@ -19,6 +19,7 @@ use crate::run_folder::node_text::excerpt;
 mod assertions;
 mod command;
 mod log_patterns;
+mod restarts;
 mod test_results;
 
 /// The findings of all oracles.
@@ -92,6 +93,7 @@ fn read_records(plan: &RunPlan, folder: &Folder) -> io::Result<OracleFindings> {
     if !plan.tests().is_empty() {
         let tests = test_results::TestResults::read(plan, folder);
         add(&mut findings, TESTS, tests.findings());
+        restarts::add_to_node_findings(tests.hidden_crashes(folder), folder)?;
         findings.notes.extend(tests.notes());
         findings.assertions.extend(tests.as_assertions());
         folder.add_review(tests.review(folder))?;

@@ -20,6 +20,9 @@ pub struct OutputLine {
     /// Whether the text is ours, about a restart.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restart: bool,
+    /// How the service had failed before that restart, such as `exit code 1`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failure: Option<String>,
 }
 
 impl OutputLine {
@@ -34,6 +37,7 @@ impl OutputLine {
             text: console::strip_ansi_codes(text).into(),
             uncertainty_ns: None,
             is_restart: false,
+            failure: None,
         }
     }
 
@@ -42,6 +46,12 @@ impl OutputLine {
         let how = how.map(|how| format!(" {how}")).unwrap_or_default();
         let text = format!("has ended{how}, and its restart policy starts it again");
         OutputLine { is_restart: true, ..OutputLine::new(at, service, &text) }
+    }
+
+    /// The same for a node that was ready, and has failed. `exit` is like `exit code 1`.
+    pub fn restart_after_failure(at: Time, service: String, exit: String) -> OutputLine {
+        let line = OutputLine::policy_restart(at, service, Some(format!("with {exit}")));
+        OutputLine { failure: Some(exit), ..line }
     }
 
     /// Removes the lines of each node that has printed a private key.

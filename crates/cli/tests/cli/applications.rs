@@ -138,7 +138,7 @@ fn in_containers_the_application_is_spared_and_restarted_by_its_policy() {
     assert_eq!(results["verdict"], "valid", "{}", results["reasons"]);
     assert_eq!(results["faults"][0]["nodes"][0], "db");
     let page = std::fs::read_to_string(bench.path("runs/latest/report.html")).expect("a report");
-    assert_eq!(page.matches(r#""restart","app","app","","","has ended, and its restart policy"#).count(), 1);
+    assert_eq!(page.matches(r#""restart","app","app","","","has ended with exit code 143, and its"#).count(), 1);
     assert!(
         results["notes"].to_string().contains("restarts of `app` by its restart policy: 1"),
         "{}",
