@@ -432,8 +432,10 @@ class ChildRun:
         if finished is None:
             return {"summary": self.error(), "outcome": "failed"}
         folder = Path(os.path.relpath(self.folder / finished["folder"], self.config.invocation_params.dir))
-        reasons = json.loads((self.folder / finished["folder"] / "results.json").read_bytes())["reasons"]
-        summary = "\n  ".join([f"the run is {finished['verdict']}: {folder / 'report.html'}", *reasons])
+        stored = json.loads((self.folder / finished["folder"] / "results.json").read_bytes())
+        reasons = stored["reasons"]
+        closed_ports = [note for note in stored["notes"] if "pytest-xdist" in note]
+        summary = "\n  ".join([f"the run is {finished['verdict']}: {folder / 'report.html'}", *reasons, *closed_ports])
         if "passed" not in results and finished["verdict"] == "unknown" and len(reasons) == 1:
             return {"summary": summary, "outcome": "skipped"}
         return {"summary": summary, "outcome": "passed" if exit_code == 0 else "failed"}

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::os::unix::net::UnixDatagram;
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,7 +41,7 @@ pub(crate) struct ComposeNodes<'a> {
     pub tools: &'a HostTools<'a>,
     pub site: Site,
     tag: RunTag,
-    _port_locks: Vec<UnixDatagram>,
+    _port_locks: Vec<OwnedFd>,
     /// The Compose file that the run starts.
     pub compose_file: String,
     /// The services of each node: the owner of its network namespace, then those that join it.
