@@ -407,7 +407,8 @@ class ChildRun:
             listener.listen()
             Path(folder, "stand_in.py").write_text(STAND_IN)
             command = [sys.executable, "-I", f"{folder}/stand_in.py", f"{folder}/socket"]
-            self.spawn("run", "--json", *(f"--set={setting}" for setting in self.settings), self.source, "--", *command)
+            settings = [f"--set={setting}" for setting in self.settings]
+            self.spawn("run", "--json", "--test-name=pytest", *settings, self.source, "--", *command)
             while not select.select([listener], [], [], 0.1)[0]:
                 self.check_start()
             self.check_start()

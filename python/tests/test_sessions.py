@@ -90,6 +90,11 @@ def test_only_a_skip_excuses_a_refused_fault():
     check(PASS + REFUSED + "pytest.xfail()", 1, "without a fault that it requested")
 
 
+def test_the_session_is_the_test_pytest():
+    check(PASS, 0, "1 passed", "--assize-set=tests.pytest.timeout=1h")
+    assert "1 passed" in Path("runs/latest/tests/pytest.log").read_text()
+
+
 def test_a_cassette_does_not_see_the_plugin():
     check("@pytest.mark.vcr\ndef test_it(assize): assert not assize.fault('pause', target='n1')", 1, "- Faults -")
 

@@ -59,6 +59,9 @@ pub struct RunOptions {
     /// stay
     #[arg(long, value_name = "N", value_parser = at_least_one)]
     pub keep: Option<usize>,
+    /// The name of the command after `--` in settings and results; for the pytest plugin
+    #[arg(long, hide = true, value_parser = ["pytest"])]
+    pub test_name: Option<String>,
 }
 
 /// Runs a plan, or the test command that follows `--`.

@@ -8,7 +8,7 @@ use run::RunError;
 
 use crate::exit::CliResult;
 
-/// The command's table in `[tests]`.
+/// The command's usual table in `[tests]`.
 pub(crate) const TEST_NAME: &str = "command";
 
 /// It names no file, so paths count from the current folder.
@@ -32,12 +32,12 @@ const REPLACED: [&str; 10] = [
 const PLACEHOLDERS: [&str; 2] = ["{addr}", "{junit}"];
 
 /// Name and text of a plan that runs `command` once against a Compose file or the system of a plan.
-pub(crate) fn plan_for(target: &str, command: &[String]) -> CliResult<(String, String)> {
+pub(crate) fn plan_for(target: &str, test_name: &str, command: &[String]) -> CliResult<(String, String)> {
     let system = if is_compose_file(target) { from_compose_file(target)? } else { from_plan(target)? };
     let line = string(&shell_line(command));
     // The run waits for the command, however short the load is.
     let phases = "[phases]\nload = \"1s\"\nsettle = \"1s\"\n";
-    let test = format!("[tests.{TEST_NAME}]\ncommand = {line}\nrepeat = false\naddresses = true\n");
+    let test = format!("[tests.{test_name}]\ncommand = {line}\nrepeat = false\naddresses = true\n");
     Ok((SOURCE_NAME.into(), format!("{system}\n{phases}\n{test}")))
 }
 

@@ -34,7 +34,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The command runs again and again. It may fail during a fault, and must pass again afterwards.
 pub fn with_services(target: &str, options: &ExploreOptions) -> CliResult<SearchPlan> {
-    let (name, text) = plan_for(target, &options.command)?;
+    let (name, text) = plan_for(target, TEST_NAME, &options.command)?;
     let of_run = [("phases.load", "10s"), ("virtual.tests_inherit", "true")]
         .map(|(key, value)| (key.to_string(), value.to_string()));
     let of_test = [("repeat", "true"), ("may_fail", "true"), ("pause", "500ms")]

@@ -34,11 +34,13 @@ pub fn command(target: &str, words: &[String], options: &RunOptions) -> CliResul
     // No shell stays between us and the command, so signals reach it.
     let prefix: &[&str] = if words[0].contains('=') { &["exec", "env"] } else { &["exec"] };
     let line = Vec::from_iter(prefix.iter().map(ToString::to_string).chain(words.iter().cloned()));
-    let (name, text) = plan_for(target, &line)?;
+    let test_name = options.test_name.as_deref().unwrap_or(TEST_NAME);
+    let (name, text) = plan_for(target, test_name, &line)?;
     let mut options = options.clone();
-    options.set.insert(0, (format!("tests.{TEST_NAME}.timeout"), NO_TIMEOUT.into()));
+    options.set.insert(0, (format!("tests.{test_name}.timeout"), NO_TIMEOUT.into()));
     let foreground = ForegroundCommand {
         program: words.iter().find(|word| !word.contains('=')).unwrap_or(&words[0]).clone(),
+        test_name: test_name.into(),
         is_shell: is_shell(words),
         variables_file: options.runs.join("shell.env"),
         is_stdout_taken: options.json,
@@ -57,6 +59,7 @@ fn is_shell(words: &[String]) -> bool {
 
 pub(super) struct ForegroundCommand {
     program: String,
+    test_name: String,
     is_shell: bool,
     /// Has a shell's variables while it runs, for programs outside it.
     variables_file: PathBuf,
@@ -88,7 +91,7 @@ impl ForegroundCommand {
         if results.testbed != virtual_backend::NAME {
             return;
         }
-        let log = fs::read_to_string(Path::new(&results.folder).join(format!("tests/{TEST_NAME}.log")));
+        let log = fs::read_to_string(Path::new(&results.folder).join(format!("tests/{}.log", self.test_name)));
         let log = log.unwrap_or_default();
         let (_heading, output) = log.split_once('\n').unwrap_or_default();
         if self.is_stdout_taken { eprint!("{output}") } else { print!("{output}") }
@@ -109,7 +112,7 @@ impl ForegroundCommand {
 
 impl Foreground for ForegroundCommand {
     fn takes(&self, command: &HostCommand) -> bool {
-        command.test.as_deref() == Some(TEST_NAME)
+        command.test.as_deref() == Some(self.test_name.as_str())
     }
 
     fn spares_children(&self) -> bool {
