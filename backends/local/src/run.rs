@@ -117,7 +117,7 @@ pub fn run_nodes(
         hidden_exits: Mutex::default(),
         foreground,
         shutdown: AtomicBool::new(false),
-        control: Control::new(),
+        control: Control::with_meter(journal.meter().cloned()),
         stop,
         epoch: journal.epoch(),
     };

@@ -62,7 +62,7 @@ impl LocalStages<'_> {
         let failed = |error| RunError::Unavailable(format!("the load engine failed: {}", explain(&error)));
         if self.stops_gracefully {
             let was_stopped = control.is_stopped();
-            let own_control = Control::new();
+            let own_control = Control::with_meter(control.meter().cloned());
             let on_tick = |tick: &load::Tick| {
                 on_tick(tick);
                 if control.is_stopped() && !was_stopped {

@@ -135,6 +135,7 @@ impl SimulatedRun<'_, '_> {
     fn run_stage(&mut self, phase: Phase, work: Work<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         self.nodes.world.set_phase(phase);
         self.window = TickWindow::default();
+        let mut feed = load::MeterFeed::new(self.journal.meter(), phase);
         let start = self.nodes.now();
         self.next_tick = start + TICK;
         let (mut source, generator) = Source::for_work(work, start, self.next_index, self.processes.len())
@@ -153,6 +154,7 @@ impl SimulatedRun<'_, '_> {
                 continue;
             }
             if now >= self.next_tick {
+                feed.add(&self.window.counts, &self.window.latency);
                 self.tick(&mut source, &mut stage)?;
             }
             if source.is_over(now) && self.pending.is_empty() {
@@ -164,6 +166,7 @@ impl SimulatedRun<'_, '_> {
             let wake = deadlines.into_iter().flatten().min().unwrap_or(Time::MAX);
             self.advance(wake.min(self.next_tick).min(self.scheduler.next()));
         }
+        feed.add(&self.window.counts, &self.window.latency);
         self.next_index += source.indices();
         Ok(stage.answers)
     }

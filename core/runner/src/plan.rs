@@ -119,6 +119,8 @@ pub struct RunPlan {
     pub strict: bool,
     /// Gives a test command the terminal. The caller sets this too.
     pub foreground: Option<Arc<dyn Foreground>>,
+    /// Sums up the load for whoever watches the run. The caller sets this too.
+    pub meter: Option<load::LoadMeter>,
     /// Set for a trial, which replaces the phases.
     pub(crate) tap: Option<Tap>,
     pub(crate) fixture: FixtureSettings,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use base::Time;
 use history::Phase;
-use load::{Control, Limit, OutcomeCounts, ServerReport, Stage, StageReport, TICK, Tick, Work};
+use load::{Control, Limit, MeterFeed, OutcomeCounts, ServerReport, Stage, StageReport, TICK, Tick, Work};
 use measure::Histogram;
 use report::{AgentsReport, LoadPart};
 
@@ -122,6 +122,7 @@ impl AgentTeam {
         let mut stage = RunningStage { order, phase, profile, generator, window: Histogram::new() };
         self.next_start = None;
         self.members.iter_mut().try_for_each(|member| member.begin(&stage))?;
+        let mut feed = MeterFeed::new(control.meter(), phase);
         let mut last_tick = start + 2 * POLL_INTERVAL;
         while self.members.iter().any(TeamMember::is_busy) {
             thread::sleep(POLL_INTERVAL);
@@ -135,11 +136,14 @@ impl AgentTeam {
                 }
             }
             if self.now().since(last_tick) >= TICK {
-                on_progress(TeamProgress::Tick(&self.tick(&stage)));
+                let tick = self.tick(&stage);
+                feed.add(&tick.counts, &stage.window);
+                on_progress(TeamProgress::Tick(&tick));
                 stage.window.clear();
                 last_tick += TICK;
             }
         }
+        feed.add(&self.tick(&stage).counts, &stage.window);
         Ok(self.merge_reports(&stage))
     }
 

@@ -46,6 +46,7 @@ mod load;
 mod logging;
 mod maelstrom;
 mod memory;
+mod metrics;
 mod new;
 mod new_compose;
 mod new_openapi;

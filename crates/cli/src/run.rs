@@ -7,6 +7,7 @@ use clap::Args;
 use run::PlanSource;
 use run::{Event, Folder, RunError, RunRequest, Stop};
 use runner::seeds::{self, SeedJob};
+use serve::MetricsServer;
 
 use self::foreground::{ForegroundCommand, ForegroundView};
 use crate::arguments::{Setting, at_least_one, setting};
@@ -52,6 +53,9 @@ pub struct RunOptions {
     /// Print the event stream, one JSON object a line
     #[arg(long, conflicts_with = "quiet")]
     pub json: bool,
+    /// Serve the figures and the current faults to Prometheus, at `/metrics` on this port of 127.0.0.1
+    #[arg(long, value_name = "[IP:]PORT", value_parser = crate::metrics::address, conflicts_with = "spark")]
+    pub metrics: Option<std::net::SocketAddr>,
     /// Where run folders go
     #[arg(long, value_name = "FOLDER", default_value = "runs")]
     pub runs: PathBuf,
@@ -115,7 +119,9 @@ fn run_series(
     }
     // The link `latest` is about to move.
     let stored_run = Path::new(plan).canonicalize().ok().and_then(|file| Folder::open(file.parent()?).ok());
-    let series = Series { plan, name, text, stored_run, set: &set, options, foreground, stop: &stop_on_signals()? };
+    let metrics = options.metrics.map(crate::metrics::bind).transpose()?;
+    let series =
+        Series { plan, name, text, stored_run, set: &set, options, foreground, metrics, stop: &stop_on_signals()? };
     Ok(if options.times.is_some() || options.until_invalid {
         series.run_many()
     } else {
@@ -141,6 +147,7 @@ struct Series<'a> {
     set: &'a [Setting],
     options: &'a RunOptions,
     foreground: Option<Arc<ForegroundCommand>>,
+    metrics: Option<MetricsServer>,
     stop: &'a Stop,
 }
 
@@ -152,6 +159,7 @@ impl Series<'_> {
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         };
         plan.strict = self.options.strict;
+        plan.meter = self.metrics.as_ref().map(MetricsServer::meter);
         if let Some(foreground) = &self.foreground {
             if let Err(error) = foreground.check(&plan) {
                 return error.print();
@@ -159,11 +167,7 @@ impl Series<'_> {
             plan.foreground = Some(foreground.clone());
         }
         let found_with = plan.settings.document().root().section(virtual_backend::NAME).get("found_with");
-        let mut view = self.view();
-        let outcome =
-            run::execute(RunRequest::new(plan, &self.options.runs, self.stop), &mut |event: &Event| view.show(event));
-        drop(view);
-        match outcome {
+        match self.execute(plan) {
             Ok(results) => {
                 self.summarize(&results, full_summary);
                 self.compare_with_stored_run(&results);
@@ -183,6 +187,14 @@ impl Series<'_> {
                 failed(&error)
             }
         }
+    }
+
+    fn execute(&self, plan: run::RunPlan) -> Result<report::RunResults, RunError> {
+        let mut view = self.view();
+        run::execute(RunRequest::new(plan, &self.options.runs, self.stop), &mut |event: &Event| {
+            crate::metrics::observe(self.metrics.as_ref(), event);
+            view.show(event);
+        })
     }
 
     /// The plan may be that of a run folder, whose run it is meant to repeat.
@@ -236,6 +248,9 @@ impl Series<'_> {
     fn run_many(&self) -> Exit {
         let source = PlanSource { name: self.name, text: self.text, set: self.set, seed: Some(1) };
         match run::read_plan(&source) {
+            Ok(plan) if plan.testbed == virtual_backend::NAME && self.metrics.is_some() => {
+                return usage("in virtual time, `--metrics` serves one run at a time; choose it with `--seed`").print();
+            }
             // The search reads its plan from a file, and a command after `--` has none.
             Ok(plan) if plan.testbed == virtual_backend::NAME && self.foreground.is_none() => return self.search(),
             Ok(_) => {}

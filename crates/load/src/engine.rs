@@ -14,6 +14,7 @@ use proto::client::SETUP;
 use workload::{Continuation, Generator, Profile};
 
 use crate::machine::{PriorityGuard, SchedulerStats};
+use crate::meter::MeterFeed;
 use crate::network::Network;
 use crate::operation_log::OperationLog;
 use crate::options::{EngineOptions, Requester, TargetPolicy};
@@ -184,8 +185,14 @@ impl<W: Transport> Engine<W> {
         self.network.set_timestamps(W::REAL && open);
         let before = W::REAL.then(SchedulerStats::now);
         let start = start.unwrap_or_else(|| self.now());
+        let mut feed = MeterFeed::new(controls.iter().find_map(|control| control.meter()), stage.phase);
         let mut running = ActiveStage::new(self, stage, start)?;
-        let outcome = running.run(controls, on_tick);
+        let outcome = running.run(controls, &mut |tick, latency| {
+            feed.add(&tick.counts, latency);
+            on_tick(tick, latency);
+        });
+        // The last window may have been too short for a tick.
+        feed.add(&running.report.counts, &running.window.latency);
         let mut report = running.report;
         let mut source = running.source;
         self.next_index += source.indices();

@@ -9,6 +9,7 @@
 //!   sockets.
 //! - [`Settings`]: the `[client]` section of a plan.
 //! - [`Stage`], [`StageReport`], [`Tick`]: one part of a run, its results, and its progress.
+//! - [`LoadMeter`]: running totals for another thread.
 //! - [`Source`]: which operation is sent when. It uses no clock or sockets, so the simulator shares
 //!   it.
 //! - [`Control`]: stops a stage from another thread.
@@ -41,6 +42,7 @@ mod connection;
 mod engine;
 mod limits;
 mod machine;
+mod meter;
 mod network;
 mod operation_log;
 mod options;
@@ -65,6 +67,7 @@ pub use admin_client::AdminClient;
 pub use compat::*;
 pub use engine::Engine;
 pub use machine::SchedulerStats;
+pub use meter::{LoadMeter, LoadTotals, MeterFeed};
 pub use operation_log::OperationLog;
 pub use options::{EngineOptions, Requester, Spin, TargetPolicy};
 pub use program::Programs;

@@ -71,6 +71,19 @@ impl OutcomeCounts {
         }
     }
 
+    /// What was counted after `earlier`.
+    pub(crate) fn since(&self, earlier: &OutcomeCounts) -> OutcomeCounts {
+        OutcomeCounts {
+            ok: self.ok.saturating_sub(earlier.ok),
+            fail: self.fail.saturating_sub(earlier.fail),
+            info: self.info.saturating_sub(earlier.info),
+            never_sent: self.never_sent.saturating_sub(earlier.never_sent),
+            answered: self.answered.saturating_sub(earlier.answered),
+            errors: std::array::from_fn(|kind| self.errors[kind].saturating_sub(earlier.errors[kind])),
+            latencies: LatencySummary::default(),
+        }
+    }
+
     /// Counts a completed operation.
     pub fn add(&mut self, completion: &Completion) {
         match (completion.outcome, completion.error) {

@@ -7,6 +7,8 @@ use history::{Invocation, Phase, Request};
 use proto::Target;
 use workload::{Generator, LoadShape, Profile};
 
+use crate::meter::LoadMeter;
+
 /// One part of a run: which operations are sent, and for how long.
 pub struct Stage<'a> {
     /// The part of the run, as the history records it.
@@ -94,10 +96,11 @@ pub enum Limit {
     Operations(u64),
 }
 
-/// Stops a stage from another thread. Takes effect within 50 ms.
+/// Lets another thread watch and stop a stage. A stop takes effect within 50 ms.
 #[derive(Debug, Default)]
 pub struct Control {
     state: AtomicU8,
+    meter: Option<LoadMeter>,
 }
 
 /// The longest that the engine sleeps, and so the longest that it takes to notice a [`Control`].
@@ -109,7 +112,17 @@ const ABORT: u8 = 2;
 impl Control {
     /// A control that has not been stopped.
     pub const fn new() -> Self {
-        Control { state: AtomicU8::new(0) }
+        Control::with_meter(None)
+    }
+
+    /// A control whose stages add their operations to this meter.
+    pub const fn with_meter(meter: Option<LoadMeter>) -> Self {
+        Control { state: AtomicU8::new(0), meter }
+    }
+
+    /// Its meter.
+    pub fn meter(&self) -> Option<&LoadMeter> {
+        self.meter.as_ref()
     }
 
     /// Stops sending, but waits for outstanding responses.

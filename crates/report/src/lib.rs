@@ -50,6 +50,7 @@ pub use growth::{NodeSeries, Trend, TrendDirection};
 pub use html::without_log_lines;
 pub use json::ParseError;
 pub use lcov::LineCoverage;
+pub use openmetrics::MetricsText;
 pub use results::{
     Anomaly, Check, Command, ErrorCount, FORMAT, Fact, Fault, Function, Gap, LatencyUs, Leader, Message, Micros,
     NodeResources, Objective, ObjectiveStatus, Operations, Problem, Rate, Recovery, RecoveryState, Resources,

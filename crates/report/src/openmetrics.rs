@@ -20,7 +20,7 @@ const BUCKETS: [u64; 18] = [
 impl RunResults {
     /// The results as OpenMetrics text, with the latency histograms of `measured`.
     pub fn to_openmetrics(&self, measured: &Measurement) -> String {
-        let mut text = Text::default();
+        let mut text = MetricsText::default();
         run(&mut text, self);
         verdicts(&mut text, self);
         operations(&mut text, self);
@@ -33,7 +33,7 @@ impl RunResults {
     }
 }
 
-fn run(text: &mut Text, results: &RunResults) {
+fn run(text: &mut MetricsText, results: &RunResults) {
     text.family("run", "info", "", "The run that these metrics describe.");
     let seed = results.seed.to_string();
     let labels = [
@@ -48,7 +48,7 @@ fn run(text: &mut Text, results: &RunResults) {
     text.gauge("load_duration_seconds", "seconds", "How long the load phase took.", results.load_seconds);
 }
 
-fn verdicts(text: &mut Text, results: &RunResults) {
+fn verdicts(text: &mut MetricsText, results: &RunResults) {
     text.family("verdict", "stateset", "", "The verdict of the run.");
     for verdict in [Verdict::Valid, Verdict::Unknown, Verdict::Invalid] {
         text.sample("verdict", &[("assize_verdict", verdict.name())], f64::from(results.verdict == verdict));
@@ -67,7 +67,7 @@ fn verdicts(text: &mut Text, results: &RunResults) {
     }
 }
 
-fn operations(text: &mut Text, results: &RunResults) {
+fn operations(text: &mut MetricsText, results: &RunResults) {
     text.family("operations", "gauge", "", "Operations of the load phase by outcome.");
     text.outcomes("operations", &[], &results.operations);
     text.family("errors", "gauge", "", "Operations that did not end ok, by reason.");
@@ -84,7 +84,7 @@ fn operations(text: &mut Text, results: &RunResults) {
     }
 }
 
-fn latencies(text: &mut Text, results: &RunResults, measured: &Measurement) {
+fn latencies(text: &mut MetricsText, results: &RunResults, measured: &Measurement) {
     let about = "Percentiles: of latency from when operations were due, of service from when they were sent, and how late the load generator was.";
     text.family("percentile_seconds", "gauge", "seconds", about);
     let all = [("latency", &results.latency_us), ("service", &results.service_us), ("lateness", &results.lateness_us)];
@@ -97,7 +97,7 @@ fn latencies(text: &mut Text, results: &RunResults, measured: &Measurement) {
     }
 }
 
-fn steps(text: &mut Text, results: &RunResults) {
+fn steps(text: &mut MetricsText, results: &RunResults) {
     if results.steps.is_empty() {
         return;
     }
@@ -116,7 +116,7 @@ fn steps(text: &mut Text, results: &RunResults) {
     }
 }
 
-fn servers(text: &mut Text, results: &RunResults) {
+fn servers(text: &mut MetricsText, results: &RunResults) {
     if results.servers.is_empty() {
         return;
     }
@@ -130,7 +130,7 @@ fn servers(text: &mut Text, results: &RunResults) {
     }
 }
 
-fn faults(text: &mut Text, results: &RunResults) {
+fn faults(text: &mut MetricsText, results: &RunResults) {
     text.gauge("elections", "", "How often another leader was seen.", results.elections as f64);
     let about = "From the start of a fault until the service was back; NaN if it was not seen.";
     text.family("recovery_seconds", "gauge", "seconds", about);
@@ -142,7 +142,7 @@ fn faults(text: &mut Text, results: &RunResults) {
     }
 }
 
-fn resources(text: &mut Text, results: &RunResults) {
+fn resources(text: &mut MetricsText, results: &RunResults) {
     let Some(resources) = &results.resources else { return };
     text.family("node_cpu_seconds", "gauge", "seconds", "Processor time that a node used in the load phase.");
     for node in &resources.nodes {
@@ -154,16 +154,23 @@ fn resources(text: &mut Text, results: &RunResults) {
     text.gauge("generator_cpu_seconds", "seconds", about, resources.generator_cpu_seconds);
 }
 
-/// The text so far. Every name gets `assize_` in front.
-#[derive(Default)]
-struct Text {
+/// Writes metrics in the syntax that OpenMetrics and Prometheus' text format share. Every name gets
+/// `assize_` in front.
+#[derive(Debug, Default)]
+pub struct MetricsText {
     out: String,
     /// How often each series was written.
     written: BTreeMap<String, usize>,
 }
 
-impl Text {
-    fn family(&mut self, name: &str, kind: &str, unit: &str, help: &str) {
+impl MetricsText {
+    /// The text so far.
+    pub fn into_string(self) -> String {
+        self.out
+    }
+
+    /// Begins a metric of this type. Only OpenMetrics has units; an empty one is left out.
+    pub fn family(&mut self, name: &str, kind: &str, unit: &str, help: &str) {
         let _ = writeln!(self.out, "# TYPE assize_{name} {kind}");
         if !unit.is_empty() {
             let _ = writeln!(self.out, "# UNIT assize_{name} {unit}");
@@ -171,12 +178,14 @@ impl Text {
         let _ = writeln!(self.out, "# HELP assize_{name} {}", escaped(help));
     }
 
-    fn gauge(&mut self, name: &str, unit: &str, help: &str, value: f64) {
+    /// Writes a gauge without labels.
+    pub fn gauge(&mut self, name: &str, unit: &str, help: &str, value: f64) {
         self.family(name, "gauge", unit, help);
         self.sample(name, &[], value);
     }
 
-    fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: f64) {
+    /// Writes one series of the current metric.
+    pub fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: f64) {
         let mut labels: Vec<String> =
             labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
         // A series that comes twice makes a reader refuse the whole text.
@@ -201,14 +210,19 @@ impl Text {
         }
     }
 
-    fn histogram(&mut self, name: &str, function: &str, latencies: &Histogram) {
+    /// Writes the buckets and the count of a histogram in seconds, but not its sum.
+    pub fn buckets(&mut self, name: &str, labels: &[(&str, &str)], latencies: &Histogram) {
         let bucket = format!("{name}_bucket");
         for micros in BUCKETS {
             let end = number(micros as f64 / 1e6);
-            self.sample(&bucket, &[("function", function), ("le", &end)], latencies.at_most(micros * 1000) as f64);
+            self.sample(&bucket, &[labels, &[("le", end.as_str())]].concat(), latencies.at_most(micros * 1000) as f64);
         }
-        self.sample(&bucket, &[("function", function), ("le", "+Inf")], latencies.count() as f64);
-        self.sample(&format!("{name}_count"), &[("function", function)], latencies.count() as f64);
+        self.sample(&bucket, &[labels, &[("le", "+Inf")]].concat(), latencies.count() as f64);
+        self.sample(&format!("{name}_count"), labels, latencies.count() as f64);
+    }
+
+    fn histogram(&mut self, name: &str, function: &str, latencies: &Histogram) {
+        self.buckets(name, &[("function", function)], latencies);
         let answered = latencies.count() - latencies.infinite();
         let sum = latencies.mean().unwrap_or(0.0) * answered as f64 / 1e9;
         let sum = if latencies.infinite() > 0 { f64::INFINITY } else { sum };

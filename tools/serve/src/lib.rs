@@ -4,16 +4,20 @@
 //!   as files.
 //! - `pages`: the overview, runs, suites, failures, trends and coverage.
 //! - `files`: which files of a run are shown, and which of them as HTML.
-//! - [`SiteServer`]: HTTP on loopback.
+//! - [`SiteServer`]: the site on loopback.
+//! - [`MetricsServer`]: a run's figures for Prometheus. Both are built on `http`.
 //! - [`export`]: writes the site into a folder.
 
 #![forbid(unsafe_code)]
 
 mod export;
 mod files;
+mod http;
+mod metrics;
 mod pages;
 mod server;
 mod site;
 
 pub use export::export;
+pub use metrics::MetricsServer;
 pub use server::SiteServer;

@@ -38,6 +38,7 @@ pub struct Journal<'a> {
     /// Whether the workload may end its load early.
     has_script: bool,
     has_load: bool,
+    meter: Option<load::LoadMeter>,
     on_event: &'a mut dyn FnMut(&Event),
     epoch: Instant,
     /// The run's clock, if it is not this machine's.
@@ -93,6 +94,7 @@ impl<'a> Journal<'a> {
             has_script: plan.system.driver_properties().has_script,
             ends_by_count: crate::plan::ends_by_count(&plan.shape, Some(&*plan.generator)),
             has_load: plan.has_load,
+            meter: plan.meter.clone(),
             on_event,
             epoch,
             virtual_now,
@@ -102,6 +104,11 @@ impl<'a> Journal<'a> {
     /// The run folder.
     pub fn folder(&self) -> &Folder {
         &self.folder
+    }
+
+    /// The meter to which the backend adds the load, if somebody watches the run.
+    pub fn meter(&self) -> Option<&load::LoadMeter> {
+        self.meter.as_ref()
     }
 
     /// When the run's clock started.

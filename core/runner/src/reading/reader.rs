@@ -446,6 +446,7 @@ impl PlanSections {
             warnings: Vec::new(),
             strict: false,
             foreground: None,
+            meter: None,
             tap: None,
             fixture: self.fixture,
         })
