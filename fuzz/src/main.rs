@@ -24,6 +24,13 @@ mod images;
 mod input;
 mod local;
 mod mutator;
+#[allow(dead_code)]
+#[path = "../../tools/node-metrics/src"]
+mod node_metrics {
+    pub mod exposition;
+    pub mod labels;
+    pub mod selector;
+}
 mod own_models;
 mod padding;
 mod plans;
@@ -82,6 +89,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("argument", tools::ARGUMENT),
     ("log-text", tools::LOG_TEXT),
     ("line-coverage", tools::LINE_COVERAGE),
+    ("node-metrics", tools::NODE_METRICS),
     ("test-report", tools::TEST_REPORT),
     ("advisory", audit::ADVISORY),
     ("mutation", audit::MUTATION),

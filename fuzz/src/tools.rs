@@ -3,6 +3,8 @@
 use test_output::{junit, summary};
 
 use crate::input::{Target, files, scratch_file, texts, with_text};
+use crate::node_metrics::exposition::Exposition;
+use crate::node_metrics::selector::SeriesSelector;
 
 #[allow(dead_code)]
 #[path = "../../tools/suite/src/condition.rs"]
@@ -95,6 +97,19 @@ pub const LINE_COVERAGE: Target = (
     |bytes| with_text(bytes, line_coverage),
     || texts(&["SF:/a/b.rs\nDA:1,2\nDA:3,0,x\nend_of_record\n", "mode: set\na/b.go:1.2,3.4 2 1\n"]),
 );
+
+/// A selector in the first line, and a node's metrics in the others.
+pub const NODE_METRICS: Target = (
+    |bytes| with_text(bytes, node_metrics),
+    || texts(&["a_sum{b=~'c.*',d!=\"\\n\"}\n# TYPE a summary\na_sum{b=\"c\\\"\",} 1e3 17\na{quantile=\"1\"} NaN\n"]),
+);
+
+fn node_metrics(text: &str) -> Option<(Option<runner::ScrapedValue>, String)> {
+    let (selector, answer) = text.split_once('\n')?;
+    let exposition = Exposition::parse(answer)?;
+    let selector = SeriesSelector::parse(selector).ok()?;
+    Some((exposition.value(&selector), exposition.hint(&selector)))
+}
 
 /// The JUnit files and the output of test runners.
 pub const TEST_REPORT: Target = (

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, Sender};
+use std::thread::JoinHandle;
 use std::time::Instant;
 
 use base::thread::lock;
@@ -16,7 +17,8 @@ use runner::record::LeaderRecord;
 use runner::startup::NotReady;
 use runner::{
     ByzantineFaults, ByzantineNodes, Cluster, CommandHost, FaultEvidence, FaultMechanisms, FlowFaults, FlowNetwork,
-    HealResult, PacketTraffic, ResolvedFault, Restartable, Traffic, Unsupported, describe_byzantine,
+    HealResult, PacketTraffic, ResolvedFault, Restartable, ScrapeResult, ScrapeSender, Traffic, Unsupported,
+    describe_byzantine,
 };
 use sut::System;
 
@@ -41,6 +43,8 @@ pub(crate) struct LocalCluster<'a> {
     pub(crate) byzantine: BTreeMap<NodeId, ByzantineModes>,
     /// The pending readiness probes.
     pub(crate) readiness: BTreeMap<NodeId, PendingReadiness>,
+    /// The pending scrapes of the nodes' metrics.
+    pub(crate) scrapes: BTreeMap<NodeId, JoinHandle<ScrapeResult>>,
     pub(crate) mechanisms: FaultMechanisms<Self>,
     pub(crate) commands: ChildCommands,
     /// How often faults have started each node again.
@@ -107,6 +111,10 @@ impl Cluster for LocalCluster<'_> {
     }
 
     fn as_restartable(&mut self) -> Option<&mut dyn Restartable> {
+        Some(self)
+    }
+
+    fn as_scrape_sender(&mut self) -> Option<&mut dyn ScrapeSender> {
         Some(self)
     }
 

@@ -30,6 +30,7 @@ mod processes;
 mod readiness;
 mod run;
 mod sampler;
+mod scrapes;
 mod stages;
 mod support;
 mod usage;

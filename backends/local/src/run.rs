@@ -307,6 +307,7 @@ impl LocalRun<'_> {
             admin_results,
             byzantine: BTreeMap::new(),
             readiness: BTreeMap::new(),
+            scrapes: BTreeMap::new(),
             mechanisms: crate::cluster::mechanisms(),
             commands: ChildCommands::new(self.foreground.clone()),
             restarts: BTreeMap::new(),

@@ -21,7 +21,7 @@ use runner::record::LeaderRecord;
 use runner::startup::{NotReady, StartHistory};
 use runner::{
     Cluster, EventSource, FaultEvidence, FaultMechanisms, HealResult, PacketTraffic, ResolvedFault, Restartable,
-    Traffic, Unsupported,
+    ScrapeSender, ScrapedValue, Traffic, Unsupported,
 };
 use sut::{LeaderProbe, LinkCounters, NodeStatus, RunError, Site, System};
 use tracer::{Exit, Program, ProgramId};
@@ -45,6 +45,7 @@ mod kill_process;
 mod new_address;
 mod power_cut;
 mod programs;
+mod scrapes;
 
 /// The nodes of a virtual run.
 pub(crate) struct VirtualCluster<'a> {
@@ -57,6 +58,8 @@ pub(crate) struct VirtualCluster<'a> {
     starts: StartHistory,
     /// The pending readiness probes of rolling restarts.
     readiness: BTreeMap<NodeId, PendingReadiness>,
+    /// The pending scrapes of the nodes' metrics.
+    scrapes: BTreeMap<NodeId, PendingProbe<Vec<ScrapedValue>>>,
     leaders: LeaderTracker,
     /// The pending leader probes of this round.
     probes: Vec<(NodeId, PendingProbe<NodeStatus>)>,
@@ -125,6 +128,7 @@ impl<'a> VirtualCluster<'a> {
             running: vec![NodePrograms::default(); system.nodes()],
             starts: StartHistory::default(),
             readiness: BTreeMap::new(),
+            scrapes: BTreeMap::new(),
             leaders: LeaderTracker::default(),
             probes: Vec::new(),
             commands: Vec::new(),
@@ -492,6 +496,10 @@ impl Cluster for VirtualCluster<'_> {
 
     fn heal_fault(&mut self, fault: &ResolvedFault) -> HealResult {
         self.mechanisms.handle().heal(self, fault)
+    }
+
+    fn as_scrape_sender(&mut self) -> Option<&mut dyn ScrapeSender> {
+        Some(self)
     }
 
     fn as_command_host(&mut self) -> Option<&mut dyn runner::CommandHost> {

@@ -3,6 +3,7 @@
 //! - [`interface`]: its section of the plan and its results.
 //! - [`hook`], [`test_server`]: how it acts, and answers requests.
 //! - [`script`]: how it decides the operations of a workload.
+//! - [`scrape`]: how it reads the nodes' own metrics.
 //! - [`command_host`]: how it starts commands.
 //! - [`fault_control`]: how it starts and heals faults; [`fault_settings`] checks those.
 
@@ -11,5 +12,6 @@ pub(crate) mod fault_control;
 pub(crate) mod fault_settings;
 pub(crate) mod hook;
 pub(crate) mod interface;
+pub(crate) mod scrape;
 pub(crate) mod script;
 pub(crate) mod test_server;

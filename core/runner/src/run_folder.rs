@@ -4,6 +4,7 @@
 //! - [`record`], [`end_record`], [`event`], [`commit`], [`origin`]: what a run writes about itself.
 //! - [`output_line`], [`assertion_files`], [`node_text`]: what the nodes write.
 //! - [`calls`]: what the nodes and the clients have requested of each other.
+//! - [`scrapes`]: what the nodes' own metrics have shown.
 //! - [`test_runs`], [`test_cases`]: what the test commands did.
 //! - [`secrets`]: what must stay out of it.
 
@@ -18,6 +19,7 @@ pub(crate) mod origin;
 pub(crate) mod output_line;
 pub mod prune;
 pub mod record;
+pub(crate) mod scrapes;
 pub mod secrets;
 pub(crate) mod test_cases;
 pub(crate) mod test_runs;

@@ -54,7 +54,11 @@ const PLAN_PAGES: &[(&str, &str, &[&str])] = &[
     ("workload", "Workloads and test data", &["workload", "data", "api"]),
     ("load", "Load and objectives", &["load", "phases", "objectives"]),
     ("faults", "Faults and searches", &["faults", "regions", "admin", "explore", "toxiproxy"]),
-    ("checks", "Checks and reports", &["tests", "check", "recovery", "tasks", "coverage", "report", "security"]),
+    (
+        "checks",
+        "Checks and reports",
+        &["tests", "check", "recovery", "tasks", "coverage", "metrics", "report", "security"],
+    ),
 ];
 
 /// Every section of a plan.

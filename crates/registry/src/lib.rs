@@ -82,8 +82,14 @@ static BACKENDS: &[BackendKind] = &[
 ];
 
 /// The sections of tools.
-static EXTENSIONS: &[Extension] =
-    &[extensions::EXPLORE, extensions::SECURITY, fault_api::EXTENSION, fault_api::TOXIPROXY, api_workload::EXTENSION];
+static EXTENSIONS: &[Extension] = &[
+    extensions::EXPLORE,
+    extensions::SECURITY,
+    fault_api::EXTENSION,
+    fault_api::TOXIPROXY,
+    api_workload::EXTENSION,
+    node_metrics::EXTENSION,
+];
 
 /// Everything that plans can name.
 pub static REGISTRY: Registry = Registry::from_lists(SYSTEMS, DRIVERS, BACKENDS, EXTENSIONS, plans::load);

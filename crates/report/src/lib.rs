@@ -26,6 +26,7 @@ mod json;
 pub mod junit;
 mod lcov;
 mod measured;
+mod node_metric;
 mod openmetrics;
 mod results;
 mod review;
@@ -50,6 +51,7 @@ pub use growth::{NodeSeries, Trend, TrendDirection};
 pub use html::without_log_lines;
 pub use json::ParseError;
 pub use lcov::LineCoverage;
+pub use node_metric::NodeMetric;
 pub use openmetrics::MetricsText;
 pub use results::{
     Anomaly, Check, Command, ErrorCount, FORMAT, Fact, Fault, Function, Gap, LatencyUs, Leader, Message, Micros,

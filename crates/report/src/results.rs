@@ -135,6 +135,9 @@ pub struct RunResults {
     pub trends: Vec<Trend>,
     /// The same metrics of each node over the whole run.
     pub nodes_over_time: Vec<NodeSeries>,
+    /// The series that were read from the nodes' own metrics; absent for most.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub node_metrics: Vec<crate::NodeMetric>,
     /// The attempts of the tasks of batch jobs; absent for other systems.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<TaskAttempt>,
@@ -239,6 +242,7 @@ impl Default for RunResults {
             stress: None,
             trends: Vec::new(),
             nodes_over_time: Vec::new(),
+            node_metrics: Vec::new(),
             tasks: Vec::new(),
             tables: Vec::new(),
             tests: Vec::new(),

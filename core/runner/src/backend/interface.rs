@@ -22,6 +22,7 @@ use crate::backend::snapshot_cache::CachedSnapshot;
 use crate::backend::startup::NotReady;
 use crate::backend::stop::Stop;
 use crate::extension::command_host::CommandHost;
+use crate::extension::scrape::ScrapeSender;
 use crate::plan::RunPlan;
 use crate::run_folder::calls::CallLog;
 use crate::run_folder::end_record::EndRecord;
@@ -260,6 +261,11 @@ pub trait Cluster {
 
     /// Without this capability the plan can have no tests, and no command after a restart.
     fn as_command_host(&mut self) -> Option<&mut dyn CommandHost> {
+        None
+    }
+
+    /// Without this capability the nodes' own metrics cannot be read.
+    fn as_scrape_sender(&mut self) -> Option<&mut dyn ScrapeSender> {
         None
     }
 

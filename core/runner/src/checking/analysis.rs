@@ -36,6 +36,7 @@ mod early_stop;
 mod findings;
 mod lost_writes;
 mod mentions;
+mod node_metrics;
 mod servers;
 mod service_names;
 mod steps;
@@ -208,6 +209,7 @@ impl StoredRun {
 
     fn results(&self, cached_report: Option<&check::Report>) -> Result<RunResults, RunError> {
         let mut results = self.base_results();
+        node_metrics::add(&mut results, &self.folder);
         if !self.plan.has_load || (!self.record.complete && self.history.is_empty()) {
             let evidence = self.evidence();
             let has_failed = !evidence.findings.is_empty() || self.nodes_check().verdict == Verdict::Invalid;

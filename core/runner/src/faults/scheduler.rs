@@ -18,6 +18,7 @@ use self::events::EventFaults;
 use self::probe_guard::ProbeGuard;
 use self::recovery::RecoveringNodes;
 use self::rolling_restart::RestartProgress;
+use self::scrapes::NodeScraper;
 use crate::backend::fault_support::FaultSupport;
 use crate::backend::interface::{Cluster, FaultEvidence, PacketTraffic, ResolvedFault, Restartable, Traffic};
 use crate::backend::journal::Journal;
@@ -37,6 +38,7 @@ mod probe_guard;
 mod recovery;
 mod requests;
 mod rolling_restart;
+mod scrapes;
 
 /// How often the scheduler polls for a new leader and for the result of an admin operation.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -83,6 +85,7 @@ pub struct FaultScheduler {
     support: Option<FaultSupport>,
     recovering: RecoveringNodes,
     probe_guard: ProbeGuard,
+    scraper: Option<NodeScraper>,
     /// The ends of the faults that are over.
     outages: Outages,
     /// The schedule ends when one of these is exceeded.
@@ -145,6 +148,7 @@ impl FaultScheduler {
             support: None,
             recovering: RecoveringNodes::default(),
             probe_guard: ProbeGuard::default(),
+            scraper: None,
             outages: Outages::default(),
             budgets: Vec::new(),
         }
@@ -158,6 +162,7 @@ impl FaultScheduler {
             has_teardown: !plan.system.fixture.teardown.is_empty(),
             hooks: plan.start_hooks(),
             budgets: plan.budgets(),
+            scraper: NodeScraper::from_plan(plan),
             control: FaultControl::new(plan.fault_catalog.clone(), plan.system.clone()),
             support: Some(FaultSupport::from_plan(plan)),
             recovering: RecoveringNodes::new(plan.recovery.timeout.max(plan.system.info().start_timeout)),
@@ -239,6 +244,7 @@ impl FaultScheduler {
             self.call_hooks(RunHooks::poll, cluster, journal)?;
             self.carry_out_requests(cluster, journal)?;
             self.advance_restarts(cluster, journal)?;
+            self.poll_scrapes(cluster, journal)?;
             self.healing.clone().into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
         }
         while let Some((mut injection, hit)) = self.events.take_due(cluster) {
@@ -260,6 +266,7 @@ impl FaultScheduler {
                     });
                 }
                 _ if !begins => self.end_fault(injection.id, cluster, journal)?,
+                _ if self.awaits_scrape(&injection.spec(), cluster) => self.postpone(injection, hit, now),
                 Some(trigger) => self.arm(injection, trigger, cluster, journal),
                 None => self.begin_fault(injection, hit, cluster, journal)?,
             }

@@ -3,6 +3,7 @@
 
 mod availability;
 mod messages;
+mod node_metrics;
 mod nodes;
 mod problems;
 mod sections;

@@ -6,18 +6,20 @@
 use draw::{Axis, Chart, Markup, html, markup};
 use serde_json::{Value, json};
 
-use super::{capitalize, timeline};
+use super::{capitalize, node_metrics, timeline};
 use crate::results::{Fault, Micros, RunResults, Severity, Window};
 use crate::show;
 use crate::stress::Stress;
 
 pub(super) fn charts(results: &RunResults) -> Markup {
-    let Some(first) = results.series.windows.first() else { return Markup::default() };
+    let Some(first) = results.series.windows.first() else {
+        return html::section("time", "Over time", node_metrics::charts(results));
+    };
     let overload: Vec<String> = results.stress.iter().flat_map(Stress::sentences).map(|it| capitalize(&it)).collect();
     let overload = (!overload.is_empty()).then(|| markup!("<p>Overload: {}.</p>\n", overload.join(". ")));
     let clock = format!("Seconds on the clock of the run; the load began at {}.", show::instant(first.start));
     let content = markup!("{}{}{}{}", overload, html::paragraph("hint", &clock), throughput(results), latency(results));
-    html::section("time", "Over time", content)
+    html::section("time", "Over time", content + node_metrics::charts(results))
 }
 
 /// The script, with the data for its tooltips: one array for each column, in order of time.
@@ -47,7 +49,10 @@ pub(super) fn script(results: &RunResults) -> Markup {
 /// The load phase, in seconds on the clock of the run.
 pub(super) fn time_axis(results: &RunResults) -> Axis {
     let start = results.series.windows.first().map_or(results.load_start, |window| window.start);
-    let end = results.series.windows.last().map_or(start, |window| window.start + window.seconds);
+    let end = match results.series.windows.last() {
+        Some(window) => window.start + window.seconds,
+        None => node_metrics::last_second(results),
+    };
     Axis::linear(start, end.max(start + 1e-3)).with_round_ticks(6, &|at| format!("{} s", round_to_millis(at)))
 }
 
@@ -76,7 +81,8 @@ fn violations(results: &RunResults) -> impl Iterator<Item = (usize, (f64, f64))>
     critical.filter_map(move |(index, (span, _))| Some((index, span.filter(|(_, at)| (start..=end).contains(at))?)))
 }
 
-fn finish(mut chart: Chart, results: &RunResults, title: &str) -> Markup {
+/// The chart as a figure, with the numbers of the faults above it.
+pub(super) fn finish(mut chart: Chart, results: &RunResults, title: &str) -> Markup {
     let time = time_axis(results);
     let label = |f: &Fault| {
         let number = timeline::link((f.start, f.end), None, markup!("#{}", f.id));
