@@ -9,6 +9,7 @@ use crate::{output, root, step};
 /// Program (or file) to look for, and the package that brings it.
 const NEEDS: &[(&str, &str)] = &[
     ("etcd", "etcd-server"),
+    ("prometheus", "prometheus"),
     ("nft", "nftables"),
     ("ip", "iproute2"),
     ("ssh", "openssh-client"),

@@ -4,11 +4,9 @@ use std::io::IsTerminal;
 
 use ::run::{Event, RunError};
 use agents::{AgentSettings, Job, TeamProgress};
-use load::Control;
-use url_load::{
-    LoadConfig, LoadExtras, LoadObjective, LoadResults, TickSeries, redacted, run_load_on_agents, run_load_with,
-};
+use url_load::{LoadConfig, LoadExtras, LoadObjective, LoadResults, redacted, run_load_on_agents, run_load_with};
 
+use self::watchers::LoadWatchers;
 use crate::exit::{CliResult, Exit, exit_of, usage};
 use crate::view::{LiveView, PlainView, View};
 
@@ -16,6 +14,7 @@ mod config;
 mod options;
 mod output;
 mod protocol;
+mod watchers;
 
 pub use config::read_config;
 pub use options::LoadOptions;
@@ -26,33 +25,21 @@ pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
     let objectives = options.objective.iter().map(|text| LoadObjective::parse(text));
     let objectives = objectives.collect::<Result<Vec<_>, _>>().map_err(usage)?;
     options.report.as_deref().map_or(Ok(()), base::io_error::has_folder).map_err(usage)?;
-    let (control, options, mut series) = (Control::new(), &mut options.clone(), TickSeries::default());
+    let mut watchers = LoadWatchers::from_options(options)?;
+    let control = watchers.control();
+    let options = &mut options.clone();
     let job = (!options.agents.is_empty()).then(|| crate::agent::url_load_job(options)).transpose();
     let job = job.map_err(|error| usage(error.to_string()))?;
     let (config, extras) = read_config(urls, options, &control).map_err(usage)?;
     let (stop, job) = (crate::exit::stop_on_signals()?, job.as_ref().map(|(job, _)| job));
-    let mut results = run_with_progress(url, &config, &extras, options, &mut series, job, &stop)?;
+    watchers.begin(url, planned_seconds(&config, options), options)?;
+    let mut results = run_with_progress(url, &config, &extras, options, &mut watchers, job, &stop)?;
     results.is_interrupted = stop.is_set();
-    let (outcome, servers, agents) = (&results.outcome, url_load::server_results(&config, &results), &results.agents);
     let concluded = url_load::run_results(&results, &objectives);
-    if options.json {
-        let mut json = output::json(url, &config, outcome, &objectives, &concluded);
-        if !servers.is_empty() {
-            json["servers"] = serde_json::json!(servers);
-        }
-        if !agents.is_empty() {
-            json["load_agents"] = serde_json::json!(agents);
-        }
-        println!("{json}");
-    } else {
-        print!("{}{}", output::summary(url, &config, outcome, &concluded), output::parts_summary(&servers, agents));
-    }
-    if let Some(reason) = &results.first_error {
-        eprintln!("note: the first error was: {reason}");
-    }
+    print_results(url, &config, &results, &objectives, &concluded, options);
     if let Some(file) = &options.report {
         let written =
-            plan::secret::write_file(file, url_load::render_page(url, &config, &results, &objectives, series));
+            plan::secret::write_file(file, url_load::render_page(url, &config, &results, &objectives, watchers.series));
         written.map_err(|error| Exit::Unavailable.error(base::io_error::at(file, error)))?;
         if !options.json && !options.quiet {
             println!("\nreport  {}", file.display());
@@ -61,21 +48,52 @@ pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
     Ok(if stop.is_set() { Exit::Interrupted } else { exit_of(concluded.exit_code) })
 }
 
+fn print_results(
+    url: &str,
+    config: &LoadConfig<'_>,
+    results: &LoadResults,
+    objectives: &[LoadObjective],
+    concluded: &report::RunResults,
+    options: &LoadOptions,
+) {
+    let LoadResults { outcome, agents, .. } = results;
+    let servers = url_load::server_results(config, results);
+    if options.json {
+        let mut json = output::json(url, config, outcome, objectives, concluded);
+        if !servers.is_empty() {
+            json["servers"] = serde_json::json!(servers);
+        }
+        if !agents.is_empty() {
+            json["load_agents"] = serde_json::json!(agents);
+        }
+        println!("{json}");
+    } else {
+        print!("{}{}", output::summary(url, config, outcome, concluded), output::parts_summary(&servers, agents));
+    }
+    if let Some(reason) = &results.first_error {
+        eprintln!("note: the first error was: {reason}");
+    }
+}
+
+/// 0 if only a count ends the load.
+fn planned_seconds(config: &LoadConfig<'_>, options: &LoadOptions) -> f64 {
+    let is_open_ended = options.requests.is_some() && options.length.is_none();
+    if is_open_ended { 0.0 } else { (config.warmup + config.length).as_secs_f64() }
+}
+
 /// Runs the load, on agents if there is a job for them, and shows its progress. Ends early on Ctrl-C.
 fn run_with_progress(
     url: &str,
     config: &LoadConfig<'_>,
     extras: &LoadExtras,
     options: &LoadOptions,
-    series: &mut TickSeries,
+    watchers: &mut LoadWatchers,
     job: Option<&Job>,
     stop: &::run::Stop,
 ) -> Result<LoadResults, RunError> {
-    let is_open_ended = options.requests.is_some() && options.length.is_none();
-    let seconds = if is_open_ended { 0.0 } else { (config.warmup + config.length).as_secs_f64() };
     let mut view: Option<Box<dyn View>> = match (options.json || options.quiet, std::io::stdout().is_terminal()) {
         (true, _) => None,
-        (false, true) => Some(Box::new(LiveView::for_load(url, seconds))),
+        (false, true) => Some(Box::new(LiveView::for_load(url, planned_seconds(config, options)))),
         (false, false) => Some(Box::new(PlainView::new())),
     };
     if let Some(view) = &mut view
@@ -85,7 +103,7 @@ fn run_with_progress(
         view.show(&Event::Phase { at: 0.0, phase: "warm-up".into() });
     }
     let mut on_tick = |tick: &load::Tick| {
-        series.add(tick);
+        watchers.tick(tick);
         if stop.is_set() {
             config.control.stop();
         }

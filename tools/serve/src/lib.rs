@@ -6,6 +6,7 @@
 //! - `files`: which files of a run are shown, and which of them as HTML.
 //! - [`SiteServer`]: the site on loopback.
 //! - [`MetricsServer`]: a run's figures for Prometheus. Both are built on `http`.
+//! - [`LoadLog`]: how `assize load` gets onto the site.
 //! - [`export`]: writes the site into a folder.
 
 #![forbid(unsafe_code)]
@@ -13,11 +14,13 @@
 mod export;
 mod files;
 mod http;
+mod load_log;
 mod metrics;
 mod pages;
 mod server;
 mod site;
 
 pub use export::export;
+pub use load_log::LoadLog;
 pub use metrics::MetricsServer;
 pub use server::SiteServer;

@@ -2,6 +2,7 @@
 
 pub mod coverage;
 pub mod failures;
+pub mod loads;
 pub mod overview;
 mod progress;
 pub mod run;

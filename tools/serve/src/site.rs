@@ -64,6 +64,7 @@ impl<'a> Site<'a> {
             ("", "coverage") => pages::coverage::page(self),
             ("runs", list) => pages::runs::page(self, list, search)?,
             ("run", run) => pages::run::page(self, self.index.run(run)?),
+            ("load", name) => pages::loads::page(self, name)?,
             ("suite", name) => pages::suites::page(self, self.index.suites.iter().find(|it| it.folder == name)?),
             ("trend", id) => pages::trends::page(self, id)?,
             _ => return None,

@@ -93,6 +93,12 @@ pub struct LoadOptions {
     /// Also write the results as an HTML page
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
+    /// Serve the figures to Prometheus, at `/metrics` on this port of 127.0.0.1
+    #[arg(long, value_name = "[IP:]PORT", value_parser = crate::metrics::address)]
+    pub metrics: Option<std::net::SocketAddr>,
+    /// The folder in which `assize serve` finds this load [default: `runs`, if it exists]
+    #[arg(long, value_name = "FOLDER")]
+    pub runs: Option<PathBuf>,
     /// Print the results as one JSON object
     #[arg(long)]
     pub json: bool,

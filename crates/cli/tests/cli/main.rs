@@ -60,6 +60,7 @@ mod maelstrom_options;
 mod manual;
 mod many_connections;
 mod mapreduce;
+mod metrics;
 mod native_drivers;
 mod network;
 mod nothing_dropped;

@@ -3,7 +3,7 @@
 use draw::{Markup, html, markup};
 use run_index::{FailureGroup, FailureStatus, RunStatus, RunTrend};
 
-use super::{failures, or_else, progress, running_searches, runs, searches, suites, trends};
+use super::{failures, loads, or_else, progress, running_searches, runs, searches, suites, trends};
 use crate::site::{Page, Site};
 
 const MAX_ROWS: usize = 8;
@@ -12,6 +12,7 @@ pub fn page(site: Site<'_>) -> Page {
     let all = site.runs();
     let running = all.iter().filter(|run| run.status == RunStatus::Running);
     let running: Markup = running.take(MAX_ROWS).map(|run| progress::row(site, run)).collect();
+    let running = running + loads::rows(site);
     let searching = running_searches::section(site);
     let is_live = !running.is_empty() || !searching.is_empty();
     let mut open = FailureGroup::from_runs(&all);
