@@ -440,7 +440,7 @@ impl FaultScheduler {
         log::debug!("fault #{} begins: {} {}", injection.id, injection.spec().kind_name(), injection.spec().target);
         let mut active = self.inject(&injection, actions, cluster);
         if let Some(TriggerHit { text, .. }) = hit {
-            active.record.evidence.insert(0, format!("it began {text}"));
+            active.record.set_trigger(&text);
         }
         journal.fault_began(&active.record)?;
         // `follow_requests` waits until a requested fault has taken effect.

@@ -107,6 +107,8 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
+    const TRIGGER_PREFIX: &str = "it began ";
+
     /// The record of a fault that begins now.
     pub(crate) fn beginning(injection: &Injection, now: Time) -> FaultRecord {
         let spec = injection.spec();
@@ -117,6 +119,16 @@ impl FaultRecord {
     /// The record of a fault that never began. It has no nodes.
     pub(crate) fn missed(injection: &Injection, now: Time, why: &str) -> FaultRecord {
         FaultRecord { end_ns: now.nanos(), evidence: vec![why.into()], ..FaultRecord::beginning(injection, now) }
+    }
+
+    /// Records the event at which it began, as its first evidence.
+    pub(crate) fn set_trigger(&mut self, event: &str) {
+        self.evidence.insert(0, format!("{}{event}", Self::TRIGGER_PREFIX));
+    }
+
+    /// The event at which it began: ``after n1's rename `dump` ``.
+    pub(crate) fn trigger(&self) -> Option<&str> {
+        self.evidence.first()?.strip_prefix(Self::TRIGGER_PREFIX)
     }
 
     /// False if it was skipped, or its event never came.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base::NodeId;
 use sut::DeploymentInfo;
 
-const SEPARATORS: [char; 5] = [' ', ',', ':', '(', ')'];
+const SEPARATORS: [char; 6] = [' ', ',', ':', '(', ')', '\''];
 
 #[derive(Default)]
 pub(super) struct ServiceNames {

@@ -39,7 +39,22 @@ const PHRASES: [(&str, &str); 25] = [
 ];
 
 pub(super) fn describe(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
-    let Some(LabelledCall { call, label }) = facts.call_hit_by(fault) else { return in_general(facts, fault) };
+    match (fault.trigger(), facts.call_hit_by(fault)) {
+        (Some(event), _) => format!("{} right {}", in_general(facts, fault), with_owner(facts, fault, event)),
+        (None, Some(call)) => at_call(facts, fault, call),
+        (None, None) => in_general(facts, fault),
+    }
+}
+
+/// Turns ``after n1's unlink `log` `` into ``after its unlink `log` ``, if the fault has hit that node.
+fn with_owner(facts: &FailureFacts<'_>, fault: &FaultRecord, event: &str) -> String {
+    match &fault.nodes[..] {
+        [node] => facts.names.rename(&event.replacen(&format!(" {node}'s "), " its ", 1)),
+        _ => facts.names.rename(event),
+    }
+}
+
+fn at_call(facts: &FailureFacts<'_>, fault: &FaultRecord, LabelledCall { call, label }: &LabelledCall<'_>) -> String {
     let caller = facts.party(&call.from);
     let server = facts.party(&call.to);
     let label = quoted(label);

@@ -111,6 +111,9 @@ fn faults_are_placed_in_time() {
         &[fault(10, "loss 20 % from n1 to")],
         "Meanwhile, packets were lost (20 %) on the link from `shop` to `provider`.",
     );
+    let mut at_event = fault(12, "kill");
+    at_event.set_trigger("after n2's unlink `log`");
+    check(&[at_event], "In between, `provider` was killed right after its unlink `log`.");
     check(&[fault(10, "lie")], "Meanwhile, the fault `lie` hit `provider`.");
 }
 
