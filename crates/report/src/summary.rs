@@ -7,6 +7,7 @@ use crate::show::{capitalize, printable};
 use crate::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults, SequenceDiagram, Verdict};
 
 const MAX_QUOTES: usize = 3;
+const MAX_QUOTED_BYTES: usize = 300;
 
 /// A failure in a few sentences, in which backticks enclose the user's names. It quotes no log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -91,7 +92,15 @@ impl Finding {
         let from_first = self.evidence.iter().skip_while(|line| !line.is_quote());
         let mut quotes = Vec::from_iter(from_first.take_while(|line| line.kind != EvidenceKind::Text));
         quotes.retain(|line| line.is_quote() && !line.text.trim().is_empty());
-        quotes.split_off(quotes.len().saturating_sub(MAX_QUOTES))
+        // Nothing says which of several logs matters.
+        if quotes.iter().any(|line| line.node != quotes[0].node) {
+            return Vec::new();
+        }
+        let mut last = quotes.split_off(quotes.len().saturating_sub(MAX_QUOTES));
+        while last.len() > 1 && last.iter().map(|line| line.text.len()).sum::<usize>() > MAX_QUOTED_BYTES {
+            last.remove(0);
+        }
+        last
     }
 }
 

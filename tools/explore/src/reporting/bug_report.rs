@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use report::AnomalyType::{BrokenRule, IgnoredPrecondition, ListMismatch, RequestRace, StaleCache};
-use report::{FindingCategory, FindingKind, RunResults, SequenceDiagram};
+use report::{FindingCategory, FindingKind, RunResults};
 use runner::folder::shell_word;
 use virtual_backend::RECENT_CALLS_FILE;
 
@@ -25,13 +25,13 @@ const MAX_EVIDENCE_LINES: usize = 16;
 const AFTER_FAULT_SECONDS: f64 = 0.001;
 
 pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runner: &TrialRunner<'_>) -> String {
-    let mut text = first_screen(failure, results, &runner.plan.name);
+    let mut text = first_screen(failure, &runner.plan.name);
     let versions = results.versions.iter().map(|fact| format!("{}: {}", fact.name, fact.value));
     text += &section("Versions", &Vec::from_iter(versions));
     text += &format!("## Expected\n\n{}\n\n", expectation(failure.kind));
     text += &section("Seen", &observations(failure, results));
-    if overview(failure, results) != failure.diagram.as_ref() {
-        text += &section("All their calls", &failure.diagram_text());
+    if !failure.picture_text().ends_with(&failure.diagram_text()) {
+        text += &section("The requests and their calls", &failure.diagram_text());
     }
     text += &section("Conditions", &failure.cause());
     let mut faults = Vec::from_iter(&results.faults);
@@ -58,24 +58,16 @@ pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runne
 }
 
 /// What happened, its picture, and the commands that repeat it.
-fn first_screen(failure: &Failure, results: &RunResults, plan_name: &str) -> String {
+fn first_screen(failure: &Failure, plan_name: &str) -> String {
     let mut text = "# Bug report\n\n".to_string();
-    if let Some(finding) = results.failure_with_signature(&failure.symptom) {
-        text += &block(&report::wrap(&results.what_happened(finding), WIDTH));
-    }
+    text += &block(&report::wrap(&failure.what_happened, WIDTH));
     text += &block(&[format!("{plan_name}: {}", failure.headline)]);
-    if let Some(diagram) = overview(failure, results) {
-        text += &section("The requests and their calls", &diagram.to_text(WIDTH));
-    }
+    text += &section("What happened", &failure.picture_text());
     if let Some(script) = &failure.script {
         text += &section("Without assize", &[format!("python3 {} URL 'Authorization: ...'", shell_word(script))]);
     }
     text += &section("Repeating it", &[format!("assize run {}", shell_word(&failure.plan))]);
     text
-}
-
-fn overview<'r>(failure: &Failure, results: &'r RunResults) -> Option<&'r SequenceDiagram> {
-    results.failure_with_signature(&failure.symptom)?.summary.as_ref()?.diagram.as_ref()
 }
 
 /// The diagram takes their place, unless a disk is involved.

@@ -82,13 +82,19 @@ impl StoredRun {
                 admin: &self.admin,
                 names: &names,
             };
-            let summary = summarize(&facts);
+            let summary = summarize(facts);
             finding.summary = Some(Box::new(summary));
         }
     }
 }
 
-fn summarize(facts: &FailureFacts<'_>) -> FindingSummary {
+fn summarize(mut facts: FailureFacts<'_>) -> FindingSummary {
+    // What came before a missed write is only context.
+    if let Some((from, to)) = anomalies::write_and_read(&facts).map(|[write, read]| (write.sent, read.done)) {
+        facts.span = Some((from, to));
+        facts.calls.retain(|it| it.call.sent >= from);
+    }
+    let facts = &facts;
     let faults = circumstances::relevant_faults(facts);
     let mut summary = FindingSummary::default();
     summary.symptom = wording::sentence(&symptom::describe(facts));

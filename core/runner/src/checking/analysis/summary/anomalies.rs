@@ -2,11 +2,12 @@
 //! only if the recorded answers bear it out. The others get their requests and the checker's conclusion.
 
 use base::units::show_duration;
-use report::{AnomalyType, capitalize};
+use report::{AnomalyType, FindingKind, capitalize};
 
 use super::FailureFacts;
 use super::requests::{NamedRequest, RequestAnswer};
-use super::wording::{listed, quoted, shortened, times, with_clients};
+use super::symptom::MAX_DETAILS;
+use super::wording::{listed, quoted, shortened, times, with_clients, with_short_lists};
 
 const MAX_CONCLUSION_CHARACTERS: usize = 160;
 /// Those of the workload `api`.
@@ -30,15 +31,16 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
     let line = |index: usize| facts.explanation.get(index).map(|it| shortened(it, MAX_CONCLUSION_CHARACTERS));
     let own_sentence = match anomaly {
         Duplicate => repeated_write(facts),
-        StaleRead | LostElement | LostValue | LastWriteUnseen | OwnWriteUnseen | CausalWriteUnseen => {
-            missed_write(facts)
-        }
         IsolationAnomaly => Some(of_transactions(facts, name)),
+        Oversold | StockTooHigh | StockTooLow | MoneyMade | MoneyLost | CounterTooLow | CounterTooHigh | WrongSum
+        | WrongTotal | NegativeBalance => of_amount(facts, anomaly),
         WrongAnswer => against_model(facts),
-        BrokenRule => line(0).map(|why| format!("{labels} broke the rule {}: {why}", quoted(location))),
+        BrokenRule => {
+            line(0).map(|why| format!("{labels} broke the rule {}: {why}", quoted(location.trim_matches('`'))))
+        }
         UnexpectedAnswer => line(1).map(|why| format!("{labels} got an unexpected answer: {why}")),
         _ if API_ANOMALIES.contains(&anomaly) => Some(format!("{}, but {location}", facts.last_exchanges())),
-        _ => None,
+        _ => missed_write(facts),
     };
     own_sentence
         .unwrap_or_else(|| format!("{name}: {}. {}", facts.last_exchanges(), capitalize(&conclusion(facts, anomaly))))
@@ -47,26 +49,51 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
 pub(super) fn details(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> Vec<String> {
     let lines = facts.explanation.iter();
     match anomaly {
-        AnomalyType::IsolationAnomaly => lines.map(|line| with_clients(line)).collect(),
+        AnomalyType::IsolationAnomaly => {
+            // The sentence and the diagram have the transactions, so their dependencies come first.
+            let hidden = facts.explanation.len().saturating_sub(MAX_DETAILS);
+            let is_cycle = facts.explanation.iter().any(|line| line.contains(" must precede "));
+            let shorten = |line: &String| if is_cycle { with_short_lists(line) } else { line.clone() };
+            lines.skip(hidden).map(|line| with_clients(&shorten(line))).collect()
+        }
         AnomalyType::WrongAnswer => lines.filter(|line| line.starts_with("state before")).cloned().collect(),
-        _ if API_ANOMALIES.contains(&anomaly) => lines.filter(|line| !line.starts_with("The fault")).cloned().collect(),
+        _ if API_ANOMALIES.contains(&anomaly) => {
+            let start = facts.explanation.iter().position(|line| line.starts_with("A: ")).unwrap_or(0);
+            lines.skip(start).filter(|line| !line.starts_with("The fault")).map(|line| with_clients(line)).collect()
+        }
         _ => Vec::new(),
     }
 }
 
 /// An acknowledged write, and a later read that does not show it.
-pub(super) fn missed_write(facts: &FailureFacts<'_>) -> Option<String> {
+pub(super) fn write_and_read<'f>(facts: &'f FailureFacts<'_>) -> Option<[&'f NamedRequest; 2]> {
+    use AnomalyType::*;
+    let misses_write = matches!(
+        facts.finding.kind,
+        FindingKind::LostWrites
+            | FindingKind::LostTasks
+            | FindingKind::Anomaly(
+                StaleRead | LostElement | LostValue | LastWriteUnseen | OwnWriteUnseen | CausalWriteUnseen
+            )
+    );
+    if !misses_write {
+        return None;
+    }
     let read = facts.requests.iter().rfind(|it| it.written.is_none() && it.answer.is_success())?;
     let is_missed = |write: &&NamedRequest| {
         let is_earlier = write.answer == RequestAnswer::Acknowledged && write.done <= read.sent;
         is_earlier && write.key == read.key && write.written.as_ref().is_some_and(|value| read.count(value) == 0)
     };
-    let write = facts.requests.iter().rfind(is_missed)?;
+    Some([facts.requests.iter().rfind(is_missed)?, read])
+}
+
+pub(super) fn missed_write(facts: &FailureFacts<'_>) -> Option<String> {
+    let [write, read] = write_and_read(facts)?;
     let is_overwritten = |old: &NamedRequest| {
         old.answer.is_success() && old.done <= write.sent && old.written.as_ref().is_some_and(|it| read.count(it) > 0)
     };
     let answer = match &read.answer {
-        _ if read.elements.is_some() => format!("did not list {}", write.written.as_ref()?),
+        _ if read.elements.is_some() => format!("did not return {}", write.written.as_ref()?),
         RequestAnswer::Value(value) if facts.requests.iter().any(is_overwritten) => {
             format!("returned the older {value}")
         }
@@ -94,6 +121,23 @@ pub(super) fn repeated_write(facts: &FailureFacts<'_>) -> Option<String> {
     })
 }
 
+/// Many writes make an amount, so one is named for all.
+fn of_amount(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> Option<String> {
+    let write = facts.requests.iter().rfind(|request| request.is_write)?;
+    let title = if facts.finding.field("key").is_some() { anomaly.title().into() } else { facts.finding.title() };
+    let start = format!("{title}, after requests like {}", quoted(&write.name));
+    let conclusion = conclusion(facts, anomaly);
+    let reads = Vec::from_iter(facts.requests.iter().filter(|request| !request.is_write));
+    Some(match (anomaly, &reads[..]) {
+        (AnomalyType::Oversold, _) | (_, []) => format!("{start}: {conclusion}"),
+        (AnomalyType::WrongTotal, [.., read]) => format!("{start}: of {}, {conclusion}", read.label()),
+        (_, [read]) => format!("{start}: {}. {}", facts.exchange(read), capitalize(&conclusion)),
+        (_, [.., first, second]) => {
+            format!("{start}: {}, then {}. {}", facts.exchange(first), facts.exchange(second), capitalize(&conclusion))
+        }
+    })
+}
+
 fn of_transactions(facts: &FailureFacts<'_>, name: &str) -> String {
     let subject = match &facts.requests[..] {
         [only] => format!("the transaction {}", only.label()),
@@ -101,7 +145,9 @@ fn of_transactions(facts: &FailureFacts<'_>, name: &str) -> String {
         [first, .., last] => format!("the transactions from {} to {}", first.label(), last.label()),
         [] => "transactions".into(),
     };
-    format!("{subject} got results that the level {} forbids ({name})", facts.finding.check)
+    let in_plain_words =
+        facts.explanation.last().and_then(|line| line.split_once("no order is left (")?.1.strip_suffix(')'));
+    format!("{}: {subject} got results that `{}` forbids", in_plain_words.unwrap_or(name), facts.finding.check)
 }
 
 /// The stored verdict of a user's model has only these lines.

@@ -66,7 +66,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
         let timing = timing(facts, fault);
         let phrase = fault_phrases::describe(facts, fault);
         match sentences.last_mut() {
-            Some(last) if timing == last_timing && last.ends_with(&phrase) => last.push_str(", twice"),
+            Some(last) if last.ends_with(&phrase) => last.push_str(", twice"),
             Some(last) if timing == last_timing => last.push_str(&format!(", and {phrase}")),
             _ => sentences.push(format!("{timing}, {phrase}")),
         }
@@ -81,7 +81,8 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
         _ => sentences.push(format!("the run had {others} other faults")),
     }
     let is_over = |fault: &&FaultRecord| facts.span.is_some_and(|(from, _)| Time(fault.end_ns) < from);
-    if faults.iter().all(is_over) {
+    // Held threads only make a race likelier.
+    if faults.iter().all(|fault| is_over(fault) || fault.kind == "hold") {
         sentences.extend(overlap(facts));
     }
     let admin = facts.admin.iter().rfind(|it| facts.span.is_none_or(|(_, to)| Time(it.sent_ns) <= to));
@@ -93,12 +94,13 @@ fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
     let Some((from, _)) = facts.span else { return "during the run".into() };
     let start = Time(fault.start_ns);
     let since_end = from.since(Time(fault.end_ns));
-    let follows_one = facts.requests.iter().any(|request| request.done < start);
+    let follows_one = facts.requests.iter().any(|request| from <= request.sent && request.done < start);
     let precedes_one = facts.requests.iter().any(|request| start < request.sent);
     if facts.call_hit_by(fault).is_some() {
         "meanwhile".into()
     } else if since_end > AFTERMATH {
-        format!("no fault was in force; {} earlier", show_duration(from.since(start)))
+        let caveat = if overlap(facts).is_some() { "no fault was in force; " } else { "" };
+        format!("{caveat}{} earlier", show_duration(from.since(start)))
     } else if !since_end.is_zero() || (start < from && is_destructive(fault)) {
         "before that".into()
     } else if follows_one && precedes_one {
@@ -114,9 +116,13 @@ fn overlap(facts: &FailureFacts<'_>) -> Option<String> {
         return None;
     }
     let overlaps = |pair: &&[NamedRequest]| pair[1].sent < pair[0].done;
-    let pair = facts.requests.windows(2).rfind(overlaps)?;
+    let writes = |pair: &&[NamedRequest]| pair.iter().filter(|it| it.is_write && it.answer.is_success()).count();
+    let pair = facts.requests.windows(2).filter(overlaps).max_by_key(writes)?;
     if facts.requests.len() == 2 {
         return Some("the two requests overlapped".into());
+    }
+    if pair[0].name == pair[1].name {
+        return Some(format!("two requests {} overlapped", quoted(&pair[0].name)));
     }
     Some(format!("{} overlapped with {}", pair[0].label(), pair[1].label()))
 }

@@ -10,11 +10,13 @@ use crate::run_folder::record::FaultRecord;
 
 /// By the first words of a fault's text. `{options}` is the rest of that text, up to the target. Other
 /// faults are quoted as the plan has them.
-const PHRASES: [(&str, &str); 25] = [
+const PHRASES: [(&str, &str); 27] = [
     ("kill a process of", "a process of {nodes} was killed"),
     ("kill", "{nodes} {was} killed"),
     ("power-cut", "{nodes} lost power"),
     ("pause", "{nodes} {was} paused for {duration}"),
+    ("hold at syscall:", "threads of {nodes} were delayed at system calls"),
+    ("hold", "threads of {nodes} were delayed{options}"),
     ("wipe", "{nodes} lost all data"),
     ("partition isolate", "{nodes} {was} cut off by a partition for {duration}"),
     ("partition", "a partition{options} cut {links} for {duration}"),
@@ -74,7 +76,7 @@ fn at_call(facts: &FailureFacts<'_>, fault: &FaultRecord, LabelledCall { call, l
     let is_same = |it: &&LabelledCall<'_>| it.call.from == call.from && quoted(&it.label) == label;
     let has_values = !call.values.is_empty();
     if has_values && facts.calls.iter().filter(is_same).any(|it| it.call.sent > call.sent) {
-        phrase += &format!(", and {caller} sent it again");
+        phrase += &format!("; {caller} then sent it again");
     }
     phrase
 }
@@ -83,14 +85,17 @@ fn in_general(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
     let mut nodes = listed(fault.nodes.iter().map(|node| facts.names.in_sentence(node)));
     if nodes.is_empty() {
         nodes = quoted(&fault.target);
+    } else if fault.target == "leader" && fault.nodes.len() == 1 && nodes.starts_with('`') {
+        nodes = format!("the leader {nodes}");
     }
-    let effect = fault.text.strip_suffix(fault.target.as_str()).unwrap_or(&fault.text).trim_end();
+    let effect = fault.text.strip_suffix(fault.target.as_str()).unwrap_or(&fault.text);
+    let effect = effect.trim_end().trim_end_matches(" on");
     let known = PHRASES.iter().find_map(|(start, phrase)| Some((effect.strip_prefix(start)?, phrase)));
     // The plan's own faults may have any name.
     let is_own = ["command", "action"].contains(&fault.kind.as_str());
     let (options, phrase) = match known {
         Some(known) if !is_own => known,
-        _ => return format!("the fault {} hit {nodes}", quoted(effect.trim_end_matches(" on"))),
+        _ => return format!("the fault {} hit {nodes}", quoted(effect)),
     };
     let (options, links) =
         match options.rsplit_once(" from ").and_then(|(options, end)| Some((options, end.split_once(" to")?.0))) {

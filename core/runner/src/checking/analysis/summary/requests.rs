@@ -7,11 +7,12 @@ use check_custom::NamedOperation;
 use history::event::{EventPair, Operations, Value};
 use history::{ErrorKind, Function, History, NIL, Outcome};
 
-use super::wording::{quoted, shortened, show_value};
+use super::wording::{quoted, shortened, show_value, with_short_lists};
 use super::{LabelledCall, StoredRun};
 use crate::checking::analysis::blame::request_line;
 
 const MAX_ANSWER_CHARACTERS: usize = 70;
+const MAX_STEP_BYTES: usize = 32;
 const MAX_ERROR_CHARACTERS: usize = 140;
 /// The functions whose HTTP request has another name in `[client]`.
 const HTTP_SETTINGS: [(&str, &str); 2] = [("read", "get"), ("write", "put")];
@@ -49,6 +50,9 @@ impl RequestAnswer {
     fn from_error(error: &str) -> RequestAnswer {
         if error.is_empty() || error == ErrorKind::None.name() || error.starts_with(ErrorKind::Timeout.name()) {
             return RequestAnswer::Missing;
+        }
+        if error == ErrorKind::Precondition.name() {
+            return RequestAnswer::Error("refused".into());
         }
         let message = error.split_once(": ").map_or(error, |(_, message)| message);
         let message = message.split_once("answered with ").map_or(message, |(_, status)| status);
@@ -156,6 +160,9 @@ impl<'r> RequestNamer<'r> {
                 templates.insert(setting.into(), text);
             }
         }
+        if let Some(dequeue) = templates.get("dequeue").cloned() {
+            templates.entry("drain".into()).or_insert(dequeue);
+        }
         let mut operations = None;
         if run.uses_registers() {
             for (function, setting) in HTTP_SETTINGS {
@@ -180,6 +187,29 @@ impl<'r> RequestNamer<'r> {
 
     fn template(&self, function: &str) -> Option<&str> {
         self.templates.get(function).map(String::as_str)
+    }
+
+    /// Among events, an operation with an unknown outcome lasts to the end of the run.
+    fn time_of_giving_up(&self, pair: &EventPair<'_>, sent: Time) -> Time {
+        let is_it = |it: &history::Operation| {
+            it.sent == sent && it.completion.outcome == Outcome::Info && it.request.function.name() == pair.function()
+        };
+        self.history.iter().find(is_it).map(|it| it.done).filter(|done| *done != Time::MAX).unwrap_or(sent)
+    }
+
+    /// `RPUSH 3 17`, or `append(3, 17)` if the template is too long to stand beside others.
+    fn transaction_step(&self, step: Value<'_>) -> String {
+        let Some([function, key, value]) = step.tuple::<3>() else { return show_value(step) };
+        let function = match function.word().unwrap_or_default() {
+            "r" => "read",
+            "w" => "write",
+            other => other,
+        };
+        match self.template(function).filter(|text| text.len() <= MAX_STEP_BYTES) {
+            Some(text) => text.replace("{key}", &key.to_string()).replace("{value}", &value.to_string()),
+            None if function == "read" => format!("read({key})"),
+            None => format!("{function}({key}, {value})"),
+        }
     }
 
     fn of_register(&self, operation: &history::Operation) -> NamedRequest {
@@ -220,6 +250,9 @@ impl<'r> RequestNamer<'r> {
         let mut named = unnamed(pair);
         let argument = pair.invoke.value();
         let mut answer = named.answer.clone();
+        if pair.outcome == Outcome::Info {
+            named.done = self.time_of_giving_up(pair, named.sent);
+        }
         if self.is_custom {
             let described = NamedOperation::from_pair(0, pair).describe();
             let (call, result) = described.split_once(") -> ").unwrap_or_default();
@@ -228,14 +261,15 @@ impl<'r> RequestNamer<'r> {
         } else if let Some(line) = request_line(argument) {
             named.name = line;
             let body = argument.get("send").and_then(|parts| parts.items().nth(3)?.word());
+            let body = body.or(argument.get("body").and_then(Value::word));
             named.body = body.filter(|body| !body.is_empty()).map(String::from);
             let extracted = pair.value().get("took").filter(|values| values.items().next().is_some());
             let result = extracted.or(pair.value().get("status"));
             answer = result.map_or(RequestAnswer::Acknowledged, RequestAnswer::from_value);
         } else if pair.function() == Function::Txn.name() {
-            named.name = Vec::from_iter(pair.value().items().map(transaction_step)).join("; ");
+            named.name = Vec::from_iter(pair.value().items().map(|step| self.transaction_step(step))).join("; ");
             named.elements = None;
-            answer = RequestAnswer::Acknowledged;
+            answer = reads_of_transaction(pair.value());
         } else {
             named.set_name(pair.function(), self.template(pair.function()), &arguments(pair));
         }
@@ -276,20 +310,21 @@ fn arguments(pair: &EventPair<'_>) -> Vec<(String, String)> {
         arguments.push(("key".to_string(), pair.invoke.key().to_string()));
     }
     let value = pair.invoke.value();
+    // The value of these is our own name for the holder.
+    let is_of_lock = [Function::Acquire.name(), Function::Release.name()].contains(&pair.function());
     if value.is_map() {
         arguments.extend(value.pairs().map(|(name, it)| (name.to_string(), show_value(it))));
-    } else if !value.is_nil() {
+    } else if !value.is_nil() && !is_of_lock {
         arguments.push(("value".into(), show_value(value)));
     }
     arguments
 }
 
-/// `append(3, 17)` or `read(3) = [17]`.
-fn transaction_step(step: Value<'_>) -> String {
-    let Some([function, key, value]) = step.tuple::<3>() else { return show_value(step) };
-    match function.word() {
-        Some("r") => format!("read({key}) = {}", show_value(value)),
-        Some("w") => format!("write({key}, {value})"),
-        _ => format!("{function}({key}, {value})"),
+fn reads_of_transaction(steps: Value<'_>) -> RequestAnswer {
+    let reads = steps.items().filter_map(Value::tuple::<3>).filter(|[function, ..]| function.word() == Some("r"));
+    let values = Vec::from_iter(reads.map(|[.., value]| with_short_lists(&value.to_string())));
+    if values.is_empty() {
+        return RequestAnswer::Acknowledged;
     }
+    RequestAnswer::Value(shortened(&values.join(", "), MAX_ANSWER_CHARACTERS))
 }

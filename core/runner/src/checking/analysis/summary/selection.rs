@@ -11,6 +11,15 @@ use super::requests::{NamedRequest, RequestNamer};
 use super::{LabelledCall, StoredRun};
 use crate::run_folder::calls::CLIENTS;
 
+/// Their counterexamples have only reads.
+const WRONG_AMOUNTS: [AnomalyType; 5] = [
+    AnomalyType::CounterTooLow,
+    AnomalyType::CounterTooHigh,
+    AnomalyType::WrongSum,
+    AnomalyType::WrongTotal,
+    AnomalyType::NegativeBalance,
+];
+
 /// In order of sending.
 pub(super) fn requests(
     run: &StoredRun,
@@ -18,6 +27,9 @@ pub(super) fn requests(
     finding: &Finding,
     calls: &[LabelledCall<'_>],
 ) -> Vec<NamedRequest> {
+    if is_unready_node(finding) {
+        return Vec::new();
+    }
     if let Some(index) = example(run, finding) {
         return Vec::from_iter(namer.request(index));
     }
@@ -31,10 +43,18 @@ pub(super) fn requests(
     match finding.kind {
         FindingKind::LostTasks | FindingKind::RepeatedTasks => requests.extend(last_read(namer, &requests)),
         FindingKind::Anomaly(AnomalyType::Duplicate) => requests.extend(missing_write(namer, &requests)),
+        FindingKind::Anomaly(anomaly) if WRONG_AMOUNTS.contains(&anomaly) => {
+            requests.extend(latest_writes(namer, &requests));
+        }
         _ => {}
     }
     requests.sort_by_key(|request| request.sent);
     requests
+}
+
+/// Its probe has failed, and no request of a client.
+fn is_unready_node(finding: &Finding) -> bool {
+    finding.kind == FindingKind::NoRecovery && finding.field("node").is_some() && finding.field("scenario").is_none()
 }
 
 /// The index of one operation that stands for many slow or failed ones.
@@ -51,12 +71,13 @@ fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
         return start_of_outage(all);
     }
     let has_failed = |(_, it): &(usize, Operation)| !it.completion.is_answer();
-    let is_about = |words: &[&str]| words.iter().any(|word| subject.contains(word));
     let mut of_load = all.filter(|(_, it)| it.phase == Phase::Load);
     let found = match finding.kind {
         FindingKind::FailedStep => of_load.find(has_failed),
-        FindingKind::ObjectiveMissed if is_about(&["latency"]) => of_load.max_by_key(|(_, it)| it.done.since(it.sent)),
-        FindingKind::ObjectiveMissed if is_about(&["error", "availability"]) => of_load.find(has_failed),
+        FindingKind::ObjectiveMissed if subject.contains("latency") => {
+            of_load.max_by_key(|(_, it)| it.done.since(it.sent))
+        }
+        FindingKind::ObjectiveMissed if subject.contains("error share") => of_load.find(has_failed),
         FindingKind::UnreadableKey => {
             let has_key = |it: &Operation| finding.field("key") == Some(&*run.history.key_name(it.request.key));
             run.history.iter().enumerate().filter(|it| has_failed(it) && has_key(&it.1)).last()
@@ -87,6 +108,22 @@ fn last_read(namer: &RequestNamer<'_>, requests: &[NamedRequest]) -> Option<Name
     reads.filter(|it| it.invoke.key().to_string() == *key).last().map(|read| namer.of_object(&read))
 }
 
+/// The two writes before the last read, if the counterexample has none.
+fn latest_writes(namer: &RequestNamer<'_>, requests: &[NamedRequest]) -> Vec<NamedRequest> {
+    let (Some(read), Some(operations)) = (requests.last(), &namer.operations) else { return Vec::new() };
+    if requests.iter().any(|request| request.is_write) {
+        return Vec::new();
+    }
+    let earlier = operations.iter().take_while(|it| it.invoke.time() < Some(read.done.0)).count();
+    let may_change_it = |it: &EventPair<'_>| {
+        ["add", "transfer"].contains(&it.function())
+            && it.outcome != Outcome::Fail
+            && it.invoke.key().to_string() == read.key
+    };
+    let latest_first = (0..earlier).rev().map(|index| operations.get(index));
+    latest_first.filter(may_change_it).take(2).map(|write| namer.of_object(&write)).collect()
+}
+
 /// The write of a repeated element, if the counterexample has only its reads.
 fn missing_write(namer: &RequestNamer<'_>, requests: &[NamedRequest]) -> Option<NamedRequest> {
     let read = requests.last()?;
@@ -115,6 +152,7 @@ pub(super) fn span(
     match finding.kind {
         // Nothing says when those came about.
         FindingKind::LateTasks | FindingKind::UnreadableKey => None,
+        _ if is_unready_node(finding) => None,
         kind if kind.category() == FindingCategory::Crash => on_timeline.map(|(_, end)| in_nanos((end, end))),
         _ => first.zip(last).or(on_timeline.map(in_nanos)),
     }

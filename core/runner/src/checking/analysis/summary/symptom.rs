@@ -7,7 +7,7 @@ use super::requests::{NamedRequest, RequestAnswer};
 use super::wording::{listed, shortened};
 use super::{FailureFacts, anomalies};
 
-const MAX_DETAILS: usize = 6;
+pub(super) const MAX_DETAILS: usize = 6;
 const MAX_LINE_CHARACTERS: usize = 180;
 const MAX_NAMED_REQUESTS: usize = 3;
 
@@ -24,7 +24,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>) -> String {
         };
     };
     let with_count = |example: Option<String>| match example {
-        Some(example) => format!("{example}: {title}"),
+        Some(example) => format!("{example}. In all, {title}"),
         None => format!("{title}: {}", facts.last_exchanges()),
     };
     match facts.finding.kind {
@@ -56,8 +56,8 @@ fn title(facts: &FailureFacts<'_>) -> String {
 fn requests_of_test(facts: &FailureFacts<'_>) -> String {
     let is_suspect = |it: &&NamedRequest| !it.answer.is_success() || it.done.since(it.sent).as_secs() > 0;
     match facts.requests.iter().rfind(is_suspect) {
-        Some(request) => format!("While it ran, {}", timed_exchange(request)),
-        None => format!("While it ran, {}", facts.last_exchanges()),
+        Some(request) => format!("At that time, {}", timed_exchange(request)),
+        None => format!("At that time, {}", facts.last_exchanges()),
     }
 }
 
@@ -68,6 +68,7 @@ fn timed_exchange(request: &NamedRequest) -> String {
         _ if duration.is_zero() => exchange,
         RequestAnswer::Error(_) if duration.as_secs() == 0 => exchange,
         RequestAnswer::Missing => format!("{exchange} within {}", show_duration(duration)),
+        _ if duration.as_secs() > 0 => format!("{exchange} only after {}", show_duration(duration)),
         _ => format!("{exchange} after {}", show_duration(duration)),
     }
 }
@@ -79,7 +80,10 @@ pub(super) fn details(facts: &FailureFacts<'_>) -> Vec<String> {
     let lines = match facts.finding.kind {
         FindingKind::Anomaly(anomaly) => anomalies::details(facts, anomaly),
         FindingKind::ReplicasDiffer | FindingKind::PreloadDamaged => own_words.take(3).collect(),
-        FindingKind::NoRecovery if !facts.requests.is_empty() => vec![facts.names.rename(&facts.finding.detail)],
+        FindingKind::NoRecovery if !facts.requests.is_empty() => {
+            // The sentence has the error already.
+            facts.finding.detail.split(" (").take(1).map(String::from).collect()
+        }
         FindingKind::LateTasks | FindingKind::FailedAssertion | FindingKind::FailedRestart => {
             own_words.take(1).collect()
         }

@@ -52,7 +52,7 @@ fn summary(
     let finding = Finding::new(FindingKind::Anomaly(anomaly));
     let mut names = ServiceNames::default();
     names.by_node.extend([("n1".into(), "shop".into()), ("n2".into(), "provider".into())]);
-    summarize(&FailureFacts {
+    summarize(FailureFacts {
         finding: &finding,
         explanation: &[],
         requests: requests.to_vec(),
@@ -102,7 +102,7 @@ fn faults_are_placed_in_time() {
     };
     check(&[], "No fault was injected.");
     check(&[fault(20, "kill")], "No fault had been injected yet.");
-    check(&[fault(2, "kill")], "No fault was in force; 8.00 s earlier, `provider` was killed.");
+    check(&[fault(2, "kill")], "8.00 s earlier, `provider` was killed.");
     check(
         &[fault(2, "pause"), fault(12, "power-cut")],
         "In between, `provider` lost power. The run had 1 other fault.",
@@ -115,6 +115,13 @@ fn faults_are_placed_in_time() {
     at_event.set_trigger("after n2's unlink `log`");
     check(&[at_event], "In between, `provider` was killed right after its unlink `log`.");
     check(&[fault(10, "lie")], "Meanwhile, the fault `lie` hit `provider`.");
+}
+
+#[test]
+fn a_fault_long_before_the_missed_write_is_only_counted() {
+    let requests = [write(1, "4"), write(10, "5"), read(15, "4")];
+    let summary = summary(AnomalyType::StaleRead, &requests, &[fault(3, "kill"), fault(12, "wipe")], &[]);
+    assert_eq!(summary.circumstances, "In between, `provider` lost all data. The run had 1 other fault.");
 }
 
 #[test]

@@ -28,9 +28,13 @@ pub(super) fn shortened(text: &str, max_characters: usize) -> String {
     }
 }
 
-/// `a, b and c`.
+/// `a, b and c`. Equal neighbours are counted.
 pub(super) fn listed(items: impl IntoIterator<Item = String>) -> String {
-    let mut items = Vec::from_iter(items);
+    let counted = |equal: &[String]| match equal.len() {
+        1 => equal[0].clone(),
+        count => format!("{} ({})", equal[0], times(count)),
+    };
+    let mut items = Vec::from_iter(Vec::from_iter(items).chunk_by(|a, b| a == b).map(counted));
     let last = items.pop().unwrap_or_default();
     if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
 }
@@ -66,4 +70,11 @@ pub(super) fn with_clients(text: &str) -> String {
     static PROCESS: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"(^|[ (])(?:p|process )(\d+)\b").expect("the pattern is valid"));
     PROCESS.replace_all(text, "${1}client ${2}").into_owned()
+}
+
+/// Turns `[1 2 3 4 5 6]` into `[… 5 6]`.
+pub(super) fn with_short_lists(text: &str) -> String {
+    static LONG_LIST: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"\[(?:[^\[\] ]+ ){3,}(\d+ \d+)\]").expect("the pattern is valid"));
+    LONG_LIST.replace_all(text, "[… ${1}]").into_owned()
 }
