@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 
 use report::checks::TASKS;
 use report::signature::Signature;
-use report::{AnomalyType, EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults};
+use report::{
+    AnomalyType, EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults, SequenceRow,
+    SequenceRowKind,
+};
 
 const MAX_LINES: usize = 3;
 const MAX_OUTPUT_LINES: usize = 8;
@@ -33,13 +36,18 @@ pub(crate) fn signatures(results: &RunResults) -> Vec<Signature> {
     if all.is_empty() { results.signatures() } else { Vec::from_iter(all) }
 }
 
-/// When a fault has hit a request to blame, or else when the first failure has shown.
+/// When a fault has met the requests to blame, or else when the first failure has shown.
 pub(crate) fn suspect_time(failures: &[Finding]) -> Option<f64> {
-    let Some(diagram) = failures.iter().find_map(|finding| finding.diagram.as_ref()) else {
-        return failures.iter().filter_map(|finding| finding.at).reduce(f64::min);
-    };
-    let hit = diagram.rows.iter().find(|row| !row.fault.is_empty());
-    hit.or(diagram.rows.last()).map(|row| row.at)
+    let diagram = failures.iter().find_map(|finding| finding.summary.as_ref()?.diagram.as_ref());
+    let rows = diagram.map(|diagram| diagram.rows.as_slice()).unwrap_or_default();
+    let is_fault = |row: &&SequenceRow| row.kind == SequenceRowKind::Fault;
+    let at_call = rows.iter().find(|row| !row.fault.is_empty());
+    // A write is mostly lost by the first fault after it.
+    let after_first_request = rows.iter().skip_while(is_fault).find(is_fault);
+    match at_call.or(after_first_request).or(rows.last()) {
+        Some(row) => Some(row.at),
+        None => failures.iter().filter_map(|finding| finding.at).reduce(f64::min),
+    }
 }
 
 /// The texts by which symptoms are stored and compared.
