@@ -252,7 +252,6 @@ impl StoredRun {
             findings::add_reason(&mut results, finding);
         }
         self.conclude(&mut results, evidence.checks);
-        results.reasons.extend(self.early_stop.iter().map(|stop| stop.reason.clone()));
         results.reasons.extend(self.allowed_losses(check, &lost));
         // Lost writes of other objects than registers are anomalies too.
         let anomalies = check.anomalies.iter().map(|anomaly| anomaly.indices.clone());
@@ -265,6 +264,7 @@ impl StoredRun {
         self.blame_requests(&mut results, &witnesses);
         let traffic = self.add_diagrams(&mut results);
         self.add_summaries(&mut results, &check.anomalies, traffic.as_ref());
+        self.add_early_stop(&mut results);
         drop_untested_faults(&mut results, &evidence.untested_faults);
         Ok(results)
     }
@@ -610,6 +610,7 @@ impl StoredRun {
         let faults: Vec<FaultSpan> = self.faults.iter().map(disturbance).collect();
         let mode = if self.record.closed_loop { LoopMode::Closed } else { LoopMode::Open };
         let mut measured = Measurement::from_history(self.timed_history(), self.span(), &faults, mode);
+        self.excuse_unobserved_recoveries(&mut measured);
         measured.growths.extend(measure::growth::node_trends(&self.footprints, self.span()));
         measured
     }

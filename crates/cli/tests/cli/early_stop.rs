@@ -23,7 +23,9 @@ fn run(bench: &Bench, set: &[&str]) -> CommandOutput {
 }
 
 fn stops_heals_and_checks(bench: &Bench, testbed: &str) {
-    run(bench, &[testbed]).expect(1).says(&["p99.9 latency could no longer be at most 400 ms", "load allows 3"]);
+    let output =
+        run(bench, &[testbed]).expect(1).says(&["p99.9 latency could no longer be at most 400 ms", "load allows 3"]);
+    assert!(!output.out.contains("not recovered"), "{}", output.out);
     let results = bench.results();
     assert_eq!(results["verdict"], "valid", "{}", results["reasons"]);
     let objectives = results["objectives"].as_array().unwrap();
@@ -33,7 +35,7 @@ fn stops_heals_and_checks(bench: &Bench, testbed: &str) {
     assert!(results["operations"]["ok"].as_u64().unwrap() < 500);
     assert_eq!(results["faults"].as_array().unwrap().len(), 1);
     assert!(read_json(&bench.path("runs/latest/metrics.json"))["final_reads"][1].as_u64() > Some(0));
-    bench.assize(&["report", "runs/latest"]).says(&["the load ended after"]);
+    bench.assize(&["report", "runs/latest"]).says(&["The load ended after"]);
     assert_eq!(bench.results()["reasons"], results["reasons"]);
 }
 
@@ -43,6 +45,7 @@ fn a_simulated_load_stops_once_an_objective_is_lost() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn a_load_in_virtual_time_stops_too() {
     testkit::require!(virtual time);
     stops_heals_and_checks(&Bench::new(), "testbed=virtual");

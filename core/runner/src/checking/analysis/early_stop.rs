@@ -1,7 +1,8 @@
 //! The rules for a load that `objectives.stop_early` has ended. Its history is checked as usual, but
 //! its figures cover only a part of the plan.
 
-use measure::{Objective, ObjectiveResult, ObjectiveStatus};
+use measure::{Measurement, Objective, ObjectiveResult, ObjectiveStatus, RecoveryOutcome};
+use report::{FindingKind, RunResults};
 
 use super::StoredRun;
 
@@ -15,6 +16,28 @@ impl StoredRun {
         self.plan.admin.truncate(self.admin.len());
         let had_its_time = |id: &u32| self.faults.iter().any(|fault| fault.id == *id && fault.end_ns < stop.at_ns);
         self.plan.failovers.retain(had_its_time);
+    }
+
+    /// A system that had not recovered at the stop might have done so in the rest of the load.
+    pub(super) fn excuse_unobserved_recoveries(&self, measured: &mut Measurement) {
+        if self.early_stop.is_none() {
+            return;
+        }
+        for recovery in &mut measured.recoveries {
+            if let RecoveryOutcome::NotWithin(watched) = recovery.recovered {
+                recovery.recovered = RecoveryOutcome::CutShort(watched);
+            }
+        }
+    }
+
+    /// Says when and why the load ended: among the reasons, and with each missed objective.
+    pub(super) fn add_early_stop(&self, results: &mut RunResults) {
+        let Some(stop) = &self.early_stop else { return };
+        results.reasons.push(stop.reason.clone());
+        let missed = results.findings.iter_mut().filter(|finding| finding.kind == FindingKind::ObjectiveMissed);
+        for summary in missed.filter_map(|finding| finding.summary.as_mut()) {
+            summary.circumstances += &format!(" {}.", report::capitalize(&stop.reason));
+        }
     }
 
     /// Makes a performance objective `unknown` if the rest of the load could have changed it.

@@ -15,7 +15,7 @@ impl StoredRun {
         results.findings.extend(of_evidence);
         results.findings.extend(self.node_findings());
         // A run that was stopped early says nothing about recovery.
-        if self.record.complete && self.record.stopped_ns.is_none() && self.early_stop.is_none() {
+        if self.record.complete && self.record.stopped_ns.is_none() {
             results.findings.extend(results.faults.iter().filter_map(slow_recovery));
         }
         if !self.plan.shows_logs {
