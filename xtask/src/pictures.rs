@@ -1,5 +1,5 @@
 //! `cargo xtask docs --pictures`: runs the plans whose reports the manual shows, and takes a
-//! screenshot of one part of each with Chromium.
+//! screenshot of one part of each with Chromium. It needs the images of `examples/checkout/make-images.sh`.
 
 use crate::accept::assize;
 use crate::{read, root, step, text, write};
@@ -9,8 +9,8 @@ struct Picture {
     name: &'static str,
     /// The arguments of `assize run`.
     run: &'static [&'static str],
-    /// The `id` of the report's section.
-    section: &'static str,
+    /// A CSS selector for the part of the report.
+    part: &'static str,
     height: u32,
 }
 
@@ -18,15 +18,25 @@ const WIDTH: u32 = 1000;
 const STYLE: &str =
     "main, section, h2 { margin-top: 0; padding-top: 0 } main { padding-top: 1em } #problems h2 { display: none }";
 
+/// Relative, because the pictures show commands with this path.
+const RUNS: &str = "target/pictures";
+/// The search of the application tutorial, which saves the plan of the first picture.
+const SEARCH: &[&str] = &["examples/billing/compose.yaml", "--openapi=/openapi.json", "--until-invalid"];
+
 const PICTURES: &[Picture] = &[
-    Picture { name: "write-skew", run: &["examples/found/postgres-write-skew.toml"], section: "problems", height: 870 },
+    Picture {
+        name: "double-charge",
+        run: &["target/pictures/explore/latest/failures/1.toml"],
+        part: "header",
+        height: 660,
+    },
+    Picture { name: "write-skew", run: &["examples/found/postgres-write-skew.toml"], part: "#problems", height: 870 },
     Picture {
         name: "stale-read",
         run: &["examples/store/wrong.toml", "--seed=7", "--set=testbed=virtual"],
-        section: "problems",
+        part: "header",
         height: 500,
     },
-    // It needs the images of `examples/checkout/make-images.sh`.
     Picture {
         name: "timeline",
         run: &[
@@ -38,34 +48,35 @@ const PICTURES: &[Picture] = &[
             "--set=system.env.MISTAKE=swallows-errors",
             "--set=faults.at=[{ at = '2s', lasts = '1s', kind = 'kill', target = 'db' }]",
         ],
-        section: "timeline",
+        part: "#timeline",
         height: 700,
     },
-    Picture {
-        name: "over-time",
-        run: &["raft-kv", "--seed=1", "--set=testbed=simulated"],
-        section: "time",
-        height: 690,
-    },
+    Picture { name: "over-time", run: &["raft-kv", "--seed=1", "--set=testbed=simulated"], part: "#time", height: 690 },
 ];
 
 pub fn run() -> Result<(), String> {
-    let runs = root().join("target/pictures");
-    for Picture { name, run, section, height } in PICTURES {
-        let mut command = assize();
-        command.args(["run", "--quiet", "--runs", &text(&runs)]).args(*run).current_dir(root());
-        let status = command.status().map_err(|error| format!("assize does not start: {error}"))?;
-        if !matches!(status.code(), Some(0 | 1)) {
-            return Err(format!("the run for `{name}` ended with {status}"));
-        }
-        let only_section = format!("<style>main > :not(#{section}) {{ display: none }} {STYLE}</style>");
+    let runs = root().join(RUNS);
+    run_to_verdict(&["explore"], SEARCH)?;
+    for Picture { name, run, part, height } in PICTURES {
+        run_to_verdict(&["run", "--quiet"], run)?;
+        let only_part = format!("<style>main > :not({part}) {{ display: none }} {STYLE}</style>");
         let page = runs.join(format!("{name}.html"));
         let report = read(&runs.join("latest/report.html"))?;
-        write(&page, &report.replacen("</head>", &format!("{only_section}</head>"), 1))?;
-        let (size, file) =
-            (format!("--window-size={WIDTH},{height}"), format!("--screenshot=docs/pictures/{name}.png"));
+        write(&page, &report.replacen("</head>", &format!("{only_part}</head>"), 1))?;
+        let size = format!("--window-size={WIDTH},{height}");
+        let file = format!("--screenshot=docs/pictures/{name}.png");
         let headless = ["--headless", "--no-sandbox", "--disable-background-networking", "--hide-scrollbars"];
         step("chromium", &[&headless[..], &[&size, &file, &text(&page)]].concat(), &[])?;
     }
     Ok(())
+}
+
+fn run_to_verdict(subcommand: &[&str], arguments: &[&str]) -> Result<(), String> {
+    let mut command = assize();
+    command.args(subcommand).args(["--runs", RUNS]).args(arguments).current_dir(root());
+    let status = command.status().map_err(|error| format!("assize does not start: {error}"))?;
+    match status.code() {
+        Some(0 | 1) => Ok(()),
+        _ => Err(format!("assize ended with {status} for `{}`", arguments.join(" "))),
+    }
 }
