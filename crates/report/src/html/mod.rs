@@ -103,7 +103,10 @@ fn verdict_header(results: &RunResults) -> Markup {
         _ => "good",
     };
     let facts = [&results.name, &results.system, &results.testbed, &results.started].map(String::as_str);
-    let content = lead + more + lateness_warning(results) + sections::key_metrics(results);
+    let mut content = lead + more;
+    if summary::has_metrics_in_header(results) {
+        content += lateness_warning(results) + sections::key_metrics(results);
+    }
     html::header(class, "assize", &facts, &capitalize(&show::verdict(results)), content)
 }
 

@@ -34,15 +34,20 @@ impl Finding {
 }
 
 fn verdict(results: &RunResults) -> Markup {
-    let mut lines = vec![show::verdict(results)];
-    lines.extend(results.reasons.iter().cloned());
+    let mut lines = results.reasons.clone();
     lines.extend(skipped::describe(&results.left_out));
-    html::section("verdict", "Verdict", html::list("reasons", html::items(&lines)))
+    let headline = html::paragraph("lead", &capitalize(&show::verdict(results)));
+    html::section("verdict", "Verdict", headline + html::list("reasons", html::items(&lines)))
+}
+
+/// In virtual time, latencies only follow from the settings.
+pub(super) fn has_metrics_in_header(results: &RunResults) -> bool {
+    results.main_failure().is_none() && !["virtual", "simulated"].contains(&results.testbed.as_str())
 }
 
 /// The figures that other runs have in their header.
 pub(super) fn metrics(results: &RunResults) -> Markup {
-    if results.main_failure().is_none() {
+    if has_metrics_in_header(results) {
         return Markup::default();
     }
     html::section("metrics", "Metrics", lateness_warning(results) + sections::key_metrics(results))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base::NodeId;
 use sut::DeploymentInfo;
 
-const SEPARATORS: [char; 6] = [' ', ',', ':', '(', ')', '\''];
+const SEPARATORS: [char; 7] = [' ', ';', ',', ':', '(', ')', '\''];
 
 #[derive(Default)]
 pub(super) struct ServiceNames {
@@ -34,6 +34,12 @@ impl ServiceNames {
             self.by_node.get(word).map_or(part.into(), |name| part.replacen(word, name, 1))
         };
         text.split_inclusive(SEPARATORS).map(rename).collect()
+    }
+
+    /// These names, and `server` for an only node without one.
+    pub fn with_only_server(mut self) -> ServiceNames {
+        self.by_node.extend(self.only_server.clone().map(|node| (node, "server".to_string())));
+        self
     }
 
     /// A node as a sentence names it.

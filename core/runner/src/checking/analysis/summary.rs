@@ -58,7 +58,7 @@ impl StoredRun {
         if results.exit_code != 1 {
             return;
         }
-        let names = ServiceNames::from_deployment(self.plan.system.info());
+        let names = ServiceNames::from_deployment(self.plan.system.info()).with_only_server();
         let namer = RequestNamer::from_run(self);
         let mut anomalies = anomalies.iter();
         let mut spans = results.whole_timeline.problem_spans.iter();
@@ -75,7 +75,7 @@ impl StoredRun {
             let facts = FailureFacts {
                 finding,
                 explanation: anomaly.map(|anomaly| anomaly.story.as_slice()).unwrap_or_default(),
-                span: selection::span(finding, &requests, on_timeline),
+                span: selection::span(finding, &requests, on_timeline, self.plan.client.timeout),
                 requests,
                 calls,
                 faults: &self.faults,

@@ -10,6 +10,7 @@ use report::FindingKind;
 use super::requests::NamedRequest;
 use super::wording::{quoted, sentence};
 use super::{FailureFacts, fault_phrases};
+use crate::checking::analysis::timeline::RESTARTING;
 use crate::run_folder::record::FaultRecord;
 
 const MAX_FAULTS: usize = 2;
@@ -47,10 +48,12 @@ fn is_destructive(fault: &FaultRecord) -> bool {
 }
 
 /// The criteria, the weightiest first.
-fn relevance(facts: &FailureFacts<'_>, fault: &FaultRecord) -> [bool; 6] {
+fn relevance(facts: &FailureFacts<'_>, fault: &FaultRecord) -> [bool; 7] {
     let overlaps = |from: Time, to: Time| Time(fault.start_ns) <= to && from <= Time(fault.end_ns);
     [
         facts.call_hit_by(fault).is_some(),
+        // A missed recovery time names its faults.
+        facts.finding.detail.split([' ', ',']).any(|word| word == format!("#{}", fault.id)),
         fault.proven,
         fault.nodes.iter().any(|node| facts.finding.field("node") == Some(node.as_str())),
         facts.span.is_none_or(|(from, to)| overlaps(from, to)),
@@ -64,7 +67,10 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
     let mut last_timing = String::new();
     for fault in faults {
         let timing = timing(facts, fault);
-        let phrase = fault_phrases::describe(facts, fault);
+        let mut phrase = fault_phrases::describe(facts, fault);
+        if is_down_at_first_request(facts, fault) {
+            phrase += " (still down at the first request)";
+        }
         match sentences.last_mut() {
             Some(last) if last.ends_with(&phrase) => last.push_str(", twice"),
             Some(last) if timing == last_timing => last.push_str(&format!(", and {phrase}")),
@@ -88,6 +94,11 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
     let admin = facts.admin.iter().rfind(|it| facts.span.is_none_or(|(_, to)| Time(it.sent_ns) <= to));
     sentences.extend(admin.map(|it| format!("the last admin operation was {}", quoted(&it.action))));
     Vec::from_iter(sentences.iter().map(|text| sentence(text))).join(" ")
+}
+
+fn is_down_at_first_request(facts: &FailureFacts<'_>, fault: &FaultRecord) -> bool {
+    let is_in_force = |request: &NamedRequest| fault.start_ns < request.sent.0 && request.done.0 < fault.end_ns;
+    RESTARTING.contains(&fault.kind.as_str()) && facts.requests.first().is_some_and(is_in_force)
 }
 
 fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {

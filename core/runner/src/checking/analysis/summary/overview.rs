@@ -15,7 +15,8 @@ const MAX_ROW_CHARACTERS: usize = 110;
 
 /// The calls between services if they were recorded, and else the clients' requests with their answers.
 pub(super) fn diagram(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Option<SequenceDiagram> {
-    let is_between_services = |row: &SequenceRow| row.is_arrow() && row.from != 0 && row.to != 0;
+    let is_relevant = |row: &SequenceRow| row.request.is_some() || !row.fault.is_empty();
+    let is_between_services = |row: &SequenceRow| row.from != 0 && row.to != 0 && is_relevant(row);
     // That finding blames the last failed request, and its sentence names the first.
     let has_same_requests = facts.finding.kind != FindingKind::NoRecovery;
     match facts.finding.diagram.as_deref() {

@@ -26,7 +26,7 @@ pub(super) struct NamedRequest {
     pub body: Option<String>,
     pub node: String,
     pub sent: Time,
-    /// The same as `sent` if it never completed.
+    /// The same as `sent` if its outcome is unknown.
     pub done: Time,
     pub answer: RequestAnswer,
     pub is_write: bool,
@@ -189,14 +189,6 @@ impl<'r> RequestNamer<'r> {
         self.templates.get(function).map(String::as_str)
     }
 
-    /// Among events, an operation with an unknown outcome lasts to the end of the run.
-    fn time_of_giving_up(&self, pair: &EventPair<'_>, sent: Time) -> Time {
-        let is_it = |it: &history::Operation| {
-            it.sent == sent && it.completion.outcome == Outcome::Info && it.request.function.name() == pair.function()
-        };
-        self.history.iter().find(is_it).map(|it| it.done).filter(|done| *done != Time::MAX).unwrap_or(sent)
-    }
-
     /// `RPUSH 3 17`, or `append(3, 17)` if the template is too long to stand beside others.
     fn transaction_step(&self, step: Value<'_>) -> String {
         let Some([function, key, value]) = step.tuple::<3>() else { return show_value(step) };
@@ -250,9 +242,6 @@ impl<'r> RequestNamer<'r> {
         let mut named = unnamed(pair);
         let argument = pair.invoke.value();
         let mut answer = named.answer.clone();
-        if pair.outcome == Outcome::Info {
-            named.done = self.time_of_giving_up(pair, named.sent);
-        }
         if self.is_custom {
             let described = NamedOperation::from_pair(0, pair).describe();
             let (call, result) = described.split_once(") -> ").unwrap_or_default();
@@ -290,7 +279,10 @@ fn unnamed(pair: &EventPair<'_>) -> NamedRequest {
     NamedRequest {
         node: pair.invoke.extra().get("node").and_then(Value::word).unwrap_or_default().into(),
         sent,
-        done: pair.complete.and_then(|event| event.time()).map_or(sent, Time),
+        done: match pair.complete {
+            Some(event) if pair.outcome != Outcome::Info => event.time().map_or(sent, Time),
+            _ => sent,
+        },
         answer: match pair.outcome {
             Outcome::Ok if is_write && !takes_element && result.same(argument) => RequestAnswer::Acknowledged,
             Outcome::Ok => RequestAnswer::from_value(result),

@@ -1,6 +1,7 @@
 //! Chooses the requests that show a failure, and the time in which it came about.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use base::Time;
 use history::event::EventPair;
@@ -46,6 +47,10 @@ pub(super) fn requests(
         FindingKind::Anomaly(anomaly) if WRONG_AMOUNTS.contains(&anomaly) => {
             requests.extend(latest_writes(namer, &requests));
         }
+        kind if kind.category() == FindingCategory::Crash => {
+            // In the history, those that timed out long before are still open.
+            requests.retain(|it| finding.at <= Some((it.sent + run.plan.client.timeout).seconds()));
+        }
         _ => {}
     }
     requests.sort_by_key(|request| request.sent);
@@ -74,8 +79,9 @@ fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
     let mut of_load = all.filter(|(_, it)| it.phase == Phase::Load);
     let found = match finding.kind {
         FindingKind::FailedStep => of_load.find(has_failed),
+        FindingKind::ObjectiveMissed if finding.field("measured") == Some("never") => of_load.find(has_failed),
         FindingKind::ObjectiveMissed if subject.contains("latency") => {
-            of_load.max_by_key(|(_, it)| it.done.since(it.sent))
+            of_load.filter(|it| !has_failed(it)).max_by_key(|(_, it)| it.done.since(it.sent))
         }
         FindingKind::ObjectiveMissed if subject.contains("error share") => of_load.find(has_failed),
         FindingKind::UnreadableKey => {
@@ -138,21 +144,30 @@ fn missing_write(namer: &RequestNamer<'_>, requests: &[NamedRequest]) -> Option<
     namer.operations.as_ref()?.iter().find(wrote_it).map(|write| namer.of_object(&write))
 }
 
+/// A request without a recorded end may have lasted for the clients' `timeout`.
 pub(super) fn span(
     finding: &Finding,
     requests: &[NamedRequest],
     on_timeline: Option<(f64, f64)>,
+    timeout: Duration,
 ) -> Option<(Time, Time)> {
     let in_nanos = |(from, to): (f64, f64)| (Time((from * 1e9).round() as u64), Time((to * 1e9).round() as u64));
     if let Some(BlamedRequest::Test(from, to)) = finding.requests.first() {
         return Some(in_nanos((*from, *to)));
     }
     let first = requests.iter().map(|request| request.sent).min();
-    let last = requests.iter().map(|request| request.done).max();
+    let is_open = |request: &NamedRequest| request.done == request.sent && !request.answer.is_success();
+    let last = match requests.last() {
+        Some(request) if is_open(request) => Some(request.sent + timeout),
+        _ => requests.iter().map(|request| request.done).max(),
+    };
     match finding.kind {
         // Nothing says when those came about.
         FindingKind::LateTasks | FindingKind::UnreadableKey => None,
         _ if is_unready_node(finding) => None,
+        // The log's last lines may be older than the fault.
+        FindingKind::FailedRestart | FindingKind::NodeExit if finding.at.is_none() => None,
+        FindingKind::NoRecovery => first.map(|first| (first, Time::MAX)),
         kind if kind.category() == FindingCategory::Crash => on_timeline.map(|(_, end)| in_nanos((end, end))),
         _ => first.zip(last).or(on_timeline.map(in_nanos)),
     }

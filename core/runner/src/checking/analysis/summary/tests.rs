@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use calls::{Call, CallKind, CallProtocol, CallReply};
 use report::AnomalyType;
 
@@ -57,7 +59,7 @@ fn summary(
         explanation: &[],
         requests: requests.to_vec(),
         calls: calls.iter().map(|call| LabelledCall { call, label: call.name.clone() }).collect(),
-        span: selection::span(&finding, requests, None),
+        span: selection::span(&finding, requests, None, Duration::from_secs(2)),
         faults,
         admin: &[],
         names: &names,
@@ -111,6 +113,8 @@ fn faults_are_placed_in_time() {
         &[fault(10, "loss 20 % from n1 to")],
         "Meanwhile, packets were lost (20 %) on the link from `shop` to `provider`.",
     );
+    let outage = FaultRecord { end_ns: 12 * SECOND, ..fault(8, "kill") };
+    check(&[outage], "Before that, `provider` was killed (still down at the first request).");
     let mut at_event = fault(12, "kill");
     at_event.set_trigger("after n2's unlink `log`");
     check(&[at_event], "In between, `provider` was killed right after its unlink `log`.");
@@ -122,6 +126,13 @@ fn a_fault_long_before_the_missed_write_is_only_counted() {
     let requests = [write(1, "4"), write(10, "5"), read(15, "4")];
     let summary = summary(AnomalyType::StaleRead, &requests, &[fault(3, "kill"), fault(12, "wipe")], &[]);
     assert_eq!(summary.circumstances, "In between, `provider` lost all data. The run had 1 other fault.");
+}
+
+#[test]
+fn a_fault_may_hit_a_request_that_has_no_recorded_end() {
+    let open = NamedRequest { done: Time(SECOND), ..request(1, "GET /", RequestAnswer::Missing) };
+    let summary = summary(AnomalyType::NoOrder, &[open], &[fault(2, "kill")], &[]);
+    assert_eq!(summary.circumstances, "Meanwhile, `provider` was killed.");
 }
 
 #[test]
