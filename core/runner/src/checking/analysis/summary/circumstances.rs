@@ -102,13 +102,15 @@ fn is_down_at_first_request(facts: &FailureFacts<'_>, fault: &FaultRecord) -> bo
 }
 
 fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
-    let Some((from, _)) = facts.span else { return "during the run".into() };
+    let Some((from, to)) = facts.span else { return "during the run".into() };
     let start = Time(fault.start_ns);
     let since_end = from.since(Time(fault.end_ns));
     let follows_one = facts.requests.iter().any(|request| from <= request.sent && request.done < start);
     let precedes_one = facts.requests.iter().any(|request| start < request.sent);
     if facts.call_hit_by(fault).is_some() {
         "meanwhile".into()
+    } else if to == Time::MAX && start.since(from) > AFTERMATH {
+        "later".into()
     } else if since_end > AFTERMATH {
         let caveat = if overlap(facts).is_some() { "no fault was in force; " } else { "" };
         format!("{caveat}{} earlier", show_duration(from.since(start)))

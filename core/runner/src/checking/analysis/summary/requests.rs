@@ -254,7 +254,10 @@ impl<'r> RequestNamer<'r> {
             named.body = body.filter(|body| !body.is_empty()).map(String::from);
             let extracted = pair.value().get("took").filter(|values| values.items().next().is_some());
             let result = extracted.or(pair.value().get("status"));
-            answer = result.map_or(RequestAnswer::Acknowledged, RequestAnswer::from_value);
+            answer = match pair.value().get("wrong").and_then(Value::word) {
+                Some(_) => RequestAnswer::Value("an unexpected answer".into()),
+                None => result.map_or(RequestAnswer::Acknowledged, RequestAnswer::from_value),
+            };
         } else if pair.function() == Function::Txn.name() {
             named.name = Vec::from_iter(pair.value().items().map(|step| self.transaction_step(step))).join("; ");
             named.elements = None;
@@ -304,9 +307,10 @@ fn arguments(pair: &EventPair<'_>) -> Vec<(String, String)> {
     let value = pair.invoke.value();
     // The value of these is our own name for the holder.
     let is_of_lock = [Function::Acquire.name(), Function::Release.name()].contains(&pair.function());
+    let lists_accounts = pair.function() == Function::Read.name() && value.is_sequence();
     if value.is_map() {
         arguments.extend(value.pairs().map(|(name, it)| (name.to_string(), show_value(it))));
-    } else if !value.is_nil() && !is_of_lock {
+    } else if !value.is_nil() && !is_of_lock && !lists_accounts {
         arguments.push(("value".into(), show_value(value)));
     }
     arguments

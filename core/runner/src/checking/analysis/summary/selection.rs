@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use base::Time;
+use base::{NodeId, Time};
 use history::event::EventPair;
 use history::{Operation, Outcome, Phase};
 use report::{AnomalyType, BlamedRequest, Finding, FindingCategory, FindingKind};
@@ -74,6 +74,10 @@ fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
     let all = run.history.iter().enumerate().filter(|(_, it)| step.is_none_or(|step| step == it.request.key as usize));
     if finding.kind == FindingKind::NoRecovery && finding.field("test").is_none() {
         return start_of_outage(all);
+    }
+    if finding.kind.category() == FindingCategory::Crash && finding.requests.is_empty() {
+        let node = NodeId::all(run.record.nodes).find(|node| finding.field("node") == Some(&node.to_string()))?;
+        return start_of_outage(all.filter(|(_, it)| it.node == node));
     }
     let has_failed = |(_, it): &(usize, Operation)| !it.completion.is_answer();
     let mut of_load = all.filter(|(_, it)| it.phase == Phase::Load);
@@ -166,7 +170,9 @@ pub(super) fn span(
         FindingKind::LateTasks | FindingKind::UnreadableKey => None,
         _ if is_unready_node(finding) => None,
         // The log's last lines may be older than the fault.
-        FindingKind::FailedRestart | FindingKind::NodeExit if finding.at.is_none() => None,
+        FindingKind::FailedRestart | FindingKind::NodeExit if finding.at.is_none() => {
+            first.map(|first| (first, Time::MAX))
+        }
         FindingKind::NoRecovery => first.map(|first| (first, Time::MAX)),
         kind if kind.category() == FindingCategory::Crash => on_timeline.map(|(_, end)| in_nanos((end, end))),
         _ => first.zip(last).or(on_timeline.map(in_nanos)),

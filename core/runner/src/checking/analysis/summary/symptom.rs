@@ -47,7 +47,8 @@ fn title(facts: &FailureFacts<'_>) -> String {
     let has_subject = ["node", "test", "scenario"].iter().any(|name| finding.field(name).is_some());
     match (finding.kind, finding.field("frames")) {
         (FindingKind::NoRecovery, _) if !has_subject => "the system did not recover".into(),
-        (_, Some(frames)) => format!("{} (in {frames})", finding.title()),
+        // Addresses without symbols say nothing here.
+        (_, Some(frames)) if !frames.contains("+0x") => format!("{} (in {frames})", finding.title()),
         _ => finding.title(),
     }
 }
