@@ -15,8 +15,9 @@ struct Picture {
 }
 
 const WIDTH: u32 = 1000;
-const STYLE: &str =
-    "main, section, h2 { margin-top: 0; padding-top: 0 } main { padding-top: 1em } #problems h2 { display: none }";
+const STYLE: &str = "main, header.failure, section, h2 { margin-top: 0; padding-top: 0 }
+    main { padding-top: 1em }
+    #problems h2 { display: none }";
 
 /// Relative, because the pictures show commands with this path.
 const RUNS: &str = "target/pictures";
@@ -35,7 +36,7 @@ const PICTURES: &[Picture] = &[
         name: "stale-read",
         run: &["examples/store/wrong.toml", "--seed=7", "--set=testbed=virtual"],
         part: "header",
-        height: 500,
+        height: 430,
     },
     Picture {
         name: "timeline",
