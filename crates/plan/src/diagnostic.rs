@@ -150,7 +150,7 @@ fn shortened(text: &str, max_chars: usize) -> String {
 /// Keeps a plan from writing control sequences to the terminal; one character stays one column.
 fn printable(c: char) -> char {
     match c {
-        '\t' => ' ',
+        '\t' | '\n' => ' ',
         c if c.is_control() => '\u{fffd}',
         c => c,
     }
