@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::kinds::{self, Kind, Targets};
 use crate::space::BasePlan;
-use crate::space::service_names::ServiceNames;
+use crate::space::role_names::RoleNames;
 use crate::trial::Trial;
 
 /// Who has connected, and to whom.
@@ -118,7 +118,7 @@ impl ServiceGraph {
     pub(crate) fn tested_parts(&self, plan: &BasePlan) -> Vec<TestedPart> {
         let links = BTreeSet::from_iter(self.links.iter().cloned().chain(self.links_to_break(plan)));
         let nodes = BTreeSet::from_iter(plan.roles.keys().chain(links.iter().flat_map(|(from, to)| [from, to])));
-        let names = ServiceNames::from_plan(plan);
+        let names = RoleNames::from_plan(plan);
         let mut parts = Vec::new();
         for node in nodes {
             let faults = self.count(|it| it.from.is_none() && it.node == *node);

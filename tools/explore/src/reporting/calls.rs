@@ -10,7 +10,7 @@ use crate::coverage::calls::{CallImpact, CallOrigin, LinkCall, MAX_CALLS};
 use crate::kinds::KILL;
 use crate::reporting::summary::listed;
 use crate::space::BasePlan;
-use crate::space::service_names::ServiceNames;
+use crate::space::role_names::RoleNames;
 use crate::strategies::calls::kinds_for;
 
 pub(crate) const STYLE: &str = ".tried-calls td, .tried-calls code { white-space: normal } \
@@ -43,7 +43,7 @@ struct TestedCall {
 impl CallSummary {
     pub(crate) fn new(plan: &BasePlan, coverage: &Coverage) -> CallSummary {
         let mut summary = CallSummary { is_cut_short: coverage.calls.is_full(), ..CallSummary::default() };
-        let names = ServiceNames::from_plan(plan);
+        let names = RoleNames::from_plan(plan);
         for profile in coverage.calls.targets(plan, &coverage.services) {
             let call = profile.call.clone();
             if profile.impact == CallImpact::Write && plan.allows(&KILL) && !plan.targets.contains(&call.from) {

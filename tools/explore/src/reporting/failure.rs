@@ -16,7 +16,7 @@ use crate::reporting::summary::{listed, tally};
 use crate::reporting::{bug_report, test_command};
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
-use crate::space::service_names::ServiceNames;
+use crate::space::role_names::RoleNames;
 use crate::trial::Trial;
 
 const DIAGRAM_WIDTH: usize = 100;
@@ -173,7 +173,7 @@ fn fault_names(case: &Case) -> impl Iterator<Item = String> {
 }
 
 fn hit_services(plan: &BasePlan, case: &Case) -> BTreeSet<String> {
-    let names = ServiceNames::from_plan(plan);
+    let names = RoleNames::from_plan(plan);
     let mut services = BTreeSet::new();
     for fault in case.effective_faults() {
         services.extend(fault.nodes.iter().map(|node| names.part(fault.name_in("from"), node)));

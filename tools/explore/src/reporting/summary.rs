@@ -16,7 +16,7 @@ use crate::reporting::failure::Failure;
 use crate::reporting::test_command::TestCommandSummary;
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
-use crate::space::service_names::ServiceNames;
+use crate::space::role_names::RoleNames;
 use crate::trial::{Outcome, Trial};
 
 /// How many executables and libraries the details name.
@@ -68,7 +68,7 @@ pub struct ExploreSummary {
     /// The system calls of each node, and of the programs beside the `clients`.
     pub calls_by_node: BTreeMap<String, u64>,
     #[serde(skip)]
-    names: ServiceNames,
+    names: RoleNames,
     /// What could be changed to make the search faster.
     pub hints: Vec<String>,
     /// The faults that had an effect.
@@ -154,7 +154,7 @@ impl ExploreSummary {
             run_seconds: trials.iter().fold(0.0, |sum, trial| sum + trial.seconds),
             seconds_by_part: coverage.costs.seconds_by_part(),
             calls_by_node: coverage.costs.calls_by_node(),
-            names: ServiceNames::from_plan(plan),
+            names: RoleNames::from_plan(plan),
             hints: coverage.costs.hints(plan),
             faults: faults_by_kind.values().sum(),
             faults_by_kind,

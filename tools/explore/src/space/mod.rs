@@ -4,7 +4,7 @@
 //! - `render`: the plain plan of a case, with its `thin_load`.
 //! - `restarts`: the upgrades of its schedule.
 //! - `saved`: the case of a plan that is a saved failure.
-//! - `service_names`: what people call its nodes.
+//! - `role_names`: what people call its nodes.
 //! - `stored`: whether a stored search had the same plan.
 
 mod failure_model;
@@ -12,8 +12,8 @@ mod load;
 mod read;
 mod render;
 mod restarts;
+pub(crate) mod role_names;
 mod saved;
-pub(crate) mod service_names;
 mod stored;
 mod thin_load;
 

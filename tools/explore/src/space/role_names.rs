@@ -7,11 +7,11 @@ use crate::space::BasePlan;
 
 /// The role of each node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ServiceNames(BTreeMap<String, String>);
+pub(crate) struct RoleNames(BTreeMap<String, String>);
 
-impl ServiceNames {
-    pub(crate) fn from_plan(plan: &BasePlan) -> ServiceNames {
-        ServiceNames(plan.roles.clone())
+impl RoleNames {
+    pub(crate) fn from_plan(plan: &BasePlan) -> RoleNames {
+        RoleNames(plan.roles.clone())
     }
 
     /// Its role, and also its own name if others have that role.
@@ -36,7 +36,7 @@ mod tests {
     #[test]
     fn a_node_is_named_by_its_role_unless_that_says_less() {
         let roles = [("n1", "shop"), ("n2", "db"), ("n3", "db"), ("n4", ""), ("cache-1", "cache")];
-        let names = ServiceNames(roles.map(|(node, role)| (node.to_string(), role.to_string())).into());
+        let names = RoleNames(roles.map(|(node, role)| (node.to_string(), role.to_string())).into());
         assert_eq!(roles.map(|(node, _)| names.node(node)), ["shop", "db n2", "db n3", "n4", "cache-1"]);
         assert_eq!(names.part(Some("clients"), "n1"), "clients → shop");
     }
