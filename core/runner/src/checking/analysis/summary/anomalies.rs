@@ -39,6 +39,10 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
             line(0).map(|why| format!("{labels} broke the rule {}: {why}", quoted(location.trim_matches('`'))))
         }
         UnexpectedAnswer => line(1).map(|why| format!("{labels} got an unexpected answer: {why}")),
+        LostOrRepeatedRequest => {
+            let difference = difference_of_states(facts.explanation).unwrap_or_else(|| location.into());
+            Some(format!("{}, but {difference}", facts.last_exchanges()))
+        }
         _ if API_ANOMALIES.contains(&anomaly) => Some(format!("{}, but {location}", facts.last_exchanges())),
         _ => missed_write(facts),
     };
@@ -63,6 +67,24 @@ pub(super) fn details(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> Vec<Str
         }
         _ => Vec::new(),
     }
+}
+
+/// The first field that the workload `api` has found wrong. A history has it only as lines: a heading,
+/// what was seen, and what requests without faults leave.
+pub(super) fn difference_of_states(explanation: &[String]) -> Option<String> {
+    let value = |row: &String| {
+        let (_name, rest) = row.split_once(": ")?;
+        let (value, _statuses) = rest.rsplit_once(" (")?;
+        Some(quoted(value))
+    };
+    let mut lines = explanation.iter().skip_while(|line| !line.ends_with(" later:"));
+    let (field, _wait) = lines.next()?.rsplit_once(", ")?;
+    let seen = value(lines.next()?)?;
+    let expected = value(lines.find(|line| line.trim_start().starts_with("afterwards, without faults"))?)?;
+    if seen == expected {
+        return None;
+    }
+    Some(format!("then {field} was {seen} instead of {expected}"))
 }
 
 /// An acknowledged write, and a later read that does not show it.

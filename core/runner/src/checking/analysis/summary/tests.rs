@@ -153,3 +153,15 @@ fn a_request_shows_all_its_arguments() {
     assert_eq!(label(Some("GRPC kv/Put")), "`GRPC kv/Put` with key=3, value=4");
     assert_eq!(label(None), "`write(key=3, value=4)`");
 }
+
+#[test]
+fn a_repeated_request_of_an_api_names_the_wrong_field() {
+    let lines = [
+        "A: POST /charge",
+        "`charged` in GET /me, 150 s later:",
+        "  with the fault: 100 (A got 200)",
+        "  afterwards, without faults: 50 (A got 200)",
+    ];
+    let difference = anomalies::difference_of_states(&lines.map(String::from));
+    assert_eq!(difference.unwrap(), "then `charged` in GET /me was `100` instead of `50`");
+}
