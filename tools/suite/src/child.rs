@@ -197,7 +197,9 @@ impl Attempt {
         };
         let is_failed_run = record.status == CaseStatus::Failed && !timed_out && results["checks"].is_array();
         let run = is_failed_run.then(|| serde_json::from_value(results.clone()).ok()).flatten();
+        let findings = run.as_ref().map(report::RunResults::all_findings).unwrap_or_default();
         for signature in run.iter().flat_map(report::RunResults::signatures) {
+            record.examples.push(signature.example(&findings));
             record.signatures.push(signature.text);
             record.kinds.push(signature.kind);
         }

@@ -108,6 +108,9 @@ pub struct CaseRecord {
     /// The signatures of its run, if that has failed the case.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub signatures: Vec<String>,
+    /// Each signature with its real numbers; empty in the records of earlier versions.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) examples: Vec<String>,
     /// The kind of each signature; empty in the records of earlier versions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<report::FindingKind>,

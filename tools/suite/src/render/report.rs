@@ -57,11 +57,18 @@ fn problems(record: &SuiteRecord) -> Markup {
         cases.sort_by(|a, b| a.seconds.unwrap_or(0.0).total_cmp(&b.seconds.unwrap_or(0.0)));
         let others: Markup = cases[1..].iter().map(|case| markup!(" {}", run_link(RUNS, case, &case.id))).collect();
         let others = (!others.is_empty()).then(|| markup!("<p class=\"what\">Also in{}</p>", others));
-        problem(cases[0], markup!("<p class=\"lead\">{}</p>", html::prose(&group.signatures.join("; "))), others)
+        let examples = Vec::from_iter(group.signatures.iter().map(|signature| example(&cases, signature)));
+        problem(cases[0], markup!("<p class=\"lead\">{}</p>", html::prose(&examples.join("; "))), others)
     };
     let rest =
         cases.iter().filter(|case| case.signatures.is_empty()).map(|case| problem(case, Markup::default(), None));
     group_by_kind(&signatures).into_iter().map(bug).chain(rest).collect()
+}
+
+/// A signature with the real numbers of the first case that has it.
+fn example<'a>(cases: &[&'a CaseRecord], signature: &'a str) -> &'a str {
+    let mut pairs = cases.iter().flat_map(|&case| case.signatures.iter().zip(&case.examples));
+    pairs.find(|(own, _)| *own == signature).map_or(signature, |(_, example)| example)
 }
 
 fn problem(case: &CaseRecord, bug: Markup, others: Option<Markup>) -> Markup {
