@@ -169,7 +169,11 @@ fn of_transactions(facts: &FailureFacts<'_>, name: &str) -> String {
     };
     let in_plain_words =
         facts.explanation.last().and_then(|line| line.split_once("no order is left (")?.1.strip_suffix(')'));
-    format!("{}: {subject} got results that `{}` forbids", in_plain_words.unwrap_or(name), facts.finding.check)
+    let sentence = format!("{subject} got results that `{}` forbids", facts.finding.check);
+    match in_plain_words {
+        Some(words) => format!("{words}: {sentence}"),
+        None => format!("{sentence} (the anomaly `{name}`)"),
+    }
 }
 
 /// The stored verdict of a user's model has only these lines.

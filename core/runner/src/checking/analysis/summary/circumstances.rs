@@ -72,7 +72,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
             phrase += " (still down at the first request)";
         }
         match sentences.last_mut() {
-            Some(last) if last.ends_with(&phrase) => last.push_str(", twice"),
+            Some(last) if timing == last_timing && last.ends_with(&phrase) => last.push_str(", twice"),
             Some(last) if timing == last_timing => last.push_str(&format!(", and {phrase}")),
             _ => sentences.push(format!("{timing}, {phrase}")),
         }
@@ -109,7 +109,9 @@ fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
     let precedes_one = facts.requests.iter().any(|request| start < request.sent);
     if facts.call_hit_by(fault).is_some() {
         "meanwhile".into()
-    } else if to == Time::MAX && start.since(from) > AFTERMATH {
+    } else if has_ended_after(facts, fault) {
+        "before its last start".into()
+    } else if to == Time::MAX && (follows_one || start.since(from) > AFTERMATH) {
         "later".into()
     } else if since_end > AFTERMATH {
         let caveat = if overlap(facts).is_some() { "no fault was in force; " } else { "" };
@@ -121,6 +123,16 @@ fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
     } else {
         "meanwhile".into()
     }
+}
+
+/// Whether the failure is the exit of a node that this fault had restarted.
+fn has_ended_after(facts: &FailureFacts<'_>, fault: &FaultRecord) -> bool {
+    let has_hit_node = fault.nodes.iter().any(|node| facts.finding.field("node") == Some(node.as_str()));
+    let was_in_time = facts.requests.first().is_some_and(|request| Time(fault.start_ns) <= request.done);
+    facts.finding.kind == FindingKind::NodeExit
+        && RESTARTING.contains(&fault.kind.as_str())
+        && has_hit_node
+        && was_in_time
 }
 
 /// Names two requests of a counterexample that ran at once.

@@ -113,6 +113,10 @@ fn faults_are_placed_in_time() {
         &[fault(10, "loss 20 % from n1 to")],
         "Meanwhile, packets were lost (20 %) on the link from `shop` to `provider`.",
     );
+    check(
+        &[fault(8, "kill"), fault(12, "kill")],
+        "Before that, `provider` was killed. In between, `provider` was killed.",
+    );
     let outage = FaultRecord { end_ns: 12 * SECOND, ..fault(8, "kill") };
     check(&[outage], "Before that, `provider` was killed (still down at the first request).");
     let mut at_event = fault(12, "kill");
