@@ -45,6 +45,16 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         if self.can_sleep_through(now, wake) {
             return self.sleep_through(now, wake);
         }
+        // Fetching many events takes as long as a short sleep, so after long work the time alone
+        // does not show whether responses were waiting.
+        if W::REAL && now.since(self.awake_since) > MAX_READ_DELAY {
+            let events = self.engine.network.wait(Duration::ZERO)?;
+            self.readable_since = self.awake_since;
+            self.awake_since = now;
+            if events > 0 {
+                return Ok(events);
+            }
+        }
         let events = self.sleep(now, wake)?;
         let woken = self.engine.network.now();
         self.readable_since = if !W::REAL || was_asleep(now, woken) { woken } else { self.awake_since };
