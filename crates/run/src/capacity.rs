@@ -50,8 +50,12 @@ impl CapacityPlan {
         let (profile, rate) = arrival_profile(&parsed)?;
         let has_default_objectives = !parsed.objectives.iter().any(|it| matches!(it, Objective::Latency(..)));
         let limits_errors = parsed.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
-        let missing = if limits_errors { &DEFAULT_OBJECTIVES[..1] } else { &DEFAULT_OBJECTIVES[..] };
-        let mut plan = plan.with(missing.iter().copied().filter(|_| has_default_objectives));
+        let missing = match (has_default_objectives, limits_errors) {
+            (false, _) => &[][..],
+            (true, true) => &DEFAULT_OBJECTIVES[..1],
+            (true, false) => &DEFAULT_OBJECTIVES[..],
+        };
+        let mut plan = plan.with(missing.iter().copied());
         // A rate objective is compared with the capacity, so it must not stop a single run.
         if parsed.objectives.iter().any(|it| matches!(it, Objective::Rate(_))) {
             plan = plan.with([("objectives.stop_early", "false")]);
