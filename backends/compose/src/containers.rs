@@ -55,6 +55,8 @@ pub(crate) struct ComposeNodes<'a> {
     /// The addresses of the clients.
     gateways: Vec<IpAddr>,
     tracked: Mutex<Vec<TrackedNode>>,
+    /// The first process of each container on this machine, also of the services that are no nodes.
+    root_processes: Mutex<Vec<u32>>,
     restart_log: Mutex<RestartLog>,
     /// By service.
     pub replaced_logs: Mutex<BTreeMap<String, ReplacedLog>>,
@@ -128,6 +130,7 @@ impl<'a> ComposeNodes<'a> {
             no_filter: OnceLock::new(),
             gateways,
             tracked,
+            root_processes: Mutex::default(),
             restart_log: Mutex::default(),
             replaced_logs: Mutex::default(),
             exec_services: Mutex::default(),
@@ -203,6 +206,7 @@ impl<'a> ComposeNodes<'a> {
         let mut tracked = lock(&self.tracked);
         let mut states = engine::inspect(self.tools.docker, self.project.services.keys());
         lock(&self.restart_log).observe(self.tools.docker, &states);
+        *lock(&self.root_processes) = states.values().filter_map(ContainerState::local_pid).collect();
         for (node, services) in tracked.iter_mut().zip(&self.services) {
             // The engine counts from 0 after each `docker start`.
             let restarts_before = node.states.first().map_or(u64::MAX, |state| state.restarts);
@@ -553,6 +557,10 @@ impl ResourceMeter for ComposeNodes<'_> {
 
     fn disk_bytes(&self, node: NodeId) -> Option<u64> {
         local_backend::folder_size(&self.site.node_folder(node).join("data"))
+    }
+
+    fn root_processes(&self) -> Option<Vec<u32>> {
+        Some(lock(&self.root_processes).clone()).filter(|roots| !roots.is_empty())
     }
 }
 

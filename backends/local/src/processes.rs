@@ -177,6 +177,10 @@ impl ResourceMeter for DeployedSystem {
     fn disk_bytes(&self, node: NodeId) -> Option<u64> {
         crate::folder_size(&self.site.node_folder(node).join("data"))
     }
+
+    fn root_processes(&self) -> Option<Vec<u32>> {
+        Some(self.testbed()?.nodes().sampled_process_ids())
+    }
 }
 
 impl DeployedSystem {

@@ -36,7 +36,7 @@ use crate::load_agents::PlanAgents;
 use crate::nodes::LocalNodes;
 use crate::stages::LocalStages;
 use crate::usage::UsageMeter;
-use crate::{LocalBackend, NodeWork};
+use crate::{LocalBackend, NodeWork, sampler};
 
 /// Prepares the testbed of a plan, lets `work` use it, and stops the nodes.
 ///
@@ -279,7 +279,9 @@ impl LocalRun<'_> {
         }
         if !self.deployed.is_attached() {
             let lines = folder.append("footprints.jsonl")?;
-            scope.spawn(move || crate::sampler::watch(self.deployed, self.epoch, lines, &|| self.is_over()));
+            scope.spawn(move || sampler::watch_nodes(self.deployed, self.epoch, lines, &|| self.is_over()));
+            let lines = folder.append(measure::ProcessorSample::FILE)?;
+            scope.spawn(move || sampler::watch_processors(self.deployed, self.epoch, lines, &|| self.is_over()));
         }
         Ok(())
     }

@@ -1,29 +1,61 @@
-//! Samples the memory, open files, threads and disk usage of each node about once a second, and
-//! writes them to `footprints.jsonl` in the run folder.
+//! Samples the memory, open files, threads and disk usage of each node into `footprints.jsonl`, and
+//! the use of the machine's processors into `processors.jsonl`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use measure::ResourceSample;
+use measure::{ProcessorSample, ResourceSample};
 use runner::folder::JsonLinesFile;
 use runner::machine::thread_cpu;
+use testbed::ProcessorMeter;
 
 use crate::nodes::LocalNodes;
 
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+const NODES_INTERVAL: Duration = Duration::from_secs(1);
+const PROCESSORS_INTERVAL: Duration = Duration::from_millis(500);
 /// Sampling may use at most 1/100 of a core, so it is rarer for nodes with thousands of processes
 /// or files.
 const MIN_PAUSE_FACTOR: u32 = 100;
 
-/// Samples periodically until `should_stop` returns true or a write fails.
-pub(crate) fn watch(
+/// Samples the nodes until `should_stop` returns true or a write fails.
+pub(crate) fn watch_nodes(
     deployed: &dyn LocalNodes,
     epoch: Instant,
     mut lines: JsonLinesFile,
     should_stop: &dyn Fn() -> bool,
 ) {
+    repeat(NODES_INTERVAL, should_stop, || sample(deployed, epoch).iter().all(|it| lines.push(it).is_ok()));
+}
+
+/// The same for the processors, while the nodes run on this machine.
+pub(crate) fn watch_processors(
+    deployed: &dyn LocalNodes,
+    epoch: Instant,
+    mut lines: JsonLinesFile,
+    should_stop: &dyn Fn() -> bool,
+) {
+    let mut meter = ProcessorMeter::default();
+    let mut record = || {
+        let roots = deployed.as_resource_meter().and_then(|nodes| nodes.root_processes());
+        let Some(used) = roots.and_then(|roots| meter.sample(&roots)) else { return true };
+        let mut sample = ProcessorSample::default();
+        sample.at_ns = epoch.elapsed().as_nanos() as u64;
+        sample.processors = used.processors;
+        sample.busy_ns = used.busy.as_nanos() as u64;
+        sample.stolen_ns = used.stolen.as_nanos() as u64;
+        sample.own_ns = used.own.as_nanos() as u64;
+        sample.wait_ns = used.wait.as_nanos() as u64;
+        lines.push(&sample).is_ok()
+    };
+    repeat(PROCESSORS_INTERVAL, should_stop, &mut record);
+    // The last requests may have ended after the last sample.
+    record();
+}
+
+/// Ends when `record` returns false. The recorder reports a full disk; here it only costs some samples.
+fn repeat(interval: Duration, should_stop: &dyn Fn() -> bool, mut record: impl FnMut() -> bool) {
     let mut next = Instant::now();
     while !should_stop() {
         if Instant::now() < next {
@@ -31,14 +63,11 @@ pub(crate) fn watch(
             continue;
         }
         let (began, cpu_before) = (Instant::now(), thread_cpu());
-        for footprint in sample(deployed, epoch) {
-            // The recorder reports a full disk. Here it only costs the report some samples.
-            if lines.push(&footprint).is_err() {
-                return;
-            }
+        if !record() {
+            return;
         }
         // Uses CPU time, because the wall time is much longer on a busy machine.
-        next = began + SAMPLE_INTERVAL.max(thread_cpu().saturating_sub(cpu_before) * MIN_PAUSE_FACTOR);
+        next = began + interval.max(thread_cpu().saturating_sub(cpu_before) * MIN_PAUSE_FACTOR);
     }
 }
 

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use base::units::{parse_duration, parse_rate, show_duration};
+use base::units::{parse_duration, parse_rate};
 use clap::Args;
 use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome, WIDTH};
 use report::show_rate;
@@ -56,7 +56,7 @@ pub fn command(plan: &str, options: &CapacityOptions) -> CliResult {
     if let Some(over) = &over {
         return Ok(curve::command(over, &request));
     }
-    let runner = CapacityRunner::prepare(&request, None)?;
+    let mut runner = CapacityRunner::prepare(&request, None)?;
     request.print_line(&runner.head());
     let (search, outcome) = runner.search();
     // The rates that were measured before an error are still reported.
@@ -107,6 +107,8 @@ impl<'a> CapacityRequest<'a> {
 struct CapacityRunner<'a> {
     request: &'a CapacityRequest<'a>,
     plan: CapacityPlan,
+    /// The share of errors of each run, in the order of the search's attempts.
+    error_shares: Vec<f64>,
 }
 
 impl<'a> CapacityRunner<'a> {
@@ -115,14 +117,15 @@ impl<'a> CapacityRunner<'a> {
         let mut plan = CapacityPlan::new(&request.plan, request.each, extra_override)?;
         plan.start_rate = request.from.unwrap_or(plan.start_rate);
         plan.max_rate = request.to;
-        Ok(CapacityRunner { request, plan })
+        Ok(CapacityRunner { request, plan, error_shares: Vec::new() })
     }
 
     /// Runs one rate after another, and prints a line for each.
-    fn search(&self) -> (CapacitySearch, Result<(), RunError>) {
+    fn search(&mut self) -> (CapacitySearch, Result<(), RunError>) {
         let CapacityRequest { options, stop, .. } = self.request;
         self.plan.search(RunSeries::new(options.seed.unwrap_or(1), &options.runs, stop), &mut |attempt, results| {
             self.request.print_line(&line(attempt, results));
+            self.error_shares.push(results.availability.map_or(0.0, |answered| 1.0 - answered));
             crate::run::show_node_exit(results);
         })
     }
@@ -144,8 +147,16 @@ impl<'a> CapacityRunner<'a> {
         if self.request.options.json {
             println!("{}", self.json(search, &found));
         } else {
-            print!("{}", table(search, &found, self.plan.wanted_rate()));
+            print!("{}", table(search, &found, self.plan.wanted_rate(), self.errors(search)));
         }
+    }
+
+    /// A remark on the errors at the highest rate that passed, if it had any.
+    fn errors(&self, search: &CapacitySearch) -> Option<String> {
+        let passed = search.found().passed?;
+        let runs = search.attempts().iter().zip(&self.error_shares).filter(|(attempt, _)| attempt.rate == passed);
+        let worst = runs.map(|(_, share)| *share).filter(|share| *share > 0.0).reduce(f64::max)?;
+        Some(format!("up to {:.2} % at {}; `objectives.error_share` limits them", worst * 100.0, show_rate(passed)))
     }
 
     fn exit(&self, search: &CapacitySearch) -> Exit {
@@ -153,7 +164,7 @@ impl<'a> CapacityRunner<'a> {
     }
 
     fn json(&self, search: &CapacitySearch, found: &Capacity) -> serde_json::Value {
-        let attempts = search.attempts().iter().map(|attempt| {
+        let attempts = search.attempts().iter().zip(&self.error_shares).map(|(attempt, error_share)| {
             let (outcome, reason) = outcome_name(&attempt.outcome);
             let p99 = attempt.p99_us.map(|micros| match micros.is_finite() {
                 true => serde_json::json!(micros),
@@ -161,7 +172,7 @@ impl<'a> CapacityRunner<'a> {
             });
             serde_json::json!({
                 "rate": attempt.rate, "outcome": outcome, "reason": reason, "invalid": attempt.invalid,
-                "achieved": attempt.achieved, "p99_us": p99,
+                "achieved": attempt.achieved, "p99_us": p99, "error_share": error_share,
             })
         });
         let objectives = self.plan.objectives.iter().map(|it| format!("{} {}", it.name(), it.target()));
@@ -189,21 +200,18 @@ fn outcome_name(outcome: &RateOutcome) -> (&'static str, Option<&str>) {
 
 /// `    4 000/s  passed     p50 1.20 ms, p99 5.31 ms`.
 fn line(attempt: &RateAttempt, results: &report::RunResults) -> String {
-    let latency = |micros: Option<report::Micros>| match micros {
-        Some(report::Micros::Finite(micros)) => show_duration(Duration::from_nanos((micros * 1e3) as u64)),
-        Some(report::Micros::Never) => "never".into(),
-        None => "-".into(),
-    };
     let (outcome, reason) = outcome_name(&attempt.outcome);
-    let latencies = format!("p50 {}, p99 {}", latency(results.latency_us.p50), latency(results.latency_us.p99));
     let reason = reason.map(|reason| format!("; {reason}")).unwrap_or_default();
-    format!("{:>11}  {outcome:<9}  {latencies}{reason}", show_rate(attempt.rate))
+    format!("{:>11}  {outcome:<9}  {}{reason}", show_rate(attempt.rate), results.latency_line())
 }
 
-fn table(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>) -> String {
+fn table(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>, errors: Option<String>) -> String {
     let mut text = String::from("\n");
     let mut row = |name: &str, value: String| text.push_str(&format!("{name:<13}{value}\n"));
     row("capacity", bracket(found));
+    if let Some(errors) = errors {
+        row("errors", errors);
+    }
     if let Some(wanted) = wanted {
         let status = match found.passed {
             Some(passed) if passed >= wanted => "met",

@@ -157,6 +157,11 @@ impl Histogram {
         self.infinite
     }
 
+    /// The same without the operations that were never answered.
+    pub fn answered(&self) -> Histogram {
+        Histogram { infinite: 0, ..self.clone() }
+    }
+
     /// The latency that the share `quantile` of all operations did not exceed (0.99 for p99): the
     /// smallest recorded latency such that at least `quantile * count` operations are no slower.
     /// `None` when nothing was counted.

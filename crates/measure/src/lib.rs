@@ -10,7 +10,8 @@
 //! - [`recovery`]: the recovery time after a fault, and the longest gap without an `ok`.
 //! - [`growth`]: trends over a long run: memory, open files and disk of each node, and latency.
 //!   [`Trend`] tells it from noise.
-//! - [`lateness`]: whether the load generator was at fault.
+//! - [`lateness`]: whether the load generator was at fault; [`Contention`]: whether other work on the
+//!   machine was.
 //! - [`Objective`]: a threshold that the run must meet; [`LoadBounds`]: when it no longer can.
 //! - [`overload`]: what a system does when the offered load exceeds its capacity, and after that.
 //! - [`Paired`]: whether one thing is faster than another, from runs in pairs; [`Unpaired`]: from
@@ -24,6 +25,7 @@ mod budget;
 pub mod capacity;
 mod client_stats;
 mod compat;
+mod contention;
 mod error_bar;
 pub mod growth;
 mod histogram;
@@ -46,6 +48,7 @@ pub use budget::{LatencySummary, LoadBounds};
 pub use client_stats::ClientStats;
 #[doc(hidden)]
 pub use compat::*;
+pub use contention::{Contention, OutsideWork, ProcessorSample};
 pub use error_bar::ErrorBar;
 pub use growth::{Growth, GrowthMetric, ResourceSample};
 pub use histogram::{Histogram, Latency, SpectrumPoint};

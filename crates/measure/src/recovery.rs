@@ -14,6 +14,8 @@
 //! - the time is measured to one slice of the [`Series`] (50 ms). It can be 0: the fault had no
 //!   effect. It can be shorter than the fault: a cluster recovers from a lost leader by electing
 //!   another, while the fault lasts;
+//! - *recovery ends with the last outage*. One that begins late counts if the fault is still in
+//!   force, or the heal or the previous outage was less than 10 s ago. `outages` says what that is;
 //! - *some faults share a recovery*: faults that overlap, and a fault that begins before the system
 //!   has recovered from the one before. The time counts from the start of the first until it is
 //!   good again after the start of the last.
@@ -27,8 +29,11 @@ use std::time::Duration;
 use base::Time;
 use history::{Operation, Outcome};
 
+use self::outages::OutageSearch;
 use crate::histogram::{Histogram, Latency};
 use crate::series::{Series, Span, Window};
+
+mod outages;
 
 #[doc(hidden)]
 pub use crate::compat::recovery::*;
@@ -41,6 +46,9 @@ pub const GOODPUT_SHARE: f64 = 0.9;
 pub const P99_FACTOR: f64 = 2.0;
 /// The minimum length of a baseline. A shorter one would be too noisy.
 pub const MIN_BASELINE: Duration = Duration::from_millis(500);
+/// For this long after a heal or an outage, a new outage is the fault's. That covers a slow start, a
+/// node that disturbs the others when it rejoins, and dead connections in a pool.
+const AFTERMATH: Duration = Duration::from_secs(10);
 
 /// The time in which a fault was active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,12 +116,14 @@ pub fn recoveries(series: &Series, gaps: &Gaps, faults: &[FaultSpan], mode: Loop
     while let Some(first) = faults.next() {
         tracker.measure_baseline(first.start);
         let mut group = FaultGroup { start: first.start, last_start: first.start, end: first.end, ids: vec![first.id] };
-        let mut recovered = tracker.recovered(&group);
-        while let Some(next) = faults.next_if(|next| next.start < group.end.max(recovered.at(&group, series.span()))) {
+        let recovered = loop {
+            let until = faults.peek().map_or(series.span().end, |next| next.start);
+            let recovered = tracker.recovered_from_last_outage(&group, gaps, until);
+            let affected_until = group.end.max(recovered.at(&group, series.span()));
+            let Some(next) = faults.next_if(|next| next.start < affected_until) else { break recovered };
             group.ids.push(next.id);
             (group.last_start, group.end) = (next.start, group.end.max(next.end));
-            recovered = tracker.recovered(&group);
-        }
+        };
         tracker.clean_from = recovered.at(&group, series.span());
         // Healing can cause a gap too, so the time after it counts, up to the next fault.
         let affected = tracker.clean_from.max(group.end + HOLD);
@@ -135,7 +145,7 @@ pub(crate) fn recovered_from_load(series: &Series, mode: LoopMode, baseline_end:
     let clean_from = series.span().start;
     let mut tracker = RecoveryTracker { series, mode, scratch: Histogram::new(), clean_from, baseline: None };
     tracker.measure_baseline(baseline_end);
-    tracker.recovered(&FaultGroup { ids: Vec::new(), start: fell, last_start: fell, end: fell })
+    tracker.recovered(&FaultGroup { ids: Vec::new(), start: fell, last_start: fell, end: fell }, series.slice_at(fell))
 }
 
 impl RecoveryOutcome {
@@ -186,14 +196,29 @@ impl RecoveryTracker<'_> {
         }
     }
 
-    fn recovered(&mut self, group: &FaultGroup) -> RecoveryOutcome {
+    /// The next fault begins at `until`, or the load ends.
+    fn recovered_from_last_outage(&mut self, group: &FaultGroup, gaps: &Gaps, until: Time) -> RecoveryOutcome {
+        let mut recovered = self.recovered(group, self.series.slice_at(group.last_start));
+        let Some(baseline) = &self.baseline.clone() else { return recovered };
+        let outages = OutageSearch { series: self.series, gaps, mode: self.mode, baseline, healed: group.end, until };
+        while let RecoveryOutcome::After(time) = recovered {
+            let good_since = group.start + time;
+            let aftermath_end = (group.end.max(good_since) + AFTERMATH).min(until);
+            let Some(slice) = outages.first_in(Span { start: good_since, end: aftermath_end }) else { break };
+            recovered = self.recovered(group, slice + 1);
+        }
+        recovered
+    }
+
+    /// Finds the first good time that begins at or after the slice `from`.
+    fn recovered(&mut self, group: &FaultGroup, from: usize) -> RecoveryOutcome {
         let series = self.series;
         let Some(before) = self.baseline.clone().filter(|before| before.completed > 0) else {
             return RecoveryOutcome::Unmeasured;
         };
         let hold = HOLD.as_nanos().div_ceil(series.slice().as_nanos().max(1)) as usize;
         let observed = series.span().end - group.start;
-        for first in series.slice_at(group.last_start)..series.len() {
+        for first in from..series.len() {
             let is_full = series.start_of(first + hold) <= series.span().end;
             let window = series.join(first, first + hold, &mut self.scratch);
             if self.is_good(&window, &before) {

@@ -154,6 +154,16 @@ impl Series {
         (window.asked, answered.at_most(limit.as_nanos() as u64))
     }
 
+    /// The operations due in a slice, and how many of them got no answer, or none within `limit`.
+    pub(crate) fn due_and_late(&self, slice: usize, limit: Option<Duration>) -> (u64, u64) {
+        let slice = &self.slices[slice];
+        let in_time = match limit.map(Latency::from).and_then(Latency::nanos).map(histogram::bucket_of) {
+            Some(last) => slice.latencies.iter().filter(|bucket| **bucket as usize <= last).count(),
+            None => slice.latencies.len(),
+        };
+        (slice.total(), slice.total() - in_time as u64)
+    }
+
     /// The index of an instant's slice, or one past the last for instants after the span.
     pub(crate) fn slice_at(&self, time: Time) -> usize {
         let index = (time - self.span.start).as_nanos() / self.slice.as_nanos().max(1);

@@ -189,6 +189,64 @@ fn recovery_is_compared_with_good_times_only() {
     recoveries(&load(system), &[(5.0, 5.5), (8.0, 8.5)], expect!["[1, 2] 5.000 s to 8.500 s: After(4s), gap 2.801s"]);
 }
 
+/// The recovery from one fault, in seconds, under 1000, 10 and 2 operations a second.
+fn at_three_rates(system: impl Fn(f64) -> Option<Duration>, fault: (f64, f64)) -> [Option<f64>; 3] {
+    [1, 100, 500].map(|every| {
+        let operations = Vec::from_iter(load(&system).into_iter().step_by(every));
+        measure(&operations, &[fault]).recoveries[0].recovered.time().map(|time| time.as_secs_f64().round())
+    })
+}
+
+#[test]
+fn an_outage_that_a_cache_has_delayed_belongs_to_the_fault() {
+    let failing = |at: f64| (!(6.0..15.0).contains(&at)).then(|| millis(2));
+    assert_eq!(at_three_rates(failing, (3.0, 15.0)), [Some(12.0); 3]);
+    assert_eq!(at_three_rates(failing, (3.0, 4.0)), [Some(12.0); 3], "it begins after the heal");
+    let slow = |at: f64| Some(millis(if (6.0..15.0).contains(&at) { 300 } else { 2 }));
+    assert_eq!(at_three_rates(slow, (3.0, 15.0)), [Some(12.0); 3]);
+    let one_shard = |at: f64| (!(6.0..15.0).contains(&at) || (at * 1000.0).round() % 7.0 > 1.0).then(|| millis(2));
+    assert_eq!(at_three_rates(one_shard, (3.0, 15.0))[..2], [Some(12.0); 2]);
+    assert_eq!(at_three_rates(|at| (at < 6.0).then(|| millis(2)), (3.0, 15.0)), [None; 3]);
+}
+
+#[test]
+fn a_second_outage_at_the_heal_belongs_to_the_fault() {
+    let system = |at: f64| (!(3.0..4.0).contains(&at) && !(12.0..13.0).contains(&at)).then(|| millis(2));
+    recoveries(&load(system), &[(3.0, 12.0)], expect!["[1] 3.000 s to 12.000 s: After(10s), gap 1s"]);
+}
+
+#[test]
+fn one_slow_moment_is_no_outage() {
+    assert_eq!(at_three_rates(stall(9.0, 10.5), (3.0, 15.0)), [Some(0.0); 3]);
+    let blip = |at: f64| (!(9.0..9.3).contains(&at)).then(|| millis(2));
+    assert_eq!(at_three_rates(blip, (3.0, 15.0)), [Some(0.0); 3]);
+}
+
+#[test]
+fn an_outage_with_another_cause_is_not_the_faults() {
+    let system = |at: f64| (!(14.5..17.0).contains(&at)).then(|| millis(2));
+    assert_eq!(at_three_rates(system, (2.0, 3.0)), [Some(0.0); 3], "long after the heal");
+    recoveries(
+        &load(system),
+        &[(8.0, 9.0), (14.5, 17.0)],
+        expect![[r#"
+            [1] 8.000 s to 9.000 s: After(0ns), gap 0ns
+            [2] 14.500 s to 17.000 s: After(2.5s), gap 2.5s"#]],
+    );
+    let mut spike = load(system);
+    spike.retain(|operation| operation.due >= seconds(14.0) || operation.due.0 % 10_000_000 == 0);
+    assert_eq!(measure(&spike, &[(8.0, 9.0)]).recoveries[0].recovered, RecoveryOutcome::After(Duration::ZERO));
+}
+
+#[test]
+fn a_closed_loop_that_stalls_late_has_an_outage() {
+    let mut operations = load(stall(8.0, 14.0));
+    operations.retain(|operation| operation.due <= seconds(8.0) || operation.due >= seconds(14.0));
+    let fault = FaultSpan { id: 1, start: seconds(3.0), end: seconds(14.0) };
+    let measured = Measurement::new(|| operations.iter().copied(), SPAN, &[fault], LoopMode::Closed);
+    assert_eq!(measured.recoveries[0].recovered, RecoveryOutcome::After(Duration::from_secs(11)));
+}
+
 #[test]
 fn what_was_not_seen_is_not_claimed() {
     let dead = |at: f64| (at < 5.0).then(|| millis(2));

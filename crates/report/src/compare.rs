@@ -5,6 +5,7 @@
 //!   [`text`](CompareTable::text) for a terminal, [`page`](CompareTable::page) for a browser.
 //! - [`CompareGate`]: a regression limit, such as `p99 > +10%`.
 
+mod errors;
 mod gate;
 mod page;
 mod table;
@@ -62,7 +63,7 @@ pub struct PairedMetric {
     pub more_is_better: bool,
     /// The values of the runs, in pairs; `null` where a run has none.
     pub runs: Vec<(Option<f64>, Option<f64>)>,
-    /// The estimated ratio; `null` if a run has no value.
+    /// The estimated ratio; `null` if a run has no value, or if it is better only beside more errors.
     pub found: Option<RatioEstimate>,
 }
 
@@ -142,6 +143,15 @@ const METRICS: &[MetricSpec] = &[
     MetricSpec { key: "recovery", name: "recovery", unit: "us", more_is_better: false, value: recovery },
 ];
 
+/// Stands beside a p99 that is `never` in some run.
+const ANSWERED_P99: MetricSpec = MetricSpec {
+    key: "answered",
+    name: "p99 answered",
+    unit: "us",
+    more_is_better: false,
+    value: |results| results.answered_latency_us.unwrap_or(results.latency_us).p99?.finite(),
+};
+
 impl MetricSpec {
     /// By which factor a late load generator may have made the metric worse, in the median run.
     fn lateness_factor(&self, runs: &[RunResults]) -> f64 {
@@ -189,7 +199,12 @@ impl Comparison {
     pub fn from_pairs(pairs: &[(RunResults, RunResults)]) -> Comparison {
         let baselines: Vec<&RunResults> = pairs.iter().map(|pair| &pair.0).collect();
         let candidates: Vec<&RunResults> = pairs.iter().map(|pair| &pair.1).collect();
-        let figures = METRICS.iter().map(|spec| PairedMetric::new(spec, pairs));
+        let fails_more = errors::fails_more(candidates.iter().copied(), baselines.iter().copied());
+        let figures = METRICS.iter().map(|spec| {
+            let mut metric = PairedMetric::new(spec, pairs);
+            metric.found.take_if(|found| fails_more && found.difference(spec.more_is_better) == Difference::Better);
+            metric
+        });
         Comparison {
             baseline: PlanSummary::new(&baselines),
             candidate: PlanSummary::new(&candidates),
@@ -240,7 +255,7 @@ impl PairedMetric {
 
     /// The result in words: `better`, `worse`, or why no difference was found.
     pub fn summary(&self) -> String {
-        let Some(estimate) = &self.found else { return "cannot be compared: a run has no such metric".into() };
+        let Some(estimate) = &self.found else { return "cannot be compared".into() };
         match estimate.difference(self.more_is_better) {
             Difference::Better => "better".into(),
             Difference::Worse => "worse".into(),

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use base::Time;
 use measure::{
-    FunctionMetrics, Histogram, Latency, Measurement, ObjectiveResult, Outcomes, RecoveryOutcome, ScenarioMetrics,
-    Span, StepMetrics, Trust,
+    FunctionMetrics, Histogram, Latency, Measurement, ObjectiveResult, Outcomes, OutsideWork, RecoveryOutcome,
+    ScenarioMetrics, Span, StepMetrics, Trust,
 };
 
 use crate::results::{
     ErrorCount, Fault, Function, Gap, LatencyUs, Micros, Objective, ObjectiveStatus, Operations, Rate, Recovery,
     RecoveryState, RunResults, Scenario, Series, SpectrumPoint, Step, Window,
 };
+use crate::show;
 
 /// Points of the latency spectrum for each halving of the share that is slower.
 const SPECTRUM_DENSITY: u32 = 8;
@@ -48,12 +49,32 @@ impl RunResults {
         self.trusted = trust.is_trusted();
         self.untrusted_because = trust.warning().unwrap_or_default().to_string();
         (self.latency_us, self.service_us, self.lateness_us) = (latency.into(), service.into(), lateness.into());
+        self.answered_latency_us = of_answered(latency);
         let point = |p: measure::SpectrumPoint| SpectrumPoint {
             quantile: round_to_nanos(p.quantile),
             latency_us: p.latency.into(),
         };
         self.spectrum = latency.spectrum(SPECTRUM_DENSITY).into_iter().map(point).collect();
     }
+
+    /// Makes latency and rate untrusted, because this work explains the miss of an objective.
+    pub fn distrust_for(&mut self, work: OutsideWork) {
+        self.trusted = false;
+        self.untrusted_because = format!(
+            "the machine was busy: work outside the run used {:.1} of {}, and the system waited {} for one",
+            work.outside_processors,
+            if work.processors == 1 { "1 processor".into() } else { format!("{} processors", work.processors) },
+            show::seconds(work.wait_seconds),
+        );
+        // That bound allows only for the load generator.
+        self.best_case = None;
+        self.outside_work = Some(work);
+    }
+}
+
+/// The latency of the answered operations, if there are such and others.
+fn of_answered(latency: &Histogram) -> Option<LatencyUs> {
+    (1..latency.count()).contains(&latency.infinite()).then(|| (&latency.answered()).into())
 }
 
 impl Step {
@@ -61,6 +82,13 @@ impl Step {
     pub fn measured(scenario: &str, name: &str, metrics: &StepMetrics) -> Step {
         let (operations, latency_us) = (metrics.outcomes.into(), (&metrics.latency).into());
         Step { scenario: scenario.into(), name: name.into(), operations, unexpected: metrics.unexpected, latency_us }
+    }
+
+    /// The same step with its answered requests alone; `None` if all or none were answered.
+    pub fn answered(&self, latency: &Histogram) -> Option<Step> {
+        let Operations { ok, answered, .. } = self.operations;
+        let operations = Operations { ok, fail: answered.saturating_sub(ok), info: 0, answered };
+        Some(Step { operations, latency_us: of_answered(latency)?, ..self.clone() })
     }
 }
 

@@ -34,6 +34,9 @@ pub struct RunResults {
     pub trusted: bool,
     /// Why they are untrusted; empty if they are trusted.
     pub untrusted_because: String,
+    /// The other work on the machine, if it explains the miss of an objective; absent if not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outside_work: Option<measure::OutsideWork>,
     /// The id of the run: the name of its folder.
     pub run: String,
     /// The name of the plan.
@@ -62,6 +65,9 @@ pub struct RunResults {
     pub rate: Rate,
     /// Latency of all operations from when they were due; infinite for those that got no answer.
     pub latency_us: LatencyUs,
+    /// The same for the answered operations alone; absent if all or none were answered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answered_latency_us: Option<LatencyUs>,
     /// The service time (`done - sent`) of answered operations.
     pub service_us: LatencyUs,
     /// How late the load generator itself was.
@@ -109,6 +115,9 @@ pub struct RunResults {
     pub functions: Vec<Function>,
     /// The same metrics for each step of scenarios.
     pub steps: Vec<Step>,
+    /// The steps that have both errors and answers, with their answered requests alone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub answered_steps: Vec<Step>,
     /// The same metrics for each server; absent if all operations went to one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub servers: Vec<crate::ServerResults>,
@@ -182,6 +191,15 @@ impl RunResults {
         self.anomalies.iter().filter(|anomaly| self.problems.iter().all(|problem| problem.title != anomaly.title))
     }
 
+    /// The rows of the table of steps: each step by its name, and below it its answered requests.
+    pub(crate) fn step_rows(&self) -> impl Iterator<Item = (String, &Step)> {
+        self.steps.iter().flat_map(|step| {
+            let answered = self.answered_steps.iter().find(|it| it.scenario == step.scenario && it.name == step.name);
+            let answered = answered.map(|answered| ("  answered only".to_string(), answered));
+            std::iter::once((format!("{}: {}", step.scenario, step.name), step)).chain(answered)
+        })
+    }
+
     /// Leaves out the objectives that only repeat the verdict of a check.
     pub(crate) fn objectives_without_checks(&self) -> impl Iterator<Item = &Objective> {
         self.objectives.iter().filter(|objective| self.checks.iter().all(|check| check.model != objective.name))
@@ -199,6 +217,7 @@ impl Default for RunResults {
             seed: 0,
             trusted: false,
             untrusted_because: String::new(),
+            outside_work: None,
             run: String::new(),
             name: String::new(),
             folder: String::new(),
@@ -213,6 +232,7 @@ impl Default for RunResults {
             elections: 0,
             rate: Rate::default(),
             latency_us: LatencyUs::default(),
+            answered_latency_us: None,
             service_us: LatencyUs::default(),
             lateness_us: LatencyUs::default(),
             availability: None,
@@ -233,6 +253,7 @@ impl Default for RunResults {
             messages: Vec::new(),
             functions: Vec::new(),
             steps: Vec::new(),
+            answered_steps: Vec::new(),
             servers: Vec::new(),
             scenarios: Vec::new(),
             errors: Vec::new(),
@@ -292,6 +313,11 @@ impl Operations {
     /// The number of operations that were due.
     pub fn total(&self) -> u64 {
         self.ok.saturating_add(self.fail).saturating_add(self.info)
+    }
+
+    /// The number that ended with an error or without a response.
+    pub(crate) fn unanswered(&self) -> u64 {
+        self.total().saturating_sub(self.answered)
     }
 }
 

@@ -71,6 +71,43 @@ pub(crate) fn percent(share: Option<f64>) -> String {
     format!("{:.decimals$} %", hundredths / 100.0)
 }
 
+/// `25 %`, `0.4 %`; never rounded down to 0 % when something has failed.
+pub(crate) fn error_share(share: f64) -> String {
+    percent(Some(if share > 0.0 { (share + 1e-9).max(0.000_101) } else { 0.0 }))
+}
+
+/// `p50 1.20 ms, p99 8.42 ms` of the answered operations, if others had no answer.
+fn answered_latency(results: &RunResults) -> Option<String> {
+    let latency = results.answered_latency_us?;
+    Some(format!("p50 {}, p99 {}", micros(latency.p50), micros(latency.p99)))
+}
+
+/// The share of errors, if there were any.
+fn errors_of(results: &RunResults) -> Option<String> {
+    let errors = Some(results.operations.unanswered()).filter(|errors| *errors > 0)?;
+    Some(error_share(errors as f64 / results.operations.total() as f64))
+}
+
+/// The line on errors below the verdict.
+pub(crate) fn errors(results: &RunResults) -> Option<String> {
+    let share = errors_of(results)?;
+    let [errors, all] = [results.operations.unanswered(), results.operations.total()].map(show_count);
+    let others = answered_latency(results).map(|latency| format!("; the others took {latency}"));
+    Some(format!("{errors} of {all} operations ({share}) failed or got no answer{}", others.unwrap_or_default()))
+}
+
+impl RunResults {
+    /// The latency with the errors: `p50 1.20 ms, p99 never; 3 % errors, the others p50 1.19 ms, p99 8.42 ms`.
+    pub fn latency_line(&self) -> String {
+        let mut line = format!("p50 {}, p99 {}", micros(self.latency_us.p50), micros(self.latency_us.p99));
+        line.extend(errors_of(self).map(|share| format!("; {share} errors")));
+        if self.latency_us.p99 == Some(Micros::Never) {
+            line.extend(answered_latency(self).map(|latency| format!(", the others {latency}")));
+        }
+        line
+    }
+}
+
 /// `1 987/s`.
 pub(crate) fn rate(rate: f64) -> String {
     format!("{}/s", show_count(rate.round().max(0.0) as u64))

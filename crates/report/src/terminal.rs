@@ -3,7 +3,7 @@
 
 use base::units::show_count;
 
-use crate::results::{Anomaly, ErrorCount, Gap, Objective, ObjectiveStatus, RunResults, Severity, Verdict};
+use crate::results::{Anomaly, ErrorCount, Gap, LatencyUs, Objective, ObjectiveStatus, RunResults, Severity, Verdict};
 use crate::show::{self, printable};
 use crate::stress::Stress;
 use crate::{Command, SequenceDiagram, skipped};
@@ -92,8 +92,8 @@ fn main_failure(page: &mut Page, results: &RunResults) {
 
 fn reasons(page: &mut Page, results: &RunResults) {
     let left_out = skipped::describe(&results.left_out);
-    let lines = show::success(results).into_iter().chain(results.reasons.iter().cloned()).chain(left_out);
-    lines.for_each(|reason| page.wrapped(2, &reason));
+    let lines = show::success(results).into_iter().chain(results.reasons.iter().cloned());
+    lines.chain(show::errors(results)).chain(left_out).for_each(|reason| page.wrapped(2, &reason));
 }
 
 fn objectives(page: &mut Page, results: &RunResults) {
@@ -134,6 +134,9 @@ fn metrics(page: &mut Page, results: &RunResults) {
     row("operations", operations(results));
     row("rate", format!("{} offered, {} achieved", show::rate(results.rate.asked), show::rate(results.rate.achieved)));
     row("latency", latency(results));
+    if let Some(answered) = &results.answered_latency_us {
+        row("  answered", percentiles(answered));
+    }
     row("availability", availability(results));
     if results.elections > 0 {
         row("elections", show_count(results.elections));
@@ -160,9 +163,12 @@ fn operations(results: &RunResults) -> String {
     format!("{all}{phase}: {ok} ok, {fail} fail, {info} info")
 }
 
-fn latency(results: &RunResults) -> String {
-    let latency = &results.latency_us;
+fn percentiles(latency: &LatencyUs) -> String {
     let [p50, p99, p999] = [latency.p50, latency.p99, latency.p999].map(show::micros);
+    format!("p50 {p50}, p99 {p99}, p99.9 {p999}")
+}
+
+fn latency(results: &RunResults) -> String {
     let untrusted = match &results.best_case {
         _ if results.trusted => String::new(),
         Some(best) if best.latency_us.p99 != Some(crate::results::Micros::Never) => {
@@ -170,7 +176,7 @@ fn latency(results: &RunResults) -> String {
         }
         _ => " (untrusted)".into(),
     };
-    format!("p50 {p50}, p99 {p99}, p99.9 {p999}{untrusted}")
+    percentiles(&results.latency_us) + &untrusted
 }
 
 fn availability(results: &RunResults) -> String {

@@ -18,6 +18,7 @@ fn a_green_run_in_the_terminal() {
 
         VALID · raft-kv · raft-kv, 5 nodes · loopback · seed 42
           linearizable over 60 000 operations under 4 faults; all 6 objectives met
+          649 of 60 000 operations (1.08 %) failed or got no answer; the others took p50 1.31 ms, p99 803 ms
 
         checks and objectives
           valid  linearizable                              60 000 operations in 31.0 ms
@@ -32,6 +33,7 @@ fn a_green_run_in_the_terminal() {
           operations    60 000: 59 351 ok, 380 fail, 269 info
           rate          1 500/s offered, 1 484/s achieved
           latency       p50 1.31 ms, p99 never, p99.9 never
+            answered    p50 1.31 ms, p99 803 ms, p99.9 981 ms
           availability  98.91 % answered, longest gap without an ok 1.31 s at 5.0 s
           elections     3
           errors        380 no-leader, 269 timeout
@@ -62,6 +64,8 @@ fn a_red_run_in_the_terminal() {
           objective missed: p90 latency never, wanted at most 50.0 ms
           objective missed: error share 17.01 %, wanted at most 10 %
           objective missed: recovery time 7.20 s, wanted at most 5.00 s
+          10 208 of 60 000 operations (17.01 %) failed or got no answer; the others took
+          p50 1.33 ms, p99 890 ms
 
         checks and objectives
           INVALID  linearizable                              60 000 operations in 31.0 ms
@@ -76,6 +80,7 @@ fn a_red_run_in_the_terminal() {
           operations    60 000: 49 792 ok, 6 130 fail, 4 078 info
           rate          1 500/s offered, 1 245/s achieved
           latency       p50 1.52 ms, p99 never, p99.9 never
+            answered    p50 1.33 ms, p99 890 ms, p99.9 989 ms
           availability  82.98 % answered, longest gap without an ok 7.20 s at 6.0 s
           elections     3
           errors        6 130 no-leader, 4 078 timeout
@@ -116,6 +121,8 @@ fn an_unknown_run_in_the_terminal() {
           no evidence that fault #2 (partition node) took effect
           latency and rate cannot be trusted: the load generator was late: p99 3.10 ms
           (the limit is 1.00 ms)
+          1 353 of 60 000 operations (2.25 %) failed or got no answer; the others took
+          p50 1.28 ms, p99 609 ms
 
         checks and objectives
           unknown  linearizable                                           60 000 operations in 31.0 ms
@@ -130,6 +137,7 @@ fn an_unknown_run_in_the_terminal() {
           operations    60 000: 58 647 ok, 822 fail, 531 info
           rate          1 500/s offered, 1 466/s achieved
           latency       p50 1.30 ms, p99 never, p99.9 never (untrusted)
+            answered    p50 1.28 ms, p99 609 ms, p99.9 960 ms
           availability  97.74 % answered, longest gap without an ok 1.90 s at 8.0 s
           elections     3
           errors        822 no-leader, 531 timeout
@@ -352,8 +360,10 @@ fn results_read_back_are_the_same() {
 
 #[test]
 fn the_released_type_gives_the_same_reports() {
-    let new = sample::red();
+    let mut new = sample::red();
     let old: report::Results = report::parse(&new.to_json()).unwrap();
+    // The released type cannot get new fields.
+    assert!(new.answered_latency_us.take().is_some());
     assert_eq!(serde_json::to_string_pretty(&old).unwrap() + "\n", new.to_json());
     assert!(report::html(&old) == new.to_html() && RunResults::from(old) == new);
 }

@@ -164,7 +164,9 @@ pub fn evaluate(rate: f64, _objectives: &[Objective], results: &RunResults) -> R
 
 fn outcome(results: &RunResults) -> RateOutcome {
     let invalid = (results.verdict == Verdict::Invalid).then(|| with_reason("invalid", results));
-    let missed = invalid.into_iter().chain(missed(results)).chain(falls_behind(results));
+    // A backlog is no sign of the system's limit if other work has taken its processors.
+    let backlog = falls_behind(results).filter(|_| results.outside_work.is_none());
+    let missed = invalid.into_iter().chain(missed(results)).chain(backlog);
     let missed: Vec<String> = missed.collect();
     if !missed.is_empty() {
         let client_notes = results.notes.iter().filter(|note| note.starts_with(TOO_FEW_CLIENTS)).cloned();

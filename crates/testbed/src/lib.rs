@@ -11,6 +11,7 @@
 //!   the run ends, panics or is killed.
 //! - [`DockerProject`]: the containers, volumes, networks and images of a run.
 //! - [`Footprint`]: a node's memory, open files, threads and CPU time.
+//! - [`ProcessorMeter`]: how a run shares the processors with other work.
 //! - [`User`]: the unprivileged user that nodes run as.
 //! - [`child`]: supervises a child `assize`.
 //! - [`flows`]: resets connections and delays packets in a container.
@@ -18,6 +19,7 @@
 
 pub mod child;
 mod compat;
+mod cpu_account;
 mod docker;
 mod error;
 mod evidence;
@@ -29,6 +31,7 @@ pub mod nftables;
 mod nodes;
 mod ports;
 mod process;
+mod processors;
 mod registry;
 mod relay;
 mod supervisor;
@@ -46,6 +49,7 @@ pub use fuse::fuse_mounts_in;
 pub use loopback::{Loopback, LoopbackOptions};
 pub use namespaces::Namespaces;
 pub use nodes::{Footprint, ProcessTreeMeter};
+pub use processors::{ProcessorMeter, ProcessorUse};
 pub use registry::{Guard, Registry, RunTag, SweepReport, claim};
 pub use relay::{Framing, Relay, Route};
 pub use sut::{Layout, LinkCounters, NodeAddress, NodeSpec, PortSpec};

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use base::NodeId;
 use rustix::process::Signal;
 
+use crate::cpu_account::CpuAccount;
 use crate::error::{Error, IoContext, Result};
 use crate::evidence::{Evidence, Exit};
 use crate::process::{self, Process};
@@ -48,8 +49,7 @@ struct NodeProcess {
     starts: u32,
     /// When the node's first process started. Older processes cannot belong to it, and are skipped.
     first_start: Option<u64>,
-    /// The last seen CPU time of each process, by pid and start time.
-    cpu_times: BTreeMap<(u32, u64), Duration>,
+    account: CpuAccount,
 }
 
 struct RunningProgram {
@@ -190,6 +190,11 @@ impl Nodes {
         self.find(node).iter().map(|process| process.pid).collect()
     }
 
+    /// The ids of all nodes' processes when their resources were last measured. It scans nothing.
+    pub fn sampled_process_ids(&self) -> Vec<u32> {
+        self.slots.values().flat_map(|slot| slot.account.process_ids()).collect()
+    }
+
     /// The node's own network namespace, if it has one.
     pub fn network(&self, node: NodeId) -> Option<crate::ClientNamespace> {
         Some(crate::ClientNamespace { fd: Some(Arc::clone(&self.networks.get(&node)?.0)) })
@@ -198,14 +203,13 @@ impl Nodes {
     /// The CPU time of all its processes so far.
     pub(crate) fn cpu(&mut self, node: NodeId) -> Duration {
         self.update_cpu_times(node);
-        self.slots.get(&node).map_or(Duration::ZERO, |slot| slot.cpu_times.values().sum())
+        self.slots.get(&node).map_or(Duration::ZERO, |slot| slot.account.cpu())
     }
 
-    /// Updates the CPU time used by the node's live processes.
     fn update_cpu_times(&mut self, node: NodeId) {
         let processes = self.find(node);
         let Some(slot) = self.slots.get_mut(&node) else { return };
-        processes.iter().for_each(|process| slot.update_cpu_times(process));
+        slot.account.update(&processes);
     }
 
     pub(crate) fn exit_status(&mut self, node: NodeId) -> Option<Exit> {
@@ -249,14 +253,13 @@ impl Nodes {
     /// Reaps the children that have ended.
     fn reap(&mut self, node: NodeId) {
         let Some(slot) = self.slots.get_mut(&node) else { return };
-        let mut ended = Vec::new();
         for running in slot.programs.iter_mut().filter(|running| running.exit.is_none()) {
             // Its CPU time is lost once it is reaped.
-            let process = Process::look(running.child.id()).filter(|process| !process.is_alive());
-            ended.extend(process.and_then(|process| Some(((process.pid, process.start), process.cpu()?))));
+            if let Some(zombie) = Process::look(running.child.id()).filter(|process| !process.is_alive()) {
+                slot.account.update(&[zombie]);
+            }
             running.exit = running.child.try_wait().ok().flatten().map(Exit::from);
         }
-        slot.cpu_times.extend(ended);
     }
 
     /// Signals every process of the node, including newly forked ones, until all are in a wanted
@@ -304,12 +307,6 @@ impl Nodes {
 impl NodeProcess {
     fn has_session(&self, session: u32) -> bool {
         self.programs.iter().any(|running| running.child.id() == session)
-    }
-
-    fn update_cpu_times(&mut self, process: &Process) {
-        if let Some(cpu) = process.cpu() {
-            self.cpu_times.insert((process.pid, process.start), cpu);
-        }
     }
 }
 

@@ -41,26 +41,6 @@ impl Process {
         Process::look(std::process::id())
     }
 
-    /// The user and system CPU time of all its threads, including exited ones. Works for a zombie
-    /// too.
-    pub fn cpu(&self) -> Option<Duration> {
-        let text = fs::read_to_string(format!("/proc/{}/stat", self.pid)).ok()?;
-        let ticks = parse_stat(self.pid, &text).filter(|now| now.start == self.start).and(parse_ticks(&text))?;
-        let counted = Duration::from_secs(1) * ticks / rustix::param::clock_ticks_per_second() as u32;
-        Some(counted.max(self.cpu_of_threads()))
-    }
-
-    /// The CPU time of the live threads in nanoseconds, if the kernel has scheduler statistics. The
-    /// process total has a resolution of 10 ms, too coarse for short runs.
-    fn cpu_of_threads(&self) -> Duration {
-        let Ok(threads) = fs::read_dir(format!("/proc/{}/task", self.pid)) else { return Duration::ZERO };
-        let nanos = threads.flatten().filter_map(|thread| {
-            let text = fs::read_to_string(thread.path().join("schedstat")).ok()?;
-            text.split_whitespace().next()?.parse::<u64>().ok()
-        });
-        Duration::from_nanos(nanos.sum())
-    }
-
     /// Whether it still executes, or could. A zombie does not.
     pub fn is_alive(&self) -> bool {
         !matches!(self.state, 'Z' | 'X')
@@ -169,14 +149,6 @@ fn parse_stat(pid: u32, text: &str) -> Option<Process> {
     })
 }
 
-/// User and system time in clock ticks: proc(5), fields 14 and 15. A process cannot reach 2^32 of
-/// them in a run.
-fn parse_ticks(text: &str) -> Option<u32> {
-    let (_, rest) = text.rsplit_once(')')?;
-    let mut fields = rest.split_whitespace().skip(11).map_while(|field| field.parse::<u32>().ok());
-    fields.next()?.checked_add(fields.next()?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -189,30 +161,6 @@ mod tests {
             Some(Process { pid: 7, thread: 7, state: 'T', parent: 1, session: 9, start: 4242 })
         );
         assert_eq!(parse_stat(7, "7 (cut"), None);
-    }
-
-    #[test]
-    fn processor_time_is_user_and_system() {
-        let text = "7 (a) S (b) T 1 7 9 0 -1 4194560 1 0 0 0 30 12 5 6 20 0 1 0 4242 0 0";
-        assert_eq!(parse_ticks(text), Some(42));
-        assert_eq!(parse_ticks("7 (cut) R 1 2"), None);
-        assert_eq!(parse_ticks(&text.replace(" 30 ", " 4294967295 ")), None);
-    }
-
-    #[test]
-    fn less_than_a_tick_of_processor_time_is_seen() {
-        if !std::path::Path::new("/proc/self/schedstat").exists() {
-            return;
-        }
-        let mut child = Command::new("sleep").arg("9").spawn().expect("sleep starts");
-        let cpu = || Process::look(child.id()).and_then(|process| process.cpu()).expect("it runs");
-        let began = Instant::now();
-        while cpu().is_zero() && began.elapsed() < Duration::from_secs(5) {
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        let seen = cpu();
-        child.kill().and_then(|()| child.wait()).expect("it ends");
-        assert!(!seen.is_zero() && seen.subsec_nanos() % 10_000_000 != 0, "{seen:?}");
     }
 
     #[test]

@@ -114,6 +114,11 @@ pub trait ResourceMeter {
 
     /// The size of a node's data folder. It is called after [`footprints`](Self::footprints).
     fn disk_bytes(&self, node: NodeId) -> Option<u64>;
+
+    /// The processes from which all others of the system descend; `None` if they run on other machines.
+    fn root_processes(&self) -> Option<Vec<u32>> {
+        None
+    }
 }
 
 /// Nodes that have a condition of readiness beside the system's own probe.

@@ -15,6 +15,7 @@ use report::{AgentsReport, Command, Fact, Finding, FindingKind, RunResults, Verd
 use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
 use self::lost_writes::LostWrites;
+use self::outside_work::EvaluatedObjective;
 use self::steps::StepStats;
 use crate::checking::evidence::credentials::{EXPIRY_HINT, FixedCredential};
 use crate::checking::evidence::{self, Evidence};
@@ -37,6 +38,7 @@ mod findings;
 mod lost_writes;
 mod mentions;
 mod node_metrics;
+mod outside_work;
 mod servers;
 mod service_names;
 mod steps;
@@ -245,7 +247,9 @@ impl StoredRun {
         let lost = LostWrites { lost_tasks, ..self.find_lost_writes() };
         let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), is_valid(&it.report.verdict))).collect();
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
-        results.objectives = self.objectives(&steps, &inputs);
+        let mut objectives = self.objectives(&steps, &inputs);
+        self.excuse_outside_work(&mut results, &mut objectives, &measured);
+        results.objectives = objectives.into_iter().map(|evaluated| evaluated.result.into()).collect();
         self.add_findings(&mut results, &lost, evidence.findings);
         results.findings.extend(checked.iter().flat_map(|model| self.undecided_model(model)));
         if let Some(finding) = self.unexplained_stop(check) {
@@ -318,11 +322,18 @@ impl StoredRun {
     }
 
     /// The objectives of the plan, then those of its steps.
-    fn objectives(&self, steps: &StepStats<'_>, inputs: &ObjectiveInputs) -> Vec<report::Objective> {
-        let plan_results = self.plan.objectives.iter().map(|objective| self.evaluate(objective, inputs));
-        let step_results = steps.evaluate(inputs, self.error_bar(), self.timed_history());
-        let step_results = step_results.into_iter().map(|it| self.unless_token_expired(self.unless_cut_short(it)));
-        plan_results.chain(step_results).map(report::Objective::from).collect()
+    fn objectives(&self, steps: &StepStats<'_>, inputs: &ObjectiveInputs) -> Vec<EvaluatedObjective> {
+        let of_plan = |objective: &measure::Objective| EvaluatedObjective {
+            objective: objective.clone(),
+            step: None,
+            result: self.evaluate(objective, inputs),
+        };
+        let of_step = |evaluated: EvaluatedObjective| EvaluatedObjective {
+            result: self.unless_token_expired(self.unless_cut_short(evaluated.result)),
+            ..evaluated
+        };
+        let of_steps = steps.evaluate(inputs, self.error_bar(), self.timed_history()).into_iter().map(of_step);
+        self.plan.objectives.iter().map(of_plan).chain(of_steps).collect()
     }
 
     /// A reason, if the online checker stopped the run and the offline checker disagrees.
@@ -551,10 +562,7 @@ impl StoredRun {
     /// Evaluates an objective. A performance objective that is missed while a node's disk was full
     /// is `unknown`. A full disk does not excuse anomalies or lost writes.
     fn evaluate(&self, objective: &measure::Objective, inputs: &ObjectiveInputs) -> measure::ObjectiveResult {
-        let span = self.span();
-        let all = self.timed_history().iter().chain(self.timed_history().never_sent.iter());
-        let measured = all.filter(|operation| operation.phase != Phase::Final && span.contains(operation.due));
-        let result = evidence::load::evaluate(objective, inputs, self.error_bar(), measured);
+        let result = evidence::load::evaluate(objective, inputs, self.error_bar(), self.due_in(self.span()));
         let is_safety = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
         let disk_was_full = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
         let result = match objective {

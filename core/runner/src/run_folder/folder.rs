@@ -3,6 +3,7 @@
 //! - `plan.toml` (as executed), `run.json` (what was run, on which machine) and `commit.json`;
 //! - `history/`, `faults.jsonl`, `events.jsonl` and `metrics.json`;
 //! - `footprints.jsonl`: memory, open files and disk of each node, once a second;
+//! - `processors.jsonl`: how the run has shared the processors with other work;
 //! - `agents.json`: the load by agent, if the run had load agents;
 //! - `cut-short.txt`: why the run did not finish, if a signal or an error ended it;
 //! - `has-secrets`: an empty file, if the nodes' logs and data may hold secrets;

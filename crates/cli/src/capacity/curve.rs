@@ -37,6 +37,9 @@ pub fn command(over: &Over, request: &CapacityRequest<'_>) -> Exit {
         let (search, outcome) = runner.search();
         let found = search.found();
         request.print_line(&format!("{:>11}  {}\n", "capacity", bracket(&found)));
+        if let Some(errors) = runner.errors(&search) {
+            request.print_line(&format!("{:>11}  {errors}\n", "errors"));
+        }
         exit = worse(exit, runner.exit(&search));
         points.push(CurvePoint { value, json: runner.json(&search, &found), found });
         if let Err(error) = outcome {

@@ -30,6 +30,12 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
     let show = |latency: Option<Latency>| latency.map_or("-".to_string(), |latency| latency.to_string());
     let shown = percentiles(&report.latency).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
     row("latency", shown.collect::<Vec<_>>().join("   "));
+    if results.answered_latency_us.is_some() {
+        let answered = percentiles(&report.latency.answered());
+        let shown = answered.into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
+        let share = report.latency.infinite() as f64 / report.latency.count() as f64;
+        row("answered", format!("{}   without {:.2} % errors", shown.collect::<Vec<_>>().join("   "), share * 100.0));
+    }
     let has_error_statuses = outcome.good() < report.counts.answered;
     if has_error_statuses || matches!(config.profile, Profile::Open(_)) {
         let shown = percentiles(&report.service).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
@@ -135,6 +141,7 @@ pub fn json(
         "error_share": outcome.error_share(),
         "answered": report.counts.answered,
         "latency_us": to_json(&report.latency),
+        "answered_latency_us": to_json(&report.latency.answered()),
         "service_us": to_json(&report.service),
         "statuses": outcome.statuses.iter().map(|(status, count)| (status.to_string(), *count)).collect::<std::collections::BTreeMap<_, _>>(),
         "errors": outcome.unanswered().map(|(kind, count)| (kind.to_string(), count)).collect::<std::collections::BTreeMap<_, _>>(),

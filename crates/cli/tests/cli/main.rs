@@ -36,6 +36,7 @@ mod explore;
 mod failover_search;
 mod fault_api;
 mod fault_table;
+mod figures;
 mod findings;
 mod fixtures;
 mod flaky_tests;

@@ -82,11 +82,15 @@ impl CompareGate {
                     (ObjectiveStatus::Missed, "it has become infinite".to_string())
                 }
                 Some(metric) => match self.evaluate(metric, row.runs()) {
-                    (ObjectiveStatus::Unknown, _) if is_late(row) || is_late(&table.rows[0]) => unknown(
-                        "the load generator was late in half of the runs: lower the rate, or use a quieter machine",
-                    ),
+                    (ObjectiveStatus::Unknown, _) if is_late(row) || is_late(&table.rows[0]) => {
+                        unknown("half of the runs are untrusted: lower the rate, or use a quieter machine")
+                    }
                     decided => decided,
                 },
+            };
+            let (standing, reason) = match row.more_errors() {
+                Some(errors) if standing != ObjectiveStatus::Missed => of_errors(table, row, &errors),
+                _ => (standing, reason),
             };
             GateResult { gate: self.text.clone(), row: row.name.clone(), standing, reason }
         };
@@ -116,6 +120,14 @@ impl CompareGate {
             let (half_width, gap) = ((high / low).ln() / 2.0, (ratio / self.tolerated).ln().abs());
             (ObjectiveStatus::Unknown, format!("{range}; {}", advice(runs, half_width / gap)))
         }
+    }
+}
+
+/// A row that fails more requests meets no gate, whatever the gate's metric shows.
+fn of_errors(table: &CompareTable, row: &CompareRow, errors: &str) -> (ObjectiveStatus, String) {
+    match table.method != CompareMethod::Elsewhere && row.always_has_more_errors(&table.rows[0]) {
+        true => (ObjectiveStatus::Missed, format!("it {errors}")),
+        false => (ObjectiveStatus::Unknown, format!("it {errors}, but these runs cannot tell whether it always does")),
     }
 }
 

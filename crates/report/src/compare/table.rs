@@ -3,8 +3,8 @@
 use measure::{Paired, Unpaired};
 use serde::Serialize;
 
-use super::{CompareGate, GateResult, METRICS, MetricSpec, PlanSummary, RatioEstimate};
-use crate::results::{ObjectiveStatus, RunResults};
+use super::{ANSWERED_P99, CompareGate, GateResult, METRICS, MetricSpec, PlanSummary, RatioEstimate, errors};
+use crate::results::{Micros, ObjectiveStatus, RunResults};
 
 /// Plans, or values of one setting, a row each. Every metric is compared with that of the first
 /// row.
@@ -54,16 +54,17 @@ pub struct CompareRow {
 pub struct CompareMetric {
     /// Its name.
     pub name: &'static str,
-    /// Its unit: `/s`, `us`, or empty.
+    /// Its unit: `/s`, `us`, `share`, or empty.
     pub unit: &'static str,
     /// Whether higher values are better.
     pub more_is_better: bool,
     /// The value of each run; `null` if it is missing or infinite.
     pub runs: Vec<Option<f64>>,
-    /// The median. It may be infinite (`null` in JSON), and is `None` if a run has no value.
+    /// The median. It may be infinite (`null` in JSON), and is `None` if a run has no value. For
+    /// errors it is their share in all runs.
     pub median: Option<f64>,
-    /// The estimated ratio to the first row's metric. `null` in the first row, and if a value is
-    /// missing.
+    /// The estimated ratio to the first row's metric. `null` in the first row, if a value is
+    /// missing, and if it is better while the row fails more requests.
     pub found: Option<RatioEstimate>,
 }
 
@@ -96,16 +97,23 @@ impl RatioEstimate {
 impl CompareTable {
     /// Compares each row with the first one.
     pub fn from_results(over: &str, method: CompareMethod, rows: &[(String, Vec<RunResults>)]) -> CompareTable {
-        let measured =
-            |spec: &&MetricSpec| rows.iter().flat_map(|(_, runs)| runs).any(|run| (spec.value)(run).is_some());
-        let specs: Vec<&MetricSpec> = METRICS.iter().filter(measured).collect();
+        let all_runs = || rows.iter().flat_map(|(_, runs)| runs);
+        let is_measured = |spec: &&MetricSpec| all_runs().any(|run| (spec.value)(run).is_some());
+        let mut specs: Vec<&MetricSpec> = METRICS.iter().filter(is_measured).collect();
+        if all_runs().any(|run| run.latency_us.p99 == Some(Micros::Never) && run.answered_latency_us.is_some()) {
+            specs.push(&ANSWERED_P99);
+        }
+        let has_errors = all_runs().any(|run| run.operations.unanswered() > 0);
         let row = |(nth, (name, runs)): (usize, &(String, Vec<RunResults>))| {
             let first = rows.first().filter(|_| nth > 0).map(|(_, runs)| runs.as_slice());
-            CompareRow {
-                name: name.clone(),
-                side: PlanSummary::new(&runs.iter().collect::<Vec<_>>()),
-                figures: specs.iter().map(|spec| CompareMetric::new(spec, method, first, runs)).collect(),
+            let mut figures = Vec::from_iter(specs.iter().map(|spec| CompareMetric::new(spec, method, first, runs)));
+            if first.is_some_and(|first| errors::fails_more(runs, first)) {
+                for CompareMetric { found, more_is_better, .. } in &mut figures {
+                    found.take_if(|found| found.difference(*more_is_better) == Difference::Better);
+                }
             }
+            figures.extend(has_errors.then(|| errors::metric(first, runs)));
+            CompareRow { name: name.clone(), side: PlanSummary::new(&runs.iter().collect::<Vec<_>>()), figures }
         };
         CompareTable {
             over: over.to_string(),
@@ -174,7 +182,7 @@ impl CompareMetric {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::{Micros, Rate, Verdict};
+    use crate::results::{Rate, Verdict};
 
     fn row(name: &str, rates: &[f64]) -> (String, Vec<RunResults>) {
         let run = |&rate: &f64| {

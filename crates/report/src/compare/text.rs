@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use super::errors::SHARE;
 use super::{CompareMethod, CompareMetric, CompareRow, CompareTable, Difference, GateResult, PlanSummary};
 use crate::results::RunResults;
 use crate::show;
@@ -92,9 +93,8 @@ impl CompareRow {
 impl RunResults {
     /// The run in one line: `valid, 5 120/s, p50 10.4 ms, p99 31.5 ms`.
     pub fn summary_line(&self) -> String {
-        let [p50, p99] = [self.latency_us.p50, self.latency_us.p99].map(show::micros);
         let untrusted = if self.trusted { "" } else { " (untrusted)" };
-        format!("{}, {}, p50 {p50}, p99 {p99}{untrusted}", self.verdict.name(), show::rate(self.rate.achieved))
+        format!("{}, {}, {}{untrusted}", self.verdict.name(), show::rate(self.rate.achieved), self.latency_line())
     }
 }
 
@@ -122,6 +122,7 @@ pub(super) fn quantity(value: f64, unit: &str) -> String {
         _ if value.is_infinite() => "never".into(),
         "us" => show::seconds(value / 1e6),
         "/s" => show::rate(value),
+        SHARE => show::error_share(value),
         _ => format!("{value:.3}{unit}"),
     }
 }
@@ -129,6 +130,9 @@ pub(super) fn quantity(value: f64, unit: &str) -> String {
 pub(super) fn difference(metric: &CompareMetric) -> String {
     let Some(estimate) = &metric.found else { return String::new() };
     match estimate.difference(metric.more_is_better) {
+        // The ratio to a share of 0 says nothing.
+        Difference::Better if metric.unit == SHARE => "better".into(),
+        Difference::Worse if metric.unit == SHARE => "worse".into(),
         Difference::Better => format!("× {} better", ratio(estimate.ratio)),
         Difference::Worse => format!("× {} worse", ratio(estimate.ratio)),
         Difference::Below(share) => format!("same ± {:.0} %", (share * 100.0).ceil()),
@@ -151,7 +155,7 @@ fn ratio(ratio: f64) -> String {
     format!("{ratio:.decimals$}")
 }
 
-/// Warnings about the runs of a row: not valid, skipped faults, or a late load generator.
+/// Warnings about the runs of a row: not valid, more errors, skipped faults, or untrusted figures.
 pub(super) fn warnings(row: &CompareRow) -> Vec<String> {
     let (name, runs) = (row_label(&row.name), row.runs());
     let PlanSummary { valid, broken, left_out, untrusted, .. } = &row.side;
@@ -162,9 +166,12 @@ pub(super) fn warnings(row: &CompareRow) -> Vec<String> {
         ));
         lines.extend(broken.iter().map(|run| format!("  {}", show::printable(run))));
     }
+    lines.extend(row.more_errors().map(|errors| format!("{name} {errors}, so it is better in nothing")));
     lines.extend(left_out.iter().map(|fault| format!("{name}: {}", show::printable(fault))));
     if *untrusted > 0 {
-        lines.push(format!("{name} is untrusted in {untrusted} of {runs} runs: the load generator was late"));
+        lines.push(format!(
+            "{name} is untrusted in {untrusted} of {runs} runs: the load generator was late, or the machine busy"
+        ));
     }
     lines
 }

@@ -67,8 +67,8 @@ impl RunResults {
             _ => "Undecided".into(),
         };
         let class = ["good", "bad", "warning"][usize::from(self.exit_code.min(2))];
-        let content =
-            html::list("reasons", html::items(&self.reasons)) + lateness_warning(self) + sections::key_metrics(self);
+        let lines = Vec::from_iter(self.reasons.iter().cloned().chain(show::errors(self)));
+        let content = html::list("reasons", html::items(&lines)) + lateness_warning(self) + sections::key_metrics(self);
         let header = html::header(class, "assize", &[&self.name, &self.started], &headline, content);
         let objectives = (!self.objectives.is_empty()).then_some(sections::objectives as fn(&RunResults) -> Markup);
         let sections = [
@@ -91,7 +91,8 @@ fn header(results: &RunResults) -> Markup {
 fn verdict_header(results: &RunResults) -> Markup {
     // The warning about a late load generator has a box of its own.
     let reasons = results.reasons.iter().filter(|reason| !show::is_lateness_warning(results, reason)).cloned();
-    let mut lines = show::success(results).into_iter().chain(reasons).chain(skipped::describe(&results.left_out));
+    let remarks = show::errors(results).into_iter().chain(skipped::describe(&results.left_out));
+    let mut lines = show::success(results).into_iter().chain(reasons).chain(remarks);
     let lead = lines
         .next()
         .map(|lead| markup!("<p class=\"lead\">{}</p>\n", html::prose(&capitalize(&lead))))
@@ -117,6 +118,12 @@ fn lateness_warning(results: &RunResults) -> Markup {
     let reason = capitalize(&results.untrusted_because);
     if results.cut_short || !results.load_agents.missing_load().is_empty() {
         return markup!("<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}.</p>\n", reason);
+    }
+    if results.outside_work.is_some() {
+        return markup!(
+            "<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}. Stop that work.</p>\n",
+            reason
+        );
     }
     let best = results.best_case.as_ref().filter(|best| best.latency_us.p99 != Some(crate::results::Micros::Never));
     let best = best.map(|best| [best.latency_us.p50, best.latency_us.p99].map(show::micros));

@@ -20,17 +20,19 @@ pub(super) fn key_metrics(results: &RunResults) -> Markup {
     let has_history = results.longest_gap.is_some() || results.checks.iter().any(|check| check.operations > 0);
     let gap = if has_history { format!("longest gap {}", no_break(&gap)) } else { String::new() };
     let asked = format!("of {} offered", show::rate(results.rate.asked));
-    let note = |latency| match (latency, results.trusted) {
+    let answered = results.answered_latency_us.unwrap_or_default();
+    let note = |latency, answered: Option<Micros>| match (latency, results.trusted) {
         (_, false) => "untrusted".to_string(),
-        (Some(Micros::Never), true) => "too many without answer".to_string(),
+        (Some(Micros::Never), true) if answered.is_none() => "too many without answer".to_string(),
+        (Some(Micros::Never), true) => format!("answered: {}", no_break(&show::micros(answered))),
         _ => String::new(),
     };
     let mut metrics = vec![
         ("Operations", show_count(results.operations.total()), format!("{} ok", show_count(results.operations.ok))),
         ("Rate", show::rate(results.rate.achieved), asked),
-        ("p50", show::micros(latency.p50), note(latency.p50)),
-        ("p99", show::micros(latency.p99), note(latency.p99)),
-        ("p99.9", show::micros(latency.p999), note(latency.p999)),
+        ("p50", show::micros(latency.p50), note(latency.p50, answered.p50)),
+        ("p99", show::micros(latency.p99), note(latency.p99, answered.p99)),
+        ("p99.9", show::micros(latency.p999), note(latency.p999, answered.p999)),
         ("Availability", show::percent(results.availability), gap),
     ];
     if results.elections > 0 {
@@ -156,11 +158,11 @@ fn steps(results: &RunResults) -> Markup {
         let cells: Vec<String> = counts.iter().copied().map(show_count).chain(show::percentiles(latency)).collect();
         html::number_row(name, &cells)
     };
-    let step = |step: &Step| row(&format!("{}: {}", step.scenario, step.name), &step.counts(), &step.latency_us);
+    let step = |(name, step): (String, &Step)| row(&name, &step.counts(), &step.latency_us);
     let scenario = |it: &Scenario| row(&it.name, &[it.begun, it.completed], &it.duration_us);
     markup!(
         "<h3>Steps</h3>{}<h3>Scenarios, with all pauses</h3>{}",
-        html::table("numbers", &show::STEP_COLUMNS, results.steps.iter().map(step).collect()),
+        html::table("numbers", &show::STEP_COLUMNS, results.step_rows().map(step).collect()),
         html::table("numbers", &show::SCENARIO_COLUMNS, results.scenarios.iter().map(scenario).collect())
     )
 }
@@ -233,8 +235,9 @@ pub(super) fn method(results: &RunResults) -> Markup {
     let definitions = markup!(
         "<li>Latency counts from when an operation was due, not from when it was sent; without an answer it is \
          infinite and counts in every percentile.</li><li>Recovery time counts from a fault's start until goodput is \
-         at least 90 % and p99 at most twice of the 2 s before it, for 2 s. Faults that overlap, or begin before the \
-         recovery from another, share one.</li><li>The longest gap is the longest time without an <i>ok</i> while \
+         at least 90 % and p99 at most twice of the 2 s before it, for 2 s, after its last outage. Faults that \
+         overlap, or begin before the recovery from another, share one.</li>\
+         <li>The longest gap is the longest time without an <i>ok</i> while \
          operations were due.</li><li>The load generator's own lateness was {} at the 99th percentile; above \
          a tenth of the reported latency a run is untrusted.</li>",
         show::micros(results.lateness_us.p99)

@@ -34,8 +34,11 @@ pub(super) fn spectrum(results: &RunResults) -> Markup {
     let row = |name: &str, l: &LatencyUs| {
         html::number_row(name, &[l.p50, l.p90, l.p99, l.p999, l.max, l.mean].map(show::micros))
     };
-    let rows =
-        row("from when it was due", &results.latency_us) + row("answered, from when it was sent", &results.service_us);
+    let mut rows = row("from when it was due", &results.latency_us);
+    if let Some(answered) = &results.answered_latency_us {
+        rows += row("answered, from when it was due", answered);
+    }
+    rows += row("answered, from when it was sent", &results.service_us);
     let table = html::table("numbers", &["", "p50", "p90", "p99", "p99.9", "max", "mean"], rows);
     html::section("spectrum", "Latency spectrum", chart + table)
 }

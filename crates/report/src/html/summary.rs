@@ -35,6 +35,7 @@ impl Finding {
 
 fn verdict(results: &RunResults) -> Markup {
     let mut lines = results.reasons.clone();
+    lines.extend(show::errors(results));
     lines.extend(skipped::describe(&results.left_out));
     let headline = html::paragraph("lead", &capitalize(&show::verdict(results)));
     html::section("verdict", "Verdict", headline + html::list("reasons", html::items(&lines)))

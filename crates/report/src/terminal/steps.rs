@@ -15,8 +15,7 @@ pub(super) fn steps(page: &mut Page, results: &RunResults) {
     page.heading("steps");
     let mut table = Table::for_numbers(&show::STEP_COLUMNS);
     for scenario in &results.scenarios {
-        for step in results.steps.iter().filter(|step| step.scenario == scenario.name) {
-            let name = format!("{}: {}", step.scenario, step.name);
+        for (name, step) in results.step_rows().filter(|(_, step)| step.scenario == scenario.name) {
             let [asked, refused, errors, unexpected] = step.counts().map(show_count);
             let [p50, p90, p99, max] = show::percentiles(&step.latency_us);
             table.row([

@@ -8,6 +8,7 @@ use std::time::Duration;
 use base::NodeId;
 
 use super::Nodes;
+use crate::cpu_account::CpuAccount;
 use crate::process::{self, Process};
 use crate::registry::{NODE_VARIABLE, RUN_VARIABLE};
 
@@ -37,8 +38,8 @@ impl Nodes {
         let found = self.find_all();
         let footprints = found.into_iter().map(|(node, processes)| {
             let slot = self.slots.get_mut(&node).expect("only nodes with a slot are found");
-            processes.iter().for_each(|process| slot.update_cpu_times(process));
-            Footprint::from_processes(node, slot.starts, &processes, slot.cpu_times.values().sum())
+            slot.account.update(&processes);
+            Footprint::from_processes(node, slot.starts, &processes, slot.account.cpu())
         });
         footprints.collect()
     }
@@ -101,23 +102,25 @@ impl Nodes {
 /// Measures a node whose processes another program has started, such as a container engine.
 #[derive(Debug, Default)]
 pub struct ProcessTreeMeter {
-    /// The last seen CPU time of each process, by pid and start time.
-    cpu_times: BTreeMap<(u32, u64), Duration>,
+    /// `None` until it has seen a process.
+    account: Option<CpuAccount>,
 }
 
 impl ProcessTreeMeter {
     /// The usage of these processes and their descendants; `None` if none of them lives.
     pub fn footprint(&mut self, node: NodeId, starts: u32, roots: &[u32]) -> Option<Footprint> {
         let processes = process::find(|process| roots.contains(&process.pid));
-        self.cpu_times
-            .extend(processes.iter().filter_map(|process| Some(((process.pid, process.start), process.cpu()?))));
-        let cpu = self.cpu().filter(|_| !processes.is_empty())?;
-        Some(Footprint::from_processes(node, starts, &processes, cpu))
+        if processes.is_empty() {
+            return None;
+        }
+        let account = self.account.get_or_insert_default();
+        account.update(&processes);
+        Some(Footprint::from_processes(node, starts, &processes, account.cpu()))
     }
 
     /// The CPU time of all processes that it has seen, if there were any.
     pub fn cpu(&self) -> Option<Duration> {
-        (!self.cpu_times.is_empty()).then(|| self.cpu_times.values().sum())
+        self.account.as_ref().map(CpuAccount::cpu)
     }
 }
 

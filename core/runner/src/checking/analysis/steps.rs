@@ -11,6 +11,7 @@ use report::{RunResults, Scenario, Step};
 use workload::StepName;
 use workload::scenario::{FIRST_MARK, LAST_MARK, Sessions};
 
+use super::outside_work::EvaluatedObjective;
 use crate::checking::evidence::load;
 
 /// The statistics of a plan's steps. Audit steps do not count as load.
@@ -69,6 +70,9 @@ impl<'a> StepStats<'a> {
             Step::measured(scenario, step, metrics)
         };
         results.steps = self.steps.iter().map(step).collect();
+        let answered =
+            results.steps.iter().zip(self.steps.values()).filter_map(|(step, it)| step.answered(&it.latency));
+        results.answered_steps = answered.collect();
         results.scenarios = self.scenarios.iter().map(|(name, metrics)| Scenario::measured(name, metrics)).collect();
     }
 
@@ -78,7 +82,7 @@ impl<'a> StepStats<'a> {
         inputs: &ObjectiveInputs<'_>,
         error_bar: Option<&ErrorBar>,
         history: &History,
-    ) -> Vec<ObjectiveResult> {
+    ) -> Vec<EvaluatedObjective> {
         let evaluate_step = |(name, key): (&StepName, u32)| {
             let latency = self.steps.get(&key).map(|step| step.latency.clone()).unwrap_or_default();
             let measured = Measurement { latency, ..inputs.measured.clone() };
@@ -88,7 +92,8 @@ impl<'a> StepStats<'a> {
                 let all = history.iter().chain(history.never_sent.iter());
                 let operations = all.filter(|operation| operation.phase == Phase::Load && operation.request.key == key);
                 let result = load::evaluate(&objective, &inputs, error_bar, operations);
-                ObjectiveResult { name: format!("{} of `{}: {}`", result.name, name.scenario, name.step), ..result }
+                let name = format!("{} of `{}: {}`", result.name, name.scenario, name.step);
+                EvaluatedObjective { objective, step: Some(key), result: ObjectiveResult { name, ..result } }
             };
             name.objectives.iter().map(evaluate).collect::<Vec<_>>()
         };

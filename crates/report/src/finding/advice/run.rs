@@ -282,7 +282,8 @@ pub(super) const ADVICE: &[Advice] = &[
     },
     Advice {
         kinds: &[ObjectiveUndecided],
-        causes: "The load generator was late because the machine is busy, or the run is too short for this figure.",
+        causes: "Other work on the machine has delayed the system or the load generator, or the run is too short for \
+                 this figure.",
         next: "Stop other work on the machine, or lower the rate. For a high percentile or a trend, run longer.",
     },
     Advice {
