@@ -169,12 +169,12 @@ impl CallAim {
 }
 
 impl fmt::Display for CallAim {
-    /// ``lost-reply of calls that match `COMMIT` (at most 1)``.
+    /// What follows the name of its kind: ``of calls that match `COMMIT` (at most 1)``.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.effect {
-            CallEffect::Reset => f.write_str("reset before")?,
-            CallEffect::Delay(delay) => write!(f, "delay {} of", show_duration(delay))?,
-            CallEffect::LostReply => f.write_str("lost-reply of")?,
+            CallEffect::Reset => f.write_str("before")?,
+            CallEffect::Delay(delay) => write!(f, "{} of", show_duration(delay))?,
+            CallEffect::LostReply => f.write_str("of")?,
         }
         if self.share < 1.0 {
             write!(f, " {:.0} % of", self.share * 100.0)?;

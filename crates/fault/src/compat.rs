@@ -228,6 +228,10 @@ impl FaultEffect for SpecCarrier {
         self.0.effect.actions(context)
     }
 
+    fn options(&self) -> String {
+        self.0.effect.options()
+    }
+
     fn mechanism(&self) -> Option<&dyn Any> {
         self.0.effect.mechanism()
     }

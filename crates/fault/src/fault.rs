@@ -45,6 +45,11 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
         compat::to_actions(&self.changes(context))
     }
 
+    /// Its options in words, without the kind's name: `20 %`. Summaries of failures quote them.
+    fn options(&self) -> String {
+        String::new()
+    }
+
     /// Set if its actions are not enough, and a mechanism of the backend must inject it. The
     /// mechanism recognises the value by its type, and finds the fault's options in it.
     fn mechanism(&self) -> Option<&dyn Any> {

@@ -12,7 +12,7 @@ use plan::{Scalar, Table};
 use crate::action::FaultAction;
 use crate::call::{CallAim, CallEffect};
 use crate::fault::{FaultContext, FaultEffect};
-use crate::kinds::http_error::HttpError;
+use crate::kinds::http_error::{ErrorTiming, HttpError};
 use crate::link::{Delivery, LinkFaults};
 use crate::packet::PacketShaper;
 use crate::registry::FaultKind;
@@ -67,7 +67,8 @@ pub struct FlowFault {
     pub port: Option<String>,
     /// The other ends, and their name in the plan. `None` means all.
     from: Option<(String, Vec<Host>)>,
-    description: String,
+    name: String,
+    options: String,
     http_error: Option<HttpError>,
     aim: Option<CallAim>,
 }
@@ -79,17 +80,17 @@ impl FlowFault {
             || [crate::RESET.name, crate::LOST_REPLY.name, crate::HTTP_ERROR.name].contains(&kind)
     }
 
-    pub(crate) fn on_all_links(effect: FlowEffect, description: String) -> Arc<dyn FaultEffect> {
-        Arc::new(FlowFault { effect, port: None, from: None, description, http_error: None, aim: None })
+    pub(crate) fn on_all_links(effect: FlowEffect, name: &str, options: String) -> Arc<dyn FaultEffect> {
+        Arc::new(FlowFault { effect, port: None, from: None, name: name.into(), options, http_error: None, aim: None })
     }
 
     pub(crate) fn from_http_error(error: HttpError) -> FlowFault {
-        let description = error.to_string();
         FlowFault {
             effect: FlowEffect::HttpError,
             port: None,
             from: None,
-            description,
+            name: crate::HTTP_ERROR.name.into(),
+            options: error.to_string(),
             http_error: Some(error),
             aim: None,
         }
@@ -97,7 +98,33 @@ impl FlowFault {
 
     pub(crate) fn from_aim(aim: CallAim) -> FlowFault {
         let effect = FlowEffect::Call(aim.effect);
-        FlowFault { effect, port: None, from: None, description: aim.to_string(), http_error: None, aim: Some(aim) }
+        let kind = match aim.effect {
+            CallEffect::Reset => &crate::RESET,
+            CallEffect::Delay(_) => &crate::DELAY,
+            CallEffect::LostReply => &crate::LOST_REPLY,
+        };
+        let options = aim.to_string();
+        FlowFault { effect, port: None, from: None, name: kind.name.into(), options, http_error: None, aim: Some(aim) }
+    }
+
+    /// The name of its kind, or the description that [`FlowFault::with_effect`] has given it.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// What the plan calls the other ends; `None` for all.
+    pub fn caller(&self) -> Option<&str> {
+        self.from.as_ref().map(|(name, _)| name.as_str())
+    }
+
+    /// The status that an `http-error` injects.
+    pub fn http_status(&self) -> Option<u16> {
+        self.http_error.as_ref().map(|error| error.status)
+    }
+
+    /// Whether it is an `http-error` that lets the server handle the request first.
+    pub fn replaces_responses(&self) -> bool {
+        self.http_error.as_ref().is_some_and(|error| error.when == ErrorTiming::After)
     }
 
     /// Whether the clients are among the other ends.
@@ -114,7 +141,7 @@ impl FlowFault {
 
     /// Another fault of the same flows.
     pub fn with_effect(&self, effect: FlowEffect, description: String) -> FlowFault {
-        FlowFault { effect, description, http_error: None, aim: None, ..self.clone() }
+        FlowFault { effect, name: description, options: String::new(), http_error: None, aim: None, ..self.clone() }
     }
 
     /// Limits a fault to the flows that its entry names with `from` and `port`, if it has either.
@@ -145,8 +172,8 @@ impl FlowFault {
         };
         let http_error = all_flows.and_then(|it| it.http_error.clone());
         let aim = all_flows.and_then(|it| it.aim.clone());
-        let description = all_flows.map_or(whole.to_string().replace(" isolate", ""), |it| it.description.clone());
-        Some(Arc::new(FlowFault { effect, port, from, description, http_error, aim }))
+        let name = all_flows.map_or(kind.name, FlowFault::name).to_string();
+        Some(Arc::new(FlowFault { effect, port, from, name, options: whole.options(), http_error, aim }))
     }
 
     /// The flow of one target among `nodes`. `None` if `port_named` does not know the port.
@@ -193,6 +220,10 @@ impl FaultEffect for FlowFault {
         context.mechanism_actions()
     }
 
+    fn options(&self) -> String {
+        self.options.clone()
+    }
+
     fn mechanism(&self) -> Option<&dyn Any> {
         Some(self)
     }
@@ -201,9 +232,13 @@ impl FaultEffect for FlowFault {
 impl fmt::Display for FlowFault {
     /// The target follows: `loss 20 % from app to port 5432 of`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.from {
-            Some((name, _)) => write!(f, "{} from {name} to", self.description)?,
-            None => write!(f, "{} at", self.description)?,
+        f.write_str(&self.name)?;
+        if !self.options.is_empty() {
+            write!(f, " {}", self.options)?;
+        }
+        match self.caller() {
+            Some(name) => write!(f, " from {name} to")?,
+            None => f.write_str(" at")?,
         }
         self.port.iter().try_for_each(|port| write!(f, " port {port} of"))
     }

@@ -219,6 +219,10 @@ pub struct TriggerHit {
     pub before: bool,
     /// The event in words: ``after n1's rename `dump` ``.
     pub text: String,
+    /// The same without the timing and the node: ``rename `dump` ``.
+    pub event: String,
+    /// Whether it is a call that a client has made to `node`, and not an event of that node.
+    pub is_of_client: bool,
 }
 
 /// The caller and the callee of a call.
@@ -277,19 +281,16 @@ impl ArmedTriggers {
         context: &str,
     ) -> Option<TriggerHit> {
         // The ellipsis lets the redactor find a token that is cut before it is known.
-        let describe =
-            || format!("{node}'s {} `{}`", event.name(), base::text::shortened(subject, MAX_SUBJECT_CHARACTERS));
-        self.count(node, |trigger| trigger.matches(node, event, subject, context), describe)
+        let describe = || format!("{} `{}`", event.name(), base::text::shortened(subject, MAX_SUBJECT_CHARACTERS));
+        self.count(node, false, |trigger| trigger.matches(node, event, subject, context), describe)
     }
 
     /// As [`observe`](Self::observe), for a call that is about to leave, or else for its reply.
     pub fn observe_call(&mut self, ends: CallEnds, name: &str, is_before: bool) -> Option<TriggerHit> {
-        let describe = || match ends.from {
-            Some(from) => format!("{from}'s call `{name}` to {}", ends.to),
-            None => format!("a client's call `{name}` to {}", ends.to),
-        };
+        let describe = || format!("call `{name}` to {}", ends.to);
         self.count(
             ends.event_node(),
+            ends.from.is_none(),
             |trigger| trigger.before == is_before && trigger.matches_call(ends, name),
             describe,
         )
@@ -298,6 +299,7 @@ impl ArmedTriggers {
     fn count(
         &mut self,
         node: NodeId,
+        is_of_client: bool,
         matches: impl Fn(&Trigger) -> bool,
         describe: impl Fn() -> String,
     ) -> Option<TriggerHit> {
@@ -305,8 +307,10 @@ impl ArmedTriggers {
         for (id, trigger, seen) in self.waiting.iter_mut().filter(|(_, trigger, _)| matches(trigger)) {
             *seen = seen.saturating_add(1);
             if *seen >= trigger.nth && hit.is_none() {
-                let text = format!("{} {}", trigger.timing(), describe());
-                hit = Some(TriggerHit { id: *id, node, before: trigger.before, text });
+                let event = describe();
+                let owner = if is_of_client { "a client".into() } else { node.to_string() };
+                let text = format!("{} {owner}'s {event}", trigger.timing());
+                hit = Some(TriggerHit { id: *id, node, before: trigger.before, text, event, is_of_client });
             }
         }
         hit.inspect(|hit| self.disarm(hit.id))

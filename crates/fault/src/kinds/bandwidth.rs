@@ -49,11 +49,15 @@ impl FaultEffect for BandwidthLimit {
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.packet_actions(PacketRule { bandwidth: Some(self.bandwidth), queue: self.queue, ..PacketRule::CLEAR })
     }
+
+    fn options(&self) -> String {
+        self.bandwidth.to_string()
+    }
 }
 
 impl fmt::Display for BandwidthLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "bandwidth {}", self.bandwidth)
+        write!(f, "bandwidth {}", self.options())
     }
 }
 

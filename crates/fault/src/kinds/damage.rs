@@ -89,6 +89,10 @@ impl FaultEffect for FileDamage {
     fn damages_file(&self) -> Option<&FileDamage> {
         Some(self)
     }
+
+    fn options(&self) -> String {
+        self.file.clone().unwrap_or_default()
+    }
 }
 
 impl fmt::Display for FileDamage {

@@ -53,11 +53,15 @@ impl FaultEffect for Delay {
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.link_actions(LinkRule { delay: self.delay, jitter: self.jitter, ..LinkRule::CLEAR })
     }
+
+    fn options(&self) -> String {
+        let delay = show_duration(self.delay);
+        if self.jitter.is_zero() { delay } else { format!("{delay} ± {}", show_duration(self.jitter)) }
+    }
 }
 
 impl fmt::Display for Delay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "delay {}", show_duration(self.delay))?;
-        if self.jitter.is_zero() { Ok(()) } else { write!(f, " ± {}", show_duration(self.jitter)) }
+        write!(f, "delay {}", self.options())
     }
 }

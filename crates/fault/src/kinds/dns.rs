@@ -108,11 +108,15 @@ impl FaultEffect for DnsAnswer {
     fn mechanism(&self) -> Option<&dyn Any> {
         Some(self)
     }
+
+    fn options(&self) -> String {
+        self.name().into()
+    }
 }
 
 impl fmt::Display for DnsAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "dns {}", self.name())
+        write!(f, "dns {}", self.options())
     }
 }
 

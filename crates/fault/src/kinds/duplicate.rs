@@ -40,10 +40,14 @@ impl FaultEffect for Duplicate {
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.packet_actions(PacketRule { duplicate: self.share, ..PacketRule::CLEAR })
     }
+
+    fn options(&self) -> String {
+        format!("{:.0} %", self.share * 100.0)
+    }
 }
 
 impl fmt::Display for Duplicate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "duplicate {:.0} %", self.share * 100.0)
+        write!(f, "duplicate {}", self.options())
     }
 }

@@ -70,11 +70,15 @@ impl FaultEffect for Flaky {
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.link_actions(LinkRule { loss: self.loss, delay: self.delay, jitter: self.jitter, ..LinkRule::CLEAR })
     }
+
+    fn options(&self) -> String {
+        let options = format!("{:.0} %, {}", self.loss * 100.0, show_duration(self.delay));
+        if self.jitter.is_zero() { options } else { format!("{options} ± {}", show_duration(self.jitter)) }
+    }
 }
 
 impl fmt::Display for Flaky {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "flaky {:.0} %, {}", self.loss * 100.0, show_duration(self.delay))?;
-        if self.jitter.is_zero() { Ok(()) } else { write!(f, " ± {}", show_duration(self.jitter)) }
+        write!(f, "flaky {}", self.options())
     }
 }

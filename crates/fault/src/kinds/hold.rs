@@ -113,14 +113,18 @@ impl FaultEffect for Hold {
     fn mechanism(&self) -> Option<&dyn Any> {
         Some(self)
     }
+
+    fn options(&self) -> String {
+        const MAX_NAMES: usize = 16;
+        if self.functions.len() > MAX_NAMES {
+            return format!("at {} functions", self.functions.len());
+        }
+        format!("at {}", self.functions.join(", "))
+    }
 }
 
 impl fmt::Display for Hold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const MAX_NAMES: usize = 16;
-        if self.functions.len() > MAX_NAMES {
-            return write!(f, "hold at {} functions on", self.functions.len());
-        }
-        write!(f, "hold at {} on", self.functions.join(", "))
+        write!(f, "hold {} on", self.options())
     }
 }

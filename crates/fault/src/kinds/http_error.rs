@@ -125,10 +125,10 @@ impl HttpError {
 }
 
 impl fmt::Display for HttpError {
-    /// `http-error 503 after 20 % of POST /charges requests (at most 1)`.
+    /// `503 after 20 % of POST /charges requests (at most 1)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let timing = if self.when == ErrorTiming::After { "after" } else { "for" };
-        write!(f, "http-error {} {timing} {:.0} % of ", self.status, self.share * 100.0)?;
+        write!(f, "{} {timing} {:.0} % of ", self.status, self.share * 100.0)?;
         self.method.iter().chain(&self.path).try_for_each(|word| write!(f, "{word} "))?;
         f.write_str("requests")?;
         self.limit.iter().try_for_each(|limit| write!(f, " (at most {limit})"))

@@ -45,10 +45,14 @@ impl FaultEffect for Loss {
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.link_actions(LinkRule { loss: self.share, ..LinkRule::CLEAR })
     }
+
+    fn options(&self) -> String {
+        format!("{:.0} %", self.share * 100.0)
+    }
 }
 
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "loss {:.0} %", self.share * 100.0)
+        write!(f, "loss {}", self.options())
     }
 }

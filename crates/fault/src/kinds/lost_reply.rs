@@ -49,11 +49,10 @@ const MAX_LIMIT: u32 = 10_000;
 
 fn read(table: &Table<'_>, limit: Option<u32>) -> Arc<dyn FaultEffect> {
     let Share(share) = table.or_declared(LOST_REPLY.options, "share");
-    let text = format!("lost-reply {:.0} %", share * 100.0);
-    match limit {
-        Some(limit) => {
-            FlowFault::on_all_links(FlowEffect::LimitedLostReply(share, limit), format!("{text} (at most {limit})"))
-        }
-        None => FlowFault::on_all_links(FlowEffect::LostReply(share), text),
-    }
+    let percent = format!("{:.0} %", share * 100.0);
+    let (effect, options) = match limit {
+        Some(limit) => (FlowEffect::LimitedLostReply(share, limit), format!("{percent} (at most {limit})")),
+        None => (FlowEffect::LostReply(share), percent),
+    };
+    FlowFault::on_all_links(effect, LOST_REPLY.name, options)
 }

@@ -109,6 +109,11 @@ impl FaultEffect for Partition {
     fn divides_quorum(&self) -> bool {
         matches!(self.shape, PartitionShape::Halves | PartitionShape::Ring | PartitionShape::Bridge)
     }
+
+    fn options(&self) -> String {
+        // The usual shape goes without saying.
+        if self.shape == PartitionShape::Isolate { String::new() } else { self.shape.to_string() }
+    }
 }
 
 type Link = (NodeId, NodeId);

@@ -47,10 +47,14 @@ impl FaultEffect for Reorder {
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.packet_actions(PacketRule { reorder: self.share, hold: self.hold, ..PacketRule::CLEAR })
     }
+
+    fn options(&self) -> String {
+        format!("{:.0} % by up to {}", self.share * 100.0, show_duration(self.hold))
+    }
 }
 
 impl fmt::Display for Reorder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "reorder {:.0} % by up to {}", self.share * 100.0, show_duration(self.hold))
+        write!(f, "reorder {}", self.options())
     }
 }

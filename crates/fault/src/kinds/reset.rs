@@ -12,6 +12,6 @@ pub static RESET: FaultKind = FaultKind {
     evidence: "how many connections were reset",
     needs: &[Requirement::LinkRules],
     options: &[crate::call::LIMIT],
-    read: |_| Some(FlowFault::on_all_links(FlowEffect::Reset, "reset".into())),
+    read: |_| Some(FlowFault::on_all_links(FlowEffect::Reset, RESET.name, String::new())),
     draw: |table, _| (RESET.read)(table),
 };

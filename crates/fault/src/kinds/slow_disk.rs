@@ -40,10 +40,14 @@ impl FaultEffect for SlowDisk {
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.machine_actions(MachineRule { slower: self.times.max(1), ..MachineRule::CLEAR })
     }
+
+    fn options(&self) -> String {
+        format!("{} times", self.times)
+    }
 }
 
 impl fmt::Display for SlowDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "slow-disk {} times", self.times)
+        write!(f, "slow-disk {}", self.options())
     }
 }
