@@ -31,6 +31,7 @@ pub(crate) fn explain(search: &KeySearch<'_>, intervals: &[SearchedOperation], w
     if let Ok(Some(context)) = explainer.context() {
         violation.add_operations("earlier: ", context.earlier.iter().map(|index| search.operations[*index]));
         violation.lines.push(format!("state before: {}", context.state));
+        violation.facts_mut().state = context.state;
         let shown = context.overlapping.iter().take(MAX_OVERLAPPING);
         violation.add_operations("overlaps with: ", shown.map(|index| search.operations[*index]));
         if context.overlapping.len() > MAX_OVERLAPPING {
@@ -38,7 +39,13 @@ pub(crate) fn explain(search: &KeySearch<'_>, intervals: &[SearchedOperation], w
         }
     }
     violation.add_operations("the system: ", [operation]);
-    violation.lines.extend(explainer.allowed_answers().unwrap_or_default());
+    violation.facts_mut().call = operation.call();
+    violation.facts_mut().answer = operation.result();
+    if let Ok((allowed, notes)) = explainer.allowed_answers() {
+        violation.lines.push(format!("the model allows: {allowed}"));
+        violation.lines.extend(notes);
+        violation.facts_mut().allowed = allowed;
+    }
     violation
 }
 
@@ -93,7 +100,8 @@ impl Explainer<'_, '_> {
         others
     }
 
-    fn allowed_answers(&self) -> Result<Vec<String>, Undecided> {
+    /// Also returns a line for each of the model's notes.
+    fn allowed_answers(&self) -> Result<(String, Vec<String>), Undecided> {
         let (candidates, notes) = self.candidates()?;
         let allowed = candidates.iter().filter(|answer| self.fits_other_answers(answer)).map(ToString::to_string);
         let mut allowed = Vec::from_iter(allowed.take(MAX_ANSWERS + 1));
@@ -103,7 +111,7 @@ impl Explainer<'_, '_> {
             _ => {}
         }
         let notes = notes.into_iter().take(MAX_NOTES).map(|note| format!("but {note}"));
-        Ok([format!("the model allows: {}", allowed.join(", or "))].into_iter().chain(notes).collect())
+        Ok((allowed.join(", or "), notes.collect()))
     }
 
     /// The model's answers in the states in which the operation may have taken effect, and its notes.

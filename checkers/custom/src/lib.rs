@@ -22,7 +22,7 @@ mod verdict;
 pub use check::{CheckScope, check, misses_eventual_rules};
 pub use named_history::{NamedHistory, NamedOperation};
 pub use protocol::{FaultInterval, ModelError, ModelProgram, describe};
-pub use verdict::CustomVerdict;
+pub use verdict::{CustomVerdict, ViolationFacts};
 
 #[cfg(test)]
 mod tests;

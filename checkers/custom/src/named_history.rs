@@ -121,16 +121,20 @@ impl NamedOperation {
 
     /// `book(hour=9) -> 17`.
     pub fn describe(&self) -> String {
-        let result = match &self.answer {
+        format!("{} -> {}", self.call(), self.result())
+    }
+
+    /// `17`, `refused`, `unknown` or `failed`.
+    pub fn result(&self) -> String {
+        match &self.answer {
             Some(answer) => answer.to_string(),
             None if self.is_unknown => "unknown".into(),
             None => "failed".into(),
-        };
-        format!("{} -> {result}", self.call())
+        }
     }
 
     /// `book(hour=9)`.
-    pub(crate) fn call(&self) -> String {
+    pub fn call(&self) -> String {
         let arguments = match &self.arguments {
             Value::Null => Vec::new(),
             Value::Object(fields) => fields.iter().map(|(name, it)| format!("{name}={}", json::show(it))).collect(),

@@ -47,6 +47,7 @@ impl<'a> RuleInput<'a> {
         let blamed = first.operations.iter().map(find).collect::<Result<Vec<_>, _>>()?;
         let mut violation = Violation::new(AnomalyType::BrokenRule, name);
         violation.lines.extend(first.message.lines().map(String::from));
+        violation.facts_mut().message = first.message.lines().next().unwrap_or_default().into();
         for operation in blamed.iter().take(MAX_SHOWN_OPERATIONS) {
             let key = if operation.key.is_null() { String::new() } else { format!("key {}: ", operation.key) };
             violation.add_operations(&key, [*operation]);

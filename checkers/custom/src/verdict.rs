@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::named_history::{NamedHistory, NamedOperation};
 use crate::protocol::ModelError;
 
+mod compat;
+
 /// What a user's model and rules say about a history. It is `valid` if all fields are empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -30,6 +32,26 @@ pub(crate) struct Violation {
     pub lines: Vec<String>,
     /// By their indices in the history.
     operations: Vec<u32>,
+    /// Missing in the runs of earlier releases.
+    #[serde(default)]
+    facts: Option<ViolationFacts>,
+}
+
+/// What the lines of a violation say, as data. What is not known, or does not apply, is empty.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ViolationFacts {
+    /// The operation that got a wrong answer: `book(hour=9)`.
+    pub call: String,
+    /// That answer.
+    pub answer: String,
+    /// The answers that the model allows instead.
+    pub allowed: String,
+    /// The model's state before the operation.
+    pub state: String,
+    /// The first line of what a broken rule has said.
+    pub message: String,
 }
 
 impl CustomVerdict {
@@ -41,6 +63,16 @@ impl CustomVerdict {
     /// The explanation of the first violation.
     pub fn first_violation(&self) -> Option<&[String]> {
         Some(&self.violations.first()?.lines)
+    }
+
+    /// The facts of the anomaly at this index of [`CustomVerdict::to_report`].
+    pub fn facts(&self, index: usize) -> Option<ViolationFacts> {
+        let violation = self.violations.get(index)?;
+        let mut facts = violation.facts.clone().unwrap_or_else(|| compat::facts(&violation.lines));
+        for text in [&mut facts.call, &mut facts.answer, &mut facts.allowed, &mut facts.state, &mut facts.message] {
+            *text = plain_text(text);
+        }
+        Some(facts)
     }
 
     /// The report on the history that was checked. `model` is what reports call the check.
@@ -56,7 +88,17 @@ impl CustomVerdict {
 
 impl Violation {
     pub fn new(kind: AnomalyType, location: &str) -> Violation {
-        Violation { kind: kind.name().into(), location: location.into(), lines: Vec::new(), operations: Vec::new() }
+        Violation {
+            kind: kind.name().into(),
+            location: location.into(),
+            lines: Vec::new(),
+            operations: Vec::new(),
+            facts: None,
+        }
+    }
+
+    pub fn facts_mut(&mut self) -> &mut ViolationFacts {
+        self.facts.get_or_insert_default()
     }
 
     /// Adds a line for each, which begins with `label`.

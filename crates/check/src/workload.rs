@@ -10,6 +10,7 @@
 //!   likeliest; [`detect_and_check`] checks a history as each of them.
 
 mod api;
+mod conclusion;
 mod custom;
 mod detect;
 mod files;

@@ -3,7 +3,7 @@
 //!
 //! - `compared`: how many comparisons it has made;
 //! - `found`: those that failed, each with `kind`, `location`, the lines of its `explanation`, and the
-//!   `n` of its `requests`.
+//!   `n` of its `requests`. Its `facts` are for the summary of a run.
 
 use check_report::Report;
 use check_types::AnomalyType;

@@ -22,6 +22,9 @@ const CONSISTENT: &str = "consistent";
 /// The model that checks only the responses, for plans whose steps declare no operations.
 const ANSWERS: &str = "expected-answers";
 
+/// The location of an anomaly in the total of the accounts.
+pub(super) const ALL_ACCOUNTS: &str = "all accounts";
+
 const AUDIT_HINT: &str = "`[[workload.audit]]` reads at both ends of the run";
 
 pub(super) static SCENARIO: Workload = Workload {

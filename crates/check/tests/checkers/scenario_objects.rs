@@ -11,7 +11,13 @@ use history::import::{self, Format};
 fn check(object: &str, steps: &str) -> String {
     let lines: String = (0..).zip(steps.split("; ")).map(|(index, step)| line(object, index, step)).collect();
     let events = import::read(lines.as_bytes(), Format::JsonLines).expect(&lines);
-    let report = Workload::find("scenario").unwrap().check(&events, &CheckRequest::default()).expect(&lines);
+    let scenario = Workload::find("scenario").unwrap();
+    let report = scenario.check(&events, &CheckRequest::default()).expect(&lines);
+    for found in &report.anomalies {
+        // It is the last line that is no step, no heading and no whole sentence.
+        let clause = found.story.iter().rfind(|line| !line.contains(" at `") && !line.ends_with(':'));
+        assert_eq!(scenario.conclusion(found), clause.filter(|line| !line.ends_with('.')).map(String::as_str));
+    }
     let explained = report.anomalies.iter().map(|found| format!("\n{}\n{}", found.title, found.story.join("\n")));
     format!("{}{}", report.verdict, String::from_iter(explained))
 }

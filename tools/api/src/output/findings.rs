@@ -23,6 +23,18 @@ struct NamedBug {
     location: String,
 }
 
+struct Explanation {
+    lines: Vec<String>,
+    /// The first field that is not as the same request leaves it without faults: `field`, `seen` and `expected`.
+    facts: Vec<(&'static str, Datum)>,
+}
+
+impl From<Vec<String>> for Explanation {
+    fn from(lines: Vec<String>) -> Explanation {
+        Explanation { lines, facts: Vec::new() }
+    }
+}
+
 pub(crate) fn is_known_race(
     session: &ApiSession,
     experiment: &Experiment,
@@ -35,9 +47,9 @@ pub(crate) fn is_known_race(
 pub(crate) fn race(session: &mut ApiSession, experiment: &Experiment, violation: &Violation) {
     let field = main_field(&violation.fields);
     let bug = name_race(session, experiment, field, &violation.execution);
-    let lines = explain(experiment, violation, "at once");
+    let explanation = explain(experiment, violation, "at once");
     let script = reproducer::script(session, experiment, &bug.location, &Symptom::Fields(&decisive_fields(violation)));
-    record(session, experiment, &violation.execution, bug, lines, Some(script));
+    record(session, experiment, &violation.execution, bug, explanation, Some(script));
 }
 
 pub(crate) fn ignored_precondition(
@@ -56,7 +68,7 @@ pub(crate) fn ignored_precondition(
         experiment,
         race,
         NamedBug { kind: AnomalyType::IgnoredPrecondition, location },
-        lines,
+        lines.into(),
         Some(script),
     );
 }
@@ -74,7 +86,14 @@ pub(crate) fn list_mismatch(
         fields.iter().map(|field| format!("{}: {}", describe_field(experiment, field), execution.state.show(field))),
     );
     let script = reproducer::script(session, experiment, &location, &Symptom::Mismatch(fields));
-    record(session, experiment, execution, NamedBug { kind: AnomalyType::ListMismatch, location }, lines, Some(script));
+    record(
+        session,
+        experiment,
+        execution,
+        NamedBug { kind: AnomalyType::ListMismatch, location },
+        lines.into(),
+        Some(script),
+    );
 }
 
 pub(crate) fn lost_or_repeated(session: &mut ApiSession, experiment: &Experiment, violation: &Violation) {
@@ -91,11 +110,11 @@ pub(crate) fn half_done(session: &mut ApiSession, experiment: &Experiment, viola
         Some(_) => format!("`{endpoint}` fails halfway, and sending it again does not repair that"),
         None => format!("`{endpoint}` succeeds, but leaves another state than without the fault"),
     };
-    let mut lines = explain(experiment, violation, WITH_FAULT);
+    let mut explanation = explain(experiment, violation, WITH_FAULT);
     let refusal = violation.execution.retry.iter().filter(|retry| !retry.is_success());
-    lines.extend(refusal.map(|retry| format!("The last try got {}", retry.describe())));
+    explanation.lines.extend(refusal.map(|retry| format!("The last try got {}", retry.describe())));
     let bug = NamedBug { kind: AnomalyType::HalfDoneRequest, location };
-    record(session, experiment, &violation.execution, bug, lines, None);
+    record(session, experiment, &violation.execution, bug, explanation, None);
 }
 
 /// That an object exists matters more than its fields.
@@ -152,7 +171,7 @@ fn name_race(session: &ApiSession, experiment: &Experiment, wrong: &FieldId, rac
     NamedBug { kind: AnomalyType::RequestRace, location }
 }
 
-fn explain(experiment: &Experiment, violation: &Violation, how: &str) -> Vec<String> {
+fn explain(experiment: &Experiment, violation: &Violation, how: &str) -> Explanation {
     let Violation { execution, fields, model, waited } = violation;
     let decisive = decisive_fields(violation);
     let mut lines = requests(experiment);
@@ -167,7 +186,16 @@ fn explain(experiment: &Experiment, violation: &Violation, how: &str) -> Vec<Str
     if !further.is_empty() {
         lines.push(format!("Also wrong: {}", further.join("; ")));
     }
-    lines
+    let field = main_field(fields);
+    let without_faults = one_of_each_order(model).find(|run| run.order.len() == 1 && experiment.operations.len() == 1);
+    let facts = without_faults.into_iter().flat_map(|run| {
+        [
+            ("field", describe_field(experiment, field)),
+            ("seen", execution.state.show(field)),
+            ("expected", run.state.show(field)),
+        ]
+    });
+    Explanation { lines, facts: facts.map(|(name, text)| (name, text.as_str().into())).collect() }
 }
 
 pub(crate) fn letter(index: usize) -> &'static str {
@@ -229,7 +257,7 @@ fn record(
     experiment: &Experiment,
     execution: &Execution,
     bug: NamedBug,
-    explanation: Vec<String>,
+    Explanation { lines: explanation, mut facts }: Explanation,
     script: Option<String>,
 ) {
     if is_known(session, &bug) {
@@ -238,6 +266,7 @@ fn record(
     let mut lines = explanation.clone();
     if let Some(fault) = &execution.fault {
         lines.insert(experiment.operations.len(), format!("The fault: {fault}."));
+        facts.push(("fault_line", (experiment.operations.len() as i64).into()));
     }
     if let Some(script) = &script {
         let file = format!("reproduce-{}.py", session.record.findings.len() + 1);
@@ -249,6 +278,7 @@ fn record(
         ("location", bug.location.as_str().into()),
         ("requests", Datum::list(execution.responses.iter().chain(&execution.retry).map(|it| it.number.into()))),
         ("explanation", Datum::list(lines.iter().map(|line| line.as_str().into()))),
+        ("facts", Datum::map(facts)),
     ]));
     let operations = experiment.operations.iter().map(|operation| operation.name.clone()).collect();
     let fault = execution.fault.clone();

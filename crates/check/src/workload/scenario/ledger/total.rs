@@ -8,6 +8,7 @@ use history::ErrorKind;
 
 use super::explain::Explanation;
 use super::{Account, Amount, Change, LedgerReport, Step, StepOperation, amount, show};
+use crate::workload::scenario::ALL_ACCOUNTS;
 
 /// An account that was read before and after all its changes.
 #[derive(Clone, Copy)]
@@ -104,5 +105,5 @@ pub(super) fn check<'a>(
     explanation.lines.push(summary);
     explanation
         .add_changes("these transfers may have been done by half", &Vec::from_iter(suspects.map(|it| it.change)));
-    report.found.push(explanation.into_anomaly(kind, "all accounts"));
+    report.found.push(explanation.into_anomaly(kind, ALL_ACCOUNTS));
 }
