@@ -4,7 +4,7 @@
 //! could not be injected is `skipped`.
 
 use super::{TestCase, TestStatus, TestSuite};
-use crate::results::{Check, Fault, LatencyUs, Objective, ObjectiveStatus, Operations, RunResults, Verdict};
+use crate::results::{Anomaly, Check, Fault, LatencyUs, Objective, ObjectiveStatus, Operations, RunResults, Verdict};
 use crate::skipped::SkippedFault;
 use crate::{TestResult, show};
 
@@ -21,7 +21,10 @@ impl RunResults {
         groups[0].1.extend(verdict);
         let suite = |(name, mut tests): (&str, Vec<TestCase>)| {
             let bad = tests.iter_mut().filter(|test| matches!(test.status, TestStatus::Failure | TestStatus::Error));
-            bad.for_each(|test| test.text = with_details(&test.text, self));
+            for test in bad {
+                let is_violation = name == "check" && test.status == TestStatus::Failure;
+                test.text = with_details(&test.text, if is_violation { &self.anomalies } else { &[] }, self);
+            }
             let mut suite = TestSuite::new(name, self.junit_class(name), tests);
             suite.properties.push(("seed".into(), self.seed.to_string()));
             suite.properties.extend(metric_properties(self).filter(|_| name == "check"));
@@ -115,9 +118,9 @@ fn metric_properties(results: &RunResults) -> impl Iterator<Item = (String, Stri
 }
 
 /// Appends the counterexamples and the commands that repeat the run.
-fn with_details(text: &str, results: &RunResults) -> String {
+fn with_details(text: &str, anomalies: &[Anomaly], results: &RunResults) -> String {
     let mut lines = vec![text.to_string()];
-    for anomaly in results.anomalies.iter().filter(|anomaly| text.starts_with("invalid") && !anomaly.title.is_empty()) {
+    for anomaly in anomalies.iter().filter(|anomaly| !anomaly.title.is_empty()) {
         lines.push(format!("\n{}", anomaly.title));
         lines.extend(anomaly.story.iter().cloned());
     }
