@@ -139,11 +139,17 @@ fn describe(failures: &BTreeMap<u64, u32>, jump: Option<(u64, u64)>, faults: &[F
         return cause;
     }
     let is_inside = |nanos: u64| jump.is_some_and(|(from, to)| (from..=to).contains(&(nanos / 1_000)));
+    let mut events = Vec::new();
     for FaultRecord { id, text, start_ns, end_ns, evidence, .. } in faults.iter().filter(|fault| fault.proven) {
-        let begins = format!("fault #{id} begins: {text}; {}", evidence.first().map_or("", String::as_str));
-        cause.events.extend(
-            is_inside(*start_ns).then_some(begins).or(is_inside(*end_ns).then(|| format!("fault #{id} ends: {text}"))),
-        );
+        if is_inside(*start_ns) {
+            let evidence = evidence.first().map_or("", String::as_str);
+            events.push((start_ns, format!("fault #{id} begins: {text}; {evidence}")));
+        } else if is_inside(*end_ns) {
+            events.push((end_ns, format!("fault #{id} ends: {text}")));
+        }
     }
+    // The faults are recorded in the order of their heals.
+    events.sort_by_key(|(at, _)| *at);
+    cause.events.extend(events.into_iter().map(|(_, text)| text));
     cause
 }
