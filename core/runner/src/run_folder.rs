@@ -2,6 +2,7 @@
 //!
 //! - [`folder`]: creates, reads and writes it; [`prune`] removes old ones.
 //! - [`record`], [`end_record`], [`event`], [`commit`], [`origin`]: what a run writes about itself.
+//! - [`fault_facts`], [`error_response`]: the data behind the words about faults and errors.
 //! - [`output_line`], [`assertion_files`], [`node_text`]: what the nodes write.
 //! - [`calls`]: what the nodes and the clients have requested of each other.
 //! - [`scrapes`]: what the nodes' own metrics have shown.
@@ -12,7 +13,9 @@ pub(crate) mod assertion_files;
 pub mod calls;
 pub(crate) mod commit;
 pub(crate) mod end_record;
+pub(crate) mod error_response;
 pub(crate) mod event;
+pub(crate) mod fault_facts;
 pub mod folder;
 pub(crate) mod node_text;
 pub(crate) mod origin;

@@ -132,7 +132,8 @@ impl<'a> Event<'a> {
         self.arena.value(self.row.error)
     }
 
-    /// A map of assize's additional fields (`:due`, `:node`, `:phase`, `:size`), or nil.
+    /// A map of assize's additional fields (`:due`, `:node`, `:phase`, `:size`, `:error-status`,
+    /// `:error-response`), or nil.
     #[inline]
     pub fn extra(self) -> Value<'a> {
         self.arena.value(self.row.extra)

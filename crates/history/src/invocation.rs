@@ -58,7 +58,7 @@ pub struct Answer {
     /// The outcome, and the result if it is a natural number.
     pub completion: Completion,
     /// The result, if it is not a number. For an outcome other than `ok`, it may hold an error
-    /// message.
+    /// message, alone or [with a response](Datum::from_error_response).
     pub body: Datum,
 }
 
@@ -69,8 +69,12 @@ impl Answer {
         Answer { completion: Completion::ok(result), body }
     }
 
-    /// The returned value.
+    /// The returned value, or the message of an error.
     pub fn value(&self) -> Datum {
+        let recorded = self.body.recorded();
+        if !self.is_ok() && recorded.error_response().is_some() {
+            return recorded.error_message().map(Datum::from).unwrap_or_default();
+        }
         if self.body.is_nil() { join(self.completion.result) } else { self.body.clone() }
     }
 

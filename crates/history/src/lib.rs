@@ -29,6 +29,7 @@ pub mod csv;
 mod datum;
 pub mod edn;
 mod error;
+mod error_response;
 pub mod event;
 mod excerpt;
 #[allow(clippy::module_inception)]

@@ -9,6 +9,7 @@ use crate::agent_times;
 use crate::bodies::Bodies;
 use crate::datum::Datum;
 use crate::error::OpenError;
+use crate::error_response;
 use crate::event::{ArenaPos, EventKind, Events, Row, Sink, Symbol};
 use crate::import::notation::{Notation, Scanner};
 use crate::operation::{Function, NIL, Operation, Outcome};
@@ -195,7 +196,10 @@ impl EventsBuilder {
                 Some(offset) => {
                     let reason =
                         Datum::parse(bodies.body(offset)?).map_err(|error| bodies.error(offset, error.message))?;
-                    self.events.arena.string(&format!("{error}: {}", reason.text().unwrap_or_default()));
+                    self.events.arena.string(&format!("{error}: {}", reason.error_message().unwrap_or_default()));
+                    if let Some((status, response)) = reason.error_response() {
+                        end.extra = self.response(status, response)?;
+                    }
                 }
                 None => self.events.arena.word(error.name()),
             }
@@ -253,6 +257,20 @@ impl EventsBuilder {
         arena.word(&operation.node.to_string());
         arena.push_name(self.phase);
         arena.word(operation.phase.name());
+        arena.close(open, true);
+        Ok(mark)
+    }
+
+    fn response(&mut self, status: u16, response: &str) -> Result<ArenaPos, OpenError> {
+        let mark = self.mark()?;
+        let arena = &mut self.events.arena;
+        let status_name = arena.symbol(error_response::STATUS);
+        let response_name = arena.symbol(error_response::RESPONSE);
+        let open = arena.open();
+        arena.push_name(status_name);
+        arena.integer(status.into());
+        arena.push_name(response_name);
+        arena.string(response);
         arena.close(open, true);
         Ok(mark)
     }

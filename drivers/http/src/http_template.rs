@@ -300,7 +300,7 @@ impl TemplateExchange {
             ResponseClass::Fail(error) => return Completion::fail(error).into(),
             ResponseClass::Unknown(error) => {
                 let body = not_ok(call, invocation.request.function.name(), response);
-                return Answer { completion: fail_or_info(&invocation.request, error), body: Datum::from(&*body) };
+                return Answer { completion: fail_or_info(&invocation.request, error), body };
             }
         };
         match result {
@@ -355,7 +355,7 @@ impl TemplateExchange {
             ErrorKind::Other | ErrorKind::Unavailable | ErrorKind::Overloaded | ErrorKind::Timeout
                 if !call.fail.contains(&response.status) =>
             {
-                not_ok(call, name, response)
+                return not_ok(call, name, response);
             }
             _ => return Datum::Nil,
         };
@@ -388,15 +388,17 @@ fn not_a_value(call: &RequestTemplate, response: &Response) -> String {
     format!("expected a whole number, not {found}{}", call.hint(response))
 }
 
-fn not_ok(call: &RequestTemplate, name: &str, response: &Response) -> String {
+fn not_ok(call: &RequestTemplate, name: &str, response: &Response) -> Datum {
     let why = if call.ok.contains(&response.status) {
         "and a body that `classify` calls an error"
     } else {
         "which is not in its `ok`"
     };
     let code = grpc_status_name(response.status).map_or(String::new(), |code| format!(" ({code})"));
-    let body = if response.body.is_empty() { String::new() } else { format!(": `{}`", response.excerpt()) };
-    format!("`client.{name}` was answered with status {}{code}, {why}{body}", response.status)
+    let excerpt = response.excerpt();
+    let body = if response.body.is_empty() { String::new() } else { format!(": `{excerpt}`") };
+    let message = format!("`client.{name}` was answered with status {}{code}, {why}{body}", response.status);
+    Datum::from_error_response(&message, response.status, &excerpt)
 }
 
 impl Exchange for TemplateExchange {

@@ -116,6 +116,8 @@ enum Reply {
     Unreachable,
     /// The request had no effect, and another node would not help.
     NotSent(String),
+    /// The same, because the server has answered a handshake with this status.
+    Refused(u16, String),
     /// The request may have taken effect.
     InDoubt(ErrorKind, String),
 }

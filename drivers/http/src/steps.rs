@@ -189,7 +189,9 @@ impl StepExchange {
             lists(step, "status", status).unwrap_or(is_polled_status.is_some() || Response::is_good_status(status));
         if !is_expected && is_polled_status != Some(false) {
             let excerpt = redactor.excerpt(&response.page);
-            let mut answer = failure(invocation, error, &format!("was answered with status {status}: {excerpt}"));
+            let message = format!("`{}` was answered with status {status}: {excerpt}", step_name(step));
+            let body = Datum::from_error_response(&message, status, &redactor.start_of(&response.page));
+            let mut answer = Answer { completion: fail_or_info(&invocation.request, error), body };
             // The runner tells refusals from failures by the status. gRPC's 0 is neither.
             if u64::from(status) != POLL_PENDING {
                 answer.completion.result = u64::from(status);

@@ -14,6 +14,7 @@ use crate::backend::online::Violation;
 use crate::plan::RunPlan;
 use crate::run_folder::end_record::{self, EndRecord};
 use crate::run_folder::event::{Event, Tick};
+use crate::run_folder::fault_facts::FaultFacts;
 use crate::run_folder::folder::{Folder, JsonLinesFile, log_tail, short_path};
 use crate::run_folder::record::{
     AdminRecord, CAUSE_FILE, EarlyStopRecord, FORMAT, FaultRecord, LeaderRecord, Metrics, NODE_FINDINGS_FILE,
@@ -332,7 +333,8 @@ impl<'a> Journal<'a> {
     }
 
     /// Records the start of a fault.
-    pub(crate) fn fault_began(&mut self, fault: &FaultRecord) -> Result<(), RunError> {
+    pub(crate) fn fault_began(&mut self, fault: &FaultRecord, facts: &FaultFacts) -> Result<(), RunError> {
+        self.folder.append(FaultFacts::FILE)?.push(facts)?;
         let text = describe_fault(fault);
         self.in_force.push((fault.id, text.clone()));
         self.emit(Event::FaultBegan { at: Time(fault.start_ns).seconds(), id: fault.id, fault: text })

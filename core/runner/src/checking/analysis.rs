@@ -24,6 +24,7 @@ use crate::checking::oracles::OracleFindings;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
 use crate::run_folder::end_record::{self, EndRecord};
+use crate::run_folder::fault_facts::FaultFactsById;
 use crate::run_folder::folder::{Folder, rfc3339, shell_word, short_path};
 use crate::run_folder::record::{
     AdminRecord, EarlyStopRecord, FaultRecord, LeaderRecord, Metrics, OPTIONAL_FAULTS_FILE, RunRecord, Usage,
@@ -136,6 +137,7 @@ struct StoredRun {
     horizon: Option<Time>,
     agents: AgentsReport,
     faults: Vec<FaultRecord>,
+    fault_facts: FaultFactsById,
     /// The ids of the optional faults that had no effect. They are not among `faults`.
     dropped_faults: Vec<u32>,
     admin: Vec<AdminRecord>,
@@ -191,6 +193,7 @@ impl StoredRun {
             horizon: agent_times::horizon(folder.path()),
             agents: folder.read_json(AgentsReport::FILE).unwrap_or_default(),
             faults,
+            fault_facts: FaultFactsById::read(folder),
             dropped_faults: dropped.iter().map(|fault| fault.id).collect(),
             admin,
             metrics,
@@ -224,7 +227,7 @@ impl StoredRun {
             self.conclude(&mut results, evidence.checks);
             self.add_timeline(&mut results, &[], None);
             let traffic = self.add_diagrams(&mut results);
-            self.add_summaries(&mut results, &[], traffic.as_ref());
+            self.add_summaries(&mut results, None, traffic.as_ref());
             drop_untested_faults(&mut results, &evidence.untested_faults);
             return Ok(results);
         }
@@ -267,7 +270,7 @@ impl StoredRun {
         self.add_timeline(&mut results, &witnesses, None);
         self.blame_requests(&mut results, &witnesses);
         let traffic = self.add_diagrams(&mut results);
-        self.add_summaries(&mut results, &check.anomalies, traffic.as_ref());
+        self.add_summaries(&mut results, Some(check), traffic.as_ref());
         self.add_early_stop(&mut results);
         drop_untested_faults(&mut results, &evidence.untested_faults);
         Ok(results)
@@ -679,6 +682,8 @@ impl StoredRun {
         (results.started, results.seconds) = (rfc3339(record.started_unix), record.seconds);
         results.elections = self.elections(&metrics);
         results.faults = self.faults.iter().map(StoredRun::fault).collect();
+        // They are recorded in the order of their heals.
+        results.faults.sort_by(|a, b| a.start.total_cmp(&b.start));
         (results.left_out, results.dropped_faults) = (record.left_out.clone(), self.dropped_faults.clone());
         results.tests = self.review.tests.clone();
         results.cut_short = !record.complete;

@@ -148,7 +148,7 @@ pub(crate) fn mistake_of_trial(folder: &Path) -> Option<Finding> {
     })
 }
 
-fn stored_verdict(folder: &Path) -> Option<CustomVerdict> {
+pub(crate) fn stored_verdict(folder: &Path) -> Option<CustomVerdict> {
     Folder::open(folder).ok()?.read_json(FILE)
 }
 

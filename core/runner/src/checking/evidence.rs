@@ -28,6 +28,7 @@ use report::{Check, EvidenceLine, Finding, FindingKind};
 use self::credentials::FixedCredential;
 use crate::plan::RunPlan;
 use crate::run_folder::end_record::EndRecord;
+use crate::run_folder::error_response::ErrorResponse;
 use crate::run_folder::folder::Folder;
 use crate::run_folder::record::{FaultRecord, Metrics, NODE_FINDINGS_FILE};
 
@@ -116,8 +117,9 @@ impl EvidenceSource<'_> {
         FixedCredential::find(self.plan, self.faults, self.history)
     }
 
-    fn may_be_expired_token(&self, error: &str, last_success: Time) -> bool {
-        self.credential().is_some_and(|credential| credential.explains(error, last_success))
+    fn may_be_expired_token(&self, response: Option<&ErrorResponse>, error: &str, last_success: Time) -> bool {
+        let Some(response) = ErrorResponse::from_stored(response, error) else { return false };
+        self.credential().is_some_and(|credential| credential.explains(&response, last_success))
     }
 
     /// Then failures are this machine's fault.

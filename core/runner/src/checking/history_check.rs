@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use check::{AnomalyType, CheckError, CheckRequest, Model, Options, Report, Verdict};
+use check::{AnomalyType, CheckError, CheckRequest, InitialSetting, Model, Options, Report, Verdict};
 use history::event::{EventKind, Events, Value};
 use history::{Columns, Function, History, NIL, Outcome, Phase};
 
@@ -197,7 +197,9 @@ impl HistoryChecker {
             self.without_unproven(report, |index| history.operations.phase.get(index) == Some(&Phase::Final));
         // Only a user-defined system can have an initial value, so no other gets the hint.
         for anomaly in report.anomalies.iter_mut().filter(|_| !self.described) {
-            anomaly.story.retain(|line| !line.contains("`workload.initial = "));
+            let values = anomaly.operations.iter().flat_map(|it| [it.completion.result, it.request.expected]);
+            let hints = Vec::from_iter(values.map(|value| InitialSetting::Plan.hint(&history.value_name(value))));
+            anomaly.story.retain(|line| !hints.contains(line));
         }
         let report = report.unless_unobserved(|| check::workload::observed::registers(&history.operations));
         let Some(unread) = self.never_read_reason(&history.operations) else {

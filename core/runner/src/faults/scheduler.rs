@@ -27,6 +27,7 @@ use crate::extension::hook::{HookContext, Outages, RunHooks};
 use crate::plan::budgets::ObjectiveBudget;
 use crate::plan::{AdminStep, RunPlan};
 use crate::run_folder::event::Event;
+use crate::run_folder::fault_facts::FaultFacts;
 use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderRecord};
 
 mod after_start;
@@ -439,10 +440,10 @@ impl FaultScheduler {
         self.schedule(FaultTransition { at: end, begins: false, injection: injection.clone(), hit: None });
         log::debug!("fault #{} begins: {} {}", injection.id, injection.spec().kind_name(), injection.spec().target);
         let mut active = self.inject(&injection, actions, cluster);
-        if let Some(TriggerHit { text, .. }) = hit {
-            active.record.set_trigger(&text);
+        if let Some(hit) = &hit {
+            active.record.set_trigger(&hit.text);
         }
-        journal.fault_began(&active.record)?;
+        journal.fault_began(&active.record, &FaultFacts::from_spec(injection.id, &injection.spec(), hit.as_ref()))?;
         // `follow_requests` waits until a requested fault has taken effect.
         let state = if self.control.is_requested(injection.id) { FaultState::Starting } else { FaultState::Active };
         self.control.update(&active.record, state);

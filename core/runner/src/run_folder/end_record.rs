@@ -3,6 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::run_folder::error_response::ErrorResponse;
+
 /// Its name in the run folder.
 pub const FILE: &str = "end.json";
 
@@ -47,6 +49,9 @@ pub(crate) struct UnreadyNode {
     /// Counted from 0.
     pub node: u16,
     pub error: String,
+    /// The response that has caused that error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub response: Option<ErrorResponse>,
 }
 
 /// What the probes have shown of a step that worked before the faults.
@@ -59,6 +64,9 @@ pub(crate) struct StepProbeRecord {
     pub node: Option<u16>,
     pub outcome: StepOutcome,
     pub error: String,
+    /// The response that has caused that error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub response: Option<ErrorResponse>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +98,9 @@ pub(crate) struct FailedRead {
     /// Its argument, if it has one.
     pub text: String,
     pub error: String,
+    /// The response that has caused that error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub response: Option<ErrorResponse>,
     /// Whether a node answered it with an error.
     pub is_refused: bool,
 }
@@ -152,6 +163,9 @@ pub struct ProbeRecord {
     pub malformed: bool,
     /// The last error.
     pub error: String,
+    /// The response that has caused that error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) response: Option<ErrorResponse>,
 }
 
 impl EndRecord {

@@ -107,8 +107,6 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
-    const TRIGGER_PREFIX: &str = "it began ";
-
     /// The record of a fault that begins now.
     pub(crate) fn beginning(injection: &Injection, now: Time) -> FaultRecord {
         let spec = injection.spec();
@@ -123,12 +121,7 @@ impl FaultRecord {
 
     /// Records the event at which it began, as its first evidence.
     pub(crate) fn set_trigger(&mut self, event: &str) {
-        self.evidence.insert(0, format!("{}{event}", Self::TRIGGER_PREFIX));
-    }
-
-    /// The event at which it began: ``after n1's rename `dump` ``.
-    pub(crate) fn trigger(&self) -> Option<&str> {
-        self.evidence.first()?.strip_prefix(Self::TRIGGER_PREFIX)
+        self.evidence.insert(0, format!("it began {event}"));
     }
 
     /// False if it was skipped, or its event never came.

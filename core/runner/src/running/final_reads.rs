@@ -12,6 +12,7 @@ use workload::Generator;
 
 use crate::checking::operation_tally::{is_refusal, is_unauthorized};
 use crate::run_folder::end_record::{FailedRead, FinalReadsRecord, NodeFailure};
+use crate::run_folder::error_response::ErrorResponse;
 use crate::run_folder::node_text::excerpt;
 
 /// The pause before a retry.
@@ -183,7 +184,9 @@ impl FinalReads {
             let key = read.invocation.request.key;
             let body = read.invocation.body.recorded();
             let text = if body.is_nil() { String::new() } else { excerpt(&body.to_string()) };
-            let record = FailedRead { key, text: text.clone(), error: read.error(), is_refused: is_refusal(error) };
+            let response = ErrorResponse::from_answer(answer);
+            let record =
+                FailedRead { key, text: text.clone(), error: read.error(), response, is_refused: is_refusal(error) };
             failed.entry((key, text)).or_insert(record);
         }
         failed.into_values().collect()
@@ -222,7 +225,7 @@ impl FinalRead {
 /// The client's error text, or else the kind of the error.
 pub(crate) fn describe_error(answer: &Answer) -> String {
     const MAX_CHARACTERS: usize = 300;
-    let text = plan::secret::redact(answer.body.recorded().text().unwrap_or(answer.completion.error.name()));
+    let text = plan::secret::redact(answer.body.recorded().error_message().unwrap_or(answer.completion.error.name()));
     text.chars().take(MAX_CHARACTERS).collect()
 }
 

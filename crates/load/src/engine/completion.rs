@@ -37,9 +37,8 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         // The kernel's timestamp may be slightly before `sent`, which is on another clock.
         let done = done.max(operation.sent);
         let is_recorded = operation.slot.is_some() || self.engine.log.is_some();
-        if let (Datum::Text(reason), true) = (&answer.body, is_recorded && !answer.is_ok()) {
-            // An error message may quote a secret.
-            answer.body = Datum::from(&*plan::secret::redact(reason));
+        if is_recorded && !answer.is_ok() {
+            answer.body = redact_error(answer.body);
         }
         let number = self.engine.processes.get(process).number;
         let mut rest = Continuation::default();
@@ -154,5 +153,14 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
             self.abandon(token, now, ErrorKind::Abandoned)?;
         }
         self.engine.network.settle()
+    }
+}
+
+/// An error may quote a secret.
+fn redact_error(body: Datum) -> Datum {
+    let Some(message) = body.error_message().map(plan::secret::redact) else { return body };
+    match body.error_response() {
+        Some((status, response)) => Datum::from_error_response(&message, status, &plan::secret::redact(response)),
+        None => Datum::from(&*message),
     }
 }

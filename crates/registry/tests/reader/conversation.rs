@@ -81,7 +81,7 @@ impl Conversation {
     }
 
     pub fn error_text(&self) -> &str {
-        self.answer.as_ref().and_then(|answer| answer.body.text()).unwrap_or_default()
+        self.answer.as_ref().and_then(|answer| answer.body.error_message()).unwrap_or_default()
     }
 
     fn call(&mut self, call: impl FnOnce(&mut dyn Client, &mut Effects)) -> &mut Self {

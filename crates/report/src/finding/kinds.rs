@@ -109,7 +109,7 @@ finding_kinds! {
     /// A function, scenario, test command or readiness probe that worked before the faults still fails
     /// after `recovery.timeout`. Or the system does not serve its steady load again by then.
     NoRecovery = "no-recovery", Failure {
-        fields: [function, scenario, test, node],
+        fields: [function, scenario, test, node, step, access, since],
         title: [
             "the test `{test}` does not pass again after the faults",
             "the scenario `{scenario}` did not recover on {node}",

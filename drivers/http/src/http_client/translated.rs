@@ -45,13 +45,13 @@ impl<E: Exchange> HttpClient<E> {
     }
 
     /// Ends the request with an error. `in_doubt` is set if the request may have taken effect.
-    pub(crate) fn on_error(&mut self, error: ErrorKind, in_doubt: bool, reason: &str, effects: &mut Effects) {
+    pub(crate) fn on_error(&mut self, error: ErrorKind, in_doubt: bool, body: Datum, effects: &mut Effects) {
         if self.is_streaming() {
-            return self.fail_stream(error, reason, effects);
+            return self.fail_stream(error, body.error_message().unwrap_or_default(), effects);
         }
         let Some(pending) = self.pending.take() else { return };
         let completion =
             if in_doubt { fail_or_info(&pending.invocation.request, error) } else { Completion::fail(error) };
-        self.finish(&pending, Answer { completion, body: Datum::from(reason) }, effects);
+        self.finish(&pending, Answer { completion, body }, effects);
     }
 }

@@ -331,7 +331,7 @@ fn a_redirect_to_another_node_is_followed() {
         client.receive(base::Time(1), NodeId(0), answer.as_bytes(), &mut effects);
         let written = |effect: &Effect| matches!(effect, Effect::Write { node, .. } if *node == NodeId(1));
         let reason = effects.effects.iter().find_map(|effect| match effect {
-            Effect::Answer(_, answer) => Some(answer.body.to_string()),
+            Effect::Answer(_, answer) => Some(answer.value().to_string()),
             _ => None,
         });
         (effects.effects.iter().any(written), reason.unwrap_or_default())

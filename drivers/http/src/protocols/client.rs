@@ -194,7 +194,11 @@ impl<E: Exchange> ProtocolClient<E> {
     fn deliver(&mut self, now: Time, effects: &mut Effects) {
         self.now = now;
         while let Some((exchange, reply)) = self.replies.pop_front().or_else(|| self.next_socket_event()) {
-            if let Reply::NotSent(reason) | Reply::Dropped(reason) | Reply::InDoubt(_, reason) = &reply {
+            if let Reply::NotSent(reason)
+            | Reply::Refused(_, reason)
+            | Reply::Dropped(reason)
+            | Reply::InDoubt(_, reason) = &reply
+            {
                 self.settings.first_error.get_or_init(|| reason.clone());
             }
             self.transcribe_response(&reply);
@@ -216,9 +220,14 @@ impl<E: Exchange> ProtocolClient<E> {
                     stream.push(now, &String::from_utf8_lossy(&message), effects)
                 }),
                 Reply::Unreachable => client.on_unreachable(now, effects),
-                Reply::NotSent(reason) => client.on_error(ErrorKind::Other, false, &reason, effects),
-                Reply::Dropped(reason) => client.on_error(ErrorKind::Disconnected, false, &reason, effects),
-                Reply::InDoubt(kind, reason) => client.on_error(kind, true, &reason, effects),
+                Reply::NotSent(reason) => client.on_error(ErrorKind::Other, false, Datum::from(&*reason), effects),
+                Reply::Refused(status, reason) => {
+                    client.on_error(ErrorKind::Other, false, Datum::from_error_response(&reason, status, ""), effects)
+                }
+                Reply::Dropped(reason) => {
+                    client.on_error(ErrorKind::Disconnected, false, Datum::from(&*reason), effects)
+                }
+                Reply::InDoubt(kind, reason) => client.on_error(kind, true, Datum::from(&*reason), effects),
             });
         }
     }

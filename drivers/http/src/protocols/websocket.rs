@@ -225,9 +225,9 @@ impl WebSocketLink {
             match read_handshake(bytes, accept) {
                 Ok(None) => return (0, None),
                 Ok(Some(length)) => frames = self.open(bytes, length),
-                Err(reason) => {
+                Err(reply) => {
                     self.close(effects);
-                    return (bytes.len(), Some(Reply::NotSent(reason)));
+                    return (bytes.len(), Some(reply));
                 }
             }
         }
@@ -397,19 +397,21 @@ impl WebSocketLink {
 }
 
 /// The length of the server's handshake; `None` if it is not complete.
-fn read_handshake(bytes: &[u8], accept: &str) -> Result<Option<usize>, String> {
+fn read_handshake(bytes: &[u8], accept: &str) -> Result<Option<usize>, Reply> {
     let mut headers = [httparse::EMPTY_HEADER; 256];
     let mut response = httparse::Response::new(&mut headers);
     let length = match response.parse(bytes) {
         Ok(httparse::Status::Complete(length)) => length,
         Ok(httparse::Status::Partial) if bytes.len() <= MAX_HEAD => return Ok(None),
-        _ => return Err("the answer to the WebSocket handshake is not HTTP/1.1".into()),
+        _ => return Err(Reply::NotSent("the answer to the WebSocket handshake is not HTTP/1.1".into())),
     };
     let accept_header = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("sec-websocket-accept"));
     match response.code.unwrap_or_default() {
         101 if accept_header.is_some_and(|header| header.value == accept.as_bytes()) => Ok(Some(length)),
-        101 => Err("the WebSocket handshake has a wrong `Sec-WebSocket-Accept`".into()),
-        status => Err(format!("the WebSocket handshake was answered with status {status}, not 101")),
+        101 => Err(Reply::NotSent("the WebSocket handshake has a wrong `Sec-WebSocket-Accept`".into())),
+        status => {
+            Err(Reply::Refused(status, format!("the WebSocket handshake was answered with status {status}, not 101")))
+        }
     }
 }
 

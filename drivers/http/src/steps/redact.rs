@@ -78,15 +78,19 @@ impl<'a> Redactor<'a> {
 
     /// The beginning of the page, for a message.
     pub(super) fn excerpt(&self, page: &ResponseBody<'_>) -> String {
+        match self.start_of(page).as_str() {
+            "" => "it is empty".into(),
+            start => format!("`{start}`"),
+        }
+    }
+
+    /// The start of a page on one line, without secrets.
+    pub(super) fn start_of(&self, page: &ResponseBody<'_>) -> String {
         const MAX_CHARS: usize = 80;
         /// A secret that begins in the excerpt should be seen whole.
         const SEARCHED_CHARS: usize = 2000;
-        let text = page.text.trim();
-        if text.is_empty() {
-            return "it is empty".to_string();
-        }
-        let redacted = self.text(&shortened(text, SEARCHED_CHARS));
-        format!("`{}`", Vec::from_iter(shortened(&redacted, MAX_CHARS).split_whitespace()).join(" "))
+        let redacted = self.text(&shortened(page.text.trim(), SEARCHED_CHARS));
+        Vec::from_iter(shortened(&redacted, MAX_CHARS).split_whitespace()).join(" ")
     }
 
     fn hidden(&self, name: &Datum) -> Option<&'a Datum> {

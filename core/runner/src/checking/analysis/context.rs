@@ -17,12 +17,16 @@ const AFTERMATH_NS: u64 = 2_000_000_000;
 pub(crate) fn faults(faults: &[FaultRecord], times: impl IntoIterator<Item = u64> + Clone) -> Option<String> {
     let (first, last) = (times.clone().into_iter().min()?, times.into_iter().max()?);
     let active = faults.iter().filter(|fault| fault.start_ns <= last && fault.end_ns + AFTERMATH_NS >= first);
+    let mut active = Vec::from_iter(active);
+    // They are recorded in the order of their heals.
+    active.sort_by_key(|fault| fault.start_ns);
     let described: Vec<String> = active
+        .into_iter()
         .map(|fault| {
             let [start, end] = [fault.start_ns, fault.end_ns].map(|at| Time(at).seconds());
             // `kill leader` does not say which node that was.
             let hit = fault.nodes.join(", ");
-            let hit = if hit.is_empty() || fault.text.contains(&hit) { String::new() } else { hit + ", " };
+            let hit = if hit.is_empty() || fault.target == hit { String::new() } else { hit + ", " };
             format!("{} ({hit}{start:.1} s to {end:.1} s)", fault.text)
         })
         .collect();
@@ -63,6 +67,7 @@ mod tests {
     fn a_fault_between_write_and_read_is_described() {
         let fault = |text: &str, start: u64, end: u64| FaultRecord {
             text: text.into(),
+            target: text.rsplit(' ').next().unwrap().into(),
             nodes: vec!["n1".into()],
             start_ns: start * 1_000_000_000,
             end_ns: end * 1_000_000_000,
@@ -74,5 +79,8 @@ mod tests {
         assert_eq!(described(5, 7), described(1, 5), "it is just over");
         assert_eq!(described(7, 7), None);
         assert_eq!(described(8, 8).as_deref(), Some("Around that time: pause leader (n1, 8.0 s to 9.0 s)."));
+        let by_heal = [fault("kill n1", 3, 4), fault("loss n1", 1, 5)];
+        let expected = "Around that time: loss n1 (1.0 s to 5.0 s); kill n1 (3.0 s to 4.0 s).";
+        assert_eq!(super::faults(&by_heal, [3_500_000_000]).as_deref(), Some(expected));
     }
 }

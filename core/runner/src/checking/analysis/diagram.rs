@@ -15,6 +15,7 @@ use super::StoredRun;
 use super::blame::ClientOperation;
 use super::service_names::ServiceNames;
 use crate::run_folder::calls::{self as call_file, CLIENTS, CallRecord};
+use crate::run_folder::fault_facts::FaultFactsById;
 use crate::run_folder::record::FaultRecord;
 
 mod origins;
@@ -40,6 +41,7 @@ impl StoredRun {
         }
         let mut traffic = RecordedTraffic::new(calls, self.client_operations().collect(), &self.faults);
         traffic.service_names = ServiceNames::from_deployment(self.plan.system.info());
+        traffic.fault_facts = self.fault_facts.clone();
         for finding in failures.into_iter().take(MAX_DIAGRAMS) {
             finding.diagram = traffic.diagram(&finding.requests).map(Box::new);
         }
@@ -61,6 +63,7 @@ pub(super) struct RecordedTraffic<'r> {
     contexts: Vec<CallContext>,
     operations: Vec<ClientOperation>,
     faults: &'r [FaultRecord],
+    fault_facts: FaultFactsById,
     service_names: ServiceNames,
 }
 
@@ -68,7 +71,14 @@ impl<'r> RecordedTraffic<'r> {
     fn new(mut calls: Vec<CallRecord>, operations: Vec<ClientOperation>, faults: &'r [FaultRecord]) -> Self {
         calls.sort_by_key(|call| call.sent);
         let contexts = origins::contexts(&calls, faults);
-        RecordedTraffic { calls, contexts, operations, faults, service_names: ServiceNames::default() }
+        RecordedTraffic {
+            calls,
+            contexts,
+            operations,
+            faults,
+            fault_facts: FaultFactsById::default(),
+            service_names: ServiceNames::default(),
+        }
     }
 
     /// The decoded calls that are known to serve these requests, in order of sending.

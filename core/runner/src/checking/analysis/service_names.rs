@@ -42,9 +42,13 @@ impl ServiceNames {
         self
     }
 
+    pub fn is_only_server(&self, node: &str) -> bool {
+        self.only_server.as_deref() == Some(node)
+    }
+
     /// A node as a sentence names it.
     pub fn in_sentence(&self, node: &str) -> String {
-        if self.only_server.as_deref() == Some(node) {
+        if self.is_only_server(node) {
             return "the server".into();
         }
         format!("`{}`", self.rename(node))

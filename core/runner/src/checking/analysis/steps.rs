@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use history::event::{EventKind, Events};
-use history::{History, Operation, Phase};
+use history::{ErrorKind, History, Operation, Phase};
 use measure::{ErrorBar, Measurement, Objective, ObjectiveInputs, ObjectiveResult, ScenarioMetrics, Span, StepMetrics};
 use report::{RunResults, Scenario, Step};
 use workload::StepName;
@@ -13,6 +13,8 @@ use workload::scenario::{FIRST_MARK, LAST_MARK, Sessions};
 
 use super::outside_work::EvaluatedObjective;
 use crate::checking::evidence::load;
+use crate::checking::operation_tally::step_label;
+use crate::run_folder::error_response::ErrorResponse;
 
 /// The statistics of a plan's steps. Audit steps do not count as load.
 pub(crate) struct StepStats<'a> {
@@ -41,7 +43,7 @@ impl<'a> StepStats<'a> {
                 let never_sent = history.never_sent.iter().filter(|it| in_load(it) && keys.contains(&it.request.key));
                 self.scenarios[index].1 = ScenarioMetrics { begun: never_sent.count() as u64, ..Default::default() };
                 let names = keys.map(|key| &self.names[key as usize]);
-                by_step.extend(names.map(|name| (format!("{}: {}", name.scenario, name.step), index)));
+                by_step.extend(names.map(|name| (step_label(name), index)));
             }
         }
         // An iteration that began before the load phase is not counted.
@@ -92,7 +94,7 @@ impl<'a> StepStats<'a> {
                 let all = history.iter().chain(history.never_sent.iter());
                 let operations = all.filter(|operation| operation.phase == Phase::Load && operation.request.key == key);
                 let result = load::evaluate(&objective, &inputs, error_bar, operations);
-                let name = format!("{} of `{}: {}`", result.name, name.scenario, name.step);
+                let name = objective_name(&objective, name);
                 EvaluatedObjective { objective, step: Some(key), result: ObjectiveResult { name, ..result } }
             };
             name.objectives.iter().map(evaluate).collect::<Vec<_>>()
@@ -101,20 +103,42 @@ impl<'a> StepStats<'a> {
     }
 }
 
+/// What results call an objective of one step.
+pub(super) fn objective_name(objective: &Objective, step: &StepName) -> String {
+    format!("{} of `{}`", objective.name(), step_label(step))
+}
+
+/// The errors that count as one reason.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum ErrorGroup<'e> {
+    /// The function or step, and the status that it got.
+    Response(&'e str, u16),
+    /// The function or step, and the kind of error. The messages quote what was not understood.
+    BadResponse(&'e str, &'e str),
+    Message(&'e str),
+}
+
 /// The reasons why operations failed, the most frequent first.
 pub(crate) fn reasons(events: &Events) -> Vec<report::ErrorCount> {
     const MAX_REASONS: usize = 10;
     /// Further bodies with the same status count as the first.
     const MAX_BODIES: usize = 4;
-    const STATUS: &str = " with status 404";
-    let mut groups: BTreeMap<&str, Vec<(String, u64, &str)>> = BTreeMap::new();
-    let words = events.iter().filter_map(|event| event.error().word()?.split_once(": "));
-    for (_, reason) in words {
-        // Groups by status or expectation, and then by the words that are no keys, ids or times.
-        let status = reason.find(" with status ").map(|at| (at + STATUS.len()).min(reason.len()));
-        let end = status.or_else(|| reason.find(", not ")).unwrap_or(reason.len());
-        let (group, rest) = reason.split_at_checked(end).unwrap_or((reason, ""));
-        let words = rest.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|_| status.is_some());
+    let mut groups: BTreeMap<ErrorGroup<'_>, Vec<(String, u64, &str)>> = BTreeMap::new();
+    for event in events.iter() {
+        let Some((kind, reason)) = event.error().word().and_then(|error| error.split_once(": ")) else { continue };
+        let name = ["step", "name"].into_iter().find_map(|field| event.value().get(field)?.word());
+        let request = name.unwrap_or(event.function());
+        let response = ErrorResponse::from_event(&event);
+        let group = match &response {
+            Some(response) => ErrorGroup::Response(request, response.status),
+            None if ErrorKind::find(kind).is_some_and(ErrorKind::is_bad_response) => {
+                ErrorGroup::BadResponse(request, kind)
+            }
+            None => ErrorGroup::Message(reason),
+        };
+        // Bodies differ by the words that are no keys, ids or times.
+        let body = response.map(|response| response.body).unwrap_or_default();
+        let words = body.split(|c: char| !c.is_alphanumeric() && c != '-');
         let words = Vec::from_iter(words.filter(|word| !word.contains(|c: char| c.is_ascii_digit()))).join(" ");
         let bodies = groups.entry(group).or_default();
         match bodies.iter().position(|(known, ..)| *known == words) {
@@ -124,7 +148,7 @@ pub(crate) fn reasons(events: &Events) -> Vec<report::ErrorCount> {
     }
     let mut counts: Vec<(u64, &str)> =
         groups.into_values().flatten().map(|(_, count, reason)| (count, reason)).collect();
-    counts.sort_by_key(|(count, _)| std::cmp::Reverse(*count));
+    counts.sort_by_key(|&(count, reason)| (std::cmp::Reverse(count), reason));
     counts.iter().take(MAX_REASONS).map(|&(count, reason)| report::ErrorCount { kind: reason.into(), count }).collect()
 }
 

@@ -1,24 +1,29 @@
 //! Says what happened in each failure, in the names of the user's own requests and services.
 //!
 //! 1. `selection` chooses the requests that show the failure, and `requests` names them.
-//! 2. `symptom` says what was wrong, with `anomalies` for the counterexamples of checkers.
+//! 2. `symptom` says what was wrong, with `anomalies` for the counterexamples of checkers, whose
+//!    data `anomaly_facts` collects.
 //! 3. `circumstances` chooses the faults that bear on them, and `fault_phrases` words those.
 //! 4. `overview` draws both.
 //!
-//! A sentence states what was recorded, and in which order. It never claims a cause.
+//! A sentence states what was recorded, and in which order. It never claims a cause, and takes no
+//! fact from another sentence.
 
 use std::collections::BTreeSet;
 
 use base::Time;
 use report::{Finding, FindingKind, FindingSummary, RunResults};
 
+use self::anomaly_facts::AnomalyFacts;
 use self::requests::{NamedRequest, RequestNamer};
 use super::StoredRun;
 use super::diagram::{LabelledCall, RecordedTraffic};
 use super::service_names::ServiceNames;
+use crate::run_folder::fault_facts::FaultFactsById;
 use crate::run_folder::record::{AdminRecord, FaultRecord};
 
 mod anomalies;
+mod anomaly_facts;
 mod circumstances;
 mod fault_phrases;
 mod overview;
@@ -34,8 +39,8 @@ const MAX_SUMMARIES: usize = 20;
 /// What is known about one failure.
 struct FailureFacts<'r> {
     finding: &'r Finding,
-    /// The checker's explanation; empty unless it is an anomaly.
-    explanation: &'r [String],
+    /// Empty unless it is an anomaly.
+    anomaly: AnomalyFacts,
     /// In order of sending.
     requests: Vec<NamedRequest>,
     /// The calls that served them.
@@ -43,6 +48,9 @@ struct FailureFacts<'r> {
     /// From the first request until the failure showed, if that is known.
     span: Option<(Time, Time)>,
     faults: &'r [FaultRecord],
+    fault_facts: &'r FaultFactsById,
+    /// The ids of the faults from which the recovery took too long, if that is the failure.
+    slow_faults: Vec<u32>,
     admin: &'r [AdminRecord],
     names: &'r ServiceNames,
 }
@@ -52,7 +60,7 @@ impl StoredRun {
     pub(super) fn add_summaries(
         &self,
         results: &mut RunResults,
-        anomalies: &[check::Anomaly],
+        check: Option<&check::Report>,
         traffic: Option<&RecordedTraffic<'_>>,
     ) {
         if results.exit_code != 1 {
@@ -60,7 +68,7 @@ impl StoredRun {
         }
         let names = ServiceNames::from_deployment(self.plan.system.info()).with_only_server();
         let namer = RequestNamer::from_run(self);
-        let mut anomalies = anomalies.iter();
+        let mut anomalies = check.into_iter().flat_map(|check| (0..check.anomalies.len()).map(move |at| (check, at)));
         let mut spans = results.whole_timeline.problem_spans.iter();
         let mut signatures = BTreeSet::new();
         for finding in &mut results.findings {
@@ -74,11 +82,13 @@ impl StoredRun {
             let requests = selection::requests(self, &namer, finding, &calls);
             let facts = FailureFacts {
                 finding,
-                explanation: anomaly.map(|anomaly| anomaly.story.as_slice()).unwrap_or_default(),
+                anomaly: anomaly.map(|(check, index)| AnomalyFacts::collect(self, check, index)).unwrap_or_default(),
                 span: selection::span(finding, &requests, on_timeline, self.plan.client.timeout),
                 requests,
                 calls,
                 faults: &self.faults,
+                fault_facts: &self.fault_facts,
+                slow_faults: selection::slow_faults(self, finding, &results.faults),
                 admin: &self.admin,
                 names: &names,
             };

@@ -10,6 +10,7 @@ use sut::InitOutput;
 
 use crate::checking::operation_tally::{OperationKind, is_success};
 use crate::plan::RunPlan;
+use crate::run_folder::error_response::ErrorResponse;
 use crate::run_folder::record::FaultRecord;
 
 pub(crate) const EXPIRY_HINT: &str = "the plan's token may have expired; use one that outlasts the run and its faults";
@@ -34,13 +35,13 @@ impl<'a> FixedCredential<'a> {
         (is_from_login || uses("{env.")).then_some(FixedCredential { is_from_login, faults, history, has_steps })
     }
 
-    /// Whether its expiry would explain this error of something that has last worked at that time.
+    /// Whether its expiry would explain this response to something that has last worked at that time.
     /// Refusals that begin with a fault rather show lost accounts, but a session may end with its server.
-    pub fn explains(&self, error: &str, last_success: Time) -> bool {
+    pub fn explains(&self, response: &ErrorResponse, last_success: Time) -> bool {
         const GRPC_UNAUTHENTICATED: u16 = 16;
-        let Some((status, body)) = status_and_body(error) else { return false };
+        let body = response.body.to_lowercase();
         let names_credential = body.contains("token") || body.contains("credential");
-        match status {
+        match response.status {
             401 | 403 | GRPC_UNAUTHENTICATED if body.contains("expired") => true,
             401 | GRPC_UNAUTHENTICATED => self.is_from_login || !self.is_followed_by_fault(last_success),
             403 => (self.is_from_login || names_credential) && !self.is_followed_by_fault(last_success),
@@ -62,8 +63,8 @@ impl<'a> FixedCredential<'a> {
             }
         }
         last_successes.retain(|kind, last_success| {
-            let error = last_errors.get(kind).and_then(|&(sent, process)| error_of(events()?, sent, process));
-            error.is_some_and(|error| self.explains(error, *last_success))
+            let response = last_errors.get(kind).and_then(|&(sent, process)| response_to(events()?, sent, process));
+            response.is_some_and(|response| self.explains(&response, *last_success))
         });
         last_successes
     }
@@ -77,14 +78,7 @@ impl<'a> FixedCredential<'a> {
     }
 }
 
-/// The history has these only in the text of an error. The body is in lower case.
-fn status_and_body(error: &str) -> Option<(u16, String)> {
-    let (_, rest) = error.split_once("with status ")?;
-    let status = rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()?;
-    Some((status, rest.to_lowercase()))
-}
-
-fn error_of(events: &Events, sent: Time, process: u32) -> Option<&str> {
+fn response_to(events: &Events, sent: Time, process: u32) -> Option<ErrorResponse> {
     let is_wanted = |it: &EventPair<'_>| it.invoke.time() == Some(sent.0) && it.invoke.process() == Some(process);
-    events.operations().ok()?.iter().find(is_wanted)?.error().word()
+    ErrorResponse::from_event(&events.operations().ok()?.iter().find(is_wanted)?.complete?)
 }

@@ -12,7 +12,7 @@ use sut::Launch;
 use super::credentials::EXPIRY_HINT;
 use super::{Evidence, EvidenceSource, answers, failure_streaks, under_load};
 use crate::backend::logs::STACKS_FILE;
-use crate::checking::operation_tally::{is_pending_poll, is_success};
+use crate::checking::operation_tally::{is_pending_poll, is_success, step_label};
 use crate::run_folder::end_record::{EndRecord, ProbeRecord, StepOutcome, StepProbeRecord, UnreadyNode};
 use crate::run_folder::node_text::excerpt;
 use crate::run_folder::output_line::OutputLine;
@@ -51,7 +51,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
 fn failed_functions(run: &EvidenceSource<'_>, end: &EndRecord) -> Option<Finding> {
     let failed: Vec<(&ProbeRecord, Option<Time>)> =
         end.probes.iter().filter(|probe| !probe.succeeded).map(|probe| (probe, last_success(run, probe))).collect();
-    let (first, _) = failed.first()?;
+    let (first, first_since) = failed.first()?;
     let describe = |(probe, since): &(&ProbeRecord, Option<Time>)| match since {
         Some(since) => format!("no {} has succeeded since {:.1} s ({})", probe.access, since.seconds(), probe.error),
         None => format!("no {} ever succeeded ({})", probe.access, probe.error),
@@ -59,14 +59,15 @@ fn failed_functions(run: &EvidenceSource<'_>, end: &EndRecord) -> Option<Finding
     let mut failures = failed.iter().map(describe).collect::<Vec<_>>().join("; ");
     // A probe that never worked or cannot be parsed may be a mistake in the plan.
     let suspects = failed.iter().filter(|(probe, _)| !probe.malformed);
-    let suspects = Vec::from_iter(suspects.filter_map(|(probe, since)| Some((&probe.error, (*since)?))));
+    let suspects = Vec::from_iter(suspects.filter_map(|(probe, since)| Some((*probe, (*since)?))));
     let finding = if suspects.is_empty() {
         Finding::new(FindingKind::RecoveryNotShown)
-    } else if suspects.iter().all(|(error, since)| run.may_be_expired_token(error, *since)) {
+    } else if suspects.iter().all(|(it, since)| run.may_be_expired_token(it.response.as_ref(), &it.error, *since)) {
         failures = format!("{failures}; {EXPIRY_HINT}");
         Finding::new(FindingKind::RecoveryNotShown)
     } else {
-        no_recovery(run, end, failed.iter().filter_map(|(_, since)| *since).min().unwrap_or(Time::ZERO))
+        let earliest = failed.iter().filter_map(|(_, since)| *since).min().unwrap_or(Time::ZERO);
+        with_last_success(no_recovery(run, end, earliest), "access", &first.access, *first_since)
     };
     let function = if failed.len() == 1 { first.function.as_str() } else { "" };
     Some(finding.with("function", function).with_detail(failures))
@@ -88,10 +89,10 @@ fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
         let since = last_success_of_step(run, probe);
         let detail = format!("`{}` has not succeeded since {:.1} s ({})", name.step, since.seconds(), probe.error);
         let has_failed = probe.outcome == StepOutcome::Failed;
-        let finding = if has_failed && run.may_be_expired_token(&probe.error, since) {
+        let finding = if has_failed && run.may_be_expired_token(probe.response.as_ref(), &probe.error, since) {
             Finding::new(FindingKind::RecoveryNotShown).with_detail(format!("{detail}; {EXPIRY_HINT}"))
         } else if has_failed {
-            no_recovery(run, end, since).with_detail(detail)
+            with_last_success(no_recovery(run, end, since), "step", &step_label(name), Some(since)).with_detail(detail)
         } else {
             let hint = "its data may have run out, or a session of `workload.setup` may have ended";
             Finding::new(FindingKind::RecoveryNotShown).with_detail(format!("{detail}; {hint}"))
@@ -125,7 +126,7 @@ fn readiness_excuse(run: &EvidenceSource<'_>, end: &EndRecord, node: NodeId) -> 
 fn unready_node(run: &EvidenceSource<'_>, end: &EndRecord, unready: &UnreadyNode) -> Finding {
     let node = NodeId(unready.node);
     let finding = match run.faults.iter().find(|fault| fault.nodes.contains(&node.to_string())) {
-        Some(fault) if !run.may_be_expired_token(&unready.error, Time(fault.start_ns)) => {
+        Some(fault) if !run.may_be_expired_token(unready.response.as_ref(), &unready.error, Time(fault.start_ns)) => {
             no_recovery(run, end, Time(fault.start_ns))
         }
         _ => Finding::new(FindingKind::RecoveryNotShown),
@@ -150,6 +151,14 @@ fn no_recovery(run: &EvidenceSource<'_>, end: &EndRecord, since: Time) -> Findin
     let stacks = std::fs::read_to_string(run.folder.file(STACKS_FILE)).unwrap_or_default();
     lines.extend(stacks.lines().map(EvidenceLine::stack));
     Finding::new(FindingKind::NoRecovery).with_time(ended).with_evidence(lines)
+}
+
+/// Says in a `no-recovery` what fails, and when that has last worked.
+fn with_last_success(finding: Finding, field: &str, name: &str, since: Option<Time>) -> Finding {
+    if finding.kind != FindingKind::NoRecovery {
+        return finding;
+    }
+    finding.with(field, name).with("since", since.map(|at| format!("{:.1}", at.seconds())).unwrap_or_default())
 }
 
 fn last_success_of_step(run: &EvidenceSource<'_>, probe: &StepProbeRecord) -> Time {

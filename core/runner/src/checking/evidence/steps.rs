@@ -10,7 +10,7 @@ use workload::scenario::POLL_PENDING;
 
 use super::credentials::EXPIRY_HINT;
 use super::{Evidence, EvidenceSource};
-use crate::checking::operation_tally::{OperationKind, is_success};
+use crate::checking::operation_tally::{OperationKind, is_success, step_label};
 
 /// Fewer failures after a fault may be its aftermath, such as a broken connection in a pool.
 const MIN_FAILURES_AFTER_FAULT: usize = 3;
@@ -72,7 +72,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             StepCounts { sent, refused: 0, .. } => Finding::new(on_failure).with("attempts", sent),
             StepCounts { sent, refused, .. } => untested.with("attempts", sent).with("refused", refused),
         };
-        findings.push(finding.with("step", format!("{}: {}", name.scenario, name.step)));
+        findings.push(finding.with("step", step_label(name)));
     }
     if !skipped.is_empty() {
         evidence

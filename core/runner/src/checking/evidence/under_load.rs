@@ -17,9 +17,10 @@ use report::{Finding, FindingKind};
 use workload::{LoadShape, Profile, Shape};
 
 use self::service::{Baseline, RequestOutcome, RequestSample, Shortfall};
-use super::{EvidenceSource, answers};
-use crate::checking::operation_tally::{FaultPeriod, OperationKind};
+use super::EvidenceSource;
+use crate::checking::operation_tally::{FaultPeriod, OperationKind, step_label};
 use crate::plan::RunPlan;
+use crate::run_folder::error_response::ErrorResponse;
 
 mod service;
 
@@ -148,12 +149,10 @@ fn outcome(operation: &Operation, is_rejected: impl Fn(&Operation) -> bool) -> R
     }
 }
 
-/// The time and the process of each step that got a status from 500 on. The history has the status
-/// only in the text of the error.
+/// The time and the process of each step that got a status from 500 on.
 fn server_errors(run: &EvidenceSource<'_>) -> Option<BTreeSet<(Time, u32)>> {
     let server_error = |step: EventPair<'_>| {
-        let (_, rest) = answers::error_text(step.error(), ErrorKind::Other)?.split_once("answered with status ")?;
-        let status: u16 = rest.split(':').next()?.parse().ok()?;
+        let status = ErrorResponse::from_event(&step.complete?)?.status;
         (status >= 500).then_some((Time(step.invoke.time()?), step.invoke.process()?))
     };
     Some((run.events)()?.operations().ok()?.iter().filter_map(server_error).collect())
@@ -184,8 +183,14 @@ fn describe(run: &EvidenceSource<'_>, group: RequestGroup, shortfall: Shortfall,
         "the fault was healed at {healed:.1} s. Retries, or work for clients that have given up, can keep a system \
          overloaded until the load stops. If it only needs longer, raise `recovery.timeout` and `phases.load`."
     );
-    let kind = if is_certain { FindingKind::NoRecovery } else { FindingKind::LoadEndsInFailures };
-    Some(Finding::new(kind).with_time(deadline).with_detail(detail).with_evidence([hint]))
+    let finding = match group {
+        _ if !is_certain => Finding::new(FindingKind::LoadEndsInFailures),
+        RequestGroup::Kind(OperationKind::Step(at)) => {
+            Finding::new(FindingKind::NoRecovery).with("step", step_label(run.plan.generator.steps().get(at)?))
+        }
+        _ => Finding::new(FindingKind::NoRecovery),
+    };
+    Some(finding.with_time(deadline).with_detail(detail).with_evidence([hint]))
 }
 
 /// Timeouts hide the length of a queue. Faults leave at most as much work as they have lasted, so the

@@ -26,7 +26,7 @@ pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
     let counts = |read: &&FailedRead| known.contains(&read.key) && (read.is_refused || silence_counts);
     let unreadable = Vec::from_iter(end.final_reads.failed.iter().filter(counts));
     let first = unreadable.first()?;
-    if end.probes.is_empty() && run.may_be_expired_token(&first.error, run.span.end) {
+    if end.probes.is_empty() && run.may_be_expired_token(first.response.as_ref(), &first.error, run.span.end) {
         return None;
     }
     let name = |read: &FailedRead| match steps.get(read.key as usize) {

@@ -9,6 +9,7 @@ use base::Time;
 use history::{ErrorKind, Function, History, Operation, Outcome, Phase};
 
 use crate::registry::Registry;
+use crate::run_folder::error_response::ErrorResponse;
 use crate::run_folder::folder::Folder;
 use crate::run_folder::record::RunRecord;
 
@@ -40,9 +41,10 @@ pub fn jtl(registry: &Registry, path: &Path, history: &History, out: &mut dyn Wr
         };
         let success = is_success(&operation);
         let reason = reasons.get(&(history.process_name(operation.process).into_owned(), operation.sent.0));
-        let reason = reason.map_or("", String::as_str);
+        let status = reason.and_then(|it| it.status).map(|status| status.to_string());
+        let reason = reason.map_or("", |it| &it.message);
         let message = if success { "OK" } else { operation.completion.error.name() };
-        let code = response_code(reason).unwrap_or(message);
+        let code = status.as_deref().or_else(|| response_code(reason)).unwrap_or(message);
         let (thread, active) = (format!("user {}", history.process_name(operation.process)), users.at(operation.due));
         let [label, code, thread, reason] = [&*label, code, &thread, reason].map(cell);
         write!(out, "{stamp},{elapsed},{label},{code},{message},{thread},text,{success},{reason},")?;
@@ -51,28 +53,33 @@ pub fn jtl(registry: &Registry, path: &Path, history: &History, out: &mut dyn Wr
     Ok(())
 }
 
-/// The protocol's code in the text of an error: the status of HTTP or gRPC, PostgreSQL's SQLSTATE, or
-/// the prefix of an error of Redis, like `WRONGTYPE`.
+/// The codes that a history has only in a message: the status of a poll that gave up, PostgreSQL's
+/// SQLSTATE, or the prefix of an error of Redis, like `WRONGTYPE`.
 fn response_code(reason: &str) -> Option<&str> {
     fn first_word(text: &str) -> Option<&str> {
         text.split(|c: char| !c.is_ascii_alphanumeric()).next().filter(|word| !word.is_empty())
     }
-    // The marker that comes first counts: a response body may follow it.
-    let after = |marker: &str| Some(reason.find(marker)? + marker.len());
-    let status = ["answered with status ", "tries: the status is "].into_iter().filter_map(after).min();
+    let status = reason.split_once("tries: the status is ").map(|(_, rest)| rest);
     let sqlstate = || reason.rsplit_once("(SQLSTATE ").map(|(_, rest)| rest);
     let is_prefix = |word: &&str| word.len() > 2 && word.chars().all(|c| c.is_ascii_uppercase());
     let prefix = || reason.split(' ').next().filter(is_prefix);
-    status.map(|at| &reason[at..]).or_else(sqlstate).or_else(prefix).and_then(first_word)
+    status.or_else(sqlstate).or_else(prefix).and_then(first_word)
+}
+
+struct FailureReason {
+    message: String,
+    /// Of HTTP or gRPC.
+    status: Option<u16>,
 }
 
 /// Why operations failed, by their process and the time at which they were sent.
-fn reasons(run: &Path) -> Option<BTreeMap<(String, u64), String>> {
+fn reasons(run: &Path) -> Option<BTreeMap<(String, u64), FailureReason>> {
     let events = history::recorded::events(run).ok()?;
     let operations = events.operations().ok()?;
     let reasons = operations.iter().filter_map(|pair| {
-        let reason = pair.error().word().or_else(|| pair.value().get("wrong")?.word())?;
-        Some(((events.process_name(pair.process).into_owned(), pair.invoke.time()?), reason.to_string()))
+        let message = pair.error().word().or_else(|| pair.value().get("wrong")?.word())?.to_string();
+        let status = pair.complete.and_then(|event| ErrorResponse::from_event(&event)).map(|it| it.status);
+        Some(((events.process_name(pair.process).into_owned(), pair.invoke.time()?), FailureReason { message, status }))
     });
     Some(reasons.collect())
 }
@@ -111,6 +118,7 @@ fn cell(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::response_code;
+    use crate::run_folder::error_response::compat;
 
     #[test]
     fn the_response_code_is_that_of_the_protocol() {
@@ -124,7 +132,8 @@ mod tests {
             ("I/O error", None),
             ("", None),
         ] {
-            assert_eq!(response_code(reason), code, "{reason}");
+            let status = compat::from_message(reason).map(|response| response.status.to_string());
+            assert_eq!(status.as_deref().or_else(|| response_code(reason)), code, "{reason}");
         }
     }
 }

@@ -116,9 +116,8 @@ impl HistoryChecker {
         if let Some(mistake) = self.proven_mistake(data.as_ref()) {
             return Report::new(report.model, Verdict::unknown(mistake.detail), report.operations);
         }
-        let suspect = data.filter(|data| data.value != Some(0) && (data.predates_run || self.may_keep_data()));
-        if let (Some(data), Some(anomaly)) = (suspect, report.anomalies.first_mut()) {
-            anomaly.story.push(format!("Check the plan too: {}.", self.old_data(&data).detail));
+        if let Some(anomaly) = report.anomalies.first_mut() {
+            anomaly.story.extend(self.hint_at_old_data(data));
         }
         report
     }
@@ -133,12 +132,29 @@ impl HistoryChecker {
 
     /// Steps that read at once and never find anything may be stale, or look in the wrong place.
     pub(super) fn add_hint_at_empty_reads(&self, report: &mut Report, events: &Events) {
-        if self.checks(SCENARIO)
-            && let Some(anomaly) = report.anomalies.first_mut()
-            && let Some(read) = EmptyRead::find(events, self.first_fault())
-        {
-            anomaly.story.push(format!("Check the plan too: {}.", read.reason()));
+        if let Some(anomaly) = report.anomalies.first_mut() {
+            anomaly.story.extend(self.hint_at_empty_reads(events));
         }
+    }
+
+    /// The lines that are added to the first counterexample of an object.
+    pub(crate) fn hints(&self, events: &Events) -> Vec<String> {
+        self.hint_at_empty_reads(events)
+            .into_iter()
+            .chain(self.hint_at_old_data(self.unwritten_objects(events)))
+            .collect()
+    }
+
+    fn hint_at_empty_reads(&self, events: &Events) -> Option<String> {
+        if !self.checks(SCENARIO) {
+            return None;
+        }
+        Some(format!("Check the plan too: {}.", EmptyRead::find(events, self.first_fault())?.reason()))
+    }
+
+    fn hint_at_old_data(&self, data: Option<UnwrittenData>) -> Option<String> {
+        let suspect = data.filter(|data| data.value != Some(0) && (data.predates_run || self.may_keep_data()))?;
+        Some(format!("Check the plan too: {}.", self.old_data(&suspect).detail))
     }
 
     fn proven_mistake(&self, data: Option<&UnwrittenData>) -> Option<Finding> {

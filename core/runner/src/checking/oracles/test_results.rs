@@ -299,6 +299,7 @@ fn read_faults(folder: &Folder) -> Vec<FaultRecord> {
         }
     }
     faults.retain(FaultRecord::has_begun);
+    faults.sort_by_key(|fault| fault.start_ns);
     faults
 }
 

@@ -10,6 +10,7 @@ use super::PhaseRunner;
 use crate::backend::interface::Stages;
 use crate::checking::operation_tally::{OperationKind, Tallies};
 use crate::run_folder::end_record::ProbeRecord;
+use crate::run_folder::error_response::ErrorResponse;
 use crate::running::final_reads::describe_error;
 
 /// How many operations may lead up to a function, as an `acquire` does to a `release`.
@@ -175,6 +176,7 @@ fn add_attempt(record: &mut ProbeRecord, answer: &Answer, has_succeeded: bool) {
     record.succeeded |= has_succeeded;
     if !has_succeeded {
         record.error = describe_error(answer);
+        record.response = ErrorResponse::from_answer(answer);
         record.malformed = answer.completion.error.is_bad_response();
     }
 }

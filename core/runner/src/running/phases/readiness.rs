@@ -7,6 +7,7 @@ use sut::RunError;
 
 use crate::backend::interface::Stages;
 use crate::run_folder::end_record::UnreadyNode;
+use crate::run_folder::error_response;
 use crate::run_folder::node_text::error_excerpt;
 
 /// The pause between two rounds. It doubles, because each probe may start a program.
@@ -56,7 +57,9 @@ fn probe(
         let limit = deadline.since(stages.now()).max(MIN_PROBE_TIME);
         if let Err(failure) = stages.probe_readiness(node, limit)? {
             log::debug!("{node} is not ready");
-            unready.push(UnreadyNode { node: node.0, error: error_excerpt(&failure.reason) });
+            let error = error_excerpt(&failure.reason);
+            let response = error_response::compat::from_message(&error);
+            unready.push(UnreadyNode { node: node.0, error, response });
         }
     }
     Ok(unready)

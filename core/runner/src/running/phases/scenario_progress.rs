@@ -11,6 +11,7 @@ use crate::checking::operation_tally::{
     OperationKind, OperationTally, Tallies, is_pending_poll, is_success, is_unauthorized,
 };
 use crate::run_folder::end_record::{StepOutcome, StepProbeRecord};
+use crate::run_folder::error_response::ErrorResponse;
 use crate::run_folder::node_text::excerpt;
 
 /// Statuses of gRPC and HTTP that may be refusals if the request changes something.
@@ -71,14 +72,16 @@ impl<'a> ScenarioProgress<'a> {
             outcome = StepOutcome::Undecided;
         }
         let error = excerpt(&failure_reason(answer).unwrap_or_default());
-        self.records.insert(step, StepProbeRecord { step, node: None, outcome, error });
+        let response = ErrorResponse::from_answer(answer);
+        self.records.insert(step, StepProbeRecord { step, node: None, outcome, error, response });
     }
 
     /// The user still polls at this step, long after the deadline.
     pub fn add_endless_poll(&mut self, step: usize) {
         if self.tallies.get(&OperationKind::Step(step)).is_some_and(OperationTally::has_worked) {
             let error = "what it polls for no longer happens".into();
-            self.records.insert(step, StepProbeRecord { step, node: None, outcome: StepOutcome::Failed, error });
+            let record = StepProbeRecord { step, outcome: StepOutcome::Failed, error, ..StepProbeRecord::default() };
+            self.records.insert(step, record);
             self.awaited.insert(step);
             self.has_failed_late = true;
         }

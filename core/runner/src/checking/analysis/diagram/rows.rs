@@ -120,8 +120,11 @@ fn mark_fault(
             reply.is_lost = true;
         }
         ("http-error", Some(reply)) => {
-            let with_status = title.split(" after ").next().unwrap_or_default();
-            reply.fault = format!("the reply is replaced: {with_status}");
+            let facts = record.map(|record| traffic.fault_facts.get(record)).unwrap_or_default();
+            reply.fault = match facts.http_status.filter(|_| facts.replaces_responses) {
+                Some(status) => format!("the reply is replaced: #{} {} {status}", fault.id, fault.kind),
+                None => format!("the reply is replaced: {title}"),
+            };
         }
         // The crash has a row of its own, at its time.
         (kind, None) if call.from == CLIENTS && RESTARTING.contains(&kind) => {}
@@ -160,7 +163,7 @@ fn fault_rows(traffic: &RecordedTraffic<'_>, calls: &[DrawnCall<'_>]) -> Vec<Seq
 pub(in crate::checking::analysis) fn fault_title(names: &ServiceNames, fault: &FaultRecord) -> String {
     let mut title = format!("#{} {}", fault.id, fault.text);
     // `kill leader` does not say which node that was.
-    let is_named = |node: &String| title.contains(node) || title.contains(&names.rename(node));
+    let is_named = |node: &String| fault.target == *node || fault.target == names.rename(node);
     if !fault.nodes.iter().all(is_named) {
         title += &format!(" ({})", fault.nodes.join(", "));
     }

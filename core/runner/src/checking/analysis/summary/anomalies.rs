@@ -5,6 +5,7 @@ use base::units::show_duration;
 use report::{AnomalyType, FindingKind, capitalize};
 
 use super::FailureFacts;
+use super::anomaly_facts::WrongField;
 use super::requests::{NamedRequest, RequestAnswer};
 use super::symptom::MAX_DETAILS;
 use super::wording::{listed, quoted, shortened, times, with_clients, with_short_lists};
@@ -28,19 +29,20 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
     let location = facts.finding.field("location").unwrap_or_default();
     let name = facts.finding.field("anomaly").unwrap_or(anomaly.title());
     let labels = listed(facts.last_requests().iter().map(NamedRequest::label));
-    let line = |index: usize| facts.explanation.get(index).map(|it| shortened(it, MAX_CONCLUSION_CHARACTERS));
     let own_sentence = match anomaly {
         Duplicate => repeated_write(facts),
         IsolationAnomaly => Some(of_transactions(facts, name)),
         Oversold | StockTooHigh | StockTooLow | MoneyMade | MoneyLost | CounterTooLow | CounterTooHigh | WrongSum
         | WrongTotal | NegativeBalance => of_amount(facts, anomaly),
         WrongAnswer => against_model(facts),
-        BrokenRule => {
-            line(0).map(|why| format!("{labels} broke the rule {}: {why}", quoted(location.trim_matches('`'))))
-        }
-        UnexpectedAnswer => line(1).map(|why| format!("{labels} got an unexpected answer: {why}")),
+        BrokenRule => Some(format!(
+            "{labels} broke the rule {}: {}",
+            quoted(location.trim_matches('`')),
+            conclusion(facts, anomaly)
+        )),
+        UnexpectedAnswer => Some(format!("{labels} got an unexpected answer: {}", conclusion(facts, anomaly))),
         LostOrRepeatedRequest => {
-            let difference = difference_of_states(facts.explanation).unwrap_or_else(|| location.into());
+            let difference = difference_of_states(facts).unwrap_or_else(|| location.into());
             Some(format!("{}, but {difference}", facts.last_exchanges()))
         }
         _ if API_ANOMALIES.contains(&anomaly) => Some(format!("{}, but {location}", facts.last_exchanges())),
@@ -51,40 +53,24 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
 }
 
 pub(super) fn details(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> Vec<String> {
-    let lines = facts.explanation.iter();
+    let lines = facts.anomaly.lines.iter();
+    let state = &facts.anomaly.custom.state;
     match anomaly {
         AnomalyType::IsolationAnomaly => {
             // The sentence and the diagram have the transactions, so their dependencies come first.
-            let hidden = facts.explanation.len().saturating_sub(MAX_DETAILS);
-            let is_cycle = facts.explanation.iter().any(|line| line.contains(" must precede "));
-            let shorten = |line: &String| if is_cycle { with_short_lists(line) } else { line.clone() };
+            let hidden = lines.len().saturating_sub(MAX_DETAILS);
+            let shorten = |line: &String| if facts.anomaly.is_cycle { with_short_lists(line) } else { line.clone() };
             lines.skip(hidden).map(|line| with_clients(&shorten(line))).collect()
         }
-        AnomalyType::WrongAnswer => lines.filter(|line| line.starts_with("state before")).cloned().collect(),
-        _ if API_ANOMALIES.contains(&anomaly) => {
-            let start = facts.explanation.iter().position(|line| line.starts_with("A: ")).unwrap_or(0);
-            lines.skip(start).filter(|line| !line.starts_with("The fault")).map(|line| with_clients(line)).collect()
-        }
-        _ => Vec::new(),
+        AnomalyType::WrongAnswer if !state.is_empty() => vec![format!("state before: {state}")],
+        _ => lines.map(|line| with_clients(line)).collect(),
     }
 }
 
-/// The first field that the workload `api` has found wrong. A history has it only as lines: a heading,
-/// what was seen, and what requests without faults leave.
-pub(super) fn difference_of_states(explanation: &[String]) -> Option<String> {
-    let value = |row: &String| {
-        let (_name, rest) = row.split_once(": ")?;
-        let (value, _statuses) = rest.rsplit_once(" (")?;
-        Some(quoted(value))
-    };
-    let mut lines = explanation.iter().skip_while(|line| !line.ends_with(" later:"));
-    let (field, _wait) = lines.next()?.rsplit_once(", ")?;
-    let seen = value(lines.next()?)?;
-    let expected = value(lines.find(|line| line.trim_start().starts_with("afterwards, without faults"))?)?;
-    if seen == expected {
-        return None;
-    }
-    Some(format!("then {field} was {seen} instead of {expected}"))
+fn difference_of_states(facts: &FailureFacts<'_>) -> Option<String> {
+    let WrongField { name, seen, expected } = facts.anomaly.wrong_field.as_ref()?;
+    let [seen, expected] = [seen, expected].map(|value| quoted(value));
+    (seen != expected).then(|| format!("then {name} was {seen} instead of {expected}"))
 }
 
 /// An acknowledged write, and a later read that does not show it.
@@ -155,7 +141,9 @@ fn of_amount(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> Option<String> {
         (AnomalyType::WrongTotal, [.., read]) => format!("{start}: of {}, {conclusion}", read.label()),
         (_, [read]) => format!("{start}: {}. {}", facts.exchange(read), capitalize(&conclusion)),
         (_, [.., first, second]) => {
-            format!("{start}: {}, then {}. {}", facts.exchange(first), facts.exchange(second), capitalize(&conclusion))
+            let then = if first.done <= second.sent { "then" } else { "while" };
+            let reads = format!("{}, {then} {}", facts.exchange(first), facts.exchange(second));
+            format!("{start}: {reads}. {}", capitalize(&conclusion))
         }
     })
 }
@@ -167,32 +155,34 @@ fn of_transactions(facts: &FailureFacts<'_>, name: &str) -> String {
         [first, .., last] => format!("the transactions from {} to {}", first.label(), last.label()),
         [] => "transactions".into(),
     };
-    let in_plain_words =
-        facts.explanation.last().and_then(|line| line.split_once("no order is left (")?.1.strip_suffix(')'));
     let sentence = format!("{subject} got results that `{}` forbids", facts.finding.check);
-    match in_plain_words {
+    match facts.anomaly.plain_name {
         Some(words) => format!("{words}: {sentence}"),
         None => format!("{sentence} (the anomaly `{name}`)"),
     }
 }
 
-/// The stored verdict of a user's model has only these lines.
 fn against_model(facts: &FailureFacts<'_>) -> Option<String> {
-    let after = |prefix: &str| facts.explanation.iter().find_map(|line| line.strip_prefix(prefix));
-    let (exchange, _process) = after("the system: ")?.rsplit_once(" (p")?;
-    let (call, answer) = exchange.split_once(" -> ")?;
-    let exchange = format!("{} was answered with {}", quoted(call), quoted(answer));
-    Some(match after("the model allows: ") {
-        Some(allowed) => format!("{exchange}, but your model allows {}", quoted(allowed)),
-        None => format!("{exchange}, which your model does not allow"),
+    let custom = &facts.anomaly.custom;
+    if custom.call.is_empty() {
+        return None;
+    }
+    let exchange = format!("{} was answered with {}", quoted(&custom.call), quoted(&custom.answer));
+    Some(match custom.allowed.as_str() {
+        "" => format!("{exchange}, which your model does not allow"),
+        allowed => format!("{exchange}, but your model allows {}", quoted(allowed)),
     })
 }
 
-/// The checkers of objects end with a clause that stands by itself, before any steps of scenarios.
-/// Those of registers argue in whole sentences, of which the last says little.
+/// What the user's rule or the checker has said, or else what such an anomaly means.
 fn conclusion(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String {
-    match facts.explanation.iter().rfind(|line| !line.contains(" at `") && !line.ends_with(':')) {
-        Some(line) if !line.ends_with('.') => shortened(&with_clients(line), MAX_CONCLUSION_CHARACTERS),
-        _ => anomaly.about().into(),
-    }
+    let message = &facts.anomaly.custom.message;
+    let clause = match &facts.anomaly.conclusion {
+        _ if anomaly == AnomalyType::BrokenRule && !message.is_empty() => message.clone(),
+        // That one quotes the system, whose `p1` is no client.
+        Some(clause) if anomaly == AnomalyType::UnexpectedAnswer => clause.clone(),
+        Some(clause) => with_clients(clause),
+        None => return anomaly.about().into(),
+    };
+    shortened(&clause, MAX_CONCLUSION_CHARACTERS)
 }

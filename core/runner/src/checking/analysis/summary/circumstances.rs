@@ -1,6 +1,7 @@
 //! Chooses the faults that bear on a failure, and says when they happened.
 
 use std::cmp::Reverse;
+use std::fmt;
 use std::time::Duration;
 
 use base::Time;
@@ -39,8 +40,16 @@ pub(super) fn relevant_faults<'r>(facts: &FailureFacts<'r>) -> Vec<&'r FaultReco
         None => is_destructive(fault) || distance(fault).is_zero() || !is_in_force,
     });
     faults.truncate(MAX_FAULTS);
-    faults.sort_by_key(|fault| fault.start_ns);
+    faults.sort_by_key(|fault| moment(facts, fault));
     faults
+}
+
+/// The time of what the summary tells about a fault. It may hit a call long after it began.
+fn moment(facts: &FailureFacts<'_>, fault: &FaultRecord) -> Time {
+    match facts.call_hit_by(fault) {
+        Some(hit) if facts.fault_facts.get(fault).trigger.is_none() => hit.call.sent.max(Time(fault.start_ns)),
+        _ => Time(fault.start_ns),
+    }
 }
 
 fn is_destructive(fault: &FaultRecord) -> bool {
@@ -52,8 +61,7 @@ fn relevance(facts: &FailureFacts<'_>, fault: &FaultRecord) -> [bool; 7] {
     let overlaps = |from: Time, to: Time| Time(fault.start_ns) <= to && from <= Time(fault.end_ns);
     [
         facts.call_hit_by(fault).is_some(),
-        // A missed recovery time names its faults.
-        facts.finding.detail.split([' ', ',']).any(|word| word == format!("#{}", fault.id)),
+        facts.slow_faults.contains(&fault.id),
         fault.proven,
         fault.nodes.iter().any(|node| facts.finding.field("node") == Some(node.as_str())),
         facts.span.is_none_or(|(from, to)| overlaps(from, to)),
@@ -64,19 +72,26 @@ fn relevance(facts: &FailureFacts<'_>, fault: &FaultRecord) -> [bool; 7] {
 
 pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> String {
     let mut sentences: Vec<String> = Vec::new();
-    let mut last_timing = String::new();
+    let mut last_timing = None;
+    let mut last_phrase = String::new();
     for fault in faults {
-        let timing = timing(facts, fault);
+        let timing = match (&last_timing, timing(facts, fault)) {
+            // After a fault that began earlier, "before that" would reverse the two.
+            (Some(FaultTiming::Meanwhile), FaultTiming::Before) => FaultTiming::WithinPrevious,
+            (_, timing) => timing,
+        };
+        let is_same_time = last_timing.as_ref() == Some(&timing);
         let mut phrase = fault_phrases::describe(facts, fault);
         if is_down_at_first_request(facts, fault) {
             phrase += " (still down at the first request)";
         }
         match sentences.last_mut() {
-            Some(last) if timing == last_timing && last.ends_with(&phrase) => last.push_str(", twice"),
-            Some(last) if timing == last_timing => last.push_str(&format!(", and {phrase}")),
+            Some(last) if is_same_time && phrase == last_phrase => last.push_str(", twice"),
+            Some(last) if is_same_time => last.push_str(&format!(", and {phrase}")),
             _ => sentences.push(format!("{timing}, {phrase}")),
         }
-        last_timing = timing;
+        last_timing = Some(timing);
+        last_phrase = phrase;
     }
     let others = facts.faults.iter().filter(|fault| fault.has_begun()).count() - faults.len();
     match others {
@@ -101,27 +116,59 @@ fn is_down_at_first_request(facts: &FailureFacts<'_>, fault: &FaultRecord) -> bo
     RESTARTING.contains(&fault.kind.as_str()) && facts.requests.first().is_some_and(is_in_force)
 }
 
-fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
-    let Some((from, to)) = facts.span else { return "during the run".into() };
+/// When a fault happened, seen from the failure.
+#[derive(PartialEq)]
+enum FaultTiming {
+    Unknown,
+    /// By this long, and whether to stress that it was over.
+    Earlier(Duration, bool),
+    Before,
+    /// Before the failure, while the fault of the previous sentence was in force.
+    WithinPrevious,
+    BeforeLastStart,
+    Between,
+    Meanwhile,
+    Later,
+}
+
+impl fmt::Display for FaultTiming {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FaultTiming::Unknown => f.write_str("during the run"),
+            FaultTiming::Earlier(by, false) => write!(f, "{} earlier", show_duration(*by)),
+            FaultTiming::Earlier(by, true) => write!(f, "no fault was in force; {} earlier", show_duration(*by)),
+            FaultTiming::Before => f.write_str("before that"),
+            FaultTiming::WithinPrevious => f.write_str("after that fault began and before the failure"),
+            FaultTiming::BeforeLastStart => f.write_str("before its last start"),
+            FaultTiming::Between => f.write_str("in between"),
+            FaultTiming::Meanwhile => f.write_str("meanwhile"),
+            FaultTiming::Later => f.write_str("later"),
+        }
+    }
+}
+
+fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> FaultTiming {
+    let Some((from, to)) = facts.span else { return FaultTiming::Unknown };
     let start = Time(fault.start_ns);
     let since_end = from.since(Time(fault.end_ns));
-    let follows_one = facts.requests.iter().any(|request| from <= request.sent && request.done < start);
+    let earlier = || facts.requests.iter().filter(|request| from <= request.sent && request.done < start);
     let precedes_one = facts.requests.iter().any(|request| start < request.sent);
+    // A request without a recorded end may have been under way when the fault began.
+    let follows_answer = earlier().any(|request| !request.is_open());
     if facts.call_hit_by(fault).is_some() {
-        "meanwhile".into()
+        FaultTiming::Meanwhile
     } else if has_ended_after(facts, fault) {
-        "before its last start".into()
-    } else if to == Time::MAX && (follows_one || start.since(from) > AFTERMATH) {
-        "later".into()
+        FaultTiming::BeforeLastStart
+    } else if to == Time::MAX && (follows_answer || start.since(from) > AFTERMATH) {
+        FaultTiming::Later
     } else if since_end > AFTERMATH {
-        let caveat = if overlap(facts).is_some() { "no fault was in force; " } else { "" };
-        format!("{caveat}{} earlier", show_duration(from.since(start)))
+        FaultTiming::Earlier(from.since(start), overlap(facts).is_some())
     } else if !since_end.is_zero() || (start < from && is_destructive(fault)) {
-        "before that".into()
-    } else if follows_one && precedes_one {
-        "in between".into()
+        FaultTiming::Before
+    } else if earlier().next().is_some() && precedes_one {
+        FaultTiming::Between
     } else {
-        "meanwhile".into()
+        FaultTiming::Meanwhile
     }
 }
 

@@ -6,19 +6,19 @@ use base::units::show_duration;
 use super::wording::{listed, quoted};
 use super::{FailureFacts, LabelledCall};
 use crate::run_folder::calls::CLIENTS;
+use crate::run_folder::fault_facts::{FaultFacts, TriggerFacts};
 use crate::run_folder::record::FaultRecord;
 
-/// By the first words of a fault's text. `{options}` is the rest of that text, up to the target. Other
-/// faults are quoted as the plan has them.
+/// By [`FaultFacts::effect`]. Other faults are quoted as the plan has them.
 const PHRASES: [(&str, &str); 27] = [
-    ("kill a process of", "a process of {nodes} was killed"),
+    ("kill-process", "a process of {nodes} was killed"),
     ("kill", "{nodes} {was} killed"),
     ("power-cut", "{nodes} lost power"),
     ("pause", "{nodes} {was} paused for {duration}"),
-    ("hold at syscall:", "threads of {nodes} were delayed at system calls"),
+    (FaultFacts::HOLD_AT_SYSTEM_CALLS, "threads of {nodes} were delayed at system calls"),
     ("hold", "threads of {nodes} were delayed{options}"),
     ("wipe", "{nodes} lost all data"),
-    ("partition isolate", "{nodes} {was} cut off by a partition for {duration}"),
+    (FaultFacts::ISOLATE, "{nodes} {was} cut off by a partition for {duration}"),
     ("partition", "a partition{options} cut {links} for {duration}"),
     ("delay", "traffic was delayed{options} on {links}"),
     ("loss", "packets were lost{options} on {links}"),
@@ -36,24 +36,27 @@ const PHRASES: [(&str, &str); 27] = [
     ("truncate-file", "a file{options} of {nodes} was truncated"),
     ("new-address", "{nodes} got a new address"),
     ("dns", "name lookups were disturbed{options} for {nodes}"),
-    ("rolling restart", "{nodes} had a rolling restart"),
-    ("rolling upgrade", "{nodes} had a rolling upgrade"),
+    ("rolling-restart", "{nodes} had a rolling restart"),
+    (FaultFacts::ROLLING_UPGRADE, "{nodes} had a rolling upgrade"),
 ];
 
 pub(super) fn describe(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
-    match (fault.trigger(), facts.call_hit_by(fault)) {
-        (Some(event), _) => format!("{} right {}", in_general(facts, fault), with_owner(facts, fault, event)),
+    match (facts.fault_facts.get(fault).trigger, facts.call_hit_by(fault)) {
+        (Some(trigger), _) => format!("{} right {}", in_general(facts, fault), at_event(facts, fault, &trigger)),
         (None, Some(call)) => at_call(facts, fault, call),
         (None, None) => in_general(facts, fault),
     }
 }
 
-/// Turns ``after n1's unlink `log` `` into ``after its unlink `log` ``, if the fault has hit that node.
-fn with_owner(facts: &FailureFacts<'_>, fault: &FaultRecord, event: &str) -> String {
-    match &fault.nodes[..] {
-        [node] => facts.names.rename(&event.replacen(&format!(" {node}'s "), " its ", 1)),
-        _ => facts.names.rename(event),
-    }
+/// ``after its unlink `log` ``, if the fault has hit only the node of that event.
+fn at_event(facts: &FailureFacts<'_>, fault: &FaultRecord, trigger: &TriggerFacts) -> String {
+    let timing = if trigger.is_before { "before" } else { "after" };
+    let owner = match &trigger.node {
+        Some(node) if fault.nodes == [node.as_str()] => "its".into(),
+        Some(node) => format!("{node}'s"),
+        None => "a client's".into(),
+    };
+    facts.names.rename(&format!("{timing} {owner} {}", trigger.event))
 }
 
 fn at_call(facts: &FailureFacts<'_>, fault: &FaultRecord, LabelledCall { call, label }: &LabelledCall<'_>) -> String {
@@ -62,8 +65,9 @@ fn at_call(facts: &FailureFacts<'_>, fault: &FaultRecord, LabelledCall { call, l
     let label = quoted(label);
     let mut phrase = match (fault.kind.as_str(), &call.reply) {
         ("http-error", reply) => {
-            let status = fault.text.split(' ').nth(1).unwrap_or("an error");
-            if reply.is_some() && fault.text.split(' ').nth(2) == Some("after") {
+            let FaultFacts { http_status, replaces_responses, .. } = facts.fault_facts.get(fault);
+            let status = http_status.map_or("error".into(), |status| status.to_string());
+            if reply.is_some() && replaces_responses {
                 format!("{server} handled {label}, but {caller} got an injected {status} for it")
             } else {
                 format!("{caller} got an injected {status} from {server} for {label}")
@@ -85,24 +89,18 @@ fn in_general(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
     let mut nodes = listed(fault.nodes.iter().map(|node| facts.names.in_sentence(node)));
     if nodes.is_empty() {
         nodes = quoted(&fault.target);
-    } else if fault.target == "leader" && fault.nodes.len() == 1 && nodes.starts_with('`') {
+    } else if fault.target == "leader" && matches!(&fault.nodes[..], [node] if !facts.names.is_only_server(node)) {
         nodes = format!("the leader {nodes}");
     }
-    let effect = fault.text.strip_suffix(fault.target.as_str()).unwrap_or(&fault.text);
-    let effect = effect.trim_end().trim_end_matches(" on");
-    let known = PHRASES.iter().find_map(|(start, phrase)| Some((effect.strip_prefix(start)?, phrase)));
-    // The plan's own faults may have any name.
-    let is_own = ["command", "action"].contains(&fault.kind.as_str());
-    let (options, phrase) = match known {
-        Some(known) if !is_own => known,
-        _ => return format!("the fault {} hit {nodes}", quoted(effect)),
+    let FaultFacts { effect, options, label, caller, .. } = facts.fault_facts.get(fault);
+    let Some((_, phrase)) = PHRASES.iter().find(|(name, _)| *name == effect) else {
+        return format!("the fault {} hit {nodes}", quoted(&label));
     };
-    let (options, links) =
-        match options.rsplit_once(" from ").and_then(|(options, end)| Some((options, end.split_once(" to")?.0))) {
-            Some((options, caller)) => (options, format!("the link from {} to {nodes}", facts.party(caller))),
-            None => (options.trim_end_matches(" of").trim_end_matches(" at"), format!("the links of {nodes}")),
-        };
-    let options = if options.is_empty() { String::new() } else { format!(" ({})", options.trim()) };
+    let links = match caller {
+        Some(caller) => format!("the link from {} to {nodes}", facts.party(&caller)),
+        None => format!("the links of {nodes}"),
+    };
+    let options = if options.is_empty() { String::new() } else { format!(" ({options})") };
     phrase
         .replace("{was}", if fault.nodes.len() > 1 { "were" } else { "was" })
         .replace("{duration}", &show_duration(Time(fault.end_ns).since(Time(fault.start_ns))))

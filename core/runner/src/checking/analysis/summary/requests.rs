@@ -10,6 +10,7 @@ use history::{ErrorKind, Function, History, NIL, Outcome};
 use super::wording::{quoted, shortened, show_value, with_short_lists};
 use super::{LabelledCall, StoredRun};
 use crate::checking::analysis::blame::request_line;
+use crate::run_folder::error_response;
 
 const MAX_ANSWER_CHARACTERS: usize = 70;
 const MAX_STEP_BYTES: usize = 32;
@@ -47,17 +48,18 @@ pub(super) enum RequestAnswer {
 }
 
 impl RequestAnswer {
-    fn from_error(error: &str) -> RequestAnswer {
-        if error.is_empty() || error == ErrorKind::None.name() || error.starts_with(ErrorKind::Timeout.name()) {
-            return RequestAnswer::Missing;
-        }
-        if error == ErrorKind::Precondition.name() {
-            return RequestAnswer::Error("refused".into());
-        }
-        let message = error.split_once(": ").map_or(error, |(_, message)| message);
-        let message = message.split_once("answered with ").map_or(message, |(_, status)| status);
-        let message = message.replace(", which is not in its `ok`", "").replace('`', "");
-        RequestAnswer::Error(shortened(&message, MAX_ERROR_CHARACTERS))
+    /// `error` is spelled as in events: `KIND` or `KIND: MESSAGE`.
+    fn from_error(error: &str, response: Option<(u16, &str)>) -> RequestAnswer {
+        let (kind, message) = error.split_once(": ").unwrap_or((error, error));
+        let message = match (ErrorKind::find(kind), response) {
+            _ if error.is_empty() => return RequestAnswer::Missing,
+            (Some(ErrorKind::None | ErrorKind::Timeout), _) => return RequestAnswer::Missing,
+            _ if error == ErrorKind::Precondition.name() => "refused".into(),
+            (_, Some((status, ""))) => format!("status {status}"),
+            (_, Some((status, body))) => format!("status {status}: {body}"),
+            (_, None) => error_response::compat::without_request(message),
+        };
+        RequestAnswer::Error(shortened(&message.replace('`', ""), MAX_ERROR_CHARACTERS))
     }
 
     fn from_value(value: Value<'_>) -> RequestAnswer {
@@ -103,6 +105,11 @@ impl NamedRequest {
             Some(body) => format!("{} with {}", quoted(&self.name), shortened(body, MAX_ANSWER_CHARACTERS)),
             None => quoted(&self.name),
         }
+    }
+
+    /// Whether the history has no end for it.
+    pub fn is_open(&self) -> bool {
+        self.done == self.sent && !self.answer.is_success()
     }
 
     /// How often its answer has this element.
@@ -215,7 +222,7 @@ impl<'r> RequestNamer<'r> {
             answer: match completion.outcome {
                 Outcome::Ok if is_write => RequestAnswer::Acknowledged,
                 Outcome::Ok => RequestAnswer::Value(show(completion.result)),
-                _ => RequestAnswer::from_error(completion.error.name()),
+                _ => RequestAnswer::from_error(completion.error.name(), None),
             },
             is_write,
             key: self.history.key_name(request.key),
@@ -243,10 +250,9 @@ impl<'r> RequestNamer<'r> {
         let argument = pair.invoke.value();
         let mut answer = named.answer.clone();
         if self.is_custom {
-            let described = NamedOperation::from_pair(0, pair).describe();
-            let (call, result) = described.split_once(") -> ").unwrap_or_default();
-            named.name = format!("{call})");
-            answer = RequestAnswer::Value(shortened(result, MAX_ANSWER_CHARACTERS));
+            let operation = NamedOperation::from_pair(0, pair);
+            named.name = operation.call();
+            answer = RequestAnswer::Value(shortened(&operation.result(), MAX_ANSWER_CHARACTERS));
         } else if let Some(line) = request_line(argument) {
             named.name = line;
             let body = argument.get("send").and_then(|parts| parts.items().nth(3)?.word());
@@ -289,7 +295,10 @@ fn unnamed(pair: &EventPair<'_>) -> NamedRequest {
         answer: match pair.outcome {
             Outcome::Ok if is_write && !takes_element && result.same(argument) => RequestAnswer::Acknowledged,
             Outcome::Ok => RequestAnswer::from_value(result),
-            _ => RequestAnswer::from_error(pair.error().word().unwrap_or_default()),
+            _ => {
+                let response = pair.complete.and_then(|event| event.error_response());
+                RequestAnswer::from_error(pair.error().word().unwrap_or_default(), response)
+            }
         },
         is_write,
         key: pair.invoke.key().to_string(),

@@ -6,10 +6,13 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use history::event::EventPair;
 use history::{Operation, Outcome, Phase};
-use report::{AnomalyType, BlamedRequest, Finding, FindingCategory, FindingKind};
+use measure::Objective;
+use report::{AnomalyType, BlamedRequest, Finding, FindingCategory, FindingKind, Recovery, RecoveryState};
 
 use super::requests::{NamedRequest, RequestNamer};
 use super::{LabelledCall, StoredRun};
+use crate::checking::analysis::steps::objective_name;
+use crate::checking::operation_tally::step_label;
 use crate::run_folder::calls::CLIENTS;
 
 /// Their counterexamples have only reads.
@@ -64,13 +67,9 @@ fn is_unready_node(finding: &Finding) -> bool {
 
 /// The index of one operation that stands for many slow or failed ones.
 fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
-    let subject = finding.field("objective").or(finding.field("step")).unwrap_or(&finding.detail);
-    let names_step = |name: &workload::StepName| {
-        finding.field("step") == Some(name.step.as_str())
-            || subject.contains(&format!("`{}`", name.step))
-            || subject.contains(&format!("{}: {}", name.scenario, name.step))
-    };
-    let step = run.steps.iter().position(names_step);
+    let (objective, step_of_objective) = missed_objective(run, finding).unzip();
+    let named_step = run.steps.iter().position(|name| finding.field("step") == Some(&step_label(name)));
+    let step = step_of_objective.flatten().or(named_step);
     let all = run.history.iter().enumerate().filter(|(_, it)| step.is_none_or(|step| step == it.request.key as usize));
     if finding.kind == FindingKind::NoRecovery && finding.field("test").is_none() {
         return start_of_outage(all);
@@ -83,11 +82,13 @@ fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
     let mut of_load = all.filter(|(_, it)| it.phase == Phase::Load);
     let found = match finding.kind {
         FindingKind::FailedStep => of_load.find(has_failed),
-        FindingKind::ObjectiveMissed if finding.field("measured") == Some("never") => of_load.find(has_failed),
-        FindingKind::ObjectiveMissed if subject.contains("latency") => {
-            of_load.filter(|it| !has_failed(it)).max_by_key(|(_, it)| it.done.since(it.sent))
-        }
-        FindingKind::ObjectiveMissed if subject.contains("error share") => of_load.find(has_failed),
+        FindingKind::ObjectiveMissed => match objective? {
+            Objective::Latency(quantile, _) if answered_share(run, step) >= quantile => {
+                of_load.filter(|it| !has_failed(it)).max_by_key(|(_, it)| it.done.since(it.sent))
+            }
+            Objective::Latency(..) | Objective::ErrorShare(_) => of_load.find(has_failed),
+            _ => None,
+        },
         FindingKind::UnreadableKey => {
             let has_key = |it: &Operation| finding.field("key") == Some(&*run.history.key_name(it.request.key));
             run.history.iter().enumerate().filter(|it| has_failed(it) && has_key(&it.1)).last()
@@ -95,6 +96,38 @@ fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
         _ => None,
     };
     found.map(|(index, _)| index)
+}
+
+/// The objective that a finding is about, with the index of its step if it has one.
+fn missed_objective(run: &StoredRun, finding: &Finding) -> Option<(Objective, Option<usize>)> {
+    let name = finding.field("objective")?;
+    if let Some(objective) = run.plan.objectives.iter().find(|objective| objective.name() == name) {
+        return Some((objective.clone(), None));
+    }
+    run.steps.iter().enumerate().find_map(|(index, step)| {
+        let mut objectives = step.objectives.iter().map(|(quantile, limit)| Objective::Latency(*quantile, *limit));
+        Some((objectives.find(|objective| objective_name(objective, step) == name)?, Some(index)))
+    })
+}
+
+/// Of the operations of the load, or those of one step. Higher quantiles of the latency are infinite.
+fn answered_share(run: &StoredRun, step: Option<usize>) -> f64 {
+    let is_counted = |it: &Operation| it.phase == Phase::Load && step.is_none_or(|at| at == it.request.key as usize);
+    let counted = || run.history.iter().chain(run.history.never_sent.iter()).filter(is_counted);
+    counted().filter(|it| it.completion.is_answer()).count() as f64 / counted().count() as f64
+}
+
+/// The ids of the faults with the longest recovery, if the finding is that it took too long.
+pub(super) fn slow_faults(run: &StoredRun, finding: &Finding, faults: &[report::Fault]) -> Vec<u32> {
+    let Some((Objective::Recovery(limit), _)) = missed_objective(run, finding) else { return Vec::new() };
+    let seconds = |recovery: &Recovery| match recovery.state {
+        RecoveryState::NotRecovered => run.span().end.seconds() - recovery.start,
+        _ => recovery.seconds.unwrap_or_default(),
+    };
+    let recoveries = faults.iter().filter_map(|fault| fault.recovery.as_ref());
+    let longest = recoveries.max_by(|a, b| seconds(a).total_cmp(&seconds(b)));
+    // Otherwise it was the recovery from an overload.
+    longest.filter(|it| seconds(it) > limit.as_secs_f64()).map(|it| it.shared_by.clone()).unwrap_or_default()
 }
 
 /// The first failed operation after which its function never succeeded again.
@@ -160,9 +193,8 @@ pub(super) fn span(
         return Some(in_nanos((*from, *to)));
     }
     let first = requests.iter().map(|request| request.sent).min();
-    let is_open = |request: &NamedRequest| request.done == request.sent && !request.answer.is_success();
     let last = match requests.last() {
-        Some(request) if is_open(request) => Some(request.sent + timeout),
+        Some(request) if request.is_open() => Some(request.sent + timeout),
         _ => requests.iter().map(|request| request.done).max(),
     };
     match finding.kind {

@@ -1,7 +1,7 @@
 //! Says which request went wrong, and how.
 
 use base::units::show_duration;
-use report::{EvidenceKind, FindingCategory, FindingKind};
+use report::{EvidenceKind, Finding, FindingCategory, FindingKind};
 
 use super::requests::{NamedRequest, RequestAnswer};
 use super::wording::{listed, shortened};
@@ -81,10 +81,7 @@ pub(super) fn details(facts: &FailureFacts<'_>) -> Vec<String> {
     let lines = match facts.finding.kind {
         FindingKind::Anomaly(anomaly) => anomalies::details(facts, anomaly),
         FindingKind::ReplicasDiffer | FindingKind::PreloadDamaged => own_words.take(3).collect(),
-        FindingKind::NoRecovery if !facts.requests.is_empty() => {
-            // The sentence has the error already.
-            facts.finding.detail.split(" (").take(1).map(String::from).collect()
-        }
+        FindingKind::NoRecovery if !facts.requests.is_empty() => vec![outage(facts.finding)],
         FindingKind::LateTasks | FindingKind::FailedAssertion | FindingKind::FailedRestart => {
             own_words.take(1).collect()
         }
@@ -93,6 +90,18 @@ pub(super) fn details(facts: &FailureFacts<'_>) -> Vec<String> {
     };
     let lines = lines.iter().filter(|line| !line.is_empty()).take(MAX_DETAILS);
     lines.map(|line| shortened(line, MAX_LINE_CHARACTERS)).collect()
+}
+
+/// What no longer works. The sentence has the error already.
+fn outage(finding: &Finding) -> String {
+    let scenario = format!("{}: ", finding.field("scenario").unwrap_or_default());
+    let step = finding.field("step").map(|step| step.strip_prefix(&scenario).unwrap_or(step));
+    match (step, finding.field("access"), finding.field("since")) {
+        (Some(step), _, Some(since)) => format!("`{step}` has not succeeded since {since} s"),
+        (_, Some(access), Some(since)) => format!("no {access} has succeeded since {since} s"),
+        (_, Some(access), None) => format!("no {access} ever succeeded"),
+        _ => finding.detail.clone(),
+    }
 }
 
 impl FailureFacts<'_> {

@@ -6,6 +6,7 @@ use report::AnomalyType;
 use super::requests::RequestAnswer;
 use super::*;
 use crate::run_folder::calls::{CallFault, CallRecord};
+use crate::run_folder::fault_facts::FaultFacts;
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -45,24 +46,39 @@ fn fault(at: u64, effect: &str) -> FaultRecord {
     }
 }
 
+fn names() -> ServiceNames {
+    let mut names = ServiceNames::default();
+    names.by_node.extend([("n1".into(), "shop".into()), ("n2".into(), "provider".into())]);
+    names
+}
+
 fn summary(
     anomaly: AnomalyType,
     requests: &[NamedRequest],
     faults: &[FaultRecord],
     calls: &[CallRecord],
 ) -> FindingSummary {
-    let finding = Finding::new(FindingKind::Anomaly(anomaly));
-    let mut names = ServiceNames::default();
-    names.by_node.extend([("n1".into(), "shop".into()), ("n2".into(), "provider".into())]);
+    summary_of(FindingKind::Anomaly(anomaly), requests, faults, calls)
+}
+
+fn summary_of(
+    kind: FindingKind,
+    requests: &[NamedRequest],
+    faults: &[FaultRecord],
+    calls: &[CallRecord],
+) -> FindingSummary {
+    let finding = Finding::new(kind);
     summarize(FailureFacts {
         finding: &finding,
-        explanation: &[],
+        anomaly: AnomalyFacts::default(),
         requests: requests.to_vec(),
         calls: calls.iter().map(|call| LabelledCall { call, label: call.name.clone() }).collect(),
         span: selection::span(&finding, requests, None, Duration::from_secs(2)),
         faults,
+        fault_facts: &FaultFactsById::default(),
+        slow_faults: Vec::new(),
         admin: &[],
-        names: &names,
+        names: &names(),
     })
 }
 
@@ -159,13 +175,90 @@ fn a_request_shows_all_its_arguments() {
 }
 
 #[test]
-fn a_repeated_request_of_an_api_names_the_wrong_field() {
-    let lines = [
-        "A: POST /charge",
-        "`charged` in GET /me, 150 s later:",
-        "  with the fault: 100 (A got 200)",
-        "  afterwards, without faults: 50 (A got 200)",
+fn a_fault_within_a_longer_one_is_not_told_as_before_it() {
+    let long = FaultRecord { end_ns: 20 * SECOND, ..fault(2, "loss 20 %") };
+    let summary = summary(AnomalyType::StaleRead, &[write(10, "5"), read(15, "4")], &[fault(8, "kill"), long], &[]);
+    assert_eq!(
+        summary.circumstances,
+        "Meanwhile, packets were lost (20 %) on the links of `provider`. \
+         After that fault began and before the failure, `provider` was killed."
+    );
+}
+
+#[test]
+fn a_call_is_told_at_its_own_time_and_not_at_the_start_of_its_fault() {
+    let mut call =
+        CallRecord::new("n1", "n2", Time(6 * SECOND), Call::new(CallProtocol::Http, "POST /pay", CallKind::Write));
+    call.fault = Some(CallFault::new(1, "reset"));
+    let reset = FaultRecord { end_ns: 9 * SECOND, ..fault(1, "reset at") };
+    let slow = NamedRequest { done: Time(8 * SECOND), ..write(2, "5") };
+    let summary = summary(AnomalyType::NoOrder, &[slow], &[fault(3, "kill"), reset], &[call]);
+    assert_eq!(
+        summary.circumstances,
+        "Meanwhile, `provider` was killed, and the connection from `shop` to `provider` was reset at `POST /pay`."
+    );
+}
+
+#[test]
+fn a_fault_is_not_told_as_later_than_a_request_that_it_may_have_cut_off() {
+    let kill = [FaultRecord { start_ns: SECOND + 1_000, ..fault(1, "kill") }];
+    let circumstances = |request| summary_of(FindingKind::NoRecovery, &[request], &kill, &[]).circumstances;
+    let open = NamedRequest { done: Time(SECOND), ..request(1, "POST /", RequestAnswer::Missing) };
+    let refused = NamedRequest { done: Time(SECOND + 1), ..request(1, "GET /", RequestAnswer::Error("500".into())) };
+    assert_eq!(circumstances(open), "Meanwhile, `provider` was killed.");
+    assert_eq!(circumstances(refused), "Later, `provider` was killed.");
+}
+
+#[test]
+fn the_data_of_a_fault_gives_the_same_phrase_as_the_text_of_an_earlier_release() {
+    let cases = [
+        ("kind = 'kill'", "`provider` was killed"),
+        ("kind = 'kill-process'", "a process of `provider` was killed"),
+        ("kind = 'partition'", "`provider` was cut off by a partition for 1.00 s"),
+        ("kind = 'partition', shape = 'halves'", "a partition (halves) cut the links of `provider` for 1.00 s"),
+        ("kind = 'partition', from = 'n1'", "a partition cut the link from `shop` to `provider` for 1.00 s"),
+        ("kind = 'loss', port = 80", "% at port 80) on the links of `provider`"),
+        ("kind = 'reset', port = 80", "connections were reset (at port 80) on"),
+        ("kind = 'reset', matching = 'COMMIT'", "(before calls that match `COMMIT`"),
+        (
+            "kind = 'http-error', status = 429, from = 'clients'",
+            "(429 for 100 % of requests) on the link from the client",
+        ),
+        ("kind = 'hold', functions = ['lock']", "threads of `provider` were delayed (at lock)"),
+        ("kind = 'hold', functions = ['syscall:lock']", "were delayed at system calls"),
+        ("kind = 'flip-bit', file = '*.wal'", "a bit was flipped in a file (*.wal) of `provider`"),
+        ("kind = 'rolling-restart'", "had a rolling restart"),
+        ("kind = 'lie'", "the fault `lie` hit `provider`"),
     ];
-    let difference = anomalies::difference_of_states(&lines.map(String::from));
-    assert_eq!(difference.unwrap(), "then `charged` in GET /me was `100` instead of `50`");
+    let plain = ["delay", "flaky", "duplicate", "reorder", "lost-reply", "slow-disk", "dns", "wipe", "power-cut"];
+    let plain = plain.map(|kind| (format!("kind = '{kind}'"), "`provider`"));
+    for (settings, expected) in cases.map(|(settings, phrase)| (settings.to_string(), phrase)).into_iter().chain(plain)
+    {
+        let text = format!("at = [{{ at = '1s', lasts = '1s', target = 'n2', {settings} }}]");
+        let document = plan::Document::parse("plan.toml", &text).unwrap();
+        let schedule = fault::Schedule::from_plan(&document.root(), base::Seed(1), Duration::from_secs(30), 5);
+        let injection = schedule.injections.first().expect(&settings);
+        let stored =
+            FaultRecord { nodes: vec!["n2".into()], end_ns: SECOND, ..FaultRecord::beginning(injection, Time::ZERO) };
+        let reworded = FaultRecord { text: "other words".into(), ..stored.clone() };
+        let phrase = fault_phrase(&reworded, vec![FaultFacts::from_spec(injection.id, &injection.spec(), None)]);
+        assert!(phrase.contains(expected), "{settings}: {phrase}");
+        assert_eq!(phrase, fault_phrase(&stored, Vec::new()), "{settings}");
+    }
+}
+
+fn fault_phrase(fault: &FaultRecord, facts: Vec<FaultFacts>) -> String {
+    let facts = FailureFacts {
+        finding: &Finding::new(FindingKind::NoRecovery),
+        anomaly: AnomalyFacts::default(),
+        requests: Vec::new(),
+        calls: Vec::new(),
+        span: None,
+        faults: &[],
+        fault_facts: &FaultFactsById::from_lines(facts),
+        slow_faults: Vec::new(),
+        admin: &[],
+        names: &names(),
+    };
+    fault_phrases::describe(&facts, fault)
 }
