@@ -30,7 +30,7 @@ list = "GET /folders"
 delete = "DELETE /folders/{folder.name}"
 "#;
 
-fn project() -> Bench {
+pub fn project() -> Bench {
     let bench = Bench::new();
     bench.write("plan.toml", PLAN);
     bench.write("api.toml", API);

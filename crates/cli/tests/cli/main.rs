@@ -84,6 +84,7 @@ mod race;
 mod recovery_under_load;
 mod redirects;
 mod redis;
+mod rewording;
 mod run_folder;
 mod run_history;
 mod saved_failures;

@@ -115,7 +115,7 @@ fn a_mistake_in_the_model_is_unknown() {
     check("@rule\ndef holds(history):\n return False", &["next; nil; 1"]).expect(2).says(&["must `yield`"]);
 }
 
-fn seats() -> Bench {
+pub fn seats() -> Bench {
     let bench = Bench::new();
     bench.assize(&["new", "example", "seats"]).expect(0);
     bench

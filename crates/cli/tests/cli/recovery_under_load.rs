@@ -15,7 +15,7 @@ recovery.timeout = "8s"
 faults.at = [{ at = "4s", lasts = "2s", kind = "pause", target = "n1" }]
 "#;
 
-fn bench() -> Bench {
+pub fn bench() -> Bench {
     let bench = Bench::new();
     bench.write("server.py", include_str!("recovery_under_load.py"));
     bench.write("plan.toml", PLAN);

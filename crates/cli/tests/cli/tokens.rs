@@ -21,7 +21,7 @@ start = "/usr/bin/python3 -IS server.py {ip} {port} {vars.status}"
 init = "echo token=until-$(($(date +%s) + {vars.seconds}))"
 "#;
 
-fn bench() -> Bench {
+pub fn bench() -> Bench {
     let bench = Bench::new();
     bench.write("server.py", include_str!("tokens.py"));
     bench.write("plan.toml", PLAN);
