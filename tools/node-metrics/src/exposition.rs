@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use runner::ScrapedValue;
 
-use super::labels::{SeriesLabel, split_labels, split_name};
+use super::labels::{split_labels, split_name};
+use super::sample::{SeriesSample, objection_to_sum};
 use super::selector::SeriesSelector;
 
 const MAX_NEAR_NAMES: usize = 3;
@@ -41,10 +42,14 @@ impl<'a> Exposition<'a> {
         if has_sample || !exposition.types.is_empty() || text.trim().is_empty() { Some(exposition) } else { None }
     }
 
-    /// The sum of the series that match; `None` if none has a finite value.
+    /// The sum of the series that match; `None` if none has a finite value, or their sum means nothing.
     pub fn value(&self, selector: &SeriesSelector) -> Option<ScrapedValue> {
-        let sum =
-            self.matching(selector).into_iter().filter(|value| value.is_finite()).reduce(|sum, value| sum + value)?;
+        let samples = self.matching(selector);
+        if objection_to_sum(&selector.name, &samples).is_some() {
+            return None;
+        }
+        let values = samples.iter().map(|sample| sample.value);
+        let sum = values.filter(|value| value.is_finite()).reduce(|sum, value| sum + value)?;
         if !sum.is_finite() {
             return None;
         }
@@ -54,10 +59,11 @@ impl<'a> Exposition<'a> {
     /// What the node has in place of a selector without a value; empty if nothing is like it.
     pub fn hint(&self, selector: &SeriesSelector) -> String {
         let name = selector.name.as_str();
-        if !self.matching(selector).is_empty() {
-            return "its value is not a finite number".into();
-        }
+        let matching = self.matching(selector);
         let hint = match self.samples.get(name) {
+            _ if !matching.is_empty() => {
+                objection_to_sum(name, &matching).unwrap_or_else(|| "its value is not a finite number".into())
+            }
             Some(lines) => format!("the labels differ, as in `{name}{}`", lines[0]),
             None => match self.near_names(name).as_slice() {
                 [] => String::new(),
@@ -67,10 +73,10 @@ impl<'a> Exposition<'a> {
         plan::secret::redact(&hint).chars().filter(|it| !it.is_control()).take(MAX_HINT_CHARACTERS).collect()
     }
 
-    fn matching(&self, selector: &SeriesSelector) -> Vec<f64> {
+    fn matching(&self, selector: &SeriesSelector) -> Vec<SeriesSample<'a>> {
         let lines = self.samples.get(selector.name.as_str()).into_iter().flatten();
         let samples = lines.filter_map(|rest| parse_sample(rest));
-        samples.filter(|(labels, _)| selector.matches(labels)).map(|(_, value)| value).collect()
+        samples.filter(|sample| selector.matches(&sample.labels)).collect()
     }
 
     fn is_counter(&self, name: &str) -> bool {
@@ -93,8 +99,8 @@ impl<'a> Exposition<'a> {
 }
 
 /// Parses what follows the name. A timestamp or an exemplar after the value is ignored.
-fn parse_sample(rest: &str) -> Option<(Vec<SeriesLabel<'_>>, f64)> {
+fn parse_sample(rest: &str) -> Option<SeriesSample<'_>> {
     let (labels, rest) = split_labels(rest)?;
     let value = rest.split_whitespace().next()?.parse().ok()?;
-    Some((labels, value))
+    Some(SeriesSample { labels, value })
 }

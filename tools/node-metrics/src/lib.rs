@@ -2,7 +2,7 @@
 //! crate describes the requests and reads the answers; the runner sends and stores them.
 //!
 //! - `settings`: the section of the plan; `request`: the scrape of one node.
-//! - `exposition`: Prometheus' text format.
+//! - `exposition`: Prometheus' text format; `sample`: which of its series may be added up.
 //! - `selector`: which series are meant; `labels`: the syntax that both share.
 
 #![forbid(unsafe_code)]
@@ -14,6 +14,7 @@ use runner::{Extension, ScrapePlan};
 mod exposition;
 mod labels;
 mod request;
+mod sample;
 mod selector;
 mod settings;
 #[cfg(test)]

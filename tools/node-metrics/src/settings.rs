@@ -73,7 +73,7 @@ fn read_selectors(section: &Table<'_>) -> Vec<SeriesSelector> {
     if !(1..=MAX_SERIES).contains(&texts.len()) {
         section.error("series", format!("{} series are named", texts.len()), format!("name 1 to {MAX_SERIES}"));
     }
-    let help = "write it like `requests_total{code=\"500\"}`; matching series are summed, and counters become rates";
+    let help = "write it like `requests_total{code=\"500\"}`; matching series but quantiles are summed, and counters become rates";
     let mut selectors = Vec::new();
     for text in texts.iter().take(MAX_SERIES) {
         match SeriesSelector::parse(text) {

@@ -17,6 +17,15 @@ sync_seconds_sum 0.5
 # TYPE pause summary
 pause{quantile="0.5"} NaN
 pause{quantile="1"} 0.25
+query{db="a",quantile="0.99"} 0.3
+query{db="b",quantile="0.99"} 0.4
+get_p99_ms{db="a"} 3
+get_p99_ms{db="b"} 4
+# TYPE size histogram
+size_bucket{db="a",le="1"} 1
+size_bucket{db="a",le="+Inf"} 2
+size_bucket{db="b",le="1"} 10
+size_bucket{db="b",le="+Inf"} 20
 "#;
 
 fn read(selector: &str) -> String {
@@ -31,6 +40,18 @@ fn the_series_that_match_are_summed() {
     assert_eq!(read("requests{code=~'5..'}"), "Counter(21.0)");
     assert_eq!(read("requests{code!~'5', code!='503', path=''}"), "Counter(20.0)");
     assert_eq!(read(r#"requests{path="/a\"},\\\n"}"#), "Counter(7.0)");
+}
+
+#[test]
+fn quantiles_and_buckets_with_different_bounds_are_not_summed() {
+    let objection =
+        |what, example| format!("it matches {what}, which cannot be added up; choose one, like `{example}`");
+    assert_eq!(read("pause"), objection("2 quantiles", r#"pause{quantile="1"}"#));
+    assert_eq!(read("query{quantile='0.99'}"), objection("2 quantiles", r#"query{db="b",quantile="0.99"}"#));
+    assert_eq!(read("get_p99_ms"), objection("2 quantiles", r#"get_p99_ms{db="b"}"#));
+    assert_eq!(read("size_bucket"), objection("4 buckets", r#"size_bucket{db="b",le="+Inf"}"#));
+    assert_eq!(read(r#"query{db="b",quantile="0.99"}"#), "Gauge(0.4)");
+    assert_eq!(read("size_bucket{le='1'}"), "Counter(11.0)");
 }
 
 #[test]
