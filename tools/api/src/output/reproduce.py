@@ -1,6 +1,9 @@
-"""Shows a bug in an HTTP API, and exits with 1 if it does. It leaves its objects on the server.
+"""Shows a bug in an HTTP API. It leaves its objects on the server.
 
 usage: python3 THIS_FILE http://127.0.0.1:8000 ['Authorization: Bearer TOKEN' ...]
+
+The exit code is 1 if the bug shows, and 0 if it does not. It is 125 if nothing could be tested,
+so that `git bisect run` skips the commit.
 """
 
 import http.client
@@ -14,6 +17,19 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
+
+
+class CannotTest(Exception):
+    """The server or the arguments allow no verdict."""
+
+
+def give_up(kind: type, error: BaseException, _traceback: object) -> None:
+    """Python would exit with 1, which blames the server."""
+    print("could not test:", error if kind is CannotTest else f"{kind.__name__}: {error}", file=sys.stderr)
+    sys.exit(130 if kind is KeyboardInterrupt else 125)
+
+
+sys.excepthook = give_up
 
 
 class Step(NamedTuple):
@@ -41,6 +57,14 @@ READS: list[Read] = []
 
 
 # The rest is the same for every finding.
+# These say nothing about an object: the login has failed, or the server is busy or gone.
+INCONCLUSIVE = (401, 408, 429, 502, 503, 504)
+MAY_REMOVE = any(it.request.startswith("DELETE") for it in REQUESTS) or any(it.field == "(status)" for it in READS)
+# The requests and reads that have worked at least once, and the last response of the others.
+worked: set[Step] = set()
+refusals: dict[Step, str] = {}
+
+
 def select(value: Any, field: str) -> list[Any]:
     """The values at a path like `labels[].name`."""
     values = [value]
@@ -68,16 +92,34 @@ class Trial:
         for step in SETUP:
             status, body = self.send(step)
             if status >= 300:
-                print(f"{step.request} got {status} {body}\n{__doc__}")
-                sys.exit(2)
+                raise CannotTest(f"{step.request} got {status} {body}")
         self.created.clear()
 
-    def send(self, step: Step, delay: float = 0) -> tuple[int, Any]:
+    def send(self, step: Step) -> tuple[int, Any]:
+        is_read = step.request.startswith("GET")
+        status, body = self.exchange(step, 0)
+        if is_read and status >= 500:
+            status, body = self.exchange(step, 0.1)
+        if status in INCONCLUSIVE:
+            raise CannotTest(f"{step.request} got {status} {body}")
+        if status < 300 or (is_read and MAY_REMOVE and status in (403, 404, 410)):
+            worked.add(step)
+        else:
+            refusals[step] = f"{status} {body}"
+        return status, body
+
+    def exchange(self, step: Step, delay: float) -> tuple[int, Any]:
         own = {"unique": self.tag + step.suffix, "uuid": str(uuid.uuid5(uuid.NAMESPACE_URL, self.tag + step.suffix))}
 
+        def value(name: str) -> Any:
+            found = select(self.values | own, name)
+            if not found:
+                raise CannotTest(f"no response had the {{{name}}} that {step.request} needs")
+            return found[0]
+
         def fill(text: str) -> str:
-            text = re.sub(r'"\{([\w.@$-]+)\}"', lambda it: json.dumps(select(self.values | own, it[1])[0]), text)
-            return re.sub(r"\{([\w.@$-]+)\}", lambda it: str(select(self.values | own, it[1])[0]), text)
+            text = re.sub(r'"\{([\w.@$-]+)\}"', lambda it: json.dumps(value(it[1])), text)
+            return re.sub(r"\{([\w.@$-]+)\}", lambda it: str(value(it[1])), text)
 
         url = urlsplit(sys.argv[1])
         connect = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
@@ -120,45 +162,78 @@ class Trial:
         return [self.read(read) for read in READS] or [str(sorted(statuses))]
 
 
+def in_turn(order: list[Step]) -> tuple[list[int], list[str], float]:
+    """The statuses, the result, and the seconds that the requests took."""
+    trial, began = Trial(), time.monotonic()
+    statuses = [trial.send(step)[0] for step in order]
+    took = time.monotonic() - began
+    return statuses, trial.result(statuses), took
+
+
+def require_worked(steps: list[Step]) -> None:
+    for step in steps:
+        if step not in worked:
+            raise CannotTest(f"{step.request} has never worked; it got {refusals.get(step, 'no object to read')}")
+
+
+def test_list(request: Step) -> bool:
+    """Whether a write makes an object differ from its entry in a list."""
+    trial = Trial()
+    before = trial.result([])
+    print("object and list before:", before)
+    after = trial.result([trial.send(request)[0]])
+    print("after:", after)
+    require_worked([request, *(read.step for read in READS)])
+    if refusals or before[0] != before[1]:
+        raise CannotTest("a read has failed, or the object and the list differ even before the request")
+    return after[0] != after[1]
+
+
+def test_pair() -> bool:
+    """Whether two requests at once leave a state that they never leave in turn."""
+    orders = {"A then B": REQUESTS, "B then A": REQUESTS[::-1]}
+    orders = {name: order for name, order in orders.items() if not order[0].request.startswith("GET")}
+    legal = []
+    for name, order in orders.items():
+        statuses, result, took = in_turn(order)
+        if statuses[0] >= 500:
+            raise CannotTest(f"{order[0].request} got {refusals[order[0]]}, even alone")
+        legal.append(result)
+        print(f"{name}:", *result)
+        if not READS and max(statuses) < 300:
+            print("the second write passes its stale precondition even in turn")
+            return True
+    for attempt in range(1, 201):
+        trial, delay = Trial(), took / 2 * random.uniform(-1, 1) ** 3
+        with ThreadPoolExecutor(2) as pool:
+            statuses = [status for status, _ in pool.map(trial.exchange, REQUESTS, [delay, -delay])]
+        result = trial.result(statuses)
+        if result not in legal and max(statuses) >= 300:
+            # A request that was refused need not have an effect.
+            served = [step for index, step in enumerate(REQUESTS) if statuses[index] < 300]
+            if not READS or in_turn(served)[1] == result:
+                continue
+        if result not in legal:
+            print(f"at once, in attempt {attempt}:", *result, f"(statuses {statuses})")
+            # The server may have broken down meanwhile.
+            if any(in_turn(order)[1] not in legal for order in orders.values()):
+                raise CannotTest("in turn, the requests no longer leave what they left at first")
+            return True
+    require_worked([*REQUESTS, *(read.step for read in READS)])
+    print("it did not show in 200 attempts")
+    return False
+
+
 def main() -> int:
+    url = urlsplit(sys.argv[1] if len(sys.argv) > 1 else "")
+    if url.scheme not in ("http", "https") or not url.netloc or not all(": " in line for line in sys.argv[2:]):
+        raise CannotTest(f"the arguments are a URL, and then headers\n\n{__doc__}")
     print(TITLE)
     for index, request in enumerate(REQUESTS):
         print(f"{'AB'[index]}: {request.request} {request.body}")
     for read in READS:
         print(f"compared: {read.field} in {read.step.request}")
-    if len(REQUESTS) == 1:
-        trial = Trial()
-        print("object and list before:", trial.result([]))
-        after = trial.result([trial.send(REQUESTS[0])[0]])
-        print("after:", after)
-        return int(after[0] != after[1])
-    legal = []
-    for name, order in [("A then B", REQUESTS), ("B then A", REQUESTS[::-1])]:
-        if not order[0].request.startswith("GET"):
-            trial, began = Trial(), time.monotonic()
-            statuses = [trial.send(step)[0] for step in order]
-            took = time.monotonic() - began
-            legal.append(trial.result(statuses))
-            print(f"{name}:", *legal[-1])
-            if not READS and max(statuses) < 300:
-                print("the second write passes its stale precondition even in turn")
-                return 1
-    for attempt in range(1, 201):
-        trial, delay = Trial(), took / 2 * random.uniform(-1, 1) ** 3
-        with ThreadPoolExecutor(2) as pool:
-            statuses = [status for status, _ in pool.map(trial.send, REQUESTS, [delay, -delay])]
-        result = trial.result(statuses)
-        if result not in legal and max(statuses) >= 300:
-            # A request that was refused need not have an effect.
-            alone = Trial()
-            served = [alone.send(step)[0] for index, step in enumerate(REQUESTS) if statuses[index] < 300]
-            if not READS or alone.result(served) == result:
-                continue
-        if result not in legal:
-            print(f"at once, in attempt {attempt}:", *result, f"(statuses {statuses})")
-            return 1
-    print("it did not show in 200 attempts")
-    return 0
+    return int(test_list(REQUESTS[0]) if len(REQUESTS) == 1 else test_pair())
 
 
-sys.exit(main() if len(sys.argv) > 1 else __doc__)
+sys.exit(main())
