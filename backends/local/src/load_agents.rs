@@ -148,6 +148,7 @@ fn build_load(
         Site { layout: Layout::new(nodes.collect()), folder: std::path::absolute(folder)?, prefix, seed: Seed(seed) };
     // Keep the system's node names until the agent exits, because client commands contain them.
     std::mem::forget(plan.system.use_node_names());
+    runner::addresses::choose(&plan.system);
     let mut options = plan.engine_options(&site);
     options.programs = plan.system.client_programs(&site).map(|make| {
         load::Programs::new(Box::new(move |group, node| {

@@ -456,7 +456,7 @@ impl LocalRun<'_> {
     /// The load thread. Client programs die with the thread that started them.
     fn load(
         &self,
-        options: EngineOptions,
+        mut options: EngineOptions,
         recorders: Vec<Recorder>,
         agents: Option<PlanAgents>,
         phases: &mut PhaseRunner<'_>,
@@ -464,6 +464,15 @@ impl LocalRun<'_> {
         healed: Receiver<()>,
     ) -> Result<(), RunError> {
         self.deployed.load_namespace().enter()?;
+        if self.deployed.is_attached() {
+            // The start has found out which address of each name answers.
+            let answering = self.system.deployment.endpoints(self.deployed.site());
+            options.endpoints.iter_mut().zip(answering).for_each(|(endpoint, address)| *endpoint = address);
+        }
+        options.endpoints.extend(runner::further_endpoints(self.system)?);
+        for note in runner::addresses::notes_of_run(self.system, self.deployed.site(), &options.endpoints) {
+            let _ = sender.send(RunMessage::Note(note));
+        }
         let engine = self.engine(options, recorders)?;
         let mut stages = LocalStages {
             engine,
@@ -481,8 +490,7 @@ impl LocalRun<'_> {
         stages.finish()
     }
 
-    fn engine(&self, mut options: EngineOptions, recorders: Vec<Recorder>) -> Result<EngineTeam, RunError> {
-        options.endpoints.extend(runner::further_endpoints(self.system)?);
+    fn engine(&self, options: EngineOptions, recorders: Vec<Recorder>) -> Result<EngineTeam, RunError> {
         let tls = runner::tls::handshake_as_driver(self.system, self.deployed.site(), &options.endpoints)?;
         let recorders = recorders.into_iter().map(Some).collect();
         let mut engine = EngineTeam::new(options, recorders, self.epoch, tls.as_ref())?;

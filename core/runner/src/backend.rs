@@ -2,10 +2,12 @@
 //!
 //! - [`interface`]: the traits.
 //! - [`journal`]: records the run, and the [`machine`]; [`stop`] ends it early.
-//! - Before the load: [`fault_support`], [`snapshot_cache`], [`startup`] with [`listeners`], [`fixture`], [`tls`].
+//! - Before the load: [`fault_support`], [`snapshot_cache`], [`startup`] with [`listeners`], [`fixture`], [`tls`],
+//!   [`addresses`].
 //! - During it: [`leader`], [`log_follower`], [`online`].
 //! - After it: [`logs`].
 
+pub mod addresses;
 pub(crate) mod fault_support;
 pub mod fixture;
 pub(crate) mod interface;

@@ -48,7 +48,7 @@ pub use backend::leader::LeaderTracker;
 pub use backend::log_follower::LogFollower;
 pub use backend::snapshot_cache::{CachedSnapshot, SnapshotCache};
 pub use backend::stop::Stop;
-pub use backend::{fixture, leader, logs, machine, online, startup, tls};
+pub use backend::{addresses, fixture, leader, logs, machine, online, startup, tls};
 pub use checking::custom_model::CustomModel;
 pub use checking::evidence::load::TOO_FEW_CLIENTS;
 pub use checking::history_check::HistoryChecker;

@@ -36,6 +36,8 @@ pub struct AgentLoad {
     pub shape: LoadShape,
     /// See [`EngineTeam::use_unix_sockets`].
     pub unix_sockets: Vec<Option<PathBuf>>,
+    /// See [`EngineTeam::use_pools`].
+    pub pools: Vec<usize>,
     /// Reads the totals that the clients keep.
     pub counters: Box<dyn Fn() -> Counters + Send>,
     /// Text that is appended to the error of a stage, such as the end of a client's log.
@@ -52,6 +54,7 @@ impl AgentLoad {
             tls,
             shape: LoadShape::default(),
             unix_sockets: Vec::new(),
+            pools: Vec::new(),
             counters: Box::new(Counters::new),
             error_details: Box::new(String::new),
         }
@@ -76,10 +79,11 @@ pub fn serve(max_silence: Duration, build: impl FnOnce(Job, Shard) -> Result<Age
         Box::new(AgentLog { outbox, control, epoch, recorded, last_sent: Time::ZERO })
     };
     let built = build(Job::new(job, attachments), shard).and_then(|load| {
-        let AgentLoad { options, generator, profile, tls, shape, unix_sockets, counters, error_details } = load;
+        let AgentLoad { options, generator, profile, tls, shape, unix_sockets, pools, counters, error_details } = load;
         let engine = EngineTeam::for_agent(shard, options, outboxes.iter().map(log).collect(), epoch, tls.as_ref());
         let mut engine = engine.map_err(|error| error.to_string())?;
         engine.use_unix_sockets(&unix_sockets);
+        engine.use_pools(&pools);
         Ok((StageRunner { engine, generator, profile, shape, error_details }, counters))
     });
     let readiness: Readiness = built.as_ref().map(|_| protocol::unix_ns(epoch)).map_err(String::clone);

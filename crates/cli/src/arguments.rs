@@ -114,7 +114,7 @@ pub enum Command {
     /// Put load on a URL and measure latency, without a plan
     #[command(after_help = help::LOAD)]
     Load {
-        /// `http://host:port/path` or `https://...`; several URLs are replicas that share the load
+        /// `http://host:port/path` or `https://...`; several URLs share the load. Different pages get equal shares
         #[arg(required = true, value_name = "URL")]
         urls: Vec<String>,
         #[command(flatten)]

@@ -53,6 +53,7 @@ pub fn command(plan: &str, options: &CapacityOptions) -> CliResult {
     let over = options.over.as_deref().map(Over::parse).transpose().map_err(usage)?;
     let stop = stop_on_signals()?;
     let request = CapacityRequest::read(plan_text(plan)?, options, &stop).map_err(usage)?;
+    crate::run::show_chosen_addresses(&[&request.plan]);
     if let Some(over) = &over {
         return Ok(curve::command(over, &request));
     }

@@ -63,6 +63,7 @@ pub fn command(plans: &[String], options: &CompareOptions) -> CliResult {
     let entries = request.entries()?;
     let baseline = request.baseline(&entries)?;
     let plans: Vec<&PlanText> = entries.iter().map(|entry| &entry.plan).collect();
+    crate::run::show_chosen_addresses(&plans);
     let key = request.over.as_ref().map_or(String::new(), |over| format!("{}=", over.key));
     let series = RunSeries::new(options.seed.unwrap_or(1), &options.runs, &stop);
     let (runs, outcome) = run_rounds(&plans, options.times, series, &mut |round, row, results| {

@@ -19,7 +19,7 @@ mod watchers;
 pub use config::read_config;
 pub use options::LoadOptions;
 
-/// Loads the URLs and prints the results. Several URLs are replicas of one service.
+/// Loads the URLs and prints the results.
 pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
     let url = &urls.iter().map(|url| redacted(url)).collect::<Vec<_>>().join(" ");
     let objectives = options.objective.iter().map(|text| LoadObjective::parse(text));

@@ -1,12 +1,13 @@
 //! `assize proxy`: runs a load-balancing reverse proxy in front of several HTTP servers.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Instant;
 
 use ::proxy::Proxy;
 use base::io_error::explain;
 use base::units::{parse_duration, show_count};
 use clap::Args;
+use runner::tls::CONNECT_TIMEOUT;
 
 use crate::arguments::rule;
 use crate::exit::{CliResult, Exit, stop_on_signals, usage};
@@ -32,8 +33,9 @@ pub struct ProxyOptions {
 
 /// Serves until the user stops it, then prints how many requests each server got.
 pub fn command(options: &ProxyOptions) -> CliResult {
-    let listen = address(&options.listen).map_err(usage)?;
-    let servers = options.servers.iter().map(|server| address(server)).collect::<Result<Vec<_>, _>>().map_err(usage)?;
+    let listen = addresses(&options.listen).map_err(usage)?[0];
+    let servers = options.servers.iter().map(|server| server_addresses(server));
+    let servers = servers.collect::<Result<Vec<_>, _>>().map_err(usage)?.concat();
     let Some(timeout) = parse_duration(&options.timeout).ok().filter(|timeout| !timeout.is_zero()) else {
         return Err(usage(format!("`--timeout {}` is not a time above 0; write it like `5s`", options.timeout)));
     };
@@ -46,8 +48,8 @@ pub fn command(options: &ProxyOptions) -> CliResult {
         None => println!("{server} is up again"),
     });
     println!("http://{listen}/ is shared by {} servers ({}); Ctrl-C ends it", servers.len(), options.balance.name());
-    let end = length.map(|length| Instant::now() + length);
-    let outcome = proxy.run(&|| stop.is_set() || end.is_some_and(|end| Instant::now() >= end));
+    let start = Instant::now();
+    let outcome = proxy.run(&|| stop.is_set() || length.is_some_and(|length| start.elapsed() >= length));
     println!("\n{:<24}{:>12}{:>12}", "server", "answered", "failed");
     for served in proxy.served() {
         println!(
@@ -61,12 +63,25 @@ pub fn command(options: &ProxyOptions) -> CliResult {
     Ok(Exit::Success)
 }
 
-/// Parses `127.0.0.1:8080`, or the same as a URL without a path.
-fn address(text: &str) -> Result<SocketAddr, String> {
+/// Each address of a name is a server. If it has both IPv4 and IPv6, those are the same servers, and
+/// the family of the first address that answers is used.
+fn server_addresses(text: &str) -> Result<Vec<SocketAddr>, String> {
+    let all = addresses(text)?;
+    if all.iter().all(|address| address.is_ipv6() == all[0].is_ipv6()) {
+        return Ok(all);
+    }
+    match all.iter().find(|address| TcpStream::connect_timeout(address, CONNECT_TIMEOUT).is_ok()) {
+        Some(first) => Ok(all.iter().copied().filter(|address| address.is_ipv6() == first.is_ipv6()).collect()),
+        None => Ok(all),
+    }
+}
+
+/// Resolves `127.0.0.1:8080`, or the same as a URL without a path, to at least one address.
+fn addresses(text: &str) -> Result<Vec<SocketAddr>, String> {
     let bare = text.trim_start_matches("http://").trim_end_matches('/');
     if text.starts_with("https://") || bare.contains('/') {
         return Err(format!("`{text}` is not the address of an HTTP server; write it like `127.0.0.1:8080`"));
     }
-    let found = bare.to_socket_addrs().ok().and_then(|mut found| found.next());
+    let found = bare.to_socket_addrs().ok().map(Vec::from_iter).filter(|found| !found.is_empty());
     found.ok_or_else(|| format!("there is no address for `{text}`; write it like `127.0.0.1:8080`"))
 }

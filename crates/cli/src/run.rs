@@ -284,6 +284,14 @@ pub fn show_node_exit(results: &report::RunResults) {
     }
 }
 
+/// Names the address that gets the load, for commands that do not print the notes of their runs.
+pub fn show_chosen_addresses(plans: &[&run::PlanText]) {
+    // The first run reports a plan that is wrong.
+    let plans = plans.iter().filter_map(|plan| plan.read(1).ok());
+    let notes = std::collections::BTreeSet::from_iter(plans.flat_map(|plan| runner::addresses::choose(&plan.system)));
+    notes.iter().for_each(|note| eprintln!("note: {note}"));
+}
+
 /// The number of runs with each verdict.
 #[derive(Default)]
 struct Counts {

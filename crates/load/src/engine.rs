@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::{Duration, Instant};
 
-use balance::{Balancer, RequestInfo};
+use balance::RequestInfo;
 use base::{NodeId, Seed, Time};
 use history::{Answer, Claim, ErrorKind, Phase, Recorder};
 use measure::{ClientStats, Histogram};
@@ -19,6 +19,7 @@ use crate::network::Network;
 use crate::operation_log::OperationLog;
 use crate::options::{EngineOptions, Requester, TargetPolicy};
 use crate::pauses::Pauses;
+use crate::pools::PoolBalancer;
 use crate::processes::{InFlight, Processes};
 use crate::report::{ServerReport, StageReport, TICK, Tick, per_second};
 use crate::shard::Shard;
@@ -50,7 +51,7 @@ pub struct Engine<W: Transport = Sockets> {
     paused: Pauses,
     nodes: usize,
     target: TargetPolicy,
-    balancer: Option<Balancer>,
+    pub(crate) balancer: Option<PoolBalancer>,
     /// The last stage's results per server, if there is a balancer.
     pub(crate) servers: Vec<ServerReport>,
     redirects: bool,
@@ -127,7 +128,7 @@ impl<W: Transport> Engine<W> {
             answers: Vec::new(),
             paused: Pauses::default(),
             target: options.target,
-            balancer: options.balance.map(|rule| Balancer::new(rule, nodes, balance_seed)),
+            balancer: options.balance.map(|rule| PoolBalancer::new(rule, nodes, balance_seed, shard)),
             servers: Vec::new(),
             redirects: options.redirects,
             timeout: options.timeout,
@@ -453,8 +454,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let engine = &mut *self.engine;
         let process = engine.processes.get(process);
         if let Some(balancer) = &mut engine.balancer {
-            let chosen = balancer.choose(RequestInfo { now: engine.network.now(), client: process.number, key });
-            let node = NodeId(chosen as u16);
+            let node = balancer.choose(RequestInfo { now: engine.network.now(), client: process.number, key });
             return if engine.redirects { Target::Node(node) } else { Target::Only(node) };
         }
         let requester = Requester { index, process: process.number, turn: process.turn };

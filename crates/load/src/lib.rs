@@ -47,6 +47,7 @@ mod network;
 mod operation_log;
 mod options;
 mod pauses;
+mod pools;
 mod processes;
 mod program;
 mod report;

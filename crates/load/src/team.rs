@@ -200,6 +200,17 @@ impl EngineTeam {
         ClientStats::sum(self.engines.iter().map(Engine::client_stats))
     }
 
+    /// Balances only among the nodes that have the same label. Each such pool gets requests in
+    /// proportion to its size. `labels` has one entry for each node, or none for a single pool.
+    pub fn use_pools(&mut self, labels: &[usize]) {
+        if labels.is_empty() {
+            return;
+        }
+        for balancer in self.engines.iter_mut().filter_map(|engine| engine.balancer.as_mut()) {
+            balancer.divide(labels);
+        }
+    }
+
     /// Connects to these Unix sockets instead of the endpoints at the same positions.
     pub fn use_unix_sockets(&mut self, paths: &[Option<PathBuf>]) {
         self.engines.iter_mut().for_each(|engine| engine.transport().unix_sockets = paths.to_vec());

@@ -28,12 +28,17 @@ impl Sentinels {
             if plan::variables(&host).next().is_some() {
                 return None;
             }
-            let address = host.to_socket_addrs().ok().and_then(|found| found.min_by_key(SocketAddr::is_ipv6));
-            if address.is_none() {
+            let found = Vec::from_iter(host.to_socket_addrs().into_iter().flatten());
+            let Some(&address) = found.iter().min_by_key(|address| address.is_ipv6()) else {
                 let message = format!("`{host}` is not an address that can be resolved");
                 table.error("endpoints", message, "write it like `127.0.0.1:26379`");
+                return None;
+            };
+            if found.iter().any(|other| *other != address && other.is_ipv6() == address.is_ipv6()) {
+                let message = format!("`{host}` has several addresses, and only {address} gets requests");
+                table.warning("endpoints", message, "to reach all, list them in place of the name");
             }
-            Some((host, address?))
+            Some((host, address))
         };
         Sentinels {
             master: table.need("master").unwrap_or_default(),

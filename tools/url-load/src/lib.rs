@@ -31,6 +31,7 @@ mod page;
 mod protocol;
 mod results;
 mod settings;
+mod targets;
 
 pub use http_driver::events::EventRules;
 pub use http_driver::protocols::{Protocol, REPLY_HEADER, Schema, grpc_status_name};
@@ -147,7 +148,7 @@ fn parse_url(typed: &str) -> Result<Url, String> {
 pub struct LoadConfig<'a> {
     /// The URL.
     pub target: LoadTarget,
-    /// Further servers, among which requests are balanced.
+    /// Further URLs. Each page gets its share of the requests, which are balanced among its replicas.
     pub others: Vec<LoadTarget>,
     /// The balancing rule.
     pub balance: Rule,
@@ -206,6 +207,8 @@ pub struct LoadResults {
     pub clients: measure::ClientStats,
     /// Whether the user ended it early. Its objectives are then unknown.
     pub is_interrupted: bool,
+    /// Which address got the load, for each host that has several.
+    pub address_notes: Vec<String>,
 }
 
 /// The results of the load.
@@ -273,6 +276,8 @@ pub fn run_load_with(
     let unrecorded = (0..config.threads).map(|_| None).collect();
     let mut engine = EngineTeam::new(options, unrecorded, Instant::now(), tls.as_ref()).map_err(to_run_error)?;
     engine.use_unix_sockets(std::slice::from_ref(&extras.unix_socket));
+    engine.use_pools(&targets::pages(&config.targets()));
+    let address_notes = targets::address_notes(config, extras);
     let mut generator = generator(config);
     let first_error = || extras.protocol.settings.first_error();
     // An error before any response, such as an unknown method, would only repeat itself.
@@ -300,6 +305,7 @@ pub fn run_load_with(
     let (statuses, bytes) = responses.totals();
     Ok(LoadResults {
         is_interrupted: false,
+        address_notes,
         outcome: LoadOutcome { report, statuses, bytes },
         servers: engine.servers(),
         clients: engine.client_stats(),
@@ -315,7 +321,7 @@ fn engine_options(
     extras: &LoadExtras,
     responses: &Arc<ResponseCounts>,
 ) -> Result<(EngineOptions, Option<Tls>), RunError> {
-    let targets: Vec<&LoadTarget> = [&config.target].into_iter().chain(&config.others).collect();
+    let targets = config.targets();
     let tls = config.target.secure.then(|| tls(config, extras, &targets)).transpose();
     let tls = tls.map_err(|error| RunError::Unavailable(error.to_string()))?;
     for (server, target) in targets.iter().enumerate() {
@@ -346,6 +352,8 @@ fn engine_options(
     let make = move |_group| protocol.client(&request);
     let mut options = EngineOptions::new(targets.iter().map(|target| target.address).collect(), make);
     options.balance = (servers > 1).then_some(config.balance);
+    // A request whose server refuses it must not turn into one for another page.
+    options.redirects = targets::pages(&targets).iter().all(|page| *page == 0);
     options.processes = config.processes;
     options.timeout = config.timeout;
     options.warm = true;

@@ -7,7 +7,9 @@ use agents::{AgentLoad, AgentSettings, AgentTeam, Counters, Job, TeamProgress};
 use history::Phase;
 use sut::RunError;
 
-use crate::{LoadConfig, LoadExtras, LoadOutcome, LoadResults, ResponseCounts, engine_options, generator, stage};
+use crate::{
+    LoadConfig, LoadExtras, LoadOutcome, LoadResults, ResponseCounts, engine_options, generator, stage, targets,
+};
 
 /// The argument of `assize agent` for `assize load`.
 pub const AGENT_KIND: &str = "load";
@@ -16,6 +18,8 @@ pub const AGENT_KIND: &str = "load";
 const BYTES: &str = "bytes";
 /// Begins the name of a counter that carries the text of an agent's first error.
 const ERROR: &str = "error: ";
+/// The same for a note on addresses. Each agent resolves names by itself.
+const ADDRESS_NOTE: &str = "address: ";
 
 /// Runs the load on agents, which get `job` and call [`agent_load`].
 ///
@@ -39,8 +43,11 @@ pub fn run_load_on_agents(
     let (statuses, bytes) =
         (statuses.filter(|(_, count)| *count > 0).collect(), counters.get(BYTES).copied().unwrap_or(0));
     let first_error = counters.keys().find_map(|name| name.strip_prefix(ERROR)).map(str::to_string);
+    let address_notes =
+        counters.keys().filter_map(|name| name.strip_prefix(ADDRESS_NOTE)).map(str::to_string).collect();
     Ok(LoadResults {
         is_interrupted: false,
+        address_notes,
         first_error,
         outcome: LoadOutcome { report, statuses, bytes },
         servers: team.servers(),
@@ -58,12 +65,15 @@ pub fn agent_load(config: &LoadConfig<'_>, extras: &LoadExtras) -> Result<AgentL
     let (options, tls) = engine_options(config, extras, &responses)?;
     let mut load = AgentLoad::new(options, generator(config), config.profile.clone(), tls);
     (load.shape, load.unix_sockets) = (extras.shape.clone(), vec![extras.unix_socket.clone()]);
+    load.pools = targets::pages(&config.targets());
+    let address_notes = targets::address_notes(config, extras);
     let settings = extras.protocol.settings.clone();
     load.counters = Box::new(move || -> Counters {
         let (statuses, bytes) = responses.totals();
         let error = settings.first_error().map(|reason| (format!("{ERROR}{reason}"), 1));
         let statuses = statuses.into_iter().map(|(status, count)| (status.to_string(), count));
-        statuses.chain([(BYTES.into(), bytes)]).chain(error).collect()
+        let notes = address_notes.iter().map(|note| (format!("{ADDRESS_NOTE}{note}"), 1));
+        statuses.chain([(BYTES.into(), bytes)]).chain(error).chain(notes).collect()
     });
     Ok(load)
 }

@@ -5,7 +5,7 @@ use history::ErrorKind;
 use load::{OutcomeCounts, Tick};
 use report::{Micros, Operations, ServerResults, Window};
 
-use crate::{LoadConfig, LoadObjective, LoadResults};
+use crate::{LoadConfig, LoadObjective, LoadResults, targets};
 
 /// With more windows than this, neighbours are joined.
 const MAX_WINDOWS: usize = 2400;
@@ -73,12 +73,12 @@ fn operations(counts: &OutcomeCounts) -> Operations {
     Operations { ok, fail: counts.total() - ok - counts.info, info: counts.info, answered: ok }
 }
 
-/// The results by server; none with one URL.
+/// The results by URL; none with only one.
 pub fn server_results(config: &LoadConfig<'_>, load: &LoadResults) -> Vec<ServerResults> {
-    let targets = [&config.target].into_iter().chain(&config.others);
-    let results = targets.zip(&load.servers).map(|(target, server)| {
+    let names = targets::names(&config.targets());
+    let results = names.into_iter().zip(&load.servers).map(|(name, server)| {
         let operations = Operations { answered: server.counts.answered, ..operations(&server.counts) };
-        ServerResults::new(target.host.clone(), operations, error_statuses(&server.counts), (&server.latency).into())
+        ServerResults::new(name, operations, error_statuses(&server.counts), (&server.latency).into())
     });
     results.collect()
 }

@@ -41,6 +41,7 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
     results.errors = errors.map(|(kind, count)| ErrorCount { kind, count }).collect();
     results.objectives = objectives.iter().map(|objective| objective.result(outcome)).collect();
     (results.load_agents, results.reasons) = (load.agents.clone(), load.agents.missing_load());
+    results.notes.extend(load.address_notes.iter().cloned());
     if load.is_interrupted {
         results.reasons.push(INTERRUPTED.into());
         results.notes.push(INTERRUPTED.into());

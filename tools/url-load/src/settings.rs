@@ -11,7 +11,7 @@ use crate::{LoadTarget, basic_authorization, method_of_scheme, redacted};
 /// The time limit of `--requests`.
 const NO_TIME_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Parses the URLs. They are replicas, so all must have the same scheme.
+/// Parses the URLs. All must have the same scheme.
 ///
 /// # Errors
 /// If a URL is malformed, or the schemes differ.

@@ -23,7 +23,7 @@ pub struct LoadOptions {
     /// are open and mostly idle
     #[arg(long, value_name = "TIME", conflicts_with = "rate")]
     pub think: Option<String>,
-    /// How each request gets one of several servers (`assize balance` shows what the rules do)
+    /// How a request gets one of the servers that have its page (`assize balance` shows what the rules do)
     #[arg(long, value_name = "RULE", default_value = "two-choices", value_parser = rule)]
     pub balance: ::balance::Rule,
     /// Threads that share the requests. One sends about 100 000 a second

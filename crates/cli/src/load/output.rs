@@ -151,6 +151,7 @@ pub fn json(
         "incidents": results.incidents,
         "tables": results.tables,
         "reasons": results.reasons,
+        "notes": results.notes,
         "objectives": evaluated.collect::<Vec<_>>(),
     })
 }

@@ -5,6 +5,7 @@
 //! turns ([`bench::exclusive`]), whatever the number of test threads. CONTRIBUTING.md says which
 //! tests get an `#[ignore]`.
 
+mod addresses;
 mod agents;
 mod aiming;
 mod api;

@@ -56,7 +56,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         }
         let held_until = self.engine.log.as_mut().and_then(|log| log.completed(number, operation.sent, done, &answer));
         if let (Some(balancer), Some(node)) = (&mut self.engine.balancer, operation.balanced) {
-            balancer.done(node.index(), done, answered.then(|| done.since(operation.sent)));
+            balancer.done(node, done, answered.then(|| done.since(operation.sent)));
             self.engine.servers[moved_to.unwrap_or(operation.node).index()].add(&completion, done.since(operation.due));
         }
         self.count(&completion, Some(done.since(operation.due)));
