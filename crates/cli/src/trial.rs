@@ -33,30 +33,56 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     let servers = Vec::from_iter(nodes.chain(parsed.system.further_hosts.iter().map(|host| host.authority.clone())));
     let agreement = if parsed.workload.is_custom() { " as the script says" } else { "" };
     let warnings = parsed.warnings.clone();
+    let has_tests = parsed.settings.has("tests");
     let (stop, runs) = (stop_on_signals()?, runs.join("try"));
     let trial = runner::trial::execute(&run::REGISTRY, RunRequest::new(parsed, &runs, &stop), &mut show_event)?;
     trial.exchanges.iter().for_each(|exchange| show_exchange(exchange, &servers));
+    if let Some(Ok(lines)) = &trial.script {
+        println!("\n{}", Vec::from_iter(lines.iter().map(|line| printable(line))).join("\n"));
+    }
     for problem in &trial.problems {
         println!("\n{} {}", problem.node, problem.text);
         problem.evidence.iter().for_each(|line| println!("  {}", printable(line)));
     }
     // The notes at the start have scrolled away by now.
     warnings.iter().for_each(|warning| println!("\nwarning: {}", printable(warning)));
-    if let Some(mistake) = &trial.mistake {
+    if !trial.untried_steps.is_empty() {
+        println!("\nsteps that were not tried: {}", printable(&format!("`{}`", trial.untried_steps.join("`, `"))));
+    }
+    if has_tests {
+        println!("\nthe commands of `[tests]` were not tried");
+    }
+    if let Some(objection) = objection(&trial) {
         show_logs(&trial);
-        println!("\nthe plan is not ready for a run: {}", printable(&mistake.detail));
-        mistake.evidence.iter().for_each(|line| println!("  {}", printable(&line.text)));
+        println!("\n{}", Vec::from_iter(objection.lines().map(printable)).join("\n"));
         return Ok(Exit::Unknown);
     }
-    let unanswered = trial.exchanges.iter().filter(|exchange| !exchange.is_success()).count();
-    if unanswered == 0 && trial.problems.iter().all(|problem| problem.survived) {
-        println!("\nevery operation was answered{agreement}; next: assize run {}", shell_word(plan));
-        return Ok(Exit::Success);
+    let result = match trial.script {
+        Some(_) => "the plan is ready for a run".into(),
+        None if trial.untried_steps.is_empty() => format!("every operation was answered{agreement}"),
+        None => "every operation was answered, but not every step was sent".into(),
+    };
+    println!("\n{result}; next: assize run {}", shell_word(plan));
+    Ok(Exit::Success)
+}
+
+/// Why the trial does not approve the plan.
+fn objection(trial: &Trial) -> Option<String> {
+    const NOT_READY: &str = "the plan is not ready for a run";
+    if let Some(mistake) = &trial.mistake {
+        let evidence = String::from_iter(mistake.evidence.iter().map(|line| format!("\n  {}", line.text)));
+        return Some(format!("{NOT_READY}: {}{evidence}", mistake.detail));
     }
-    show_logs(&trial);
-    let count = trial.exchanges.len();
-    println!("\n{unanswered} of {count} operations failed; the logs are in {}", short_path(&trial.folder));
-    Ok(Exit::Unknown)
+    let logs = format!("the logs are in {}", short_path(&trial.folder));
+    let has_crash = trial.problems.iter().any(|problem| !problem.survived);
+    let failed = trial.exchanges.iter().filter(|exchange| !exchange.is_success()).count();
+    match &trial.script {
+        Some(Err(why)) => Some(format!("{NOT_READY}: {why}")),
+        Some(Ok(_)) => has_crash.then(|| format!("a node has ended; {logs}")),
+        None if trial.exchanges.is_empty() => Some(format!("no operation was sent, so nothing was tried; {logs}")),
+        None => (failed > 0 || has_crash)
+            .then(|| format!("{failed} of {} operations failed; {logs}", trial.exchanges.len())),
+    }
 }
 
 fn show_event(event: &Event) {

@@ -18,6 +18,7 @@ mod safety;
 
 use std::collections::BTreeSet;
 
+pub(crate) use self::operations::{NO_CHANGE, try_variants};
 use crate::file::template::RequestTemplate;
 use crate::sending::channel::{Sent, attempt};
 use crate::sending::session::ApiSession;
@@ -25,6 +26,12 @@ use crate::sending::session::ApiSession;
 pub(crate) async fn fetch_openapi(session: &mut ApiSession, path: &str) -> Sent<String> {
     let request = RequestTemplate::new("GET", &path.replace(char::is_whitespace, "%20"));
     let mut response = session.send_plain("read the OpenAPI file", &request, &request).await?;
+    if response.is_malformed {
+        return Err(format!(
+            "`GET {path}` got no HTTP response, or more than the 64 MiB that an OpenAPI file may have"
+        )
+        .into());
+    }
     // Only the file says where a token goes, so these are the usual places.
     for header in ["", "X-API-Key: {token}", "Authorization: Token {token}"] {
         if matches!(response.status, 0 | 401 | 403) {
@@ -74,6 +81,7 @@ pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<(
 }
 
 /// Tries each resource of an API file, and the operations that are not known to change anything.
+/// A trial tries all operations.
 pub(crate) async fn from_file(session: &mut ApiSession) -> Sent<()> {
     for index in 0..session.api.resources.len() {
         session.api.resources[index].dropped = attempt(resources::verify(session, index).await)?.err();
@@ -81,7 +89,7 @@ pub(crate) async fn from_file(session: &mut ApiSession) -> Sent<()> {
     }
     for index in 0..session.api.operations.len() {
         let operation = session.api.operations[index].clone();
-        if operation.dropped.is_some() || operation.changes.is_empty() {
+        if session.is_trial || operation.dropped.is_some() || operation.changes.is_empty() {
             session.api.operations[index] = operations::try_variants(session, vec![operation], &mut None).await?;
             session.remove_objects().await;
         }

@@ -2,6 +2,7 @@
 //! what requests leave at once or under faults must be what they leave in turn, on other fresh objects.
 //!
 //! - `settings`: the section `[api]`. `script`: what a run does in each of its stages.
+//! - `trial`: what `assize try` reports.
 //! - `learning` tries the requests of an OpenAPI file, and keeps those that work in an API `file`.
 //! - `pairs`: which operations of that file to send at once, the likeliest bugs first.
 //! - `sending`: fresh objects, logins, and the way of a request to the load engine.
@@ -21,6 +22,7 @@ mod pairs;
 mod script;
 mod sending;
 mod settings;
+mod trial;
 
 pub use output::record::{ApiFinding, ApiRecord, CallHit};
 pub use pairs::RequestPair;

@@ -5,11 +5,11 @@ use runner::{ScriptInput, ScriptStage, WorkloadScript};
 use crate::checks::durability::{self, Acknowledged};
 use crate::checks::{atomicity, lists, races};
 use crate::file::{ApiFile, ApiOperation, LEARNT_FILE};
-use crate::learning;
 use crate::sending::channel::{Abort, RequestChannel, Sent};
 use crate::sending::generator::ApiGenerator;
 use crate::sending::session::ApiSession;
 use crate::settings::{ApiSettings, ApiSource};
+use crate::{learning, trial};
 
 /// Those of `api.pairs` and `api.calls`.
 #[derive(Default)]
@@ -18,7 +18,8 @@ struct NamedOperations {
     with_call_faults: Vec<ApiOperation>,
 }
 
-pub(crate) fn start(settings: ApiSettings, input: &ScriptInput<'_>) -> Box<dyn WorkloadScript> {
+pub(crate) fn start(mut settings: ApiSettings, input: &ScriptInput<'_>) -> Box<dyn WorkloadScript> {
+    settings.learns |= input.is_trial;
     let channel = RequestChannel::default();
     let session = ApiSession::new(channel.clone(), settings, input);
     Box::new(ApiGenerator::new(channel, run(session)))
@@ -85,10 +86,15 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
         1 | 2 => names.iter().map(find).collect(),
         _ => Err("each of `api.pairs` has one or two names".to_string()),
     };
-    Ok(NamedOperations {
+    let named = NamedOperations {
         pairs: session.settings.pairs.iter().map(find_pair).collect::<Result<_, _>>()?,
         with_call_faults: session.settings.calls.operations.iter().map(find).collect::<Result<_, _>>()?,
-    })
+    };
+    if session.is_trial {
+        let operations = Vec::from_iter(named.pairs.iter().flatten().chain(&named.with_call_faults));
+        trial::conclude(session, &operations).await?;
+    }
+    Ok(named)
 }
 
 async fn test_calls(session: &mut ApiSession, operation: &ApiOperation) {

@@ -36,7 +36,7 @@ pub enum ScriptStage {
     CleanUp,
 }
 
-/// What [`ScriptStage::Check`] has seen.
+/// What [`ScriptStage::Check`] has seen, or in a trial [`ScriptStage::Prepare`].
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ScriptOutcome {
@@ -44,6 +44,8 @@ pub struct ScriptOutcome {
     pub reads: Vec<Result<(), String>>,
     /// Each attempt to repeat a write that has worked before, up to the first success.
     pub probes: Vec<Result<(), String>>,
+    /// In a trial: what was tried and what was not, a line each.
+    pub tried: Vec<String>,
 }
 
 /// The run for which a script is made.
@@ -57,4 +59,7 @@ pub struct ScriptInput<'a> {
     pub folder: &'a Folder,
     /// `recovery.timeout`.
     pub recovery_timeout: Duration,
+    /// Whether this is `assize try`. [`ScriptStage::Prepare`] must then try each kind of request, and
+    /// fail if the plan is not ready for a run. Only the clean-up follows.
+    pub is_trial: bool,
 }

@@ -54,6 +54,9 @@ impl Exchange {
     }
 }
 
+/// What the script of a workload has tried, a line each, or why the plan is not ready for a run.
+pub type ScriptTrial = Result<Vec<String>, String>;
+
 /// The record of a trial, shared between its client, its sender and its caller.
 #[derive(Clone, Default)]
 pub(crate) struct Tap(Arc<Mutex<Recording>>);
@@ -65,6 +68,7 @@ struct Recording {
     /// The client reports the current operation as text, so its bytes are left out.
     is_transcribed: bool,
     exchanges: Vec<Exchange>,
+    script_trial: Option<ScriptTrial>,
 }
 
 impl Tap {
@@ -101,6 +105,14 @@ impl Tap {
 
     pub(crate) fn take_exchanges(&self) -> Vec<Exchange> {
         std::mem::take(&mut lock(&self.0).exchanges)
+    }
+
+    pub(crate) fn set_script_trial(&self, trial: ScriptTrial) {
+        lock(&self.0).script_trial = Some(trial);
+    }
+
+    pub(crate) fn take_script_trial(&self) -> Option<ScriptTrial> {
+        lock(&self.0).script_trial.take()
     }
 
     fn record(&self, node: NodeId, is_request: bool, bytes: &[u8]) {

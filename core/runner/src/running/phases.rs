@@ -86,7 +86,8 @@ impl<'a> PhaseRunner<'a> {
         let system = &plan.system;
         let script = plan.folder.as_ref().and_then(|folder| {
             let recovery_timeout = plan.recovery.timeout;
-            plan.extensions.script(&ScriptInput { seed: plan.seed, system, folder, recovery_timeout })
+            let is_trial = plan.tap.is_some();
+            plan.extensions.script(&ScriptInput { seed: plan.seed, system, folder, recovery_timeout, is_trial })
         });
         (
             PhaseRunner {
@@ -134,6 +135,9 @@ impl<'a> PhaseRunner<'a> {
         if self.system.driver_properties().needs_setup && self.has_load {
             self.set_up(stages)?;
         }
+        if self.script.is_some() {
+            return self.run_script(stages);
+        }
         if let Some(tap) = &self.tap {
             if !self.has_load {
                 return Err(RunError::Unavailable(
@@ -146,9 +150,6 @@ impl<'a> PhaseRunner<'a> {
             let read_back = self.read_back();
             let mut sender = trial::TrialSender::new(self.generator, stages, tap, targets, self.client.timeout);
             return sender.send_all(read_back.as_ref());
-        }
-        if self.script.is_some() {
-            return self.run_script(stages);
         }
         let runs_jobs = self.system.driver_properties().runs_jobs;
         if self.has_load {

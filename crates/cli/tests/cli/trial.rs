@@ -1,5 +1,7 @@
 //! Tests `assize try`.
 
+use testkit::http::{Server, Then};
+
 use crate::bench::{Bench, with_settings};
 
 #[test]
@@ -72,4 +74,20 @@ fn a_plan_that_changes_a_kind_leaves_out_the_settings_of_the_old_one() {
     };
     extend("system.kind = 'raft-kv'\nload = { profile = 'closed', processes = 2 }").expect(0);
     extend("system = { kind = 'raft-kv', start = 'true' }").refuses(65, &["unknown setting `start`"]);
+}
+
+#[test]
+fn steps_that_were_not_sent_are_not_approved() {
+    let server = Server::start(|_| ("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n".into(), Then::Keep));
+    let bench = Bench::new();
+    let try_steps = |steps: &str| {
+        let system = format!("system = {{ endpoints = ['{}'], settle = '0s' }}", server.address);
+        let workload = format!("workload = {{ kind = 'scenario', scenario = [{{ step = [{steps}] }}] }}");
+        bench.write("plan.toml", &format!("{system}\nload.rate = '1/s'\n{workload}"));
+        bench.assize(&["try", "plan.toml"])
+    };
+    let skipped = "{ name = 'pay', request = 'POST /pay', chance = '0.0001%' }";
+    try_steps(skipped).expect(2).says(&["nothing was tried"]);
+    let both = try_steps(&format!("{{ request = 'GET /' }}, {skipped}"));
+    both.expect(0).says(&["steps that were not tried: `pay`", "not every step was sent"]);
 }

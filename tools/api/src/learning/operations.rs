@@ -16,10 +16,10 @@ const MAX_UPDATES_PER_ENDPOINT: usize = 8;
 const MAX_CHANGES: usize = 8;
 const MAX_PRECONDITIONS: usize = 3;
 const IF_MATCH: &str = "If-Match: {etag}";
-const NO_CHANGE: &str = "it succeeds, but changes no read";
+pub(crate) const NO_CHANGE: &str = "it succeeds, but changes no read";
 
 /// Objects that no operation has changed yet, so that the next one can use them.
-pub(super) struct UnchangedObjects {
+pub(crate) struct UnchangedObjects {
     set: SetId,
     state: ApiState,
     /// The names of their views and preconditions.
@@ -46,7 +46,7 @@ pub(super) async fn learn(session: &mut ApiSession, candidates: Vec<Variants>) -
 }
 
 /// The first variant that works, or else the most promising one with why it was dropped.
-pub(super) async fn try_variants(
+pub(crate) async fn try_variants(
     session: &mut ApiSession,
     variants: Variants,
     unchanged: &mut Option<UnchangedObjects>,

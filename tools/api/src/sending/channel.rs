@@ -82,6 +82,8 @@ pub(crate) struct ApiResponse {
     pub error: String,
     /// Whether the request may have had an effect although it has failed.
     pub is_uncertain: bool,
+    /// Whether the response is no HTTP, or has too long a body.
+    pub is_malformed: bool,
     pub sent: Time,
     pub took: Duration,
 }

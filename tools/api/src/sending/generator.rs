@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Waker};
 
 use base::Time;
-use history::{Answer, Datum, Function, Invocation, Outcome};
+use history::{Answer, Datum, ErrorKind, Function, Invocation, Outcome};
 use runner::{ScriptOutcome, ScriptStage, WorkloadScript};
 use sut::RunError;
 use workload::{Continuation, Generator};
@@ -152,6 +152,7 @@ fn response(invoked: &Invocation, answer: &Answer) -> ApiResponse {
         json: serde_json::from_str(text("body")).unwrap_or_default(),
         error: if status.is_some() { text("error").into() } else { answer.completion.error.to_string() },
         is_uncertain: answer.completion.outcome == Outcome::Info,
+        is_malformed: answer.completion.error == ErrorKind::Malformed,
         ..ApiResponse::default()
     }
 }

@@ -39,6 +39,8 @@ pub(crate) struct ApiSession {
     /// Whether the server ran already, and so has other people's data.
     pub is_attached: bool,
     pub recovery_timeout: Duration,
+    /// Whether this is `assize try`.
+    pub is_trial: bool,
     /// For each list of all objects, the most entries that a response has had.
     pub longest_lists: BTreeMap<String, usize>,
     /// The fields that have differed in one of many equal serial runs.
@@ -73,6 +75,7 @@ impl ApiSession {
             rng: input.seed.derive("api").rng(),
             is_attached,
             recovery_timeout: input.recovery_timeout,
+            is_trial: input.is_trial,
             longest_lists: BTreeMap::new(),
             last_status: 0,
             folder: input.folder.clone(),

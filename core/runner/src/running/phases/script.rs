@@ -32,6 +32,13 @@ impl PhaseRunner<'_> {
     }
 
     fn run_script_phases(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
+        if let Some(tap) = self.tap.clone() {
+            stages.enter("try")?;
+            self.send_script_stage(ScriptStage::Prepare, stages)?;
+            let outcome = self.script_outcome();
+            tap.set_script_trial(outcome.map(|outcome| outcome.tried).map_err(|error| error.to_string()));
+            return Ok(());
+        }
         stages.enter("warm-up")?;
         self.run_script_stage(ScriptStage::Prepare, stages)?;
         stages.begin_load()?;
@@ -49,7 +56,7 @@ impl PhaseRunner<'_> {
         record: &mut EndRecord,
         stages: &mut dyn Stages,
     ) -> Result<(), RunError> {
-        let ScriptOutcome { reads, probes } = self.run_script_stage(ScriptStage::Check, stages)?;
+        let ScriptOutcome { reads, probes, .. } = self.run_script_stage(ScriptStage::Check, stages)?;
         let errors: Vec<String> = reads.iter().filter_map(|read| read.clone().err()).collect();
         let final_reads = &mut record.final_reads;
         final_reads.reads = reads.len() as u64;
@@ -77,7 +84,16 @@ impl PhaseRunner<'_> {
         if !is_due {
             return Ok(ScriptOutcome::default());
         }
-        let Some(script) = self.script.as_mut() else { return Ok(ScriptOutcome::default()) };
+        self.send_script_stage(stage, stages)?;
+        self.script_outcome()
+    }
+
+    fn script_outcome(&mut self) -> Result<ScriptOutcome, RunError> {
+        self.script.as_mut().map_or_else(|| Ok(ScriptOutcome::default()), |script| script.outcome())
+    }
+
+    fn send_script_stage(&mut self, stage: ScriptStage, stages: &mut dyn Stages) -> Result<(), RunError> {
+        let Some(script) = self.script.as_mut() else { return Ok(()) };
         let (phase, limit) = match stage {
             ScriptStage::Prepare => (Phase::Warmup, STAGE_LIMIT),
             ScriptStage::Load => (Phase::Load, self.phases.load),
@@ -85,7 +101,6 @@ impl PhaseRunner<'_> {
         };
         script.begin(stage);
         let work = Work::load(self.profile, &mut **script, Limit::Time(limit), None);
-        stages.run(Stage { phase, work, drain: self.client.timeout })?;
-        script.outcome()
+        stages.run(Stage { phase, work, drain: self.client.timeout }).map(drop)
     }
 }
