@@ -41,7 +41,7 @@ impl OpenApiOptions {
     }
 }
 
-pub fn check_size(file: &Path, bytes: u64) -> CliResult<()> {
+fn check_size(file: &Path, bytes: u64) -> CliResult<()> {
     if bytes <= MAX_FILE_BYTES {
         return Ok(());
     }

@@ -80,10 +80,12 @@ pub const CLIENT: Section = Section {
     ],
 };
 
-/// Far more than is useful. Each thread has its own writer in the history.
-const MAX_THREADS: usize = 1024;
-
 impl Settings {
+    /// Far more than is useful. Each thread has its own writer in the history.
+    pub const MAX_THREADS: usize = 1024;
+    /// The most operations in flight.
+    pub const MAX_PROCESSES: usize = crate::processes::MAX_PROCESSES;
+
     /// Reads a `[client]` section. On an error it reports to the section and returns `None`.
     pub fn from_plan(section: &Table<'_>) -> Option<Settings> {
         let settings = Settings {
@@ -98,11 +100,11 @@ impl Settings {
             threads: section.or_declared(CLIENT.fields, "threads"),
         };
         let violations = [
-            ("processes", settings.processes == 0 || settings.processes > crate::processes::MAX_PROCESSES),
+            ("processes", settings.processes == 0 || settings.processes > Settings::MAX_PROCESSES),
             ("connections", settings.connections == Some(0)),
             ("timeout", settings.timeout.is_zero()),
             ("connect_timeout", settings.connect_timeout.is_zero()),
-            ("threads", !(1..=MAX_THREADS).contains(&settings.threads)),
+            ("threads", !(1..=Settings::MAX_THREADS).contains(&settings.threads)),
         ];
         for (key, _) in violations.iter().filter(|(_, is_invalid)| *is_invalid) {
             let hint = "choose a value above zero, and at most a million processes or a thousand threads";

@@ -151,7 +151,7 @@ impl ApiSettings {
             hook: ScriptHook::default(),
             headers: api.get("headers").unwrap_or_default(),
             settle: api.or_declared(SECTION.fields, "settle"),
-            rate: api.get("rate").map(|Rate(rate)| rate).filter(|rate| *rate > 0.0),
+            rate: read_rate(api),
             is_remote,
             has_services: input.system?.nodes() > 1,
             calls: CallSettings::from_plan(&api.section("calls")),
@@ -199,6 +199,14 @@ fn read_source(api: &Table<'_>) -> ApiSource {
             ApiSource::Unusable(String::new())
         }
     }
+}
+
+fn read_rate(api: &Table<'_>) -> Option<f64> {
+    let Rate(rate) = api.get("rate")?;
+    if rate <= 0.0 {
+        api.error("rate", "`rate` is 0/s: nothing would be sent", "choose more than `0/s`, or take it out");
+    }
+    Some(rate)
 }
 
 fn read_credentials(table: &Table<'_>) -> Credentials {

@@ -46,9 +46,6 @@ pub fn plan(target: &str, description: &str) -> CliResult<SearchPlan> {
     let key = if description.ends_with(".toml") { "api.file" } else { "api.openapi" };
     // A plan's paths begin at its own folder.
     let file = Path::new(description).canonicalize().ok().filter(|file| file.is_file());
-    if let Some(file) = &file {
-        crate::new_openapi::check_size(file, file.metadata().map_or(0, |metadata| metadata.len()))?;
-    }
     let description = file.map_or(description.into(), |file| file.display().to_string());
     let set = [("workload.kind", "api"), ("client.kind", "api"), (key, &description)];
     Ok(SearchPlan { name, text, set: set.map(|(key, value)| (key.into(), string(value))).into() })

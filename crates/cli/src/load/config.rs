@@ -2,7 +2,7 @@
 
 use base::Seed;
 use base::units::{parse_count, parse_duration, parse_rate};
-use load::{Authorities, Control};
+use load::{Authorities, Control, Settings};
 use url_load::{LoadConfig, LoadExtras, LoadTarget};
 use workload::{Arrivals, Profile, Shape, Spacing};
 
@@ -39,6 +39,16 @@ pub fn read_config<'a>(
     let (profile, max_in_flight) = profile(options)?;
     let (warmup, length) =
         url_load::warmup_and_length(&extras.shape, options.warmup.as_deref(), options.length.as_deref())?;
+    let timeout = parse_duration(&options.timeout)?;
+    if timeout.is_zero() {
+        return Err("`--timeout 0s` leaves no time for an answer".into());
+    }
+    if options.threads > Settings::MAX_THREADS {
+        return Err(format!("`--threads` may be at most {}", Settings::MAX_THREADS));
+    }
+    if max_in_flight > Settings::MAX_PROCESSES {
+        return Err(format!("there may be at most {} processes", Settings::MAX_PROCESSES));
+    }
     let threads = options.threads.saturating_mul(options.agents.len().max(1));
     if threads == 0 || threads > max_in_flight {
         return Err(format!(
@@ -60,7 +70,7 @@ pub fn read_config<'a>(
         profile,
         warmup,
         length,
-        timeout: parse_duration(&options.timeout)?,
+        timeout,
         authorities: match (&options.ca, options.insecure) {
             (_, true) => Authorities::Anybody,
             (Some(file), _) => Authorities::File(file.clone()),

@@ -16,6 +16,9 @@ use crate::registry::Registry;
 const PLAN_DIR: &str = "{plan_dir}";
 pub(super) const CURRENT_DIR: &str = "{current_dir}";
 
+/// The most that a plan reads of one file: several times the size of the largest common OpenAPI files.
+const MAX_ATTACHED_BYTES: u64 = 64 << 20;
+
 /// The settings that are shell commands, or tables of them.
 const COMMANDS: [&str; 11] = [
     "start",
@@ -35,6 +38,7 @@ const COMMANDS: [&str; 11] = [
 pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) {
     let (mut attached, load) = (Vec::new(), registry.load_plan);
     let mut warnings = Vec::new();
+    let mut too_large = Vec::new();
     let is_in_service = settings_in_services(document);
     document.edit_strings(&mut |setting, source, text| {
         let kind = kind_of(setting, registry).filter(|_| !is_in_service(setting));
@@ -46,6 +50,10 @@ pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) 
         match (kind, folder_of(source)) {
             (TextKind::Attached, _) => {
                 let relative = text.replace(PLAN_DIR, ".");
+                if is_too_large(source, &relative) {
+                    too_large.push((setting.to_string(), relative));
+                    return;
+                }
                 let loaded = load(source, &relative).or_else(|error| load("", &relative).map_err(|_| error));
                 if let Ok((name, _)) = &loaded {
                     warnings.extend(TextFile::warning_of_file(name));
@@ -69,6 +77,10 @@ pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) 
             (_, None) => {}
         }
     });
+    for (setting, file) in too_large {
+        let message = format!("`{file}` is too large: `{setting}` may have at most {} MiB", MAX_ATTACHED_BYTES >> 20);
+        document.root().error("", message, "keep only the part that the test needs");
+    }
     for warning in warnings {
         document.root().warning("", warning, TextFile::HINT);
     }
@@ -79,6 +91,13 @@ pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) 
         document.attach(&setting, content.map(|text| super::generated::fill_text(&text, &mut secrets)));
         secrets.iter().for_each(|secret| document.root().add_secret(secret));
     }
+}
+
+/// Looks where the file would be read: beside `source`, or else in the current folder.
+fn is_too_large(source: &str, file: &str) -> bool {
+    let beside = Path::new(source).parent().unwrap_or(Path::new("")).join(file);
+    let metadata = beside.metadata().or_else(|_| Path::new(file).metadata());
+    metadata.is_ok_and(|metadata| metadata.len() > MAX_ATTACHED_BYTES)
 }
 
 /// Whether a setting belongs to a test that runs in a service, and so has no paths of this machine.
