@@ -17,12 +17,13 @@ Examples:
 
 /// The port of Jepsen and Maelstrom.
 pub const DEFAULT_PORT: u16 = 8080;
+const DEFAULT_RUNS: &str = "runs";
 
 /// Options of `serve`.
 #[derive(Args, Debug)]
 pub struct ServeOptions {
     /// Where the run folders are
-    #[arg(long, value_name = "FOLDER", default_value = "runs")]
+    #[arg(long, value_name = "FOLDER", default_value = DEFAULT_RUNS)]
     runs: PathBuf,
     /// The port; 0 takes a free one
     #[arg(long, short, default_value_t = DEFAULT_PORT)]
@@ -37,6 +38,10 @@ pub struct ServeOptions {
 
 pub fn command(options: &ServeOptions) -> CliResult {
     let Some(target) = &options.export else { return listen(&options.runs, options.port, options.open) };
+    // Another name is more likely mistyped, and an export would hide that.
+    if options.runs == Path::new(DEFAULT_RUNS) {
+        create_if_missing(&options.runs)?;
+    }
     let (folder, index) = crate::runs::load(&options.runs, false)?;
     let mut line = StatusLine::new();
     let pages = serve::export(&folder, &index, target, &mut |done, all| line.show(|| format!("{done} of {all} files")));
@@ -51,6 +56,7 @@ pub fn command(options: &ServeOptions) -> CliResult {
 
 /// Serves until the process is stopped.
 pub fn listen(runs: &Path, port: u16, open: bool) -> CliResult {
+    create_if_missing(runs)?;
     let (folder, index) = crate::runs::load(runs, false)?;
     let failed =
         |error: std::io::Error| Exit::Unavailable.error(format!("port {port}: {error}; choose another with `--port`"));
@@ -62,4 +68,14 @@ pub fn listen(runs: &Path, port: u16, open: bool) -> CliResult {
         base::thread::spawn(move || crate::open_in_browser(Path::new(&url)));
     }
     match server.run().map_err(|error| Exit::Unavailable.error(error))? {}
+}
+
+/// The site may be opened before the first run.
+fn create_if_missing(runs: &Path) -> CliResult<()> {
+    if runs.exists() {
+        return Ok(());
+    }
+    std::fs::create_dir_all(runs).map_err(|error| Exit::NoInput.error(base::io_error::at(runs, error)))?;
+    eprintln!("note: there are no runs yet, so the folder `{}` was created", runs.display());
+    Ok(())
 }

@@ -14,6 +14,8 @@ pub struct SearchProgress {
     pub seconds: f64,
     /// Until the end of its phase, which is searching or minimising.
     pub seconds_left: f64,
+    /// Whether it is still learning an API, for which there is no time limit.
+    pub is_learning: bool,
     /// How far minimising has come, in words; `None` before that.
     pub minimizing: Option<String>,
     /// Its runs over time.
@@ -47,6 +49,7 @@ impl SearchProgress {
         let left = SearchProgress::clock(self.seconds_left.ceil());
         match &self.minimizing {
             Some(state) => format!("minimising, at most {left} left: {state}"),
+            None if self.is_learning => format!("learning the API, {} so far", SearchProgress::clock(self.seconds)),
             None if self.seconds_left > 0.0 => format!("searching, {left} left"),
             None => "finishing the last run".into(),
         }

@@ -69,17 +69,19 @@ pub(crate) struct Minimizer<'a> {
     pub runner: &'a TrialRunner<'a>,
     /// The trials with lower numbers are from before `--resume`, and may have met another program.
     pub first_new_trial: u64,
+    /// The end of all minimising. A run that is still going on then is cancelled.
+    pub deadline: Instant,
     pub on_progress: &'a dyn Fn(&ShrinkProgress),
 }
 
 impl Minimizer<'_> {
     /// Groups the failures. Shrinking ends at the deadline, and each symptom gets its share of the time.
-    pub(crate) fn group(&self, trials: &[Trial], deadline: Instant) -> Result<Vec<FailureGroup>, RunError> {
+    pub(crate) fn group(&self, trials: &[Trial]) -> Result<Vec<FailureGroup>, RunError> {
         let symptoms: BTreeSet<&String> = trials.iter().flat_map(Trial::symptoms).collect();
         let mut progress = ShrinkProgress { symptoms: symptoms.len(), ..ShrinkProgress::default() };
         let mut groups = Vec::new();
         for symptom in symptoms {
-            let deadline = split_deadline(deadline, progress.symptoms - progress.number);
+            let deadline = split_deadline(self.deadline, progress.symptoms - progress.number);
             progress.number += 1;
             progress.symptom.clone_from(symptom);
             let mut ungrouped = simplest_first(trials, symptom);

@@ -22,9 +22,11 @@ pub(super) fn shrink(
     on_run: &mut dyn FnMut(&Trial),
 ) -> Result<FailureGroup, RunError> {
     let runner = minimizer.runner;
+    let end = minimizer.deadline;
+    let is_out_of_time = || Instant::now() >= end;
     let has_passed = AtomicBool::new(false);
     let try_case = |case: &Case, job: &SeedJob<'_>| {
-        let mut trial = runner.run_with_control(case.clone(), job.worker, &|| job.is_obsolete())?;
+        let mut trial = runner.run_with_control(case.clone(), job.worker, &|| job.is_obsolete() || is_out_of_time())?;
         trial.iter_mut().for_each(|trial| excuse_known(trial, &runner.plan.known_failures));
         if let Some(mut passed) = trial.take_if(|trial| trial.symptoms().all(|it| it != symptom)) {
             let has_same_faults = passed.case.fault_classes().is_superset(&case.fault_classes());
@@ -38,6 +40,9 @@ pub(super) fn shrink(
     let mut report = |case: &Case, failed: Option<&Trial>| {
         if let Some(smaller) = failed {
             group.replace_smallest(smaller.clone(), runner);
+        } else if is_out_of_time() {
+            // The run was cancelled, so it has not passed.
+            return;
         } else if group.repeats.is_none() && (*case == first.case || !runner.plan.is_traced) {
             group.repeats = Some(false);
             group.passes_now = has_passed.load(Ordering::Relaxed);

@@ -31,7 +31,7 @@ use crate::reporting::summary::ExploreSummary;
 use crate::running::spark::SparkExecutors;
 use crate::running::{TrialRunner, learning};
 use crate::search::state::SearchState;
-use crate::search::watch::{News, SearchWatch};
+use crate::search::watch::{LearningWatch, News, SearchWatch};
 use crate::search::workers::Workers;
 use crate::space::BasePlan;
 
@@ -135,6 +135,7 @@ impl<'a> Exploration<'a> {
         let memo = SearchMemo::begin()?;
         let plan = BasePlan::read(&self.source, self.real_time)?;
         let folder = self.open_folder(&plan)?;
+        let log = state::lock_trials(&folder)?;
         // Parallel real-time runs would disturb each other.
         let cores = if plan.is_traced { choose_cores(self.jobs) } else { vec![0] };
         let runs = folder.join("runs");
@@ -146,17 +147,18 @@ impl<'a> Exploration<'a> {
         let learnt = plan.has_api.then(|| self.learn_api(&runner, &folder, emit)).transpose()?;
         let plan = learnt.as_ref().unwrap_or(&plan);
         let runner = TrialRunner { plan, ..runner };
-        self.search(&runner, &folder, emit)
+        let state = SearchState::load(log, &folder, plan)?;
+        self.search(&runner, state, &folder, emit)
     }
 
     fn search(
         &self,
         runner: &TrialRunner<'_>,
+        state: SearchState,
         folder: &Path,
         emit: &mut dyn FnMut(ExploreEvent<'_>),
     ) -> Result<ExploreSummary, RunError> {
         let plan = runner.plan;
-        let state = SearchState::load(folder, plan)?;
         let first = state.next_number();
         let mut first_seed = self.source.seed.unwrap_or(1);
         if let Some(stored) = state.trials.iter().find(|trial| trial.number == 0) {
@@ -194,7 +196,13 @@ impl<'a> Exploration<'a> {
         if runner.plan.is_attached {
             emit(ExploreEvent::Warning(RUNNING_SERVER_WARNING));
         }
-        learning::learn(runner, folder, self.source.seed.unwrap_or(1), emit)?;
+        let mut watch = LearningWatch::new(runner, folder);
+        learning::learn(runner, folder, self.source.seed.unwrap_or(1), &mut |event| {
+            if matches!(event, ExploreEvent::Learning) {
+                watch.write_progress();
+            }
+            emit(event);
+        })?;
         let file = std::path::absolute(folder.join(ApiRecord::API_FILE))?;
         let learnt = [
             ("api.file".into(), plan::toml_text::string(&file.to_string_lossy())),
@@ -245,7 +253,7 @@ fn minimize(
     // Copies, because the watch needs the state meanwhile.
     let failed = Vec::from_iter(lock(state).trials.iter().filter(|trial| trial.symptoms().next().is_some()).cloned());
     let on_progress = |progress: &ShrinkProgress| _ = news.send(News::Shrinking(progress.clone()));
-    let mut groups = Minimizer { runner, first_new_trial, on_progress: &on_progress }.group(&failed, deadline)?;
+    let mut groups = Minimizer { runner, first_new_trial, deadline, on_progress: &on_progress }.group(&failed)?;
     if runner.plan.is_traced {
         let state = &mut *lock(state);
         state.repeats.update(&mut groups);

@@ -39,13 +39,18 @@ pub(super) struct SearchState {
     is_resumed: bool,
 }
 
+/// Opens the file of the trials. Its lock keeps a second search out, and tells the site that this one runs.
+pub(super) fn lock_trials(folder: &Path) -> Result<fs::File, RunError> {
+    let log = fs::File::options().create(true).append(true).open(folder.join(TRIALS_FILE))?;
+    if log.try_lock().is_err() {
+        return Err(RunError::Unavailable(format!("the search in `{}` is still running", folder.display())));
+    }
+    Ok(log)
+}
+
 impl SearchState {
-    /// Reads the trials so far, and locks their file against a second search.
-    pub(super) fn load(folder: &Path, plan: &BasePlan) -> Result<SearchState, RunError> {
-        let mut log = fs::File::options().create(true).append(true).open(folder.join(TRIALS_FILE))?;
-        if log.try_lock().is_err() {
-            return Err(RunError::Unavailable(format!("the search in `{}` is still running", folder.display())));
-        }
+    /// Reads the trials so far. `log` comes from [`lock_trials`].
+    pub(super) fn load(mut log: fs::File, folder: &Path, plan: &BasePlan) -> Result<SearchState, RunError> {
         let lines = fs::read(folder.join(TRIALS_FILE))?;
         // A kill may have cut the last line short.
         if lines.last().is_some_and(|byte| *byte != b'\n') {

@@ -14,7 +14,8 @@ pub fn page(site: Site<'_>) -> Page {
     let running: Markup = running.take(MAX_ROWS).map(|run| progress::row(site, run)).collect();
     let running = running + loads::rows(site);
     let searching = running_searches::section(site);
-    let is_live = !running.is_empty() || !searching.is_empty();
+    let awaits_first_run = all.is_empty() && site.index.searches.is_empty();
+    let is_live = !running.is_empty() || !searching.is_empty() || awaits_first_run;
     let mut open = FailureGroup::from_runs(&all);
     open.retain(|group| group.status != FailureStatus::Fixed);
     let warnings = html::items(first(&site.index.warnings));

@@ -16,7 +16,8 @@ pub fn section(site: Site<'_>) -> Markup {
 }
 
 fn entry(site: Site<'_>, search: &IndexedSearch, progress: &SearchProgress) -> Markup {
-    let share = progress.seconds / (progress.seconds + progress.seconds_left).max(1.0);
+    let done = if progress.is_learning { 0.0 } else { progress.seconds };
+    let share = done / (done + progress.seconds_left).max(1.0);
     let findings = search.failures.iter().map(|failure| finding(site, search, failure));
     markup!(
         "<article><p>{} · {}</p>{}{}{}</article>\n",

@@ -8,7 +8,7 @@ use crate::site::{Page, Site};
 
 pub fn list(site: Site<'_>) -> Page {
     let running = running_searches::section(site);
-    let is_live = !running.is_empty();
+    let is_live = !running.is_empty() || site.index.searches.is_empty();
     let all = or_else(table(site, &site.index.searches), "There is no search yet. `assize explore PLAN` starts one.");
     Page { is_live, ..Page::new("Searches", "Searches", running + all) }
 }
