@@ -10,6 +10,7 @@ mod agents;
 mod aiming;
 mod api;
 mod api_calls;
+mod api_commands;
 mod applications;
 mod audit;
 mod audit_proofs;
