@@ -34,11 +34,17 @@ class Client:
         self.peers = settings.peers
         self.process = settings.process
         self.options = settings.options
-        self.key = ""
-        """The key of the current operation. Each has a model of its own, and begins unused."""
         self.headers: dict[str, str] = {}
         """Sent with every HTTP request."""
         self._connection: HTTPConnection | None = None
+        self._key = ""
+        self._is_key_used = False
+
+    @property
+    def key(self) -> str:
+        """The key of the current operation. Each has a model of its own, and begins unused."""
+        self._is_key_used = True
+        return self._key
 
     if TYPE_CHECKING:
 
@@ -107,7 +113,8 @@ class Client:
 
     def _begin(self, key: str) -> None:
         """Connects before the operation, since only then does a failure prove that nothing was sent."""
-        self.key = key
+        self._key = key
+        self._is_key_used = False
         if self._connection is not None:
             try:
                 self._connect()

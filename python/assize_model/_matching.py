@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
 from ._choices import Impossible
-from ._script import Unordered
+from ._values import Converted, Unordered, original, text_type
 
 
 class ShownPlaceholder(str):
@@ -18,8 +17,11 @@ class ShownPlaceholder(str):
 
 
 def matches(expected: Any, actual: Any) -> bool:
-    if isinstance(expected, Unordered) and isinstance(actual, list):
-        return expected == sorted(actual, key=json.dumps)
+    """Whether two results of `plain` are equal in Python, or as JSON. If either is a set, the order does not count."""
+    if (isinstance(expected, Converted) or isinstance(actual, Converted)) and _were_equal(expected, actual):
+        return True
+    if isinstance(expected, Unordered) or isinstance(actual, Unordered):
+        return isinstance(expected, list) and isinstance(actual, list) and _have_same_items(expected, actual)
     if isinstance(expected, (dict, list)):
         parts = _parts(expected, actual)
         return parts is not None and all(matches(*pair) for pair in parts)
@@ -35,23 +37,61 @@ def bindings(expected: Any, actual: Any, shown: list[int]) -> list[dict[int, Any
 
 
 def values_in(value: Any) -> list[Any]:
-    return [scalar for scalar, is_key in _scalars(value) if not is_key and scalar is not None]
+    return [original(scalar) for scalar, is_key in _scalars(value) if not is_key and scalar is not None]
+
+
+def _were_equal(expected: Any, actual: Any) -> bool:
+    first, second = original(expected), original(actual)
+    for exact, other in ((first, second), (second, first)):
+        # JSON's 0.1 is a float, which equals no `Decimal`.
+        if isinstance(other, float) and text_type(exact) and hasattr(exact, "__float__"):
+            return float(exact) == other
+    return bool(first == second)
+
+
+def _have_same_items(expected: list[Any], actual: list[Any]) -> bool:
+    if len(expected) != len(actual):
+        return False
+    # Sorted alike, an item's match is nearly always the first one left.
+    left = sorted(actual, key=repr)
+    for item in sorted(expected, key=repr):
+        index = next((index for index, other in enumerate(left) if matches(item, other)), None)
+        if index is None:
+            return False
+        del left[index]
+    return True
 
 
 def _parts(expected: Any, actual: Any) -> list[tuple[Any, Any]] | None:
-    """The pairs of items of two lists or dicts; `None` if their shapes differ."""
-    if isinstance(expected, dict) and isinstance(actual, dict) and expected.keys() == actual.keys():
-        return [(item, actual[key]) for key, item in expected.items()]
-    if type(expected) is list and isinstance(actual, list) and len(expected) == len(actual):
+    """The pairs of items of two lists or dicts; `None` if their shapes differ, or their items have no positions."""
+    if isinstance(expected, dict) and isinstance(actual, dict):
+        if expected.keys() != actual.keys():
+            expected, actual = _with_original_keys(expected), _with_original_keys(actual)
+        return [(item, actual[key]) for key, item in expected.items()] if expected.keys() == actual.keys() else None
+    are_ordered = all(isinstance(it, list) and not isinstance(it, Unordered) for it in (expected, actual))
+    if are_ordered and len(expected) == len(actual):
         return [(item, actual[index]) for index, item in enumerate(expected)]
     return None
 
 
+def _with_original_keys(fields: dict[str, Any]) -> dict[Any, Any]:
+    return {original(key): item for key, item in fields.items()}
+
+
 def _by_position(expected: Any, actual: Any) -> Iterator[tuple[int, Any]]:
-    if isinstance(expected, ShownPlaceholder) and isinstance(actual, (str, int, float)):
-        yield expected.number, actual
+    if isinstance(expected, ShownPlaceholder) and _can_be_made_up(original(actual)):
+        yield expected.number, original(actual)
     for pair in _parts(expected, actual) or ():
         yield from _by_position(*pair)
+
+
+def _can_be_made_up(value: Any) -> bool:
+    """A model must be able to use it as a key."""
+    try:
+        hash(value)
+    except TypeError:
+        return False
+    return value is not None
 
 
 def _unexplained(actual: Any, expected: Any, placeholders: int) -> list[Any]:
@@ -61,10 +101,10 @@ def _unexplained(actual: Any, expected: Any, placeholders: int) -> list[Any]:
         return []
     values: list[Any] = []
     for value, is_key in surplus:
-        if is_key and value.isdecimal():
+        if is_key and value.isdecimal() and isinstance(original(value), (str, int)):
             values += [_GuessedText(value), _GuessedNumber(value)]
         elif value is not None:
-            values.append(value)
+            values.append(original(value))
     return values
 
 

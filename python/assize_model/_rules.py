@@ -5,8 +5,9 @@ from __future__ import annotations
 import itertools
 import math
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, ClassVar
 
+from . import _arguments, _typed
 from ._declarations import OPERATIONS
 
 _MAX_VIOLATIONS = 100
@@ -15,14 +16,16 @@ _MAX_VIOLATIONS = 100
 class Op:
     """One operation of the history."""
 
-    def __init__(self, fields: dict[str, Any]) -> None:
+    _is_key_used: ClassVar[bool] = False
+
+    def __init__(self, fields: dict[str, Any], key_prefix: str | None = None) -> None:
         self.index: int = fields["index"]
         self.name: str = fields["f"]
-        self.key = fields["key"]
+        self._key = fields["key"] if key_prefix is None else f"{key_prefix}{fields['key']}"
         self.process: int = fields["process"]
         self.node: str = fields["node"]
-        self.args = fields["value"]
-        self.result = fields["result"]
+        self.args = _arguments.restore(fields)
+        self.result = _typed.restore(fields["result"], fields.get("typed_result"))
         self.ok: bool = fields["outcome"] == "ok"
         self.refused: bool = fields["outcome"] == "refused"
         self.failed: bool = fields["outcome"] == "fail"
@@ -32,6 +35,12 @@ class Op:
         self.start: float = fields["start"]
         self.end: float = math.inf if fields["end"] is None else fields["end"]
         self.is_final: bool = fields["final"]
+
+    @property
+    def key(self) -> Any:
+        """In a run, the text that the operation had as `c.key`."""
+        Op._is_key_used = True
+        return self._key
 
     def __repr__(self) -> str:
         return f"{self.name}({self.args})"
@@ -80,13 +89,16 @@ class History(list[Op]):
         return History((op for op in self if op.is_final), self._faults)
 
 
-def violations(rule: Callable[[History], Any], request: dict[str, Any]) -> list[dict[str, Any]]:
+def apply(rule: Callable[[History], Any], request: dict[str, Any]) -> dict[str, Any]:
+    """The reply to a `rule` request."""
     faults = request["faults"] and [Fault(fields) for fields in request["faults"]]
-    history = History(map(Op, request["operations"]), faults)
+    history = History((Op(fields, request.get("key_prefix")) for fields in request["operations"]), faults)
+    Op._is_key_used = False
     found = rule(history)
     if isinstance(found, (bool, str, tuple)):
         raise TypeError(f"a rule must `yield` a message and the operations to blame, not return {found!r}")
-    return [_violation(parts) for parts in itertools.islice(found or (), _MAX_VIOLATIONS)]
+    violations = [_violation(parts) for parts in itertools.islice(found or (), _MAX_VIOLATIONS)]
+    return {"violations": violations, "uses_keys": Op._is_key_used}
 
 
 def _violation(parts: Any) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import binascii
+import inspect
 import json
 import os
 import sys
@@ -13,7 +14,7 @@ from typing import Any, ClassVar, TextIO
 import assize_client
 from assize_client import Fail, Operation, Settings, Unknown
 
-from . import _script
+from . import _arguments, _script, _typed
 from ._client import Client, UnexpectedResponse
 from ._declarations import OPERATIONS, Refused
 
@@ -24,11 +25,15 @@ def serve_client(path: str, replies: TextIO) -> None:
     if is_setup:
         sys.exit(assize_client._set_up(_ScriptClient, settings))
     session = assize_client._Session(_ScriptClient, settings)
+    if settings.prefix:
+        _ScriptClient.news["key_prefix"] = settings.prefix
     for line in sys.stdin:
         request = json.loads(line)
-        # The session gives names such as `poll` a meaning, so it learns only whether this one reads.
-        access = "read" if OPERATIONS[request["f"]].description.get("reads") else "write"
-        reply = session.complete(Operation(access, request["key"], request))
+        # The session gives names such as `poll` a meaning. It would also report a read that raises as
+        # failed, like one that raises `Fail`, and then nobody could count the unknown outcomes.
+        reply = session.complete(Operation("write", request["key"], request))
+        if reply["outcome"] == "ok":
+            reply.update(reply.pop("value"))
         replies.write(json.dumps(reply) + "\n")
         replies.flush()
 
@@ -37,6 +42,10 @@ class _ScriptClient(assize_client.Client):
     script: ClassVar[ModuleType]
     # Outlives the errors that end a connection, so that the next operation knows to connect first.
     http_connection: ClassVar[Any] = None
+    # The operations that were answered without a look at `c.key`.
+    keyless: ClassVar[set[str]] = set()
+    # What the check must learn. It waits for an `ok`, since a history keeps only a text of other outcomes.
+    news: ClassVar[dict[str, Any]] = {}
 
     def __init__(self, settings: Settings) -> None:
         super().__init__(settings)
@@ -51,20 +60,44 @@ class _ScriptClient(assize_client.Client):
     def setup(self) -> None:
         self.call_hook("setup")
 
-    def invoke(self, operation: Operation) -> Any:
-        self.client._begin(f"{self.settings.prefix}{operation.key}")
+    def invoke(self, operation: Operation) -> dict[str, Any]:
+        """The fields of the reply."""
+        request = operation.value
         try:
-            result = OPERATIONS[operation.value["f"]].function(self.client, **operation.value["value"])
+            _arguments.check_drawn(request)
+            arguments = _arguments.restore(request)
+        except TypeError as error:
+            raise self.malformed(error) from None
+        self.client._begin(f"{self.settings.prefix}{operation.key}")
+        result = self.perform(request["f"], arguments)
+        try:
+            fields = _typed.answer_fields(result)
+        except (TypeError, ValueError, RecursionError) as error:
+            raise self.malformed(error) from None
+        if self.news:
+            fields["client"] = self.news.copy()
+            self.news.clear()
+        return fields
+
+    def perform(self, name: str, arguments: dict[str, Any]) -> Any:
+        try:
+            result = OPERATIONS[name].function(self.client, **arguments)
+            if inspect.isgenerator(result):
+                result = list(result)
         except Refused:
+            self.note_use_of_key(name)
             raise Fail("precondition-failed") from None
         except Exception as error:
             if self.is_mistake(error):
                 raise self.malformed(error) from None
             raise
-        try:
-            return _script.plain(result)
-        except TypeError as error:
-            raise self.malformed(error) from None
+        self.note_use_of_key(name)
+        return result
+
+    def note_use_of_key(self, name: str) -> None:
+        if not self.client._is_key_used and name not in self.keyless:
+            self.keyless.add(name)
+            self.news.setdefault("keyless", []).append(name)
 
     def close(self) -> None:
         _ScriptClient.http_connection = self.client._connection

@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
-from . import _matching, _script
+from . import _arguments, _matching, _typed, _validation, _values
 from ._choices import Branch, Impossible, Placeholder
 from ._declarations import Refused
 from ._states import StateTable
@@ -24,6 +24,7 @@ class Step:
         self.states = states
         self.request = request
         self.answer = request.get("answer") or {}
+        self.actual = _actual_answer(self.answer)
         self.allowed: list[dict[str, Any]] = []
         self.is_explained = not self.answer
         self.notes: set[str] = set()
@@ -40,9 +41,9 @@ class Step:
 
     def guess_equal_values(self) -> None:
         """A placeholder equals no other value. But a server may use an id again, and `require` may ask for one."""
-        values = _matching.values_in(self.request["value"])
+        values = _matching.values_in(_values.plain(_arguments.restore(self.request)))
         if not self.allowed:
-            values += _matching.values_in(self.answer.get("value"))
+            values += _matching.values_in(self.actual.get("value"))
         for number in sorted(self.placeholders)[-_MAX_GUESSED_PLACEHOLDERS:]:
             for value in values:
                 # An argument may be of any type.
@@ -71,29 +72,34 @@ class Step:
 
     def run(self, branch: Branch) -> None:
         model = self.states.copy(self.request["state"])
-        # A copy, since the method may change it.
-        arguments = _script.plain(self.request["value"])
+        arguments = _arguments.restore(self.request)
         shown: list[int] = []
         try:
             result = _call(model, self.request["f"], arguments)
-            answer = {"value": _script.plain(result, lambda value: _show(value, shown))}
+            answer = {"value": _values.plain(result, lambda value: _show(value, shown))}
         except Refused:
             answer = {"refused": True}
         _check_invariants(model)
-        if _matching.matches(answer, self.answer):
+        if _matching.matches(answer, self.actual):
             self.is_explained = True
             self.allowed.append({**self.answer, "state": self.states.add(model)})
             return
         if not branch.values:
             self.allowed.append({**answer, "state": self.states.add(model)})
         if shown and "value" in self.answer:
-            for values in _matching.bindings(answer["value"], self.answer["value"], shown):
+            for values in _matching.bindings(answer["value"], self.actual["value"], shown):
                 self.explore({**branch.values, **values})
+
+
+def _actual_answer(answer: dict[str, Any]) -> dict[str, Any]:
+    if "typed" not in answer:
+        return answer
+    return {"value": _values.plain(_typed.decode(answer["typed"]))}
 
 
 def _show(value: object, shown: list[int]) -> Any:
     if not isinstance(value, Placeholder):
-        return _script.plain(value)
+        raise _values.unsupported(value)
     shown.append(value.number)
     text = _matching.ShownPlaceholder(repr(value))
     text.number = value.number
@@ -102,8 +108,7 @@ def _show(value: object, shown: list[int]) -> Any:
 
 def _call(model: object, name: str, value: Any) -> Any:
     """Other tools' histories have no named arguments: theirs are one value, or a list."""
-    name = name.replace("-", "_")
-    method = getattr(type(model), name)
+    method = _validation.find_method(type(model), name.replace("-", "_"))
     parameters = _parameters(method)
     if isinstance(value, dict) and (len(parameters) != 1 or value.keys() <= set(parameters)):
         return method(model, **value)
@@ -118,15 +123,14 @@ def _parameters(method: Callable[..., Any]) -> list[str]:
     return [] if specification.varkw else specification.args[1:]
 
 
-@functools.cache
-def _invariants(model_class: Any) -> list[Callable[[object], object]]:
-    return [member for _, member in inspect.getmembers(model_class) if hasattr(member, "is_invariant")]
+_invariants = functools.cache(_validation.find_invariants)
 
 
 def _check_invariants(model: Any) -> None:
     for holds in _invariants(model.__class__):
         result = holds(model)
-        if result is None:
-            raise TypeError(f"the invariant `{holds.__name__}` must return True or False")
+        # A message, a pair of condition and message, and a generator would always count as true.
+        if result is None or isinstance(result, (str, tuple, Iterator)) or callable(result):
+            raise TypeError(f"the invariant `{holds.__name__}` must return True or False, not {result!r}")
         if not result:
             raise Impossible(f"the invariant `{holds.__name__}` would not hold")

@@ -50,7 +50,14 @@ struct KeyRecord {
     /// `None` until the load uses it.
     slot: Option<usize>,
     /// The results that later operations can take, each with the name of its operation.
-    results: Vec<(String, Datum)>,
+    results: Vec<(String, Argument)>,
+}
+
+#[derive(Clone, Default)]
+struct Argument {
+    value: Datum,
+    /// The value with the types that JSON lacks, if the client has given it with an earlier result.
+    typed: Option<Datum>,
 }
 
 impl CustomGenerator {
@@ -201,7 +208,8 @@ impl Generator for CustomGenerator {
             self.ready_keys.push_back(key);
         }
         if let Some(result) = answer.body.get("value").filter(|it| !it.is_nil() && self.is_result_needed(name)) {
-            self.keys[key as usize].results.push((name.into(), result.clone()));
+            let argument = Argument { value: result.clone(), typed: answer.body.get("typed").cloned() };
+            self.keys[key as usize].results.push((name.into(), argument));
         }
     }
 }
@@ -230,27 +238,37 @@ impl KeyRecord {
         }
     }
 
-    fn value(&self, source: &ArgumentSource, index: u64) -> Datum {
-        match source {
+    fn value(&self, source: &ArgumentSource, index: u64) -> Argument {
+        let value = match source {
             ArgumentSource::Choice(values) => Datum::parse(&values[index as usize].to_string()).unwrap_or_default(),
             ArgumentSource::Range(low, _) => low.wrapping_add_unsigned(index).into(),
             ArgumentSource::Unique => (index as i64).into(),
             ArgumentSource::Earlier(names) => {
-                self.latest_results(names).nth(index as usize).cloned().unwrap_or_default()
+                return self.latest_results(names).nth(index as usize).cloned().unwrap_or_default();
             }
-        }
+        };
+        Argument { value, typed: None }
     }
 
-    fn latest_results(&self, names: &[String]) -> impl Iterator<Item = &Datum> {
+    fn latest_results(&self, names: &[String]) -> impl Iterator<Item = &Argument> {
         self.results.iter().rev().filter(|(name, _)| names.contains(name)).map(|(_, result)| result)
     }
 }
 
-fn invocation(operation: &DeclaredOperation, key: u32, mut value: impl FnMut(&ArgumentSource) -> Datum) -> Invocation {
-    let arguments = Datum::map(operation.arguments.iter().map(|(name, source)| (name.as_str(), value(source))));
+fn invocation(
+    operation: &DeclaredOperation,
+    key: u32,
+    mut draw: impl FnMut(&ArgumentSource) -> Argument,
+) -> Invocation {
+    let drawn = Vec::from_iter(operation.arguments.iter().map(|(name, source)| (name.as_str(), draw(source))));
+    let arguments = Datum::map(drawn.iter().map(|(name, argument)| (*name, argument.value.clone())));
+    let typed = Vec::from_iter(drawn.into_iter().filter_map(|(name, argument)| Some((name, argument.typed?))));
+    let mut body = vec![("name", operation.name.as_str().into()), ("arguments", arguments)];
+    if !typed.is_empty() {
+        body.push(("typed", Datum::map(typed)));
+    }
     let function = if operation.reads { Function::Visit } else { Function::Submit };
-    let body = Datum::map([("name", operation.name.as_str().into()), ("arguments", arguments)]);
-    Invocation::new(CUSTOM.object, function, key, body)
+    Invocation::new(CUSTOM.object, function, key, Datum::map(body))
 }
 
 fn add_key(keys: &mut Vec<KeyRecord>) -> u32 {

@@ -70,3 +70,13 @@ fn operations_that_cannot_be_drawn_are_refused() {
         assert_eq!(error, "the operation `pay` has no values to draw `sum` from");
     }
 }
+
+#[test]
+fn an_earlier_result_takes_its_typed_form_along() {
+    let mut generator =
+        generator(json!([{"name": "open"}, {"name": "close", "arguments": {"id": {"earlier": ["open"]}}}]));
+    let open = generator.invocation(0, 0);
+    generator.heard(0, &open, &Answer::ok(Datum::parse(r#"{"value":"a","typed":["bytes","a"]}"#).unwrap()));
+    let close = generator.invocation(1, 0).body.to_string();
+    assert_eq!(close, r#"{"name":"close","arguments":{"id":"a"},"typed":{"id":["bytes","a"]}}"#);
+}
