@@ -120,7 +120,8 @@ impl Explainer<'_, '_> {
         // A second id for the same answer tells this operation from equal ones.
         let marked = {
             let answers = &mut self.search.model.borrow_mut().answers.all;
-            answers.extend(self.search.operations[self.wrong].answer.clone());
+            let copy = answer.map(|id| answers[id as usize].clone());
+            answers.extend(copy);
             answers.len() as u32 - 1
         };
         let mut candidates = Vec::new();

@@ -6,6 +6,7 @@
 use check_search::Map;
 use serde_json::Value;
 
+use crate::json::scalars;
 use crate::named_history::NamedOperation;
 use crate::protocol::ModelAnswer;
 
@@ -37,11 +38,12 @@ pub(crate) struct FifoProgress {
 }
 
 impl FifoOrder {
-    pub fn from_operations(operations: &[&NamedOperation]) -> FifoOrder {
+    /// `None` if no answer shows a unique value.
+    pub fn from_operations(operations: &[&NamedOperation]) -> Option<FifoOrder> {
         let writers = writers_of_unique_values(operations);
         let mut observations = first_observations(operations, &writers);
-        let last_observed = observations.iter().rposition(Option::is_some);
-        let last_invoked = last_observed.map_or(u64::MAX, |index| operations[index].invoked);
+        let last_observed = observations.iter().rposition(Option::is_some)?;
+        let last_invoked = operations[last_observed].invoked;
         // What never came out is at the tail if it can be. Otherwise an unknown outcome has taken it.
         for &writer in writers.values() {
             if operations[writer].completed.is_none_or(|completed| completed > last_invoked) {
@@ -50,7 +52,7 @@ impl FifoOrder {
         }
         let mut ends = Vec::from_iter(observations.iter().flatten().map(|observation| observation.to));
         ends.sort_unstable();
-        FifoOrder { observations, ends }
+        Some(FifoOrder { observations, ends })
     }
 
     /// The progress after the operation at this index; `None` if it is not its turn.
@@ -79,7 +81,7 @@ fn writers_of_unique_values<'a>(operations: &[&'a NamedOperation]) -> Map<&'a Va
 fn first_observations(operations: &[&NamedOperation], writers: &Map<&Value, usize>) -> Vec<Option<Observation>> {
     let mut observations: Vec<Option<Observation>> = vec![None; operations.len()];
     for (reader, operation) in operations.iter().enumerate() {
-        let Some(ModelAnswer::Value(answer)) = &operation.answer else { continue };
+        let Some(ModelAnswer::Value { value: answer, .. }) = &operation.answer else { continue };
         let Some(completed) = operation.completed else { continue };
         let mut shown = Vec::from_iter(scalars(answer).into_iter().filter_map(|value| writers.get(value).copied()));
         shown.retain(|&writer| writer != reader && operations[writer].invoked < completed);
@@ -93,14 +95,4 @@ fn first_observations(operations: &[&NamedOperation], writers: &Map<&Value, usiz
         }
     }
     observations
-}
-
-/// The numbers and texts in a value.
-fn scalars(value: &Value) -> Vec<&Value> {
-    match value {
-        Value::Array(items) => items.iter().flat_map(scalars).collect(),
-        Value::Object(fields) => fields.values().flat_map(scalars).collect(),
-        Value::Number(_) | Value::String(_) => vec![value],
-        Value::Null | Value::Bool(_) => Vec::new(),
-    }
 }

@@ -1,6 +1,6 @@
 //! The values of a history as JSON, and how answers are compared and shown.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// A keyword becomes a string.
 pub(crate) fn from_history(value: history::event::Value<'_>) -> Value {
@@ -12,10 +12,57 @@ pub(crate) fn from_history(value: history::event::Value<'_>) -> Value {
         return serde_json::from_str(&value.quoted()).unwrap_or_else(|_| word.into());
     }
     if value.is_map() {
-        let name = |key: history::event::Value<'_>| key.word().map_or_else(|| key.to_string(), String::from);
-        return Value::Object(value.pairs().map(|(key, value)| (name(key), from_history(value))).collect());
+        return Value::Object(value.pairs().map(|(key, value)| (key_name(key), from_history(value))).collect());
     }
     if value.is_sequence() { value.items().map(from_history).collect() } else { Value::Null }
+}
+
+/// The typed form of another tool's value, as `python/assize_model/_typed.py` defines it; `None` if its
+/// JSON loses nothing. Without `has_typed_keys`, the keys of maps are texts, whatever they look like.
+pub(crate) fn typed_form(value: history::event::Value<'_>, has_typed_keys: bool) -> Option<Value> {
+    loses_type(value, has_typed_keys).then(|| tagged(value, "list", has_typed_keys))
+}
+
+fn loses_type(value: history::event::Value<'_>, has_typed_keys: bool) -> bool {
+    let has_other_keys = || value.pairs().any(|(key, _)| !from_history(key).is_string());
+    wide_integer(value).is_some()
+        || (has_typed_keys && value.is_map() && has_other_keys())
+        || value.items().any(|item| loses_type(item, has_typed_keys))
+}
+
+/// `sequence` is the tag for sequences. Those in a key must be tuples.
+fn tagged(value: history::event::Value<'_>, sequence: &str, has_typed_keys: bool) -> Value {
+    if let Some(digits) = wide_integer(value) {
+        return json!(["int", digits]);
+    }
+    if value.is_sequence() {
+        let items = value.items().map(|item| tagged(item, sequence, has_typed_keys));
+        return std::iter::once(Value::from(sequence)).chain(items).collect();
+    }
+    if !value.is_map() {
+        return from_history(value);
+    }
+    let mut parts = vec![Value::from("dict")];
+    for (key, item) in value.pairs() {
+        // Python has no map that can be a key.
+        let keeps_type = has_typed_keys && !key.is_map();
+        parts.push(if keeps_type { tagged(key, "tuple", has_typed_keys) } else { key_name(key).into() });
+        parts.push(tagged(item, sequence, has_typed_keys));
+    }
+    parts.into()
+}
+
+/// The digits of a whole number beyond 64 bits, which [`from_history`] rounds.
+fn wide_integer(value: history::event::Value<'_>) -> Option<&str> {
+    let word = value.word()?;
+    let number = word.strip_suffix('N').unwrap_or(word);
+    let digits = number.strip_prefix('-').unwrap_or(number);
+    let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) && value.quoted() == word;
+    (is_number && word.parse::<u64>().is_err()).then_some(number)
+}
+
+fn key_name(key: history::event::Value<'_>) -> String {
+    key.word().map_or_else(|| key.to_string(), String::from)
 }
 
 /// Like `==`, but 1 equals 1.0, since languages differ in which they print.
@@ -39,5 +86,15 @@ pub(crate) fn show(value: &Value) -> String {
             format!("{{{}}}", Vec::from_iter(fields).join(", "))
         }
         scalar => scalar.to_string(),
+    }
+}
+
+/// The numbers and texts in a value.
+pub(crate) fn scalars(value: &Value) -> Vec<&Value> {
+    match value {
+        Value::Array(items) => items.iter().flat_map(scalars).collect(),
+        Value::Object(fields) => fields.values().flat_map(scalars).collect(),
+        Value::Number(_) | Value::String(_) => vec![value],
+        Value::Null | Value::Bool(_) => Vec::new(),
     }
 }

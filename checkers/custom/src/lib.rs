@@ -2,21 +2,28 @@
 //!
 //! - [`ModelProgram`]: that program. `protocol` has its messages.
 //! - [`NamedHistory`]: operations with the user's names, and JSON arguments and answers.
-//! - [`check()`]: the whole check. `linearizability` searches each key for an order, on the steps
-//!   that `remote_model` fetches; `counterexample` explains a failure; `rules` applies the rules.
+//! - [`check()`]: the whole check. `model_check` gives the keys their turns; `linearizability` searches
+//!   one for an order, on the steps that `remote_model` fetches; `counterexample` explains a failure;
+//!   `rules` applies the rules.
+//! - `echoes`, `ignored_keys` and `evidence` keep a verdict from claiming more than is proven.
 //! - [`CustomVerdict`]: the result. It can be stored, and shown again without the program.
 
 #![forbid(unsafe_code)]
 
 mod check;
 mod counterexample;
+mod echoes;
+mod evidence;
 mod fifo_order;
+mod ignored_keys;
 mod json;
 mod linearizability;
+mod model_check;
 mod named_history;
 mod protocol;
 mod remote_model;
 mod rules;
+mod shown_order;
 mod verdict;
 
 pub use check::{CheckScope, check, misses_eventual_rules};

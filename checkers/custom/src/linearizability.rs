@@ -1,8 +1,9 @@
 //! Searches for an order of one key's operations that the user's model allows.
 //!
 //! The search is much faster if it knows which operations only read. So it first takes for a read
-//! whatever has not been seen to change a state. It also tries the [`FifoOrder`]. An order that it
-//! finds so is an order all the same. A contradiction counts only without these assumptions.
+//! whatever has not been seen to change a state. It also tries the [`ShownOrder`] and the
+//! [`FifoOrder`]. An order that it finds so is an order all the same. A contradiction counts only
+//! without these assumptions.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -13,6 +14,7 @@ use crate::fifo_order::{FifoOrder, FifoProgress};
 use crate::named_history::NamedOperation;
 use crate::protocol::ModelAnswer;
 use crate::remote_model::{INITIAL, RemoteModel, StateSet, Undecided};
+use crate::shown_order::{ShownOrder, ShownProgress};
 
 /// The call is the index of an operation with the same input, and the answer an id of the [`RemoteModel`].
 pub(crate) type SearchedOperation = Interval<usize, u32>;
@@ -20,15 +22,38 @@ pub(crate) type SearchedOperation = Interval<usize, u32>;
 /// The operations that have been seen to change a state: their name, and whether they were refused.
 type KnownWrites = BTreeSet<(String, bool)>;
 
-/// A first attempt gives up after so many new steps for each operation.
-const STEPS_OF_FIRST_ATTEMPT: usize = 20;
+/// Each attempt may fetch so many times the steps of the one before.
+const ATTEMPT_GROWTH: usize = 8;
+
+/// Which orders a short attempt tries.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Heuristic {
+    #[default]
+    Shown,
+    AnyOrder,
+    Fifo,
+}
+
+/// A [`Heuristic`] for the operations of one key.
+enum OrderLimit {
+    None,
+    Shown(ShownOrder),
+    Fifo(FifoOrder),
+}
+
+/// How far a search has come in its [`OrderLimit`].
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct OrderProgress {
+    shown: ShownProgress,
+    fifo: FifoProgress,
+}
 
 /// What earlier keys have shown about the model.
 #[derive(Default)]
 pub(crate) struct SearchHints {
     writes: KnownWrites,
-    /// Whether the last order was found with the [`FifoOrder`].
-    is_fifo: bool,
+    /// The heuristic with which the last order was found.
+    heuristic: Heuristic,
 }
 
 pub(crate) struct KeySearch<'a> {
@@ -62,35 +87,54 @@ impl<'a> KeySearch<'a> {
         let mut calls = Map::default();
         let interval = |(index, operation): (usize, &&'a NamedOperation)| Interval {
             process: operation.process,
-            call: *calls.entry((&operation.name, &operation.arguments)).or_insert(index),
-            answer: operation.answer.clone().map(|answer| self.model.borrow_mut().answers.intern(answer)),
+            call: *calls.entry((&operation.name, &operation.arguments, &operation.typed_arguments)).or_insert(index),
+            answer: operation.answer.as_ref().map(|answer| self.model.borrow_mut().intern_answer(answer)),
             invoked: operation.invoked,
             completed: operation.completed,
         };
         self.operations.iter().enumerate().map(interval).collect()
     }
 
-    /// Decides the whole key: two short attempts, with and without the [`FifoOrder`], then the full search.
-    pub fn decide_key(&self, intervals: &[SearchedOperation]) -> Result<KeyOutcome, Undecided> {
-        let was_fifo = self.hints.borrow().is_fifo;
-        for is_fifo in [was_fifo, !was_fifo] {
-            let fifo = is_fifo.then(|| FifoOrder::from_operations(self.operations));
-            let reserved_steps =
-                self.model.borrow().steps_left.saturating_sub(STEPS_OF_FIRST_ATTEMPT * intervals.len());
-            match self.find_order(intervals, fifo.as_ref(), reserved_steps) {
+    /// Decides the whole key: short attempts of so many steps each, longer ones while those are a small
+    /// part of the steps that are left, then the full search. No step is fetched twice.
+    pub fn decide_key(&self, intervals: &[SearchedOperation], first_attempt: usize) -> Result<KeyOutcome, Undecided> {
+        let mut attempt_steps = first_attempt;
+        loop {
+            if let Some(order) = self.guess_order(intervals, attempt_steps)? {
+                return Ok(KeyOutcome::Order(order));
+            }
+            attempt_steps *= ATTEMPT_GROWTH;
+            if attempt_steps * ATTEMPT_GROWTH > self.model.borrow().steps_left {
+                return self.decide(intervals);
+            }
+        }
+    }
+
+    /// Makes one attempt with each heuristic that applies. `None` proves nothing.
+    pub fn guess_order(
+        &self,
+        intervals: &[SearchedOperation],
+        attempt_steps: usize,
+    ) -> Result<Option<Vec<u32>>, Undecided> {
+        let mut heuristics = [Heuristic::Shown, Heuristic::AnyOrder, Heuristic::Fifo];
+        heuristics.sort_by_key(|heuristic| *heuristic != self.hints.borrow().heuristic);
+        for heuristic in heuristics {
+            let Some(limit) = OrderLimit::from_heuristic(heuristic, self.operations) else { continue };
+            let reserved_steps = self.model.borrow().steps_left.saturating_sub(attempt_steps);
+            match self.find_order(intervals, &limit, reserved_steps) {
                 Ok(Some(order)) => {
-                    self.hints.borrow_mut().is_fifo = is_fifo;
-                    return Ok(KeyOutcome::Order(order));
+                    self.hints.borrow_mut().heuristic = heuristic;
+                    return Ok(Some(order));
                 }
                 Ok(None) | Err(Undecided::TooManyStates) => {}
                 Err(undecided) => return Err(undecided),
             }
         }
-        self.decide(intervals)
+        Ok(None)
     }
 
     pub fn decide(&self, intervals: &[SearchedOperation]) -> Result<KeyOutcome, Undecided> {
-        match self.find_order(intervals, None, 0)? {
+        match self.find_order(intervals, &OrderLimit::None, 0)? {
             Some(order) => Ok(KeyOutcome::Order(order)),
             None => SearchPass::new(self, None).run(intervals),
         }
@@ -100,12 +144,12 @@ impl<'a> KeySearch<'a> {
     fn find_order(
         &self,
         intervals: &[SearchedOperation],
-        fifo: Option<&FifoOrder>,
+        limit: &OrderLimit,
         reserved_steps: usize,
     ) -> Result<Option<Vec<u32>>, Undecided> {
         loop {
             let known = self.hints.borrow().writes.clone();
-            let pass = SearchPass { fifo, reserved_steps, ..SearchPass::new(self, Some(&known)) };
+            let pass = SearchPass { limit, reserved_steps, ..SearchPass::new(self, Some(&known)) };
             if let KeyOutcome::Order(order) = pass.run(intervals)? {
                 return Ok(Some(order));
             }
@@ -131,13 +175,24 @@ impl<'a> KeySearch<'a> {
     }
 }
 
+impl OrderLimit {
+    /// `None` if the answers give the heuristic nothing to go by.
+    fn from_heuristic(heuristic: Heuristic, operations: &[&NamedOperation]) -> Option<OrderLimit> {
+        match heuristic {
+            Heuristic::Shown => ShownOrder::from_operations(operations).map(OrderLimit::Shown),
+            Heuristic::AnyOrder => Some(OrderLimit::None),
+            Heuristic::Fifo => FifoOrder::from_operations(operations).map(OrderLimit::Fifo),
+        }
+    }
+}
+
 /// One run of the search.
 struct SearchPass<'s, 'a> {
     search: &'s KeySearch<'a>,
     /// If set, all other operations with an answer are taken for reads.
     only_writes: Option<&'s KnownWrites>,
-    /// If set, no other order is tried.
-    fifo: Option<&'s FifoOrder>,
+    /// No other order is tried.
+    limit: &'s OrderLimit,
     /// So many of the model's steps are left for later passes.
     reserved_steps: usize,
     watched_answer: Option<u32>,
@@ -151,7 +206,7 @@ impl<'s, 'a> SearchPass<'s, 'a> {
         SearchPass {
             search,
             only_writes,
-            fifo: None,
+            limit: &OrderLimit::None,
             reserved_steps: 0,
             watched_answer: None,
             watched_states: RefCell::default(),
@@ -174,12 +229,12 @@ impl<'s, 'a> SearchPass<'s, 'a> {
 }
 
 impl SequentialModel for SearchPass<'_, '_> {
-    type State = (StateSet, FifoProgress);
+    type State = (StateSet, OrderProgress);
     type Call = usize;
     type Answer = u32;
 
     fn initial(&self) -> Self::State {
-        (vec![INITIAL], FifoProgress::default())
+        (vec![INITIAL], OrderProgress::default())
     }
 
     fn step(&self, (states, progress): &Self::State, call: &usize, answer: Option<&u32>) -> Option<Self::State> {
@@ -189,9 +244,12 @@ impl SequentialModel for SearchPass<'_, '_> {
         if self.failure.borrow().is_some() {
             return None;
         }
-        let progress = match self.fifo {
-            Some(fifo) => fifo.advance(*progress, *call)?,
-            None => *progress,
+        let progress = match self.limit {
+            OrderLimit::Fifo(order) => OrderProgress { fifo: order.advance(progress.fifo, *call)?, ..*progress },
+            OrderLimit::Shown(order) if !self.is_read(call, answer) => {
+                OrderProgress { shown: order.advance(progress.shown, *call)?, ..*progress }
+            }
+            OrderLimit::Shown(_) | OrderLimit::None => *progress,
         };
         if answer.is_some() && answer == self.watched_answer.as_ref() {
             self.watched_states.borrow_mut().extend(states);

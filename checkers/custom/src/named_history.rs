@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
 use history::event::{EventError, EventPair, Events};
+use history::import::{Format, Import};
 use history::{ErrorKind, Outcome, Phase};
 use serde_json::Value;
 
@@ -14,11 +15,18 @@ use crate::json;
 use crate::protocol::ModelAnswer;
 
 /// All operations of a history, in order of invocation.
+#[derive(Default)]
 pub struct NamedHistory {
     pub(crate) operations: Vec<NamedOperation>,
     /// The functions whose completion always repeats the argument, as Jepsen's updates do.
     pub(crate) echoing: BTreeSet<String>,
     pub(crate) has_real_time: bool,
+    /// Whether it is of a run of ours.
+    pub(crate) is_own: bool,
+    /// What the Python library has put before the number of each key.
+    pub(crate) key_prefix: String,
+    /// The operations that it has seen answered without a look at their key.
+    pub(crate) keyless: BTreeSet<String>,
 }
 
 /// One operation.
@@ -30,9 +38,13 @@ pub struct NamedOperation {
     pub(crate) node: String,
     pub(crate) key: Value,
     pub(crate) arguments: Value,
+    /// The arguments with the types that JSON lacks. Only the model's program can read them.
+    pub(crate) typed_arguments: Option<Value>,
     pub(crate) answer: Option<ModelAnswer>,
     /// Whether it has no answer, and may have had an effect.
     pub(crate) is_unknown: bool,
+    /// Whether its outcome is `info`, also if it only reads.
+    pub(crate) is_info: bool,
     pub(crate) error: String,
     pub(crate) is_final: bool,
     /// The ranks of its events. Only an answer has the second.
@@ -42,28 +54,65 @@ pub struct NamedOperation {
     pub(crate) end: Option<Time>,
 }
 
+/// How another tool writes its values.
+#[derive(Clone, Copy)]
+struct ValueNotation {
+    has_tuples: bool,
+    has_typed_keys: bool,
+}
+
 impl NamedHistory {
     /// With `has_tuples`, each value is `[key, value]`, as with Jepsen's independent keys.
     ///
     /// # Errors
     /// If the events do not pair up, or a value is no such tuple.
     pub fn from_events(events: &Events, has_tuples: bool) -> Result<NamedHistory, EventError> {
-        let mut operations = Vec::new();
+        NamedHistory::read(events, ValueNotation { has_tuples, has_typed_keys: false })
+    }
+
+    /// Like [`from_events`](Self::from_events), but the keys of EDN's maps keep their types.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn from_import(import: &Import, has_tuples: bool) -> Result<NamedHistory, EventError> {
+        let has_typed_keys = matches!(import.format, Format::JepsenEdn | Format::JepsenTable | Format::JepsenLog);
+        NamedHistory::read(&import.events, ValueNotation { has_tuples, has_typed_keys })
+    }
+
+    fn read(events: &Events, notation: ValueNotation) -> Result<NamedHistory, EventError> {
+        let mut history = NamedHistory { has_real_time: events.real_time, ..NamedHistory::default() };
         let mut always_echoes = BTreeMap::new();
         for (index, pair) in (0..).zip(events.operations()?.iter()) {
             let mut operation = NamedOperation::from_pair(index, &pair);
-            if has_tuples {
+            let is_own = own_name(&pair).is_some();
+            if is_own {
+                history.is_own = true;
+                history.add_client_news(&pair);
+            } else {
+                operation.add_typed_forms(&pair, notation);
+            }
+            if notation.has_tuples {
                 let no_tuple = || EventError::new(pair.invoke.value_at(), "expected `[key value]`");
                 operation.split_tuples().ok_or_else(no_tuple)?;
             }
-            if let Some(ModelAnswer::Value(result)) = &operation.answer {
-                let echoes = own_name(&pair).is_none() && *result == operation.arguments;
+            if let Some(ModelAnswer::Value { value: result, .. }) = &operation.answer {
+                let echoes = !is_own && *result == operation.arguments;
                 *always_echoes.entry(operation.name.clone()).or_insert(true) &= echoes;
             }
-            operations.push(operation);
+            history.operations.push(operation);
         }
-        let echoing = always_echoes.into_iter().filter_map(|(name, echoes)| echoes.then_some(name)).collect();
-        Ok(NamedHistory { operations, echoing, has_real_time: events.real_time })
+        history.echoing = always_echoes.into_iter().filter_map(|(name, echoes)| echoes.then_some(name)).collect();
+        Ok(history)
+    }
+
+    /// The Python library sends these facts along with its next answer.
+    fn add_client_news(&mut self, pair: &EventPair<'_>) {
+        let Some(news) = pair.complete.and_then(|event| event.value().get("client")) else { return };
+        if let Some(prefix) = news.get("key_prefix").and_then(|prefix| prefix.word()) {
+            self.key_prefix = prefix.into();
+        }
+        let names = news.get("keyless").into_iter().flat_map(|names| names.items());
+        self.keyless.extend(names.filter_map(|name| name.word()).map(String::from));
     }
 
     /// The operations, in order of invocation.
@@ -80,9 +129,13 @@ impl NamedOperation {
             Some(_) => value.get(field).map(json::from_history).unwrap_or_default(),
             None => json::from_history(value),
         };
+        let typed =
+            |value: history::event::Value<'_>| own_name.and_then(|_| value.get("typed")).map(json::from_history);
         let error = pair.error().word().unwrap_or_default();
         let answer = match (pair.outcome, pair.complete) {
-            (Outcome::Ok, Some(event)) => Some(ModelAnswer::Value(content(event.value(), "value"))),
+            (Outcome::Ok, Some(event)) => {
+                Some(ModelAnswer::Value { value: content(event.value(), "value"), typed: typed(event.value()) })
+            }
             (Outcome::Fail, _) if error.starts_with(ErrorKind::Precondition.name()) => Some(ModelAnswer::REFUSED),
             _ => None,
         };
@@ -98,6 +151,8 @@ impl NamedOperation {
             // A run with one key leaves it out.
             key: if own_name.is_some() && key.is_null() { 0.into() } else { key },
             arguments: content(pair.invoke.value(), "arguments"),
+            typed_arguments: typed(pair.invoke.value()),
+            is_info: pair.outcome == Outcome::Info,
             is_unknown: pair.outcome == Outcome::Info && !is_own_read,
             error: error.trim_start_matches("other: ").into(),
             is_final: is_own_read && extra("phase") == Phase::Final.name(),
@@ -112,8 +167,8 @@ impl NamedOperation {
     /// `ok`, `refused`, `fail` or `info`.
     pub fn outcome(&self) -> &'static str {
         match self.answer {
-            Some(ModelAnswer::Value(_)) => "ok",
-            Some(ModelAnswer::Refused(_)) => "refused",
+            Some(ModelAnswer::Value { .. }) => "ok",
+            Some(ModelAnswer::Refused { .. }) => "refused",
             None if self.is_unknown => "info",
             None => "fail",
         }
@@ -159,10 +214,21 @@ impl NamedOperation {
         if self.key.is_null() { String::new() } else { format!(" on key {}", self.key) }
     }
 
+    fn add_typed_forms(&mut self, pair: &EventPair<'_>, notation: ValueNotation) {
+        let typed_form = |value: history::event::Value<'_>| {
+            let value = if notation.has_tuples { value.items().nth(1)? } else { value };
+            json::typed_form(value, notation.has_typed_keys)
+        };
+        self.typed_arguments = typed_form(pair.invoke.value());
+        if let Some(ModelAnswer::Value { typed, .. }) = &mut self.answer {
+            *typed = pair.complete.and_then(|event| typed_form(event.value()));
+        }
+    }
+
     fn split_tuples(&mut self) -> Option<()> {
         let split = |tuple: &Value| <[Value; 2]>::try_from(tuple.as_array()?.clone()).ok();
         [self.key, self.arguments] = split(&self.arguments)?;
-        if let Some(ModelAnswer::Value(result)) = &mut self.answer {
+        if let Some(ModelAnswer::Value { value: result, .. }) = &mut self.answer {
             [_, *result] = split(result)?;
         }
         Some(())

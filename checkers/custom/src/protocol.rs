@@ -1,6 +1,8 @@
 //! The messages to a model's program and back: one line of JSON each. docs/reference/own-models.md
 //! specifies them.
 
+use std::collections::BTreeMap;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -71,9 +73,24 @@ pub fn describe(program: &mut dyn ModelProgram) -> Result<Value, ModelError> {
 pub(crate) enum ModelRequest<'a> {
     Describe,
     Init,
-    Step { state: &'a Value, f: &'a str, value: &'a Value, answer: Option<&'a ModelAnswer> },
-    Show { state: &'a Value },
-    Rule { name: &'a str, operations: &'a [Value], faults: Option<&'a [FaultInterval]> },
+    Step {
+        state: &'a Value,
+        f: &'a str,
+        value: &'a Value,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        typed: Option<&'a Value>,
+        answer: Option<&'a ModelAnswer>,
+    },
+    Show {
+        state: &'a Value,
+    },
+    Rule {
+        name: &'a str,
+        operations: &'a [Value],
+        faults: Option<&'a [FaultInterval]>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        key_prefix: Option<&'a str>,
+    },
 }
 
 #[derive(Default, Deserialize)]
@@ -82,11 +99,19 @@ pub(crate) struct Description {
     pub operations: Vec<DescribedOperation>,
     pub model: bool,
     pub rules: Vec<DescribedRule>,
+    /// Whether the program takes the typed forms of values, as the Python library does.
+    pub typed: bool,
+    /// Whether a method can return a value, for those of which the program knows it.
+    returns: BTreeMap<String, bool>,
 }
 
 impl Description {
     pub fn fetch(program: &mut dyn ModelProgram) -> Result<Description, ModelError> {
         parse(&describe(program)?.to_string())
+    }
+
+    pub fn returns_value(&self, name: &str) -> Option<bool> {
+        self.returns.get(&name.replace('-', "_")).copied()
     }
 
     pub fn is_modeled(&self, name: &str) -> bool {
@@ -99,6 +124,18 @@ pub(crate) struct DescribedOperation {
     pub name: String,
     pub modeled: Option<bool>,
     pub weight: Option<u32>,
+    #[serde(default)]
+    pub reads: bool,
+    #[serde(default)]
+    arguments: Value,
+}
+
+impl DescribedOperation {
+    /// The operations whose results it takes as arguments.
+    pub fn sources(&self) -> Vec<&str> {
+        let sources = self.arguments.as_object().into_iter().flat_map(|arguments| arguments.values());
+        sources.filter_map(|source| source.get("earlier")?.as_array()).flatten().filter_map(Value::as_str).collect()
+    }
 }
 
 #[derive(Deserialize)]
@@ -110,19 +147,30 @@ pub(crate) struct DescribedRule {
 
 /// What the system has answered, or the model would.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(untagged)]
 pub(crate) enum ModelAnswer {
-    Value(Value),
-    /// Always `true`.
-    Refused(bool),
+    Value {
+        value: Value,
+        /// The value with the types that JSON lacks. Only the model's program can read it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        typed: Option<Value>,
+    },
+    Refused {
+        /// Always `true`.
+        refused: bool,
+    },
 }
 
 impl ModelAnswer {
-    pub const REFUSED: ModelAnswer = ModelAnswer::Refused(true);
+    pub const REFUSED: ModelAnswer = ModelAnswer::Refused { refused: true };
+
+    pub fn from_value(value: Value) -> ModelAnswer {
+        ModelAnswer::Value { value, typed: None }
+    }
 
     pub fn equals(&self, other: &ModelAnswer) -> bool {
         match (self, other) {
-            (ModelAnswer::Value(a), ModelAnswer::Value(b)) => json::are_equal(a, b),
+            (ModelAnswer::Value { value: a, .. }, ModelAnswer::Value { value: b, .. }) => json::are_equal(a, b),
             _ => self == other,
         }
     }
@@ -131,9 +179,9 @@ impl ModelAnswer {
 impl std::fmt::Display for ModelAnswer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            ModelAnswer::Value(Value::Null) => f.write_str("ok, no value"),
-            ModelAnswer::Value(value) => f.write_str(&json::show(value)),
-            ModelAnswer::Refused(_) => f.write_str("refused"),
+            ModelAnswer::Value { value: Value::Null, .. } => f.write_str("ok, no value"),
+            ModelAnswer::Value { value, .. } => f.write_str(&json::show(value)),
+            ModelAnswer::Refused { .. } => f.write_str("refused"),
         }
     }
 }
@@ -162,7 +210,16 @@ pub(crate) struct Transition {
 
 impl Transition {
     pub fn answer(&self) -> ModelAnswer {
-        if self.refused { ModelAnswer::REFUSED } else { ModelAnswer::Value(self.value.clone()) }
+        if self.refused { ModelAnswer::REFUSED } else { ModelAnswer::from_value(self.value.clone()) }
+    }
+
+    pub fn has_value(&self) -> bool {
+        !self.refused && !self.value.is_null()
+    }
+
+    /// Whether it succeeds without a value.
+    pub fn is_silent(&self) -> bool {
+        !self.refused && self.value.is_null()
     }
 }
 
@@ -176,6 +233,8 @@ pub(crate) struct RuleReply {
     /// Go prints an empty list as `null`.
     #[serde(deserialize_with = "Option::deserialize")]
     pub violations: Option<Vec<RuleViolation>>,
+    #[serde(default)]
+    pub uses_keys: bool,
 }
 
 #[derive(Default, Deserialize)]

@@ -3,12 +3,15 @@
 //! A model may allow several states after one answer, and more after an unknown outcome. The search
 //! wants one, so it gets the set of them (the powerset construction).
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use base::Fingerprint;
 use check_search::{Interner, Map};
+use check_types::Limit;
 use serde_json::Value;
 
+use crate::echoes::Echoes;
 use crate::json;
 use crate::named_history::NamedOperation;
 use crate::protocol::{self, InitReply, ModelAnswer, ModelError, ModelProgram, ModelRequest, ShowReply, StepReply};
@@ -19,11 +22,20 @@ pub(crate) type StateSet = Vec<u32>;
 /// The id of the state before the first operation.
 pub(crate) const INITIAL: u32 = 0;
 
+/// What the models of all keys share.
+pub(crate) struct ModelContext {
+    /// Whether the program takes the typed forms of values.
+    pub takes_typed: bool,
+    pub echoes: RefCell<Echoes>,
+    /// It gets the progress, in steps.
+    pub limit: Limit,
+}
+
 pub(crate) struct RemoteModel<'a> {
     program: &'a mut dyn ModelProgram,
     /// The operations of the key. A call is an index into them.
     operations: &'a [&'a NamedOperation],
-    echoing: &'a BTreeSet<String>,
+    context: &'a ModelContext,
     states: Interner<Value>,
     pub answers: Interner<ModelAnswer>,
     /// In the order of fetching.
@@ -66,7 +78,7 @@ impl<'a> RemoteModel<'a> {
     pub fn new(
         program: &'a mut dyn ModelProgram,
         operations: &'a [&'a NamedOperation],
-        echoing: &'a BTreeSet<String>,
+        context: &'a ModelContext,
         max_steps: usize,
     ) -> Result<RemoteModel<'a>, ModelError> {
         let reply = protocol::send(program, &ModelRequest::Init);
@@ -76,12 +88,20 @@ impl<'a> RemoteModel<'a> {
         Ok(RemoteModel {
             program,
             operations,
-            echoing,
+            context,
             states,
             answers: Interner::default(),
             fetched: Vec::new(),
             index_of: Map::default(),
             steps_left: max_steps,
+        })
+    }
+
+    /// The id of an answer of the system.
+    pub fn intern_answer(&mut self, answer: &ModelAnswer) -> u32 {
+        self.answers.intern(match answer {
+            ModelAnswer::Value { value, .. } if !self.context.takes_typed => ModelAnswer::from_value(value.clone()),
+            _ => answer.clone(),
         })
     }
 
@@ -92,6 +112,7 @@ impl<'a> RemoteModel<'a> {
             if !self.index_of.contains_key(&step) {
                 self.steps_left = self.steps_left.checked_sub(1).ok_or(Undecided::TooManyStates)?;
                 let fetched = self.fetch(step)?;
+                self.context.limit.advance(1);
                 self.index_of.insert(step, self.fetched.len());
                 self.fetched.push(fetched);
             }
@@ -126,6 +147,7 @@ impl<'a> RemoteModel<'a> {
             state: &self.states.all[step.state as usize],
             f: &operation.name,
             value: &operation.arguments,
+            typed: operation.typed_arguments.as_ref().filter(|_| self.context.takes_typed),
             answer: step.answer.map(|answer| &self.answers.all[answer as usize]),
         };
         protocol::send(self.program, &request).map_err(|mut error| {
@@ -149,13 +171,33 @@ impl<'a> RemoteModel<'a> {
     fn fetch(&mut self, step: ModelStep) -> Result<FetchedStep, ModelError> {
         let reply = self.reply(step)?;
         let allowed = reply.next.iter().map(|it| Fingerprint::of(&it.answer())).fold(0, u64::wrapping_add);
+        let name = &self.operations[step.call].name;
+        self.context.echoes.borrow_mut().observe(name, &self.states.all[step.state as usize], &reply.next);
         let actual = step.answer.map(|answer| &self.answers.all[answer as usize]);
-        let is_echo = actual != Some(&ModelAnswer::REFUSED) && self.echoing.contains(&self.operations[step.call].name);
-        let fits = |answer: ModelAnswer| {
-            actual.is_none_or(|actual| actual.equals(&answer)) || (is_echo && answer == ModelAnswer::Value(Value::Null))
-        };
-        let fitting = reply.next.into_iter().filter(|transition| fits(transition.answer()));
-        let states = BTreeSet::from_iter(fitting.map(|transition| self.states.intern(transition.state)));
-        Ok(FetchedStep { step, after: states.into_iter().collect(), allowed })
+        let may_excuse = actual != Some(&ModelAnswer::REFUSED) && self.context.echoes.borrow().may_excuse(name);
+        let mut after = BTreeSet::new();
+        let mut excused = None;
+        for transition in reply.next {
+            if actual.is_none_or(|actual| actual.equals(&transition.answer())) {
+                after.insert(self.states.intern(transition.state));
+            } else if may_excuse && transition.is_silent() {
+                after.insert(*excused.insert(self.states.intern(transition.state)));
+            }
+        }
+        if let Some(state) = excused
+            && self.context.echoes.borrow_mut().excuse(name)
+        {
+            self.probe_for_value(ModelStep { state, call: step.call, answer: None });
+        }
+        Ok(FetchedStep { step, after: after.into_iter().collect(), allowed })
+    }
+
+    /// Repeats an excused call. A method such as `swap` returns a value only the second time.
+    fn probe_for_value(&mut self, step: ModelStep) {
+        // The history need not have this step, so the model may fail in it.
+        if let Ok(reply) = self.reply(step) {
+            let name = &self.operations[step.call].name;
+            self.context.echoes.borrow_mut().observe(name, &self.states.all[step.state as usize], &reply.next);
+        }
     }
 }

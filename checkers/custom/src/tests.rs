@@ -164,3 +164,71 @@ fn the_order_of_a_queue_decides_no_verdict() {
     assert_eq!(check_pairs(8, false, "take", &backwards).0, Verdict::Invalid);
     assert_eq!(check_pairs(8, true, "take", &swapped_pairs(8)).0, Verdict::Invalid);
 }
+
+/// A text that grows by appends, and counts its steps.
+#[derive(Default)]
+struct Text {
+    steps: usize,
+}
+
+impl ModelProgram for Text {
+    fn exchange(&mut self, request: &str) -> Result<String, ModelError> {
+        let request: Value = serde_json::from_str(request).unwrap();
+        let Some(name) = request["f"].as_str() else { return Ok(json!({"model": true, "state": ""}).to_string()) };
+        self.steps += 1;
+        let [text, argument] = ["state", "value"].map(|field| request[field].as_str().unwrap_or_default());
+        let transition = match name {
+            "get" => json!({"value": text, "state": text}),
+            "put" => json!({"state": argument}),
+            _ => json!({"state": format!("{text}{argument}")}),
+        };
+        Ok(json!({"next": [transition]}).to_string())
+    }
+}
+
+/// The letters are appended at once, and then a `get` has this answer.
+fn appends(key: u32, letters: &str, answer: &str) -> String {
+    let mut text = String::new();
+    for kind in ["invoke", "ok"] {
+        for (process, letter) in letters.chars().enumerate() {
+            text += &format!("{{:type :{kind} :process {process} :f :append :key {key} :value \"{letter}\"}}\n");
+        }
+    }
+    text += &format!("{{:type :invoke :process 0 :f :get :key {key}}}\n");
+    text + &format!("{{:type :ok :process 0 :f :get :key {key} :value {answer:?}}}\n")
+}
+
+fn check_text(text: &str) -> (Verdict, usize) {
+    let events = import::read(text.as_bytes(), Format::find("jepsen-edn").unwrap()).unwrap();
+    let history = NamedHistory::from_events(&events, false).unwrap();
+    let mut model = Text::default();
+    let report = check(&history, &mut model, &CheckScope::default()).to_report("", &history);
+    (report.verdict, model.steps)
+}
+
+#[test]
+fn appends_that_a_text_shows_take_few_of_their_orders() {
+    let (verdict, steps) = check_text(&appends(0, "abcdefgh", "hgfedcba"));
+    assert_eq!(verdict, Verdict::Valid);
+    assert!(steps < 20_000, "{steps} of 110 000");
+}
+
+#[test]
+fn the_shown_order_decides_no_verdict() {
+    assert_eq!(check_text(&appends(0, "abcd", "dbca")).0, Verdict::Valid);
+    assert_eq!(check_text(&appends(0, "abab", "bbaa")).0, Verdict::Valid);
+    assert_eq!(check_text(&appends(0, "abcd", "dbc")).0, Verdict::Invalid);
+}
+
+#[test]
+fn a_hard_key_does_not_hold_up_an_invalid_one() {
+    let (verdict, steps) = check_text(&(appends(0, "abcdefghijkl", "?") + &appends(1, "ab", "aa")));
+    assert_eq!(verdict, Verdict::Invalid);
+    assert!(steps < 1_000, "{steps}");
+}
+
+#[test]
+fn a_hard_key_gets_further_turns() {
+    let hard = |key| appends(key, "abcdef", "?");
+    assert_eq!(check_text(&(hard(0) + &hard(1) + &appends(2, "ab", "ba"))).0, Verdict::Invalid);
+}

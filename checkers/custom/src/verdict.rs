@@ -7,6 +7,8 @@ use check_report::{Anomaly, Report};
 use check_types::{AnomalyType, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::evidence::UncheckedOutcomes;
+use crate::ignored_keys;
 use crate::named_history::{NamedHistory, NamedOperation};
 use crate::protocol::ModelError;
 
@@ -19,6 +21,11 @@ pub struct CustomVerdict {
     pub(crate) violations: Vec<Violation>,
     /// Why a part of the history has no verdict.
     pub(crate) undecided: Vec<String>,
+    /// The operations that ignore their key, if that may have caused a violation, which is then left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) keyless: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unchecked: Option<UncheckedOutcomes>,
     /// The first mistake in the model or a rule.
     pub mistake: Option<ModelError>,
 }
@@ -75,9 +82,21 @@ impl CustomVerdict {
         Some(facts)
     }
 
+    /// The first operation whose ignored key has left the check undecided, and the whole reason.
+    pub fn ignored_key(&self) -> Option<(&str, String)> {
+        Some((self.keyless.first()?, ignored_keys::reason(&self.keyless)))
+    }
+
+    /// The first operation with many unknown outcomes that no fault explains, and the whole reason.
+    pub fn unchecked_outcomes(&self) -> Option<(&str, String)> {
+        self.unchecked.as_ref().map(|unchecked| (unchecked.operation.as_str(), unchecked.reason()))
+    }
+
     /// The report on the history that was checked. `model` is what reports call the check.
     pub fn to_report(&self, model: &'static str, history: &NamedHistory) -> Report {
-        let reasons = self.mistake.iter().map(|mistake| &mistake.message).chain(&self.undecided);
+        let mistake = self.mistake.iter().map(|mistake| mistake.message.clone());
+        let of_script = self.ignored_key().into_iter().chain(self.unchecked_outcomes()).map(|(_, reason)| reason);
+        let reasons = mistake.chain(of_script).chain(self.undecided.iter().cloned());
         let found = if self.violations.is_empty() { Verdict::Valid } else { Verdict::Invalid };
         let verdict = reasons.map(Verdict::unknown).fold(found, Verdict::merge);
         let anomalies = Vec::from_iter(self.violations.iter().map(|violation| violation.to_anomaly(history)));
@@ -107,6 +126,11 @@ impl Violation {
             self.lines.push(format!("{label}{}", operation.line()));
             self.operations.push(operation.index);
         }
+    }
+
+    /// The operations that it names, in the history that was checked.
+    pub fn operations<'h>(&self, history: &'h NamedHistory) -> impl Iterator<Item = &'h NamedOperation> {
+        self.operations.iter().map(|index| &history.operations[*index as usize])
     }
 
     fn to_anomaly(&self, history: &NamedHistory) -> Anomaly {

@@ -12,6 +12,7 @@ use base::Time;
 use check::{CheckError, CheckRequest, Options, Report, Verdict};
 use check_custom::{CheckScope, CustomVerdict, FaultInterval, ModelError, NamedHistory};
 use history::event::Events;
+use history::import::Import;
 use report::{Finding, FindingKind, MetricTable, Review};
 use sut::{ModelCommand, RunError};
 use workload::custom::{self, DeclaredOperations};
@@ -45,19 +46,19 @@ impl CustomModel {
         CustomModel { command, stop: Stop::default(), process: Mutex::default() }
     }
 
-    /// Checks the events of the file or run folder at `path`. Also returns the traceback of a mistake.
+    /// Checks what was imported from the file or run folder at `path`. Also returns the traceback of a mistake.
     ///
     /// # Errors
     /// If the history is malformed, or the request has another setting than `tuples`.
-    pub fn check(&self, events: &Events, path: &Path, request: &CheckRequest) -> Result<(Report, String), CheckError> {
+    pub fn check(&self, import: &Import, path: &Path, request: &CheckRequest) -> Result<(Report, String), CheckError> {
         if let Some(name) = request.settings.keys().find(|name| *name != TUPLES) {
             return Err(CheckError::Unsupported(format!("a model of your own has no setting `{name}`")));
         }
-        let history = NamedHistory::from_events(events, request.settings.get(TUPLES).is_some_and(|it| it == "true"))?;
+        let history = NamedHistory::from_import(import, request.settings.get(TUPLES).is_some_and(|it| it == "true"))?;
         let mut scope = Folder::open(path).map(|folder| scope_of_run(&folder)).unwrap_or_default();
         scope.options = Options { own_run: scope.options.own_run, ..request.options.clone() };
         let verdict = self.decide(&history, &scope);
-        Ok((report(&verdict, &history, events), verdict.mistake.unwrap_or_default().traceback))
+        Ok((report(&verdict, &history, &import.events), verdict.mistake.unwrap_or_default().traceback))
     }
 
     /// `None` for any other workload.
@@ -132,10 +133,18 @@ pub(crate) fn stored_report(folder: Option<&Path>, events: &Events) -> Result<Re
     Ok(report(&verdict, &NamedHistory::from_events(events, false)?, events))
 }
 
-/// The mistake that the model or a rule has shown in this run.
+/// The mistake that the model, a rule or an operation has shown in this run.
 pub(crate) fn stored_mistake(folder: &Path) -> Option<Finding> {
-    let mistake = stored_verdict(folder)?.mistake?;
-    Some(Finding::new(FindingKind::ModelFailed).with_detail(&mistake.message).with_evidence(mistake.traceback.lines()))
+    let verdict = stored_verdict(folder)?;
+    if let Some((operation, reason)) = verdict.ignored_key() {
+        return Some(Finding::new(FindingKind::MissingKey).with("setting", operation).with_detail(reason));
+    }
+    if let Some(mistake) = &verdict.mistake {
+        let finding = Finding::new(FindingKind::ModelFailed).with_detail(&mistake.message);
+        return Some(finding.with_evidence(mistake.traceback.lines()));
+    }
+    let (operation, reason) = verdict.unchecked_outcomes()?;
+    Some(Finding::new(FindingKind::UncheckedOutcomes).with("operation", operation).with_detail(reason))
 }
 
 /// In a trial, a wrong answer is as likely the model's mistake as the system's.

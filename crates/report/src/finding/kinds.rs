@@ -518,6 +518,11 @@ finding_kinds! {
         fields: [],
         title: ["the model or a rule has a mistake"],
     }
+    /// One of your own operations often has an unknown outcome without a fault. Every model allows those.
+    UncheckedOutcomes = "unchecked-outcomes", Undecided {
+        fields: [operation],
+        title: ["many calls of `{operation}` have an unknown outcome without a fault"],
+    }
     /// A request does not tell the workload's keys apart, so anomalies prove nothing.
     MissingKey = "missing-key", Undecided {
         fields: [setting],

@@ -203,9 +203,15 @@ pub(super) const ADVICE: &[Advice] = &[
         next: "Correct it, and check the same history again with `assize check RUN --model FILE`.",
     },
     Advice {
+        kinds: &[UncheckedOutcomes],
+        causes: "A client library reports the system's refusal as an exception, or the system is overloaded.",
+        next: "Catch the exception, and raise `Refused` if the system says no, or `Fail` if the call had no effect. \
+               After timeouts, lower `load.rate`.",
+    },
+    Advice {
         kinds: &[MissingKey],
-        causes: "The request, command or statement lacks `{key}`.",
-        next: "Write `{key}` where the key belongs. If the system has only one, set `workload.keys = 1`.",
+        causes: "The request, command or statement lacks `{key}`, or an operation of a script does not use `c.key`.",
+        next: "Put the key where it belongs. If the system has only one, set `workload.keys = 1`.",
     },
     Advice {
         kinds: &[NeverOk],
