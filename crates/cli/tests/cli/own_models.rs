@@ -2,7 +2,13 @@
 
 use std::process::Command;
 
-use crate::bench::{Bench, CommandOutput, root};
+use crate::bench::{Bench, CommandOutput, root, with_settings};
+
+mod decorators;
+mod echoes;
+mod keys;
+mod types;
+mod unknown_outcomes;
 
 /// Writes `histories.py`'s histories of an object, and returns the names of their files.
 fn write_histories(bench: &Bench, object: &str, count: usize) -> Vec<String> {
@@ -119,6 +125,23 @@ pub fn seats() -> Bench {
     let bench = Bench::new();
     bench.assize(&["new", "example", "seats"]).expect(0);
     bench
+}
+
+/// The ticket shop, with these replacements in its script.
+fn seats_with(replacements: &[(&str, &str)]) -> Bench {
+    let bench = seats();
+    let mut script = std::fs::read_to_string(bench.path("seats/model.py")).unwrap();
+    for (old, new) in replacements {
+        assert!(script.contains(old), "the script has no `{old}`");
+        script = script.replace(old, new);
+    }
+    bench.write("seats/model.py", &script);
+    bench
+}
+
+fn run_seats(bench: &Bench, set: &[&str]) -> CommandOutput {
+    let run = ["run", "seats/plan.toml", "--seed=1", "--set=client.processes=2", "--set=phases.load=2s"];
+    bench.assize(&with_settings(&run, set))
 }
 
 #[test]
