@@ -29,7 +29,6 @@ fn values(addr: SocketAddr) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_client_is_answered_in_order() {
     let (_root, cluster) = start(1);
     let mut caller = TestClient::dial(cluster.addrs[0]);
@@ -53,7 +52,6 @@ fn a_client_is_answered_in_order() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn values_are_replicated_and_survive_a_restart() {
     let root = tempfile::tempdir().unwrap();
     for life in 0..3u64 {
@@ -108,7 +106,6 @@ fn a_peer_that_comes_back_is_dialled_again() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn nonsense_closes_its_connection_and_no_other() {
     let (_root, cluster) = start(1);
     let mut good = TestClient::dial(cluster.addrs[0]);
@@ -159,7 +156,6 @@ fn start_alone(dir: &Path, addr: &str) -> HostError {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_start_that_cannot_succeed_says_what_to_do() {
     let (root, mut cluster) = start(1);
     let addr = cluster.addrs[0].to_string();
@@ -186,7 +182,6 @@ fn a_start_that_cannot_succeed_says_what_to_do() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_node_whose_disk_fails_stops_and_says_so() {
     let (root, mut cluster) = start(1);
     let mut caller = TestClient::dial(cluster.addrs[0]);
@@ -204,7 +199,6 @@ fn a_node_whose_disk_fails_stops_and_says_so() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn an_actor_that_halts_stops_its_node() {
     let (_root, mut cluster) = start(1);
     TestClient::dial(cluster.addrs[0]).say(b"x");
@@ -271,7 +265,6 @@ fn spawn(dir: &Path, disk: &str) -> Process {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn what_was_acknowledged_survives_a_kill() {
     let dir = tempfile::tempdir().unwrap();
     for life in 0..5 {

@@ -71,7 +71,6 @@ fn check_processes(operations: &[Operation]) {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn what_is_not_answered_in_time_is_unknown_and_its_process_goes_on_under_a_new_name() {
     let server = SimulatedServers::new(|value| if value % 10 == 0 { Reply::Never } else { Reply::After(ms(1)) });
     // One connection for all: late or missing answers must not shift to other operations.
@@ -92,7 +91,6 @@ fn what_is_not_answered_in_time_is_unknown_and_its_process_goes_on_under_a_new_n
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn what_is_still_queued_at_its_deadline_is_never_sent() {
     // Both processes are stuck for 600 ms in pieces of their timeout of 200 ms; arrivals every 10
     // ms queue behind them.
@@ -113,7 +111,6 @@ fn what_is_still_queued_at_its_deadline_is_never_sent() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_refused_connection_certainly_did_nothing_and_does_not_spin() {
     // An engine that spins would never let virtual time advance.
     let server = SimulatedServers::new(|_| Reply::Never).with_down(NodeId(0));
@@ -127,7 +124,6 @@ fn a_refused_connection_certainly_did_nothing_and_does_not_spin() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_broken_connection_leaves_its_operations_unknown_and_is_made_again() {
     let server = Server::start(|value| if value == 50 { Reply::Close } else { Reply::After(ms(2)) }, None);
     let (dir, mut engine) = engine(options(&[server.address], 8, 8));
@@ -140,7 +136,6 @@ fn a_broken_connection_leaves_its_operations_unknown_and_is_made_again() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn each_list_entry_is_sent_once_to_its_target() {
     let servers = [(); 3].map(|()| Server::start(|_| Reply::After(ms(1)), None));
     let mut endpoints: Vec<SocketAddr> = servers.iter().map(|server| server.address).collect();
@@ -166,7 +161,6 @@ fn each_list_entry_is_sent_once_to_its_target() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn an_abort_leaves_at_once_and_nothing_unaccounted() {
     let (_dir, mut engine) = simulated(options(&[nowhere()], 4, 4), LONG, SimulatedServers::new(|_| Reply::Never));
     let control = Control::new();
@@ -181,7 +175,6 @@ fn an_abort_leaves_at_once_and_nothing_unaccounted() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_stop_waits_for_operations_in_flight() {
     let server = SimulatedServers::new(|_| Reply::After(ms(100)));
     let (_dir, mut engine) = simulated(options(&[nowhere()], 4, 4), ms(200), server);
@@ -200,7 +193,6 @@ fn a_stop_waits_for_operations_in_flight() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn values_stay_unique_over_stages() {
     let server = SimulatedServers::new(|_| Reply::After(ms(1)));
     let (dir, mut engine) = simulated(options(&[nowhere()], 4, 1), ms(200), server);
@@ -214,7 +206,6 @@ fn values_stay_unique_over_stages() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn several_threads_send_the_same_operations_as_one() {
     const THREADS: u16 = 3;
     let dir = tempfile::tempdir().unwrap();
@@ -244,7 +235,6 @@ fn several_threads_send_the_same_operations_as_one() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn threads_that_would_have_nothing_to_do_are_refused() {
     let unrecorded = || (0..3).map(|_| None).collect();
     let team = |processes| EngineTeam::new(options(&[nowhere()], processes, 1), unrecorded(), Instant::now(), None);
@@ -258,7 +248,6 @@ fn threads_that_would_have_nothing_to_do_are_refused() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn too_few_connections_are_refused_and_too_many_processes() {
     let mut few = options(&[nowhere()], 8, 2);
     few.connections = Some(3);
@@ -274,7 +263,6 @@ fn too_few_connections_are_refused_and_too_many_processes() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_rotating_process_turns_to_the_next_node_when_one_does_not_answer() {
     let server = SimulatedServers::new(|_| Reply::After(ms(1))).with_down(NodeId(0));
     let mut options = options(&[nowhere(); 2], 2, 1);
@@ -298,7 +286,6 @@ impl Generator for Large {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn what_does_not_fit_into_the_socket_is_written_when_it_does() {
     let server = Server::start(|_| Reply::After(ms(0)), None);
     let options = options(&[server.address], 2, 2);
@@ -309,7 +296,6 @@ fn what_does_not_fit_into_the_socket_is_written_when_it_does() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn an_answer_that_comes_in_parts_is_put_together() {
     let server = Server::start(|_| Reply::InTwoParts, None);
     let mut engine = Engine::new(options(&[server.address], 3, 3), None, Instant::now()).unwrap();
@@ -319,7 +305,6 @@ fn an_answer_that_comes_in_parts_is_put_together() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn spinning_asks_the_same() {
     let server = Server::start(|_| Reply::After(ms(0)), None);
     let mut options = options(&[server.address], 4, 1);
@@ -330,7 +315,6 @@ fn spinning_asks_the_same() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn an_engine_can_be_handed_to_a_thread() {
     fn check<T: Send>() {}
     check::<Engine>();

@@ -18,6 +18,9 @@ const CLIENT: &str = "[client]
 get = { request = 'GET /{key}', missing = [404] }
 put = { request = 'PUT /{key}', body = '{value}' }";
 
+/// A time limit that only a hang reaches.
+const LONG: Duration = Duration::from_secs(60);
+
 /// An answer's bytes for a status and a body.
 type Responder = fn(&HttpRequest, u16, &str) -> (String, Then);
 
@@ -37,7 +40,7 @@ fn engine(speak: Responder) -> (Server, Engine) {
     };
     let mut options = EngineOptions::new(vec![server.address], client);
     options.processes = 4;
-    options.timeout = Duration::from_secs(2);
+    options.timeout = LONG;
     (server, Engine::new(options, None, Instant::now()).expect("an engine"))
 }
 
@@ -47,7 +50,7 @@ fn load(speak: Responder, reads: f64) -> OutcomeCounts {
     let mut generator = Register::new(Seed(1), &Options { keys: 5, reads, ..Options::default() });
     let profile = Profile::closed(4);
     let work = Work::Load { profile: &profile, generator: &mut generator, limit: Limit::Operations(400) };
-    let stage = Stage { phase: Phase::Load, work, drain: Duration::from_secs(3) };
+    let stage = Stage { phase: Phase::Load, work, drain: LONG };
     engine.run(stage, &Control::new(), |_| ()).expect("it runs").counts
 }
 
@@ -57,8 +60,8 @@ fn ask(speak: Responder, requests: &[Request]) -> Vec<Completion> {
     let mut answers = Vec::new();
     for request in requests {
         let requests = [(*request, Target::Leader)];
-        let work = Work::List { requests: &requests, within: Duration::from_secs(3) };
-        let stage = Stage { phase: Phase::Load, work, drain: Duration::from_secs(3) };
+        let work = Work::List { requests: &requests, within: LONG };
+        let stage = Stage { phase: Phase::Load, work, drain: LONG };
         answers.extend(engine.run(stage, &Control::new(), |_| ()).expect("it runs").answers);
     }
     answers.into_iter().map(|answer| answer.expect("an answer")).collect()
@@ -110,7 +113,6 @@ fn close_after_three(asked: &HttpRequest, status: u16, body: &str) -> (String, T
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn nothing_is_lost_however_a_server_ends_its_answers() {
     let ways: [(&str, Responder); 8] = [
         ("HTTP/1.1", plain),
@@ -129,7 +131,6 @@ fn nothing_is_lost_however_a_server_ends_its_answers() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn values_come_back_as_they_were_written() {
     for speak in [plain, one_dot_zero, until_close, chunked] as [Responder; 4] {
         let answers = ask(speak, &[Request::write(1, 42), Request::read(1), Request::read(2)]);
@@ -158,7 +159,6 @@ fn writes_are_kept_off_connections_that_are_about_to_close() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn an_answer_that_breaks_off_is_not_ok() {
     let ways: [Responder; 4] = [
         |_, _, _| ("HTTP/1.1 200 X\r\nContent-Length: 9\r\n\r\n4".into(), Then::Close),

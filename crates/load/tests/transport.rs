@@ -158,7 +158,6 @@ fn service(value: u64) -> Duration {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn in_virtual_time_latencies_are_exact_and_histories_repeat() {
     let run = || {
         let fake = Fake::new(|value| Reply::After(service(value)));
@@ -203,7 +202,6 @@ fn a_broken_connection_leads_to_the_same_as_the_kernels() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn equal_nodes_share_the_load_and_their_queues_decide() {
     // Every fourth operation takes ten times as long: with turns, all of these would be one node's.
     let script = |value: u64| Reply::After(if value % 4 == 1 { ms(10) } else { ms(1) });
@@ -223,7 +221,6 @@ fn equal_nodes_share_the_load_and_their_queues_decide() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_client_that_refuses_everything_does_not_stop_a_virtual_clock() {
     struct RejectingClient;
     impl proto::client::Client for RejectingClient {
@@ -250,7 +247,6 @@ fn a_client_that_refuses_everything_does_not_stop_a_virtual_clock() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn an_admin_client_never_blocks() {
     let fake = Fake::new(|_| Reply::After(ms(2)));
     let mut solo = AdminClient::new(Box::new(ToyClient::new(1)), 1, fake.clone(), ms(100));

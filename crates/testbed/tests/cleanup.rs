@@ -15,7 +15,6 @@ use testkit::eventually;
 const SCRIPT: &str = "TESTBED_VICTIM_SCRIPT";
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn nodes_die_with_the_bench() {
     let stage = Sandbox::new();
     let run = run_id("deathsig");
@@ -32,7 +31,6 @@ fn nodes_die_with_the_bench() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
     let stage = Sandbox::new();
     let (dead, living) = (run_id("dead"), run_id("living"));
@@ -54,7 +52,6 @@ fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_panic_undoes_the_run() {
     let stage = Sandbox::new();
     let run = run_id("panic");
@@ -72,7 +69,6 @@ fn a_panic_undoes_the_run() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_node_cannot_be_started_after_the_run_was_undone() {
     let (stage, guard, mut bed) = start_run("late", 1);
     let run = guard.tag().run().to_string();
@@ -84,7 +80,6 @@ fn a_node_cannot_be_started_after_the_run_was_undone() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn undoing_twice_does_nothing_twice() {
     let stage = Sandbox::new();
     let run = run_id("twice");
@@ -97,7 +92,6 @@ fn undoing_twice_does_nothing_twice() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_state_file_that_cannot_be_read_is_reported_and_kept() {
     let stage = Sandbox::new();
     std::fs::write(stage.state_file("broken"), "{").unwrap();
@@ -107,7 +101,6 @@ fn a_state_file_that_cannot_be_read_is_reported_and_kept() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn runs_of_one_name_in_two_registries_share_neither_processes_nor_keys() {
     let (stages, run) = ([Sandbox::new(), Sandbox::new()], run_id("twins"));
     let [first, second] = stages.each_ref().map(|it| it.registry.register_unique(&run, it.dir.path()).unwrap());

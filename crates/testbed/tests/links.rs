@@ -99,7 +99,6 @@ fn sentences(evidence: &[Evidence]) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_cut_is_one_way_silent_and_counted() {
     let mut pair = Pair::new("cut");
     let (up, down) = pair.connected();
@@ -121,7 +120,6 @@ fn a_cut_is_one_way_silent_and_counted() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_rule_that_met_no_traffic_proves_nothing() {
     let mut pair = Pair::new("idle");
     pair.bed.set_link(N1, N2, CUT).unwrap();
@@ -132,7 +130,6 @@ fn a_rule_that_met_no_traffic_proves_nothing() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn healing_can_reset_the_connections_of_the_link() {
     let mut pair = Pair::new("reset");
     let (mut up, mut down) = pair.connected();
@@ -149,7 +146,6 @@ fn healing_can_reset_the_connections_of_the_link() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_connection_dialled_during_a_cut_is_made_after_it() {
     let mut pair = Pair::new("dial");
     pair.bed.set_links(&[LinkChange { from: N2, to: N1, rule: CUT }]).unwrap();
@@ -164,7 +160,6 @@ fn a_connection_dialled_during_a_cut_is_made_after_it() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn an_end_is_passed_on_but_not_through_a_cut() {
     let mut pair = Pair::new("end");
     let (up, mut down) = pair.connected();
@@ -182,7 +177,6 @@ fn an_end_is_passed_on_but_not_through_a_cut() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn dialling_a_dead_node_breaks_at_once() {
     let pair = Pair::new("dead");
     let mut up = TcpStream::connect(pair.layout.dial(N2, N1, "peer").unwrap()).unwrap();
@@ -191,7 +185,6 @@ fn dialling_a_dead_node_breaks_at_once() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_delay_holds_frames_back_and_keeps_their_order() {
     let mut pair = Pair::new("delay");
     let (up, down) = pair.connected();
@@ -209,7 +202,6 @@ fn a_delay_holds_frames_back_and_keeps_their_order() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_receiver_that_stops_reading_makes_the_sender_wait_and_loses_nothing() {
     let pair = Pair::new("pressure");
     let (up, down) = pair.connected();
@@ -227,7 +219,6 @@ fn a_receiver_that_stops_reading_makes_the_sender_wait_and_loses_nothing() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_rule_can_ask_for_a_reset_when_it_ends() {
     let mut pair = Pair::new("asks");
     let (mut up, _down) = pair.connected();
@@ -239,7 +230,6 @@ fn a_rule_can_ask_for_a_reset_when_it_ends() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn what_a_testbed_can_do_is_named_as_in_plans() {
     let kinds: Vec<&str> = fault::FAULTS.iter().map(|kind| kind.name).collect();
     let pair = Pair::new("names");
@@ -254,7 +244,6 @@ fn what_a_testbed_can_do_is_named_as_in_plans() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_stream_of_another_protocol_is_refused() {
     let pair = Pair::new("foreign");
     let mut up = TcpStream::connect(pair.layout.dial(N1, N2, "peer").unwrap()).unwrap();

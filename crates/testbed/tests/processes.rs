@@ -14,7 +14,6 @@ use testkit::eventually;
 const N1: NodeId = NodeId(0);
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_killed_node_is_gone_with_all_it_started() {
     let (stage, guard, mut bed) = start_run("kill", 1);
     let run = guard.tag().run().to_string();
@@ -30,7 +29,6 @@ fn a_killed_node_is_gone_with_all_it_started() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn processor_time_goes_on_over_a_kill_and_a_restart() {
     let (stage, _guard, mut bed) = start_run("cpu", 1);
     assert_eq!(bed.cpu(N1), Duration::ZERO, "it was never started");
@@ -45,7 +43,6 @@ fn processor_time_goes_on_over_a_kill_and_a_restart() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_paused_node_is_stopped_and_goes_on() {
     let (stage, guard, mut bed) = start_run("pause", 1);
     bed.start(N1, &stage.shell("sleep 300 & setsid sleep 300 & wait")).unwrap();
@@ -61,7 +58,6 @@ fn a_paused_node_is_stopped_and_goes_on() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_restarted_node_appends_to_its_log_and_keeps_its_port() {
     let stage = Sandbox::new();
     let guard = stage.register(&run_id("restart"));
@@ -101,7 +97,6 @@ fn stopping_is_gentle_first_and_forced_after_the_grace_time() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_node_outlives_the_thread_that_asked_for_it() {
     let (stage, _guard, mut bed) = start_run("thread", 1);
     let node = stage.shell("exec sleep 300");
@@ -116,7 +111,6 @@ fn a_node_outlives_the_thread_that_asked_for_it() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_missing_program_or_directory_is_reported() {
     let (stage, _guard, mut bed) = start_run("missing", 1);
     let mut node = stage.shell("true");
@@ -134,7 +128,6 @@ fn a_missing_program_or_directory_is_reported() {
 
 /// PostgreSQL's children have sessions of their own, and write over their environment.
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
 fn a_child_that_hides_from_its_session_and_environment_is_killed_too() {
     let (stage, _guard, mut bed) = start_run("hidden", 1);
     let node = stage.shell("setsid env -i sh -c 'echo hidden $$; exec sleep 300' & wait");
@@ -149,7 +142,7 @@ fn a_child_that_hides_from_its_session_and_environment_is_killed_too() {
 }
 
 #[test]
-#[ignore = "needs idle processors: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test"]
 fn root_can_run_nodes_as_another_user() {
     testkit::require!(&[], root = true);
     assert_eq!(User::find("no-such-user"), None);

@@ -152,10 +152,10 @@ fn a_careless_server_has_every_finding_and_its_crash_repeats() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_changed_program_is_refused_and_a_check_without_its_database_is_not_clean() {
     testkit::require!(&["python3"]);
-    let bench = Bench::exclusive();
+    let bench = Bench::new();
     careless(&bench);
     let set = ["security={ lock = 'plan.lock', checks = ['advisories'], advisories = 'tmp' }", "phases.load=200ms"];
     audit(&bench, &set).expect(1).says(&["the lock file cannot be verified"]);

@@ -128,10 +128,10 @@ fn the_setup_survives_a_power_cut_and_is_repeated_after_a_wipe() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "wall clock: cargo xtask test"]
 fn what_does_not_come_up_is_named_with_its_output() {
     testkit::require!(&["python3"]);
-    let bench = with_plan(Bench::exclusive());
+    let bench = with_plan(Bench::new());
     for testbed in TESTBEDS {
         let refuses =
             |set: &[&str], parts: &[&str]| bench.assize(&arguments(&[&[testbed], set].concat())).refuses(69, parts);
@@ -172,9 +172,8 @@ fn the_stored_plan_runs_from_any_folder() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
 fn mistakes_in_a_cluster_are_named() {
-    let bench = with_plan(Bench::exclusive());
+    let bench = with_plan(Bench::new());
     for (setting, message) in [
         ("system.start.admin=x {port.admn}", "did you mean `admin`?"),
         ("system.roles.proxy.setup=echo {for proxies}{ip}{end}", "there is no group of nodes `proxies`"),

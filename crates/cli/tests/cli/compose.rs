@@ -150,10 +150,10 @@ fn what_exists_survives_and_nothing_is_left_after_kill_minus_nine() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs Docker: cargo xtask test"]
 fn a_run_that_cannot_start_says_why() {
     let Some(image) = TestImage::import("cannot_start") else { return };
-    let bench = Bench::exclusive();
+    let bench = Bench::new();
     let services = "db: { image: IMAGE, expose: [2379], command: [sh, -c, 'echo no license; exit 3'] }";
     bench.write("compose.yaml", &format!("services:\n  {services}\n").replace("IMAGE", &image.0));
     bench.write("host.yaml", "services:\n  db: { pid: host }\n");

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::bench::{Bench, CommandOutput, read_lines, with_settings};
+use crate::bench::{Bench, CommandOutput, exclusive, read_lines, with_settings};
 use crate::compose::TestImage;
 
 const PROGRAMS: &str = "/bin/sh cat chmod chown chroot cut getent grep id ln ls mkdir redis-server rm setpriv sleep sort stat \
@@ -52,7 +52,7 @@ const PLAN: &str = "seed = 1\nphases = { load = '300ms', settle = '100ms' }\n\
 
 fn project(test: &str, file: &str, plan: &str) -> Option<(Bench, TestImage)> {
     let image = TestImage::with(test, &Vec::from_iter(PROGRAMS.split(' ')))?;
-    let bench = Bench::exclusive();
+    let bench = Bench::new();
     bench.write("compose.yaml", &file.replace("IMAGE", image.name()));
     bench.write("plan.toml", &[PLAN, plan].concat());
     Some((bench, image))
@@ -69,6 +69,7 @@ fn read(bench: &Bench, path: &str) -> String {
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn a_service_sees_what_it_sees_under_docker() {
+    let _exclusive = exclusive();
     let plan = "endpoints = ['peer:6379']\nservices = ['peer']\njobs = ['probe', 'below-init']\n[tests.idle]\ncommand = 'true'\n";
     let Some((bench, image)) = project("a_service_sees", PROBES, plan) else { return };
     bench.write("Dockerfile", &DOCKERFILE.replace("IMAGE", image.name()));
@@ -121,6 +122,7 @@ fn logs_on_both_testbeds(bench: &Bench, services: &[&str]) -> String {
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn limits_terminals_and_restarts_are_those_of_docker() {
+    let _exclusive = exclusive();
     let jobs = ["limited", "open-input", "terminal", "retried", "after-batches"];
     let plan = format!("jobs = {jobs:?}\nkeep_restart_policy = true\n{IDLE_PEER}");
     let file = include_str!("compose_virtual/attributes.yaml");
@@ -132,7 +134,7 @@ fn limits_terminals_and_restarts_are_those_of_docker() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs Docker: cargo xtask test"]
 fn an_image_is_not_copied_to_a_noexec_folder() {
     let file = "services: { peer: { image: IMAGE, command: redis-server } }";
     let Some((bench, _image)) = project("an_image_is_not_copied", file, IDLE_PEER) else { return };
@@ -157,6 +159,7 @@ services:
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn optional_dependencies_may_fail_as_under_docker() {
+    let _exclusive = exclusive();
     let Some((bench, _image)) = project("optional_dependencies", OPTIONAL, IDLE_PEER) else { return };
     let mut compose = compose_system::ComposeProgram::find().expect("Compose").command();
     if !compose.args(["version", "--short"]).output().expect("it runs").stdout.starts_with(b"1.") {
@@ -191,7 +194,7 @@ const WRITES: &str = "endpoints = ['store:6379']\nimages = ['saved.tar']\nkeep_r
     [faults]\nrecover = '0s'\nat = [{ at = '100ms', lasts = '100ms', kind = 'power-cut', target = 'store' }]\n";
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs Docker: cargo xtask test"]
 fn a_power_cut_loses_what_a_service_of_an_archive_has_not_synced() {
     let Some((bench, image)) = project("a_power_cut_loses", WRITERS, WRITES) else { return };
     let saved =
@@ -212,7 +215,7 @@ fn a_power_cut_loses_what_a_service_of_an_archive_has_not_synced() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs Docker: cargo xtask test"]
 fn a_restart_by_a_policy_is_on_the_timeline_also_without_logs() {
     let crashes_once = "command: sh -c 'test -e /data/ran && exec redis-server; echo >/data/ran; exit 3'";
     let (file, plan) = (
@@ -240,6 +243,7 @@ volumes: { named: {} }
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn an_upgrade_gives_a_new_container_the_old_volumes() {
+    let _exclusive = exclusive();
     let Some(new) = TestImage::with("upgrade_new", &["/bin/sh", "redis-server"]) else { return };
     let plan = format!(
         "endpoints = ['db:6379']\n[tests.idle]\ncommand = 'sleep 2'\n[faults]\nrecover = '0s'\n[[faults.at]]\n\

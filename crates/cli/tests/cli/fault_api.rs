@@ -72,10 +72,10 @@ fn a_pause_heals_and_skips_the_faults_of_the_plan() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs redis-server: cargo xtask test"]
 fn a_call_waits_for_the_commands_of_a_fault() {
     testkit::require!(PROGRAMS);
-    let bench = prepare(Bench::exclusive(), REDIS);
+    let bench = prepare(Bench::new(), REDIS);
     let mark = "faults.commands.mark={ inject = 'sleep 0.5; touch marked', heal = 'rm marked', prove = 'ls marked' }";
     run(&bench, "uses_commands", &[mark, "testbed=loopback"]).expect(0);
 }

@@ -345,7 +345,7 @@ fn etcd_with_serializable_reads_is_invalid() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs etcd: cargo xtask test"]
 fn etcd_in_three_regions_needs_a_round_trip_to_a_majority() {
     testkit::require!(&["etcd"]);
     let results = run("etcd-regions", 1, &["testbed=virtual", "phases.until=6s"]).results;
@@ -385,7 +385,8 @@ struct PlanRun {
 
 #[track_caller]
 fn run(plan: &str, seed: u64, set: &[&str]) -> PlanRun {
-    let _exclusive = (!set.contains(&SIMULATED)).then(exclusive);
+    let is_wall_clock = !set.contains(&SIMULATED) && !set.contains(&"testbed=virtual");
+    let _exclusive = is_wall_clock.then(exclusive);
     let bench = Bench::new();
     let ended = bench.assize(&with_settings(&["run", plan, "--seed", &seed.to_string(), "--quiet"], set));
     assert!([0, 1, 2].contains(&ended.code), "exit code {}: {}{}", ended.code, ended.out, ended.err);

@@ -163,10 +163,10 @@ fn a_signal_keeps_the_failures_and_the_output() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs Docker: cargo xtask test"]
 fn a_test_in_a_service_needs_no_port() {
     let Some(image) = TestImage::with("needs_no_port", &["sh", "sleep", "cat"]) else { return };
-    let bench = Bench::exclusive();
+    let bench = Bench::new();
     bench.write("passed.xml", PASSED_XML);
     std::fs::copy("/bin/sh", bench.path("sh")).expect("a shell");
     let worker =
