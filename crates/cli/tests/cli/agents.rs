@@ -155,7 +155,8 @@ fn agents_that_cannot_work_are_refused() {
 #[ignore = "one at a time: cargo xtask test"]
 fn a_client_and_its_files_reach_another_host() {
     testkit::require!(&["ssh", "/usr/sbin/sshd", "ip", "python3"], root = true);
-    let bench = Bench::exclusive();
+    let _exclusive = crate::bench::exclusive();
+    let bench = Bench::outside_checkout();
     std::fs::create_dir(bench.path("it's a \"plan\"")).unwrap();
     let write = |name: &str, text: &str| bench.write(&format!("it's a \"plan\"/{name}"), text);
     write("my key.txt", "open-sesame");

@@ -166,7 +166,7 @@ fn a_running_server_keeps_its_data_also_after_an_interrupt() {
     sql("INSERT INTO posts (title) VALUES ('first'), ('second')");
     let before = sql("SELECT * FROM posts");
 
-    let command = format!("api.token_command=no_proxy='*' python3 {} {url}", bench.path("log_in.py").display());
+    let command = format!("api.token_command=no_proxy='*' python3 '{}' {url}", bench.path("log_in.py").display());
     let search = with_settings(&["explore", &url, "--openapi", "/openapi.yaml"], &[&command, "api.settle=3s"]);
     let until_found = [&search[..], &["--until-invalid", "--minimize-for", "0s"]].concat();
     bench.assize(&until_found).expect(1).says(&["that is a guess", "`likes` of the post is wrong"]);

@@ -35,7 +35,17 @@ pub struct CommandOutput {
 
 impl Bench {
     pub fn new() -> Bench {
-        let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder").keep();
+        Bench::below(env!("CARGO_TARGET_TMPDIR"))
+    }
+
+    /// One for a test whose files need a short path, as Unix sockets do, or must not lie in a system
+    /// folder like `/opt`. The checkout may be anywhere.
+    pub fn outside_checkout() -> Bench {
+        Bench::below("/tmp")
+    }
+
+    fn below(parent: &str) -> Bench {
+        let folder = tempfile::tempdir_in(parent).expect("a folder").keep();
         Bench { folder, kept: false, lock: None }.prepared()
     }
 

@@ -79,7 +79,7 @@ fn bench() -> Bench {
     let bench = Bench::new();
     bench.write("store.py", include_str!("endings.py"));
     std::fs::create_dir(bench.path("main")).unwrap();
-    let curl = format!("curl -fsS -m 1 --noproxy '*' http://$(cat {})/set", bench.path("address").display());
+    let curl = format!("curl -fsS -m 1 --noproxy '*' http://$(cat '{}')/set", bench.path("address").display());
     for (name, rest) in
         [("first_write", "-d 7"), ("serial_driver_read", "&& sleep 0.3"), ("eventually_kept", "| grep 7")]
     {

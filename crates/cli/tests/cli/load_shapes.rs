@@ -43,7 +43,7 @@ fn serve(bench: &Bench, socket: &str) -> Arc<Mutex<Vec<String>>> {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn each_scenario_can_have_its_own_load_and_start() {
-    let bench = Bench::new();
+    let bench = Bench::outside_checkout();
     let lines = serve(&bench, "a.sock");
     let plan = "system = { endpoints = ['unix:a.sock'], settle = '0s' }
         client.threads = 2
@@ -67,7 +67,7 @@ fn each_scenario_can_have_its_own_load_and_start() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn a_scenario_can_wait_for_others_and_its_users_can_share_a_pace() {
-    let bench = Bench::new();
+    let bench = Bench::outside_checkout();
     let lines = serve(&bench, "a.sock");
     let plan = "system = { endpoints = ['unix:a.sock'], settle = '0s' }
         workload.kind = 'scenario'
@@ -95,7 +95,7 @@ fn a_scenario_can_wait_for_others_and_its_users_can_share_a_pace() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn counts_and_a_graceful_stop_let_scenarios_finish() {
-    let bench = Bench::new();
+    let bench = Bench::outside_checkout();
     let _servers = [serve(&bench, "a.sock"), serve(&bench, "b.sock")];
     bench.write("plan.toml", PLAN);
     for (setting, scenarios) in [("load.iterations=2", 8), ("load.count=5", 5)] {
@@ -122,7 +122,7 @@ fn counts_and_a_graceful_stop_let_scenarios_finish() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn load_sends_a_fixed_number_with_default_headers_and_writes_a_page() {
-    let bench = Bench::new();
+    let bench = Bench::outside_checkout();
     let lines = serve(&bench, "a.sock");
     let load = ["load", "http://shop/<b>", "--unix-socket", "a.sock", "-n", "7", "-t", "2"];
     bench.assize(&[&load[..], &["--compressed", "--report", "load.html"]].concat()).expect(0).says(&["200: 7"]);

@@ -79,8 +79,8 @@ fn faults_reach_the_server_behind_a_shell() {
     let bench = Bench::exclusive();
     let folder = root().join("examples/store").display().to_string();
     for start in [
-        "cd FOLDER && LEVEL=debug python3 right.py {addr} {peers} {dir}",
-        "LEVEL='a b' python3 FOLDER/right.py {addr} {peers} \"{dir}\" 2>&1 | cat",
+        "cd 'FOLDER' && LEVEL=debug python3 right.py {addr} {peers} {dir}",
+        "LEVEL='a b' python3 'FOLDER/right.py' {addr} {peers} \"{dir}\" 2>&1 | cat",
     ] {
         let start = format!("system.start={}", start.replace("FOLDER", &folder));
         let faults = "faults.at=[{ at = '300ms', lasts = '500ms', kind = 'kill', target = 'n1' }, \
