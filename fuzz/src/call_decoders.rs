@@ -10,6 +10,7 @@ pub const HTTP: Target = (decode, || recordings("http"));
 pub const POSTGRES: Target = (decode, || recordings("postgres"));
 pub const MYSQL: Target = (decode, || recordings("mysql"));
 pub const REDIS: Target = (decode, || recordings("redis"));
+pub const TURNS: Target = (decode, || recordings("turns"));
 
 fn decode(input: &[u8]) {
     assert_eq!(events(CallDecoder::new(), input, usize::MAX), events(CallDecoder::new(), input, 3));
@@ -27,7 +28,7 @@ fn events(mut decoder: CallDecoder, input: &[u8], chunk_bytes: usize) -> Vec<Cal
                 _ => decoder.server_data(chunk, &mut events),
             }
             for event in &mut events[earlier..] {
-                let (CallEvent::Sent { offset, .. } | CallEvent::Replied { offset, .. }) = event else { continue };
+                let (CallEvent::Sent { offset, .. } | CallEvent::Replied { offset, .. } | CallEvent::Unanswered { offset, .. }) = event else { continue };
                 assert!(std::mem::take(offset) < chunk.len());
             }
         }

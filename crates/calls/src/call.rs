@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::TlsContent;
+
 /// A call or its reply. `number` counts the calls of the connection from 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -24,6 +26,13 @@ pub enum CallEvent {
         /// The outcome.
         reply: CallReply,
     },
+    /// The client has begun its next message, so this call gets no reply.
+    Unanswered {
+        /// The call's number.
+        number: u64,
+        /// Where the next message begins in the data just decoded.
+        offset: usize,
+    },
 }
 
 /// A request, statement or command.
@@ -38,12 +47,14 @@ pub struct Call {
     pub kind: CallKind,
     /// The first few short values that were taken out. A login has none.
     pub values: Vec<String>,
+    /// Set if the call is a turn because TLS hides it.
+    pub tls: Option<TlsContent>,
 }
 
 impl Call {
     /// A call without values.
     pub fn new(protocol: CallProtocol, name: impl Into<String>, kind: CallKind) -> Self {
-        Self { protocol, name: name.into(), kind, values: Vec::new() }
+        Self { protocol, name: name.into(), kind, values: Vec::new(), tls: None }
     }
 }
 
@@ -60,7 +71,7 @@ pub enum CallProtocol {
     Mysql,
     /// RESP2 and RESP3.
     Redis,
-    /// Anything else: a call is what the client sends until the server answers.
+    /// Anything else: a call is what the client sends until the server answers, or one of its messages.
     Turns,
 }
 
@@ -77,11 +88,11 @@ pub enum CallKind {
     Write,
     /// A write that takes effect with a later commit.
     TransactionWrite,
-    /// The commit of a transaction that wrote.
+    /// The commit of a transaction that wrote, or called a function that may write.
     Commit,
     /// `BEGIN`, `SET`, `PING`, `ROLLBACK`, a commit without writes, preparing a statement.
     Control,
-    /// A turn, or a statement whose text was not seen.
+    /// May take effect by itself: a turn, a query that calls a function, a statement whose text was not seen.
     Unknown,
 }
 

@@ -1,12 +1,15 @@
 //! The decoder of one connection: detects the protocol, and falls back to turns.
 
+use std::time::Duration;
+
 use crate::CallEvent;
 use crate::framing::StreamData;
 use crate::http::HttpDecoder;
 use crate::mysql::MysqlDecoder;
 use crate::postgres::PostgresDecoder;
-use crate::protocol::{CallCounts, EventSink, MAX_OPEN_CALLS, ProtocolDecoder};
+use crate::protocol::{DecodedCalls, EventSink, MAX_OPEN_CALLS, ProtocolDecoder};
 use crate::redis::RedisDecoder;
+use crate::tls::{self, TlsDetector};
 use crate::turns::TurnDecoder;
 
 /// Finds the calls on one TCP connection, in bounded memory.
@@ -15,10 +18,11 @@ pub struct CallDecoder {
     /// `None` while the calls are turns.
     protocol: Option<Box<dyn ProtocolDecoder>>,
     turns: TurnDecoder,
-    counts: CallCounts,
+    calls: DecodedCalls,
     client_bytes: u64,
     server_bytes: u64,
     is_mid_stream: bool,
+    now: Duration,
 }
 
 impl CallDecoder {
@@ -32,15 +36,25 @@ impl CallDecoder {
         Self { is_mid_stream: true, ..Self::default() }
     }
 
+    /// Sets the time of the data that follows, on any monotonic clock. In an unknown protocol, only
+    /// pauses separate the messages that get no reply.
+    pub fn set_time(&mut self, now: Duration) {
+        self.now = now;
+    }
+
     /// Decodes the client's next bytes, and appends the events to `out`.
     pub fn client_data(&mut self, data: &[u8], out: &mut Vec<CallEvent>) {
         let Some(first_byte) = data.first() else { return };
         if self.is_at_start() {
             self.protocol = detect_at_start(*first_byte);
-        } else if self.is_mid_stream && self.protocol.is_none() && !self.turns.awaits_reply {
+        } else if self.is_mid_stream && self.protocol.is_none() && !self.turns.awaits_reply() {
             self.protocol = detect_mid_stream(data);
         }
-        let mut events = EventSink::new(&mut self.counts, self.client_bytes, out);
+        if !self.is_mid_stream && self.client_bytes == 0 {
+            self.turns.detect_broker(*first_byte, self.server_bytes > 0);
+        }
+        let message_starts = self.turns.find_messages(self.now, data, self.client_bytes);
+        let mut events = EventSink::new(&mut self.calls, self.client_bytes, out);
         let mut rest = StreamData { bytes: data, position: self.client_bytes };
         self.client_bytes += data.len() as u64;
         while !rest.bytes.is_empty() {
@@ -48,7 +62,7 @@ impl CallDecoder {
             let is_decoded = self.protocol.as_mut().is_some_and(|it| it.read_client(&mut rest, &mut events).is_ok());
             if !is_decoded || events.open_calls() > MAX_OPEN_CALLS {
                 self.protocol = None;
-                return self.turns.on_client_data(start, &mut events);
+                return self.turns.on_client_data(start, &message_starts, &mut events);
             }
         }
     }
@@ -59,7 +73,7 @@ impl CallDecoder {
             // In the other protocols the client sends first.
             self.protocol = Some(Box::<MysqlDecoder>::default());
         }
-        let mut events = EventSink::new(&mut self.counts, self.server_bytes, out);
+        let mut events = EventSink::new(&mut self.calls, self.server_bytes, out);
         let mut rest = StreamData { bytes: data, position: self.server_bytes };
         self.server_bytes += data.len() as u64;
         while !rest.bytes.is_empty() {
@@ -83,6 +97,7 @@ fn detect_at_start(first_byte: u8) -> Option<Box<dyn ProtocolDecoder>> {
         0 => Some(Box::<PostgresDecoder>::default()),
         b'*' => Some(Box::<RedisDecoder>::default()),
         b'A'..=b'Z' => Some(Box::<HttpDecoder>::default()),
+        tls::HANDSHAKE | tls::APPLICATION_DATA => Some(Box::<TlsDetector>::default()),
         _ => None,
     }
 }

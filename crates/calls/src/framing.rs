@@ -35,6 +35,10 @@ impl PrefixBuffer {
         self.0.extend_from_slice(prefix(part, limit.saturating_sub(self.0.len())));
     }
 
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
     pub fn finish<'a>(&mut self, last_part: &'a [u8], limit: usize) -> Cow<'a, [u8]> {
         if self.0.is_empty() {
             return Cow::Borrowed(prefix(last_part, limit));
@@ -69,7 +73,7 @@ impl LineReader {
     }
 
     pub fn unfinished(&self) -> &[u8] {
-        &self.buffer.0
+        self.buffer.as_bytes()
     }
 }
 

@@ -168,5 +168,5 @@ fn request_call(method: &str, target: &str) -> Call {
     }
     let mut values = Vec::new();
     let name = name_with_path(method, path.as_bytes(), &mut values);
-    Call { protocol: CallProtocol::Http, name, kind, values }
+    Call { values, ..Call::new(CallProtocol::Http, name, kind) }
 }

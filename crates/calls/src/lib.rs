@@ -1,7 +1,8 @@
 //! Finds the calls in the bytes of a TCP connection, and names them without their values. Pure.
 //!
 //! - [`CallDecoder`] detects the protocol, and reports [`CallEvent`]s.
-//! - `http`, `postgres`, `mysql` and `redis` each implement the trait in `protocol`. `turns` is the fallback.
+//! - `http`, `postgres`, `mysql` and `redis` each implement the trait in `protocol`. `turns` is the fallback,
+//!   also for the connections that `tls` recognises.
 //! - `framing` cuts streams into lines and messages. It keeps only their beginnings, whereas the parsers
 //!   of client libraries need whole messages in memory.
 //! - `sql` names statements, `names` names paths and keys, and `transaction` names commits.
@@ -18,8 +19,10 @@ mod redis;
 mod sql;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod transaction;
 mod turns;
 
 pub use call::{Call, CallEvent, CallKind, CallProtocol, CallReply};
 pub use decoder::CallDecoder;
+pub use tls::TlsContent;

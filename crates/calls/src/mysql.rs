@@ -13,7 +13,7 @@ use crate::names::{MAX_VALUES, push_value};
 use crate::protocol::{Decoded, EventSink, ProtocolDecoder, Undecodable, require};
 use crate::sql::{self, MAX_QUERY_BYTES, SqlQuery};
 use crate::transaction::OpenTransaction;
-use crate::{Call, CallKind, CallReply};
+use crate::{Call, CallKind, CallReply, TlsContent};
 
 const COM_QUIT: u8 = 0x01;
 const COM_INIT_DB: u8 = 0x02;
@@ -113,7 +113,11 @@ impl ProtocolDecoder for MysqlDecoder {
         match self.phase {
             ConnectionPhase::Handshake => {
                 let capabilities = fields.little_endian(4).ok_or(Undecodable)?;
-                require(sequence == 1 && capabilities & (CLIENT_SSL | CLIENT_COMPRESS) == 0)?;
+                require(sequence == 1)?;
+                if capabilities & CLIENT_SSL != 0 {
+                    events.begin_tls(TlsContent::Mysql);
+                }
+                require(capabilities & (CLIENT_SSL | CLIENT_COMPRESS) == 0)?;
                 self.phase = ConnectionPhase::Commands;
                 self.has_query_attributes &= capabilities & CLIENT_QUERY_ATTRIBUTES != 0;
                 self.expected.push_back(ResponseForm::Login);

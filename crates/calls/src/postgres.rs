@@ -14,7 +14,7 @@ use crate::names::{MAX_VALUES, bounded, push_value};
 use crate::protocol::{Decoded, EventSink, MAX_OPEN_CALLS, ProtocolDecoder, Undecodable, require};
 use crate::sql::{self, MAX_QUERY_BYTES, SqlQuery};
 use crate::transaction::OpenTransaction;
-use crate::{Call, CallKind, CallReply};
+use crate::{Call, CallKind, CallReply, TlsContent};
 
 const CLIENT_TAGS: &[u8] = b"BCDEFHPQSXcdfp";
 const SERVER_TAGS: &[u8] = b"123ACDEGHIKNRSTVZcdnstv";
@@ -90,7 +90,12 @@ impl ProtocolDecoder for PostgresDecoder {
 
     fn read_server(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded {
         if self.phase != StartupPhase::Done {
-            return require(take(&mut self.phase) == StartupPhase::EncryptionRequested && data.take_up_to(1) == b"N");
+            require(take(&mut self.phase) == StartupPhase::EncryptionRequested)?;
+            let answer = data.take_up_to(1);
+            if answer == b"S" {
+                events.begin_tls(TlsContent::Postgres);
+            }
+            return require(answer == b"N");
         }
         let Some(frame) = self.server.read(data, server_body_size)? else { return Ok(()) };
         let start = *self.reply_start.get_or_insert(frame.start);
@@ -209,7 +214,7 @@ impl PostgresDecoder {
         };
         self.expected.pop_front();
         self.reply_start = None;
-        if kind == CallKind::Write || !self.uncommitted.is_empty() {
+        if matches!(kind, CallKind::Write | CallKind::Unknown) || !self.uncommitted.is_empty() {
             self.uncommitted.push((start, reply));
         } else {
             events.reply(start, reply);

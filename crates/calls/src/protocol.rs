@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use crate::framing::StreamData;
-use crate::{Call, CallEvent, CallReply};
+use crate::{Call, CallEvent, CallReply, TlsContent};
 
 /// A longer pipeline is decoded as turns.
 pub(crate) const MAX_OPEN_CALLS: usize = 1 << 15;
@@ -24,16 +24,17 @@ pub(crate) trait ProtocolDecoder: Debug + Send + Sync {
     fn read_server(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded;
 }
 
-/// All the protocols reply in the order of the calls. Invariant: replied <= sent.
+/// What outlasts the decoder of a protocol. All reply in the order of the calls. Invariant: ended <= sent.
 #[derive(Debug, Default)]
-pub(crate) struct CallCounts {
+pub(crate) struct DecodedCalls {
     sent: u64,
-    replied: u64,
+    ended: u64,
+    tls: Option<TlsContent>,
 }
 
 /// Numbers the events of one piece of data, and turns positions in the stream into offsets.
 pub(crate) struct EventSink<'a> {
-    counts: &'a mut CallCounts,
+    calls: &'a mut DecodedCalls,
     out: &'a mut Vec<CallEvent>,
     data_start: u64,
     /// Offsets never decrease.
@@ -41,27 +42,42 @@ pub(crate) struct EventSink<'a> {
 }
 
 impl<'a> EventSink<'a> {
-    pub fn new(counts: &'a mut CallCounts, data_start: u64, out: &'a mut Vec<CallEvent>) -> Self {
-        Self { counts, out, data_start, offset: 0 }
+    pub fn new(calls: &'a mut DecodedCalls, data_start: u64, out: &'a mut Vec<CallEvent>) -> Self {
+        Self { calls, out, data_start, offset: 0 }
     }
 
     pub fn open_calls(&self) -> usize {
-        (self.counts.sent - self.counts.replied) as usize
+        (self.calls.sent - self.calls.ended) as usize
     }
 
     pub fn send(&mut self, start: u64, call: Call) {
-        self.counts.sent += 1;
+        self.calls.sent += 1;
         self.advance_to(start);
-        self.out.push(CallEvent::Sent { number: self.counts.sent, offset: self.offset, call });
+        let call = Call { tls: self.calls.tls, ..call };
+        self.out.push(CallEvent::Sent { number: self.calls.sent, offset: self.offset, call });
     }
 
     /// Replies to the oldest open call, if there is one.
     pub fn reply(&mut self, start: u64, reply: CallReply) {
         if self.open_calls() > 0 {
-            self.counts.replied += 1;
+            self.calls.ended += 1;
             self.advance_to(start);
-            self.out.push(CallEvent::Replied { number: self.counts.replied, offset: self.offset, reply });
+            self.out.push(CallEvent::Replied { number: self.calls.ended, offset: self.offset, reply });
         }
+    }
+
+    /// Ends all open calls without a reply.
+    pub fn leave_unanswered(&mut self, next_start: u64) {
+        self.advance_to(next_start);
+        while self.open_calls() > 0 {
+            self.calls.ended += 1;
+            self.out.push(CallEvent::Unanswered { number: self.calls.ended, offset: self.offset });
+        }
+    }
+
+    /// Marks all later calls.
+    pub fn begin_tls(&mut self, content: TlsContent) {
+        self.calls.tls = Some(content);
     }
 
     fn advance_to(&mut self, position: u64) {

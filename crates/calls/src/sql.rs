@@ -1,7 +1,8 @@
 //! Turns SQL into calls. There is no grammar: `tokens` finds words and values, `effect` tells from the
-//! words what a statement does, and `name` writes it in short.
+//! words what a statement does, `functions` whether a query may write, and `name` writes it in short.
 
 mod effect;
+mod functions;
 mod name;
 mod tokens;
 
@@ -39,6 +40,10 @@ struct SqlStatement {
     effect: SqlEffect,
     /// MySQL commits an open transaction before some statements.
     commits_first: bool,
+    /// A procedure of MySQL may commit its caller's transaction.
+    may_commit_inside: bool,
+    /// Such as `SELECT place_order`, if the statement writes nothing but calls a function that may.
+    function_call: Option<String>,
 }
 
 impl SqlQuery {
@@ -64,9 +69,15 @@ impl SqlQuery {
                 push_value(&mut self.literals, literal.text);
             }
         }
-        let commits_first = self.protocol == CallProtocol::Mysql && effect::commits_implicitly(tokens);
+        let is_mysql = self.protocol == CallProtocol::Mysql;
         self.statements.truncate(MAX_STATEMENTS - 1);
-        self.statements.push(SqlStatement { name: name::statement_name(tokens, &effect), effect, commits_first });
+        self.statements.push(SqlStatement {
+            name: name::statement_name(tokens, &effect),
+            commits_first: is_mysql && effect::commits_implicitly(tokens),
+            may_commit_inside: is_mysql && tokens[0].is("CALL"),
+            function_call: effect.function_call(tokens),
+            effect,
+        });
     }
 
     /// The call that executes the query, which also changes `transaction`.
@@ -78,12 +89,13 @@ impl SqlQuery {
             }
             parts.push(statement.execute(transaction));
         }
-        let by_weight = [CallKind::Commit, CallKind::Write, CallKind::TransactionWrite, CallKind::Read];
+        let by_weight =
+            [CallKind::Commit, CallKind::Write, CallKind::Unknown, CallKind::TransactionWrite, CallKind::Read];
         let kind = by_weight.into_iter().find(|kind| parts.iter().any(|(_, it)| it == kind));
         let name = join_names(parts.into_iter().map(|(name, _)| name).collect());
         let mut values = parameters;
         self.literals.iter().for_each(|literal| push_value(&mut values, literal.as_bytes()));
-        Call { protocol: self.protocol, name, kind: kind.unwrap_or(CallKind::Control), values }
+        Call { values, ..Call::new(self.protocol, name, kind.unwrap_or(CallKind::Control)) }
     }
 }
 
@@ -101,6 +113,12 @@ impl SqlStatement {
             SqlEffect::Release(name) => transaction.release(name),
             SqlEffect::RollbackTo(name) => transaction.roll_back_to(name),
             SqlEffect::Control => {}
+        }
+        if let Some(function_call) = &self.function_call {
+            kind = transaction.call_function(function_call);
+        }
+        if self.may_commit_inside && transaction.is_open {
+            kind = CallKind::Unknown;
         }
         (self.name.clone(), kind)
     }

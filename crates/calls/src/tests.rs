@@ -5,6 +5,7 @@
 use std::fmt::Write;
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use expect_test::{expect, expect_file};
 
@@ -49,7 +50,8 @@ impl Segment {
 }
 
 fn offset(event: &CallEvent) -> usize {
-    let (CallEvent::Sent { offset, .. } | CallEvent::Replied { offset, .. }) = event;
+    let (CallEvent::Sent { offset, .. } | CallEvent::Replied { offset, .. } | CallEvent::Unanswered { offset, .. }) =
+        event;
     *offset
 }
 
@@ -57,8 +59,10 @@ fn describe(event: &CallEvent) -> String {
     match event {
         CallEvent::Sent { number, call, .. } => {
             assert!(call.name.len() <= MAX_NAME_BYTES);
-            format!("{number} {:?}: {} {:?}", call.kind, call.name, call.values).replace(" []", "")
+            let tls = call.tls.map(|content| format!(" in TLS ({content:?})")).unwrap_or_default();
+            format!("{number} {:?}: {}{tls} {:?}", call.kind, call.name, call.values).replace(" []", "")
         }
+        CallEvent::Unanswered { number, .. } => format!("{number} has no reply"),
         CallEvent::Replied { number, reply, .. } => {
             let revealed = reply.revealed.as_ref().map(|call| format!(", was {}", call.name)).unwrap_or_default();
             format!("{number} {} {}{revealed}", if reply.is_error { "!" } else { "=" }, reply.text)
@@ -174,6 +178,93 @@ fn statements_have_short_names_without_values() {
         Control: empty query []
     "#]]
     .assert_eq(&queries.map(name).concat());
+}
+
+/// The kinds and names of the statements of one connection.
+fn kinds_in_turn(protocol: CallProtocol, statements: &str) -> String {
+    let mut transaction = OpenTransaction::default();
+    let calls = statements.split("; ").map(|text| {
+        let call = SqlQuery::parse(protocol, text.as_bytes()).execute(Vec::new(), &mut transaction);
+        format!("{:?}: {}", call.kind, call.name)
+    });
+    Vec::from_iter(calls).join("; ") + "\n"
+}
+
+#[test]
+fn a_function_of_the_application_may_write() {
+    let postgres = [
+        "SELECT pay(1)",
+        r#"SELECT * FROM shop."Pay"(1)"#,
+        "WITH o(id) AS (SELECT 1) SELECT count(*), pay(id) FROM o",
+        "SELECT pg_catalog.count(*), max(n)::numeric(9) FROM a AS t(n) WHERE n IN (1)",
+        "BEGIN; SELECT pay(1); COMMIT; BEGIN; SELECT now(); COMMIT",
+        "BEGIN; SELECT pay(1); DELETE FROM a; COMMIT",
+        "BEGIN; SELECT pay(1); ROLLBACK; COMMIT",
+        "CALL pay(1); DO $$BEGIN PERFORM pay(1) END$$; EXECUTE pay(1)",
+    ];
+    let mysql = [
+        "SET @id = pay(1); DO pay(1); CALL pay(1)",
+        "BEGIN; CALL pay(1); COMMIT",
+        "BEGIN; SELECT `pay`(1); SET autocommit = 1",
+        "XA START 'a'; DELETE FROM a; XA END 'a'; XA COMMIT 'a' ONE PHASE",
+    ];
+    let postgres = postgres.map(|text| kinds_in_turn(CallProtocol::Postgres, text));
+    let mysql = mysql.map(|text| kinds_in_turn(CallProtocol::Mysql, text));
+    expect![[r#"
+        Unknown: SELECT pay(?)
+        Unknown: SELECT * FROM Pay(?)
+        Unknown: WITH o(id) AS (SELECT ?) SELECT count(*), pay(id) FROM o
+        Read: SELECT count(*), max(n)(?) FROM a AS t(n) WHERE n IN (?)
+        Control: BEGIN; Read: SELECT pay(?); Commit: COMMIT (SELECT pay); Control: BEGIN; Read: SELECT now(); Control: COMMIT
+        Control: BEGIN; Read: SELECT pay(?); TransactionWrite: DELETE FROM a; Commit: COMMIT (DELETE a)
+        Control: BEGIN; Read: SELECT pay(?); Control: ROLLBACK; Control: COMMIT
+        Write: CALL pay(?); Write: DO ?; Write: EXECUTE pay(?)
+        Unknown: SET @id = pay(?); Write: DO pay(?); Write: CALL pay(?)
+        Control: BEGIN; Unknown: CALL pay(?); Commit: COMMIT (CALL pay)
+        Control: BEGIN; Read: SELECT pay(?); Commit: COMMIT (SELECT pay); SET autocommit = ?
+        Control: XA start ?; TransactionWrite: DELETE FROM a; Control: XA end ?; Commit: COMMIT (DELETE a)
+    "#]].assert_eq(&(postgres.concat() + &mysql.concat()));
+}
+
+/// The times of the writes that begin a turn. Each write is a time in milliseconds and its data.
+fn turn_times(writes: &[(u64, &[u8])]) -> Vec<u64> {
+    let mut decoder = CallDecoder::new();
+    let mut times = Vec::new();
+    for &(at_ms, data) in writes {
+        let mut events = Vec::new();
+        decoder.set_time(Duration::from_millis(at_ms));
+        decoder.client_data(data, &mut events);
+        times.extend(events.iter().filter(|event| matches!(event, CallEvent::Sent { .. })).map(|_| at_ms));
+    }
+    times
+}
+
+#[test]
+fn a_pause_ends_a_message_of_an_unknown_protocol() {
+    assert_eq!(
+        turn_times(&[(5_000, b"a"), (5_000, b"b"), (5_040, b"c"), (5_140, b"d"), (5_150, b"e")]),
+        [5_000, 5_140]
+    );
+}
+
+#[test]
+fn each_message_of_a_steady_stream_becomes_a_turn() {
+    let writes = Vec::from_iter((0..=52).flat_map(|index| [(20 * index, &b"head"[..]), (20 * index, &b"body"[..])]));
+    assert_eq!(turn_times(&writes), [0, 1_000, 1_020, 1_040]);
+}
+
+#[test]
+fn an_upload_that_waits_for_the_window_is_one_turn() {
+    let window = vec![b'a'; 64 << 10];
+    let writes = [0, 300, 600, 900, 1_200, 2_000].map(|at_ms| (at_ms, &window[..]));
+    assert_eq!(turn_times(&writes), [0, 2_000]);
+}
+
+#[test]
+fn a_pause_splits_no_message_of_a_known_protocol() {
+    let connect = b"\x10\x0c\0\x04MQTT\x04\x02\0\0\0\0";
+    assert_eq!(turn_times(&[(0, connect), (1, b"\x30\x04\0\x01a"), (900, b"!"), (901, b"\xc0\0")]), [0, 1, 901]);
+    assert_eq!(turn_times(&[(0, b"POST / HTTP/1.1\r\nContent-Length: 1\r\n\r\n"), (900, b"a")]), [0]);
 }
 
 #[test]

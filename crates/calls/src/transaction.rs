@@ -16,6 +16,8 @@ pub(crate) struct OpenTransaction {
     pub has_failed: bool,
     /// Such as `INSERT orders`: each once, in order.
     writes: Vec<String>,
+    /// The first call of a function that may write, such as `SELECT place_order`.
+    function_call: Option<String>,
     savepoints: Vec<Savepoint>,
 }
 
@@ -34,14 +36,19 @@ impl OpenTransaction {
         if self.is_open { CallKind::TransactionWrite } else { CallKind::Write }
     }
 
-    pub fn has_writes(&self) -> bool {
-        !self.writes.is_empty() && !self.has_failed
+    /// Takes a query that calls a function which may write. It names the commit only if nothing else does.
+    pub fn call_function(&mut self, function_call: &str) -> CallKind {
+        self.function_call.get_or_insert_with(|| function_call.to_string());
+        if self.is_open { CallKind::Read } else { CallKind::Unknown }
     }
 
     /// Ends the transaction. Returns the name and kind of the call.
     pub fn commit(&mut self, verb: &str) -> (String, CallKind) {
-        let ended = std::mem::take(self);
-        if !ended.has_writes() {
+        let mut ended = std::mem::take(self);
+        if ended.writes.is_empty() {
+            ended.writes.extend(ended.function_call);
+        }
+        if ended.writes.is_empty() || ended.has_failed {
             return (verb.to_string(), CallKind::Control);
         }
         let writes = bounded(ended.writes.join(", ").as_bytes(), MAX_NAME_BYTES - verb.len() - " ()".len());
@@ -50,6 +57,7 @@ impl OpenTransaction {
 
     pub fn discard_writes(&mut self) {
         self.writes.clear();
+        self.function_call = None;
         self.savepoints.iter_mut().for_each(|savepoint| savepoint.earlier_writes = 0);
     }
 

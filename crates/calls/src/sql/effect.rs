@@ -1,5 +1,6 @@
 //! What a statement does to the data and to its transaction.
 
+use super::functions;
 use super::tokens::SqlToken;
 use crate::names::bounded;
 use crate::transaction::MAX_WRITES;
@@ -45,6 +46,10 @@ impl SqlEffect {
             "BEGIN" | "START" => Self::Begin,
             "COMMIT" | "ROLLBACK" if has("PREPARED") => Self::Other(verb),
             "COMMIT" | "END" => Self::Commit,
+            "XA" if has("START") || has("BEGIN") => Self::Begin,
+            "XA" if has("COMMIT") => Self::Commit,
+            "XA" if has("ROLLBACK") => Self::Rollback,
+            "XA" => Self::Control,
             "ROLLBACK" if has("TO") => Self::RollbackTo(upper_case(last)),
             "ROLLBACK" | "ABORT" => Self::Rollback,
             "SAVEPOINT" => Self::Savepoint(upper_case(last)),
@@ -53,6 +58,19 @@ impl SqlEffect {
             | "UNLISTEN" | "LOCK" | "UNLOCK" => Self::Control,
             _ => Self::Other(verb),
         }
+    }
+
+    /// The verb and the first function that may write, of a query or of MySQL's `SET @id = place_order()`.
+    pub fn function_call(&self, tokens: &[SqlToken<'_>]) -> Option<String> {
+        let verb = match self {
+            Self::Read => "SELECT",
+            Self::Control if tokens.first()?.is("SET") => "SET",
+            _ => return None,
+        };
+        let function = functions::first_that_may_write(tokens)?;
+        let mut text = format!("{verb} ").into_bytes();
+        push_identifier(&mut text, function);
+        Some(bounded(&text, 2 * MAX_WORD_BYTES))
     }
 
     /// After `WITH`, each statement follows a parenthesis. `FOR UPDATE` and `DO UPDATE` do not.
