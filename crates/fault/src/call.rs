@@ -78,6 +78,12 @@ impl CallFilter {
         if self.aim.effect == CallEffect::LostReply { self.decide(name, rng) } else { None }
     }
 
+    /// Adds to the evidence why the calls have no better names.
+    pub fn set_hint(&mut self, hint: &str) {
+        self.hit_calls.set_hint(hint);
+        self.seen_calls.set_hint(hint);
+    }
+
     /// How many calls it has hit.
     pub fn hits(&self) -> u64 {
         self.hits
@@ -193,6 +199,7 @@ impl fmt::Display for CallAim {
 pub struct CallNames {
     names: Vec<String>,
     has_more: bool,
+    hint: Option<String>,
 }
 
 impl CallNames {
@@ -206,6 +213,11 @@ impl CallNames {
             self.names.push(name.into());
         }
     }
+
+    /// Says after the list why the calls have no better names. The first hint stays.
+    pub fn set_hint(&mut self, hint: &str) {
+        self.hint.get_or_insert_with(|| hint.into());
+    }
 }
 
 impl fmt::Display for CallNames {
@@ -213,6 +225,7 @@ impl fmt::Display for CallNames {
         if self.names.is_empty() {
             return f.write_str("none");
         }
-        write!(f, "`{}`{}", self.names.join("`, `"), if self.has_more { " and others" } else { "" })
+        write!(f, "`{}`{}", self.names.join("`, `"), if self.has_more { " and others" } else { "" })?;
+        self.hint.iter().try_for_each(|hint| write!(f, " ({hint})"))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::io;
 
 use base::Time;
-pub use calls::{Call, CallKind, CallProtocol, CallReply};
+pub use calls::{Call, CallKind, CallProtocol, CallReply, TlsContent};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -48,6 +48,9 @@ pub struct CallRecord {
     pub kind: CallKind,
     /// Its text without the values.
     pub name: String,
+    /// Set if it is a turn because TLS hides it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsContent>,
     /// Those of its values that the run's clients have sent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
@@ -72,6 +75,7 @@ impl CallRecord {
             protocol: call.protocol,
             kind: call.kind,
             name: call.name,
+            tls: call.tls,
             values: call.values,
             reply: None,
             fault: None,

@@ -28,3 +28,26 @@ fn each_fault_hits_its_call_and_the_record_shows_it() {
         20 200 delay, 21 200 -, 22 200 delay, 23 200 lost-reply, 23 - http-error";
     assert_eq!(shown.join(", "), expected);
 }
+
+const ONE_WAY_PLAN: &str = "seed = 1
+testbed = 'virtual'
+phases = { load = '4s', settle = '0s' }
+tests.wait = { command = 'sleep 4', repeat = false }
+faults.at = [{ at = '0s', lasts = '3s', kind = 'reset', from = 'app', target = 'log', matching = '^turn ', nth = 4 }]
+[system]
+kind = 'command'
+roles.app.start = 'python3 -S {plan_dir}/node.py {ip} {port} {log.addr}'
+roles.log = { start = 'python3 -S {plan_dir}/node.py {ip} {port}', clients = false }";
+
+#[test]
+fn a_fault_hits_one_of_several_messages_without_a_reply() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    bench.write("plan.toml", ONE_WAY_PLAN);
+    bench.write("node.py", include_str!("one_way_calls.py"));
+    bench.assize(&["run", "plan.toml"]).expect(0);
+    let mut calls = read_lines(&bench.path("runs/latest/calls.jsonl"));
+    calls.retain(|call| call["from"] == "n1");
+    let faults = Vec::from_iter(calls.iter().map(|call| call["fault"]["kind"].as_str().unwrap_or("-")));
+    assert_eq!(faults, ["-", "-", "-", "reset"]);
+}

@@ -79,6 +79,7 @@ impl CallInterceptor {
         }
         connection.next[sender] = Some(segment.end());
         let seen_bytes = next.wrapping_sub(segment.sequence) as usize;
+        connection.decoder.set_time(now.since(Time::ZERO));
         let Some(hit) = connection.decode(sender, segment.data.get(seen_bytes..)?, &mut self.filter, rng) else {
             self.hold(held_until?, packet.to_vec());
             return Some(Vec::new());
@@ -153,6 +154,9 @@ impl DecodedConnection {
         }
         events.into_iter().find_map(|event| match event {
             CallEvent::Sent { number, offset, call } => {
+                if let Some(tls) = call.tls {
+                    filter.set_hint(tls.hint());
+                }
                 let name = self.open_calls.entry(number).or_insert(call.name);
                 Some(CallHit { effect: filter.on_call(name, rng)?, offset })
             }
@@ -160,6 +164,10 @@ impl DecodedConnection {
                 let sent_name = self.open_calls.remove(&number)?;
                 let name = reply.revealed.map_or(sent_name, |call| call.name);
                 Some(CallHit { effect: filter.on_reply(&name, rng)?, offset })
+            }
+            CallEvent::Unanswered { number, .. } => {
+                self.open_calls.remove(&number);
+                None
             }
             _ => None,
         })

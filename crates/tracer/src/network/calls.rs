@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use base::{NodeId, Rng, Time};
-use calls::{Call, CallDecoder, CallEvent, CallProtocol, CallReply};
+use calls::{Call, CallDecoder, CallEvent, CallProtocol, CallReply, TlsContent};
 use fault::{CallEffect, CallFilter, Flow};
 
 use super::client_words::ClientWords;
@@ -47,6 +47,7 @@ struct OpenCall {
     number: u64,
     id: u64,
     name: String,
+    tls: Option<TlsContent>,
 }
 
 /// Data that one end of a connection writes.
@@ -71,6 +72,7 @@ impl ConnectionCalls {
 
     fn decode(&mut self, write: &EndpointWrite<'_>) -> Vec<CallEvent> {
         let mut events = Vec::new();
+        self.decoder.set_time(write.at.since(Time::ZERO));
         if write.is_from_server {
             self.decoder.server_data(write.bytes, &mut events);
         } else {
@@ -113,6 +115,10 @@ impl CallWatcher {
                     answered = self.add_reply(connection, number, reply, write.at);
                     (offset, answered.as_ref(), Breakpoint::After)
                 }
+                CallEvent::Unanswered { number, .. } => {
+                    connection.open.retain(|call| call.number != number);
+                    continue;
+                }
                 _ => continue,
             };
             let Some(call) = call else { continue };
@@ -124,7 +130,8 @@ impl CallWatcher {
                 self.breakpoints.push_back(breakpoint);
                 interruptions.push((offset, Interruption::Breakpoint));
             }
-            interruptions.extend(self.apply_faults(&moment, links, rng).map(|interruption| (offset, interruption)));
+            let by_fault = self.apply_faults(&moment, call.tls, links, rng);
+            interruptions.extend(by_fault.map(|interruption| (offset, interruption)));
         }
         interruptions
     }
@@ -158,7 +165,7 @@ impl CallWatcher {
         if connection.open.len() == MAX_OPEN_CALLS {
             connection.open.pop_front();
         }
-        connection.open.push_back(OpenCall { number, id: self.next_id, name: call.name.clone() });
+        connection.open.push_back(OpenCall { number, id: self.next_id, name: call.name.clone(), tls: call.tls });
         self.next_id += 1;
         call.values.retain(|value| self.client_words.contains(value));
         self.report(CallUpdate::Sent { at, link, call });
@@ -181,13 +188,24 @@ impl CallWatcher {
     }
 
     /// The first fault that hits a call hides it from the others.
-    fn apply_faults(&mut self, moment: &CallMoment<'_>, links: &Links, rng: &mut Rng) -> Option<Interruption> {
+    fn apply_faults(
+        &mut self,
+        moment: &CallMoment<'_>,
+        tls: Option<TlsContent>,
+        links: &Links,
+        rng: &mut Rng,
+    ) -> Option<Interruption> {
         let CallLink { from, to, port, .. } = moment.link;
         let replies = PacketPath { from: NodeIndex(to), to: NodeIndex(from), ports: Some([port, 0]) };
         let mut on_link = self.faults.iter_mut().filter(|(_, (flow, _))| links.carries_replies(flow, replies));
-        let (fault, effect) = on_link.find_map(|(&(fault, _), (_, filter))| match moment.timing {
-            Breakpoint::Before => Some((fault, filter.on_call(moment.name, rng)?)),
-            Breakpoint::After => Some((fault, filter.on_reply(moment.name, rng)?)),
+        let (fault, effect) = on_link.find_map(|(&(fault, _), (_, filter))| {
+            if let Some(tls) = tls {
+                filter.set_hint(tls.hint());
+            }
+            match moment.timing {
+                Breakpoint::Before => Some((fault, filter.on_call(moment.name, rng)?)),
+                Breakpoint::After => Some((fault, filter.on_reply(moment.name, rng)?)),
+            }
         })?;
         self.report(CallUpdate::Hit { id: moment.id, fault });
         Some(match effect {

@@ -95,6 +95,9 @@ pub(super) fn why_missed(injection: &Injection, cluster: &dyn Cluster) -> String
     for call in log.borrow().since(Time::ZERO + injection.at) {
         if is_end(trigger.node, &call.from) && is_end(trigger.to, &call.to) {
             names.add(&call.name);
+            if let Some(tls) = call.tls {
+                names.set_hint(tls.hint());
+            }
         }
     }
     format!("{why}; calls on the link: {names}")

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use base::{NodeId, Seed};
-use fault::{FAULTS, Schedule, Topology};
+use fault::{FAULTS, Flow, Schedule, Topology};
 
 use super::*;
 
@@ -9,13 +9,16 @@ use super::*;
 const PING: &str = "*1\r\n$4\r\nPING\r\n";
 const EXEC: &str = "*1\r\n$4\r\nEXEC\r\n";
 
-/// Each step is a segment (sender, sequence number, acknowledgement, data) and what replaces it.
-fn check(options: &str, steps: &[(usize, u32, u32, &str, &str)]) -> CallInterceptor {
+fn flow(options: &str) -> Flow {
     let plan = format!("fault = {{ target = 'n1', matching = 'EXEC|COMMIT', {options} }}");
     let document = plan::Document::parse("plan.toml", &plan).unwrap();
     let spec = Schedule::read_fault(FAULTS, &[], &document.root().section("fault"), &Topology::new(2)).unwrap();
-    let flow = spec.flows().unwrap().flow(NodeId(0), 2, |_| None).unwrap();
-    let mut interceptor = CallInterceptor::new(CallFilter::from_flow(&flow).unwrap());
+    spec.flows().unwrap().flow(NodeId(0), 2, |_| None).unwrap()
+}
+
+/// Each step is a segment (sender, sequence number, acknowledgement, data) and what replaces it.
+fn check(options: &str, steps: &[(usize, u32, u32, &str, &str)]) -> CallInterceptor {
+    let mut interceptor = CallInterceptor::new(CallFilter::from_flow(&flow(options)).unwrap());
     for &(sender, sequence, ack, data, expected) in steps {
         let [source, destination] = by_end(sender, ["10.0.0.1:9", "10.0.0.2:80"]).map(|it| it.parse().unwrap());
         let (flags, data) = if data == "SYN" { (SYN, "") } else { (ACK, data) };
@@ -108,6 +111,13 @@ fn nothing_overtakes_a_delayed_call() {
     );
     assert_eq!(describe(interceptor.take_due(Time::ZERO + Duration::from_millis(999))), "");
     assert_eq!(describe(interceptor.take_due(Time::ZERO + Duration::from_secs(1))), "server 14..28, server 28..42");
+}
+
+#[test]
+fn the_evidence_says_that_tls_hides_the_calls() {
+    let interceptor = check("kind = 'reset'", &[(CLIENT, 0, 500, "\x17\x03\x03\0\x01a", "passes")]);
+    let evidence = interceptor.filter.evidence(&flow("kind = 'reset'"));
+    assert!(evidence.contains("calls on the link: `turn 1` (TLS hides the requests or statements;"), "{evidence}");
 }
 
 #[test]

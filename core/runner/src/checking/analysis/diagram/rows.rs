@@ -99,6 +99,9 @@ pub(super) fn label(DrawnCall { call, value, .. }: &DrawnCall<'_>) -> String {
         let fillings = values.drain(..).chain([String::new()]);
         name = name.split('?').zip(fillings).map(|(part, value)| part.to_string() + &value).collect();
     }
+    if call.tls.is_some() {
+        name += " in TLS";
+    }
     values.extend(value.clone().filter(|value| !call.values.contains(value)));
     if values.is_empty() { name } else { format!("{name} with {}", values.join(", ")) }
 }

@@ -45,6 +45,8 @@ impl CallSelection<'_> {
             1 => notes.push("Not drawn: 1 call at the same time whose request is not known.".into()),
             count => notes.push(format!("Not drawn: {count} calls at the same time whose request is not known.")),
         }
+        let hidden = BTreeSet::from_iter(self.calls.iter().filter_map(|drawn| drawn.call.tls));
+        notes.extend(hidden.into_iter().map(|tls| format!("{}.", tls.hint())));
         notes
     }
 }

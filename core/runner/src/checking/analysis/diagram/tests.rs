@@ -1,4 +1,4 @@
-use calls::{Call, CallKind, CallReply};
+use calls::{Call, CallKind, CallReply, TlsContent};
 
 use super::*;
 use crate::run_folder::calls::CallFault;
@@ -77,6 +77,15 @@ fn a_retry_is_drawn_with_its_faults_and_without_its_login() {
         "0.020 s  P |<.......|     |  ok",
     ];
     assert_eq!(traffic.diagram(&[BlamedRequest::Operation(0)]).unwrap().to_text(80), expected);
+}
+
+#[test]
+fn a_note_says_what_tls_hides() {
+    let mut traffic = traffic("10 20 clients app 1 POST; 11 12 app db 2 turn; 13 14 app db 2 turn", &[]);
+    traffic.calls[1..].iter_mut().for_each(|call| call.tls = Some(TlsContent::Postgres));
+    assert_eq!(summary(&traffic, BlamedRequest::Operation(0)), "P POST; P turn in TLS; P turn in TLS");
+    let notes = traffic.diagram(&[BlamedRequest::Operation(0)]).unwrap().notes;
+    assert_eq!(notes, ["TLS hides the statements; to see them, connect with `sslmode=disable`."]);
 }
 
 #[test]
