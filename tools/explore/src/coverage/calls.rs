@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use runner::calls::TlsContent;
 use serde::{Deserialize, Serialize};
 
 use crate::case::{Case, DrawnFault};
@@ -35,6 +36,8 @@ pub(crate) struct CallProfile {
     pub origin: CallOrigin,
     /// How long a fault may have to wait for it.
     pub wait_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsContent>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -134,7 +137,7 @@ impl CallCoverage {
         let is_on_link = |call: &LinkCall| links.iter().any(|(from, to)| *from == call.from && *to == call.to);
         let mut targets = Vec::from_iter(self.profiles.values().filter(|profile| is_on_link(&profile.call)));
         // A cluster with several roles has only heartbeats, and protocols of its own.
-        let serves_request = |it: &&CallProfile| it.origin == CallOrigin::Request && it.impact != CallImpact::Unknown;
+        let serves_request = |it: &&CallProfile| it.origin == CallOrigin::Request && it.call.name != ANY_TURN;
         if plan.applications.is_empty() && !targets.iter().any(serves_request) {
             return Vec::new();
         }

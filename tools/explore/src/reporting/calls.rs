@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use draw::{Markup, html, markup};
+use runner::calls::TlsContent;
 use serde::Serialize;
 
 use crate::coverage::Coverage;
@@ -23,6 +24,9 @@ pub(crate) struct CallSummary {
     /// The nodes that write, and may not be killed.
     #[serde(skip)]
     spared_callers: BTreeSet<String>,
+    /// The links whose calls TLS hides, as people read them.
+    #[serde(skip)]
+    hidden_links: BTreeMap<TlsContent, BTreeSet<String>>,
     #[serde(skip)]
     is_cut_short: bool,
 }
@@ -54,6 +58,9 @@ impl CallSummary {
                 BTreeMap::from_iter(kinds.map(|(kind, _)| (kind.name, coverage.calls.tries(&call, kind).hits)));
             if !faults.is_empty() {
                 let link = names.part(Some(&call.from), &call.to);
+                if let Some(tls) = profile.tls {
+                    summary.hidden_links.entry(tls).or_default().insert(link.clone());
+                }
                 summary.calls.push(TestedCall { call, link, impact: profile.impact, origin: profile.origin, faults });
             }
         }
@@ -73,6 +80,9 @@ impl CallSummary {
         }
         let spared = "not killed after their writes, because `system.services` or `explore.nodes` spares them";
         lines.extend(listed(spared, self.spared_callers.iter().cloned()));
+        for (tls, links) in &self.hidden_links {
+            lines.extend(listed(&format!("{}; on the links", tls.hint()), links.iter().cloned()));
+        }
         lines
     }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use base::Time;
 use run::Folder;
-use runner::calls::{CallKind, CallProtocol, CallRecord};
+use runner::calls::{CallKind, CallProtocol, CallRecord, TlsContent};
 
 use crate::coverage::calls::{ANY_TURN, CallImpact, CallOrigin, CallProfile, LinkCall};
 use crate::space::BasePlan;
@@ -45,11 +45,12 @@ pub(super) fn read(trial: &Trial, plan: &BasePlan, folder: &Folder, load_start: 
             let occurrences = all.entry((link_call(record), impact)).or_default();
             occurrences.times_ms.push(millis(record.sent));
             occurrences.values.insert(&record.values);
+            occurrences.tls = occurrences.tls.or(record.tls);
         }
     }
     let profiles = all.into_iter().filter_map(|((call, impact), seen)| {
         let origin = if has_requests { seen.origin(&busy) } else { CallOrigin::Request };
-        Some(CallProfile { call, impact, origin, wait_ms: seen.longest_wait_ms(&load)? })
+        Some(CallProfile { call, impact, origin, wait_ms: seen.longest_wait_ms(&load)?, tls: seen.tls })
     });
     // Drivers ask for versions and settings when they reconnect.
     let is_of_reconnect = |it: &CallProfile| has_faults && it.impact == CallImpact::Read && !it.is_frequent();
@@ -118,6 +119,7 @@ impl BusyTimes {
 struct Occurrences<'a> {
     times_ms: Vec<u64>,
     values: BTreeSet<&'a [String]>,
+    tls: Option<TlsContent>,
 }
 
 impl Occurrences<'_> {

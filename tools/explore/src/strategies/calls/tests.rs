@@ -1,3 +1,5 @@
+use runner::calls::TlsContent;
+
 use super::*;
 use crate::coverage::calls::CallImpact::{Read, Unknown, Write};
 use crate::coverage::calls::CallOrigin::{Background, Request};
@@ -12,7 +14,7 @@ const SHOP: [(&str, CallImpact, CallOrigin); 3] =
 fn run_with(calls: &[(&str, CallImpact, CallOrigin)], wait_ms: u64) -> Trial {
     let profiles = calls.iter().map(|&(name, impact, origin)| {
         let call = LinkCall { from: "n1".into(), to: "n2".into(), name: name.into() };
-        CallProfile { call, impact, origin, wait_ms }
+        CallProfile { call, impact, origin, wait_ms, tls: None }
     });
     Trial { call_profiles: profiles.collect(), ..run_with_http_link() }
 }
@@ -106,6 +108,17 @@ fn stored_trials_restore_the_coverage() {
         "not killed after their writes, because `system.services` or `explore.nodes` spares them: web",
     ];
     assert_eq!(CallSummary::new(&plan, &resumed).lines(), expected);
+}
+
+#[test]
+fn the_summary_says_where_tls_hides_the_calls() {
+    let plan = services("");
+    let mut trial = run_with(&[SHOP[2], (ANY_TURN, Unknown, Request)], 200);
+    trial.call_profiles[1].tls = Some(TlsContent::Mysql);
+    let mut coverage = Coverage::default();
+    coverage.add(&mut trial, &plan);
+    let expected = "TLS hides the statements; to see them, connect with `ssl-mode=DISABLED`; on the links: web → db";
+    assert_eq!(CallSummary::new(&plan, &coverage).lines().last().unwrap(), expected);
 }
 
 #[test]
