@@ -11,6 +11,7 @@ mod aiming;
 mod api;
 mod api_calls;
 mod api_commands;
+mod api_commits;
 mod applications;
 mod audit;
 mod audit_proofs;

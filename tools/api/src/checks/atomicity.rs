@@ -5,14 +5,12 @@
 
 use std::time::Duration;
 
-use calls::CallKind;
-
 use super::serial::{self, Execution, Experiment, Order, SerialModel, Suspects, Violation};
 use super::state::{ApiState, FieldId, TAG, admits_failure};
 use super::views::{self, StateView};
 use crate::file::{ApiOperation, OperationKind};
 use crate::output::findings;
-use crate::sending::calls::{AimedFault, CallEffect, RequestCall, heal, of_request};
+use crate::sending::calls::{AimedFault, CallEffect, RequestCall, heal, of_request, split_commits};
 use crate::sending::channel::{ApiResponse, Sent, attempt};
 use crate::sending::objects::{self, FilledRequest};
 use crate::sending::session::ApiSession;
@@ -27,6 +25,8 @@ const TASK_WAIT: Duration = Duration::from_secs(2);
 /// A run draws this many of the calls that may commit, and of the others. A search comes back for more.
 const MAX_COMMITS: usize = 8;
 const MAX_OTHER_CALLS: usize = 2;
+/// More commits lose their replies, since under TLS every statement may be the commit.
+const MAX_LOST_REPLIES: usize = 24;
 
 /// An operation, and what it does without faults.
 struct AtomicityTest {
@@ -67,15 +67,17 @@ async fn has_late_effect(session: &mut ApiSession, experiment: &Experiment) -> S
 
 fn choose_faults(session: &mut ApiSession, mut calls: Vec<RequestCall>) -> Vec<AimedFault> {
     session.rng.shuffle(&mut calls);
+    let (commits, others) = split_commits(calls);
     let allowed = &session.settings.calls;
     let mut faults = Vec::new();
     for &effect in &allowed.effects {
-        let commits = calls.iter().filter(|call| call.may_commit()).take(MAX_COMMITS);
+        let limit = if effect == CallEffect::LostReply { MAX_LOST_REPLIES } else { MAX_COMMITS };
+        let commits = commits.iter().filter(|call| call.can_meet(effect)).take(limit);
         faults.extend(commits.map(|call| AimedFault { call: call.clone(), effect }));
     }
     if allowed.effects.contains(&CallEffect::Reset) {
-        let others = calls.into_iter().filter(|call| matches!(call.kind, CallKind::Read | CallKind::TransactionWrite));
-        faults.extend(others.take(MAX_OTHER_CALLS).map(|call| AimedFault { call, effect: CallEffect::Reset }));
+        let others = others.into_iter().take(MAX_OTHER_CALLS);
+        faults.extend(others.map(|call| AimedFault { call, effect: CallEffect::Reset }));
     }
     faults.retain(|fault| allowed.may_hit(fault.target()));
     faults

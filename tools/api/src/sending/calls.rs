@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use calls::{CallKind, CallProtocol};
+use calls::{CallKind, CallProtocol, TlsContent};
 use runner::calls::CallRecord;
 use runner::{FaultState, FaultStatus, HookContext};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ const MAX_FAULT_LENGTH: &str = "1m";
 const TIME_TO_RESTART: &str = "100ms";
 
 /// One call of a request, by which the same call of the next such request is found.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub(crate) struct RequestCall {
     pub from: String,
     pub to: String,
@@ -30,6 +30,9 @@ pub(crate) struct RequestCall {
     name: Option<String>,
     /// Its number among the request's calls with this link and name, from 1.
     nth: usize,
+    /// Its number among those of them that have a reply; `None` if it has none.
+    nth_reply: Option<usize>,
+    tls: Option<TlsContent>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -68,13 +71,30 @@ fn numbered(records: Vec<CallRecord>, tag: &str) -> Vec<RequestCall> {
     let mut all: Vec<RequestCall> = Vec::new();
     for record in records {
         let name = (record.protocol != CallProtocol::Turns).then(|| record.name.replace(tag, TAG));
-        let earlier = all.iter().filter(|it| it.from == record.from && it.to == record.to && it.name == name).count();
-        all.push(RequestCall { from: record.from, to: record.to, kind: record.kind, name, nth: earlier + 1 });
+        let earlier = all.iter().filter(|it| it.from == record.from && it.to == record.to && it.name == name);
+        let nth = earlier.clone().count() + 1;
+        let nth_reply = record.reply.is_some().then(|| earlier.filter(|it| it.nth_reply.is_some()).count() + 1);
+        let CallRecord { from, to, kind, tls, .. } = record;
+        all.push(RequestCall { from, to, kind, name, nth, nth_reply, tls });
     }
     all
 }
 
+/// Splits the calls of a request that writes into those that may commit, the likeliest first, and the rest.
+///
+/// No text shows that a view or a rule writes. So every `COMMIT` counts, and if nothing else does, each read.
+pub(crate) fn split_commits(calls: Vec<RequestCall>) -> (Vec<RequestCall>, Vec<RequestCall>) {
+    let (mut commits, mut others): (Vec<_>, Vec<_>) = calls.into_iter().partition(RequestCall::may_commit);
+    commits.extend(others.extract_if(.., |call| call.is_plain_commit()));
+    others.retain(|call| matches!(call.kind, CallKind::Read | CallKind::TransactionWrite));
+    if commits.is_empty() { (others, Vec::new()) } else { (commits, others) }
+}
+
 impl CallEffect {
+    fn is_at_reply(self) -> bool {
+        matches!(self, CallEffect::LostReply | CallEffect::KillCaller)
+    }
+
     /// The kind of fault, as in plans.
     pub fn kind(self) -> &'static str {
         match self {
@@ -94,6 +114,24 @@ impl RequestCall {
 
     pub fn may_write(&self) -> bool {
         self.may_commit() || self.kind == CallKind::TransactionWrite
+    }
+
+    /// A message without a reply can only be reset or delayed.
+    pub fn can_meet(&self, effect: CallEffect) -> bool {
+        self.nth_reply.is_some() || !effect.is_at_reply()
+    }
+
+    /// The commit of a transaction in which no statement looks like a write.
+    fn is_plain_commit(&self) -> bool {
+        self.name.as_ref().is_some_and(|name| name.split("; ").any(|statement| statement == "COMMIT"))
+    }
+}
+
+/// Replies do not count, since a server's heartbeat may look like one.
+impl PartialEq for RequestCall {
+    fn eq(&self, other: &Self) -> bool {
+        let is_on_same_link = self.from == other.from && self.to == other.to;
+        is_on_same_link && self.kind == other.kind && self.name == other.name && self.nth == other.nth
     }
 }
 
@@ -117,7 +155,7 @@ impl AimedFault {
 
     /// As in `[[faults.at]]`.
     fn settings(&self, tag: &str) -> Value {
-        let RequestCall { from, to, name, nth, .. } = &self.call;
+        let RequestCall { from, to, name, nth, nth_reply, .. } = &self.call;
         let kind = self.effect.kind();
         let mut settings = if self.effect == CallEffect::KillCaller {
             json!({ "kind": kind, "after": "call", "node": from, "to": to, "lasts": TIME_TO_RESTART })
@@ -131,7 +169,8 @@ impl AimedFault {
             Some(name) => settings["call"] = name.replace(TAG, tag).into(),
             None => settings["matching"] = "^turn ".into(),
         }
-        settings["nth"] = (*nth).into();
+        // A fault at a reply counts only the calls that get one.
+        settings["nth"] = nth_reply.filter(|_| self.effect.is_at_reply()).unwrap_or(*nth).into();
         settings["optional"] = true.into();
         settings
     }
@@ -161,7 +200,8 @@ impl fmt::Display for RequestCall {
             (Some(name), nth) => write!(f, "`{name}` number {nth}")?,
             (None, nth) => write!(f, "turn {nth} of the request")?,
         }
-        write!(f, " from {} to {}", self.from, self.to)
+        write!(f, " from {} to {}", self.from, self.to)?;
+        self.tls.iter().try_for_each(|tls| write!(f, " ({})", tls.hint()))
     }
 }
 
