@@ -110,6 +110,7 @@ pub fn command(options: ExploreOptions) -> CliResult {
     search.passed_plain_run = passed_plain_run;
     search.resume = options.resume;
     search.real_time = options.real_time || options.plan.as_deref().is_some_and(openapi::is_url);
+    search.is_draft = options.plan.as_deref().is_some_and(openapi::is_compose_file);
     // Two runs of a command would share the files of the project.
     search.jobs = options.jobs.map_or(if has_command { 1 } else { usize::MAX }, usize::from);
     search.spark_command = options.spark.as_deref().map(crate::python::explore).transpose()?;

@@ -24,6 +24,7 @@ mod sending;
 mod settings;
 mod trial;
 
+pub use checks::restarts::RestartOutcome;
 pub use output::record::{ApiFinding, ApiRecord, CallHit};
 pub use pairs::RequestPair;
 pub use sending::driver::DRIVER;

@@ -3,7 +3,7 @@
 use runner::{ScriptInput, ScriptStage, WorkloadScript};
 
 use crate::checks::durability::{self, Acknowledged};
-use crate::checks::{atomicity, lists, races};
+use crate::checks::{atomicity, lists, races, restarts};
 use crate::file::{ApiFile, ApiOperation, LEARNT_FILE};
 use crate::sending::channel::{Abort, RequestChannel, Sent};
 use crate::sending::generator::ApiGenerator;
@@ -35,6 +35,9 @@ async fn run(mut session: ApiSession) {
     let mut acknowledged = Vec::new();
     if !session.settings.names_operations() {
         acknowledged = durability::send_load(session).await;
+    }
+    if !session.settings.restarts.is_empty() {
+        restarts::test(session).await;
     }
     for pair in &named.pairs {
         test_pair(session, pair).await;

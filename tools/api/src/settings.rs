@@ -20,6 +20,10 @@ pub(crate) const NAME: &str = "api";
 const UNCONFIRMED: &str = "the server is not on loopback, and this test writes to it; if you may do that, confirm it with \
                            `--set api.allow_remote=true`";
 
+/// A plan fills in placeholders like `{secret.NAME}`, but in an API file they name a resource. So
+/// `api.text` has them as `{\secret.NAME}`.
+const PLAN_PLACEHOLDERS: [&str; 4] = ["env.", "secret.", "init.", "tls."];
+
 /// The registry entry.
 pub const EXTENSION: Extension = {
     let mut extension = Extension::new(NAME, |input| match ApiSettings::from_plan(input) {
@@ -37,7 +41,8 @@ pub const EXTENSION: Extension = {
     extension.hook = Some(|input| {
         let settings = input.settings.get::<ApiSettings>()?;
         let may_aim = settings.has_services && settings.names_operations();
-        (may_aim || settings.token_command.is_some()).then(|| settings.hook.start())
+        let needs_hook = may_aim || !settings.restarts.is_empty() || settings.token_command.is_some();
+        needs_hook.then(|| settings.hook.start())
     });
     extension.review = Some(|_, folder| Ok(output::record::review(folder)));
     extension
@@ -51,6 +56,7 @@ pub struct ApiSettings {
     pub(crate) learns: bool,
     pub(crate) pairs: Vec<Vec<String>>,
     pub(crate) calls: CallSettings,
+    pub(crate) restarts: Vec<String>,
     /// By their names in the API file. The main user's is empty.
     pub(crate) users: BTreeMap<String, Credentials>,
     pub(crate) token_command: Option<String>,
@@ -155,12 +161,25 @@ impl ApiSettings {
             is_remote,
             has_services: input.system?.nodes() > 1,
             calls: CallSettings::from_plan(&api.section("calls")),
+            restarts: api.get("restarts").unwrap_or_default(),
         })
     }
 
     /// If not, the load sends any operations, beside the plan's own faults.
     pub(crate) fn names_operations(&self) -> bool {
-        !self.pairs.is_empty() || !self.calls.operations.is_empty()
+        !self.pairs.is_empty() || !self.calls.operations.is_empty() || !self.restarts.is_empty()
+    }
+
+    /// The text of the API file, if the plan has one.
+    pub fn file_text(&self) -> Option<&str> {
+        if let ApiSource::File { text, .. } = &self.source { Some(text) } else { None }
+    }
+
+    /// The same as a value of `api.text`, without the comment at its top.
+    pub fn embedded_file(&self) -> Option<String> {
+        let lines = self.file_text()?.split_inclusive('\n').skip_while(|line| line.starts_with('#'));
+        let escape = |text: String, name: &&str| text.replace(&format!("{{{name}"), &format!("{{\\{name}"));
+        Some(PLAN_PLACEHOLDERS.iter().fold(lines.collect(), escape))
     }
 
     /// The writes of `api.file` for `api.calls.operations`, the likeliest bugs first.
@@ -184,17 +203,21 @@ impl ApiSettings {
 
 fn read_source(api: &Table<'_>) -> ApiSource {
     let content = |key| api.attached(key).unwrap_or(Err("the file was not read"));
-    match (api.get::<String>("file"), api.get::<String>("openapi")) {
-        (Some(name), _) => match content("file") {
+    match (api.get::<String>("file"), api.unexpanded().get::<String>("text"), api.get::<String>("openapi")) {
+        (Some(name), _, _) => match content("file") {
             Ok(text) => ApiSource::File { name, text: text.into() },
             Err(why) => ApiSource::Unusable(why.into()),
         },
-        (None, Some(name)) => match content("openapi") {
+        (None, Some(text), _) => {
+            let unescape = |text: String, name: &&str| text.replace(&format!("{{\\{name}"), &format!("{{{name}"));
+            ApiSource::File { name: "api.text".into(), text: PLAN_PLACEHOLDERS.iter().fold(text, unescape) }
+        }
+        (None, None, Some(name)) => match content("openapi") {
             Ok(text) => ApiSource::OpenApi(text.into()),
             Err(_) if name.starts_with('/') => ApiSource::Served(name),
             Err(why) => ApiSource::Unusable(format!("{why}; a path that the application serves begins with `/`")),
         },
-        (None, None) => {
+        (None, None, None) => {
             api.error("openapi", "nothing describes the API", "set `api.openapi` or `api.file`");
             ApiSource::Unusable(String::new())
         }
@@ -225,7 +248,13 @@ const SECTION: Section = Section {
         field("openapi", "text", "none", "an OpenAPI file, or else the path at which the application serves it"),
         field("base_path", "text", "none", "goes in front of the paths of `openapi` that do not begin with it"),
         field("file", "a file", "none", "an [API file](api.md#the-api-file), which replaces `openapi`"),
-        field("learn", "`true` or `false`", "`false`", "first tries the new and the dropped operations of `file`"),
+        field("text", "text", "none", "the text of an API file, as a saved failure has it; `file` replaces it"),
+        field(
+            "learn",
+            "`true` or `false`",
+            "`false`",
+            "first tries the new and the dropped operations of `file`. A search does that unless the plan says `false`",
+        ),
         field("user", "text", "none", "who logs in; without a login, assize signs up where it can"),
         field("password", "text", "none", "that user's password"),
         field("token", "text", "none", "a token or key, in place of a password"),
@@ -237,6 +266,12 @@ const SECTION: Section = Section {
             "a list of lists of names",
             "none",
             "the operations to send at once. Without them and `calls`, the load sends single operations, which must survive the faults",
+        ),
+        field(
+            "restarts",
+            "list of texts",
+            "none",
+            "nodes that are killed once, to see [which writes survive](search.md#killing-the-application). A search fills this in",
         ),
         field("settle", "a duration", "\"10s\"", "how long a wrong state must remain"),
         field("rate", "a rate", "none", "the most requests a second, in place of [the usual limits](api.md#limits)"),

@@ -91,6 +91,7 @@ fn print_failure(failure: &Failure) {
         println!();
     }
     println!("  repeat it: assize run {}", shell_word(&failure.plan));
+    println!("  to keep it as a regression test, commit a copy of that one file");
     if let Some(script) = &failure.script {
         println!("  without assize: python3 {}", shell_word(script));
     }

@@ -12,6 +12,7 @@ mod api;
 mod api_calls;
 mod api_commands;
 mod api_commits;
+mod api_search;
 mod applications;
 mod audit;
 mod audit_proofs;

@@ -6,6 +6,7 @@ use report::Review;
 use runner::folder::Folder;
 use serde::{Deserialize, Serialize};
 
+use crate::checks::restarts::RestartOutcome;
 use crate::checks::serial::Experiment;
 use crate::file::{ApiFile, ApiOperation, LEARNT_FILE, OperationKind};
 use crate::sending::calls::{AimedFault, CallEffect};
@@ -20,6 +21,9 @@ pub struct ApiRecord {
     pub hits: Vec<CallHit>,
     /// The pairs that were tested.
     pub pairs: BTreeSet<Vec<String>>,
+    /// Set if the run had `api.restarts`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart: Option<RestartOutcome>,
     /// For each operation, the faults that have hit one of its calls.
     pub(crate) call_faults: BTreeMap<String, BTreeSet<String>>,
     pub(crate) learnt: Option<LearntCounts>,
@@ -80,6 +84,7 @@ impl ApiRecord {
     /// Adds all but the findings and hits of another run.
     pub fn merge(&mut self, other: &ApiRecord) {
         self.learnt = self.learnt.take().or(other.learnt.clone());
+        self.restart = self.restart.take().or(other.restart.clone());
         self.pairs.extend(other.pairs.iter().cloned());
         for (operation, faults) in &other.call_faults {
             self.call_faults.entry(operation.clone()).or_default().extend(faults.iter().cloned());

@@ -144,13 +144,7 @@ impl AimedFault {
     /// Returns its id once it waits for its call.
     pub async fn start(&self, session: &mut ApiSession, set: SetId) -> Sent<u32> {
         let settings = self.settings(&session.objects.tag(set));
-        let submit = move |context: &mut HookContext<'_>| {
-            let request = context.faults.read(&settings)?;
-            context.faults.submit(request, &[OWNER])
-        };
-        let id = session.in_hook(submit).await??;
-        let status = wait_for(session, id, |state| !state.is_changing()).await?;
-        if status.state == FaultState::Refused { Err(status.record.evidence.join("; ").into()) } else { Ok(id) }
+        inject(session, settings).await
     }
 
     /// As in `[[faults.at]]`.
@@ -174,6 +168,17 @@ impl AimedFault {
         settings["optional"] = true.into();
         settings
     }
+}
+
+/// Returns the id of the fault once it is in force, or waits for its call.
+pub(crate) async fn inject(session: &mut ApiSession, settings: Value) -> Sent<u32> {
+    let submit = move |context: &mut HookContext<'_>| {
+        let request = context.faults.read(&settings)?;
+        context.faults.submit(request, &[OWNER])
+    };
+    let id = session.in_hook(submit).await??;
+    let status = wait_for(session, id, |state| !state.is_changing()).await?;
+    if status.state == FaultState::Refused { Err(status.record.evidence.join("; ").into()) } else { Ok(id) }
 }
 
 /// Waits until the services are ready again, and returns whether the fault has hit its call.

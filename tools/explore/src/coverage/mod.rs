@@ -34,7 +34,7 @@ use crate::coverage::rates::RateCosts;
 use crate::coverage::services::ServiceGraph;
 use crate::coverage::test_places::TestPlaces;
 use crate::coverage::tried_kinds::TriedKinds;
-use crate::kinds::{Kind, Targets};
+use crate::kinds::{KILL, Kind, Targets};
 use crate::running::value_size;
 use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
@@ -188,6 +188,7 @@ impl Coverage {
             Targets::Workers => self.services.with_workers(plan),
             Targets::LookupSource => lookups::sources(plan, &self.services),
             Targets::LookupTarget => lookups::targets(plan, &self.services),
+            _ if *kind == KILL => plan.nodes_to_kill(None),
             Targets::Nodes
             | Targets::AllNodes
             | Targets::Victim

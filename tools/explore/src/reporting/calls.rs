@@ -50,7 +50,8 @@ impl CallSummary {
         let names = RoleNames::from_plan(plan);
         for profile in coverage.calls.targets(plan, &coverage.services) {
             let call = profile.call.clone();
-            if profile.impact == CallImpact::Write && plan.allows(&KILL) && !plan.targets.contains(&call.from) {
+            let is_spared = plan.application_kills.reason.is_none() && !plan.nodes_to_kill(None).contains(&call.from);
+            if profile.impact == CallImpact::Write && plan.allows(&KILL) && is_spared {
                 summary.spared_callers.insert(names.node(&call.from));
             }
             let kinds = kinds_for(profile, plan).into_iter();

@@ -193,6 +193,7 @@ impl ExploreSummary {
             let record = base::thread::lock(&runner.api_record);
             self.api = record.lines();
             self.api.push(format!("tested {} of {} pairs", record.pairs.len(), runner.plan.api_pairs.len()));
+            self.api.extend(runner.plan.application_kills.reason.clone());
             self.api.push(format!("for more operations, edit {}/{}", self.folder, ApiRecord::API_FILE));
         }
     }

@@ -10,13 +10,17 @@ use run::RunError;
 use crate::case::Case;
 use crate::running::{TrialRunner, diagnosis};
 use crate::search::ExploreEvent;
+use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
 
 /// The load is not what this run is for.
 const LOAD_MS: u64 = 1;
+/// With a restart of the application, the load ends after that.
+const MAX_LOAD_MS: u64 = 3_600_000;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Leaves the API file and the record of that run in the folder of the search, unless it has them.
+/// A saved failure brings its API file, and needs no such run.
 pub(crate) fn learn(
     runner: &TrialRunner<'_>,
     folder: &Path,
@@ -26,10 +30,10 @@ pub(crate) fn learn(
     if folder.join(ApiRecord::API_FILE).exists() {
         return Ok(());
     }
-    let mut case = Case { seed, ..Case::default() };
-    case.set_load_ms(LOAD_MS);
-    case.settings
-        .extend([("api.learn", "true"), ("faults.recover", "0s")].map(|(key, value)| (key.into(), value.into())));
+    if let Some(text) = &runner.plan.known_api {
+        return Ok(plan::secret::write_file(&folder.join(ApiRecord::API_FILE), text)?);
+    }
+    let case = learning_case(runner.plan, seed);
     let trial = base::thread::scope(|scope| {
         let run = scope.spawn(|| runner.run(case, 0, &|| false));
         while !run.is_finished() {
@@ -57,6 +61,20 @@ pub(crate) fn learn(
         Some(trial) if !has_learnt => Err(diagnosis::start_error(runner, &trial)),
         Some(_) => Ok(fs::copy(run.join(ApiRecord::API_FILE), folder.join(ApiRecord::API_FILE)).map(drop)?),
     }
+}
+
+fn learning_case(plan: &BasePlan, seed: u64) -> Case {
+    let mut case = Case { seed, ..Case::default() };
+    case.settings.insert("api.learn".into(), "true".into());
+    case.set_recover_ms(0);
+    let restarts = plan.nodes_to_restart();
+    if restarts.is_empty() {
+        case.set_load_ms(LOAD_MS);
+    } else {
+        case.set_load_ms(MAX_LOAD_MS);
+        case.settings.insert("api.restarts".into(), plan::toml_text::list(restarts));
+    }
+    case
 }
 
 /// What the earlier parts of the search have recorded.

@@ -46,6 +46,8 @@ It skips hooks, mail and bulk writes, but that is a guess from their names. Use 
 pub struct Exploration<'a> {
     /// The plan. Its seed is that of the first run.
     pub source: PlanSource<'a>,
+    /// Whether assize has drafted that plan, so that its `system.services` is no choice of the user.
+    pub is_draft: bool,
     /// Where the folder of a new search is created.
     pub runs: PathBuf,
     /// The folder of an earlier search, to continue it.
@@ -113,6 +115,7 @@ impl<'a> Exploration<'a> {
         let minutes = |count: u64| Duration::from_secs(60 * count);
         Exploration {
             source,
+            is_draft: false,
             runs,
             resume: None,
             time: minutes(10),
@@ -133,7 +136,8 @@ impl<'a> Exploration<'a> {
     /// If the plan is wrong, or does not run even without faults.
     pub fn run(&self, stop: &Stop, emit: &mut dyn FnMut(ExploreEvent<'_>)) -> Result<ExploreSummary, RunError> {
         let memo = SearchMemo::begin()?;
-        let plan = BasePlan::read(&self.source, self.real_time)?;
+        let read = if self.is_draft { BasePlan::read_draft } else { BasePlan::read };
+        let plan = read(&self.source, self.real_time)?;
         let folder = self.open_folder(&plan)?;
         let log = state::lock_trials(&folder)?;
         // Parallel real-time runs would disturb each other.
@@ -204,12 +208,7 @@ impl<'a> Exploration<'a> {
             emit(event);
         })?;
         let file = std::path::absolute(folder.join(ApiRecord::API_FILE))?;
-        let learnt = [
-            ("api.file".into(), plan::toml_text::string(&file.to_string_lossy())),
-            ("api.learn".into(), "false".into()),
-        ];
-        let set = Vec::from_iter(self.source.set.iter().filter(|(key, _)| key != "api.openapi").cloned().chain(learnt));
-        BasePlan::read(&PlanSource { set: &set, ..self.source.clone() }, self.real_time)
+        runner.plan.with_learnt_api(&file, &lock(&runner.api_record))
     }
 
     fn open_folder(&self, plan: &BasePlan) -> Result<PathBuf, RunError> {

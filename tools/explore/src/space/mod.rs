@@ -1,13 +1,16 @@
 //! What the plan allows.
 //!
 //! - `read`: makes a [`BasePlan`], with its `failure_model` and what may change in its `load`.
+//! - `learnt`: the same once its API is known, and whether its `application` is killed.
 //! - `render`: the plain plan of a case, with its `thin_load`.
 //! - `restarts`: the upgrades of its schedule.
 //! - `saved`: the case of a plan that is a saved failure.
 //! - `role_names`: what people call its nodes.
 //! - `stored`: whether a stored search had the same plan.
 
+mod application;
 mod failure_model;
+mod learnt;
 mod load;
 mod read;
 mod render;
@@ -26,12 +29,13 @@ use virtual_backend::versions;
 
 use crate::case::{Case, DrawnFault};
 use crate::kinds::{HOLD, Kind};
+use crate::space::application::ApplicationKills;
 use crate::space::load::WorkloadFreedom;
 use crate::space::restarts::PlannedRestarts;
 use crate::test_hold::TestHold;
 
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 11] = [
+const REPLACED_SETTINGS: [&str; 12] = [
     "faults.at",
     "faults.random",
     "faults.only",
@@ -40,6 +44,7 @@ const REPLACED_SETTINGS: [&str; 11] = [
     "check.stop",
     "api.pairs",
     "api.calls",
+    "api.restarts",
     versions::SETTING,
     TestHold::SETTING,
     TestHold::STACKS_SETTING,
@@ -59,6 +64,9 @@ pub(crate) struct BasePlan {
     pub has_api: bool,
     pub api_pairs: Vec<api_workload::RequestPair>,
     pub api_writes: Vec<String>,
+    /// The text of its API file, if the plan says that nothing is to be learnt.
+    pub known_api: Option<String>,
+    pub application_kills: ApplicationKills,
     /// Whether the system runs already.
     pub is_attached: bool,
     /// About settings that are probably unintended.
@@ -81,6 +89,12 @@ pub(crate) struct BasePlan {
     pub roles: BTreeMap<String, String>,
     /// The nodes that faults may hit.
     pub targets: Vec<String>,
+    /// Whether they come from `explore.nodes`.
+    has_listed_nodes: bool,
+    /// Whether the user has said in any way which nodes those are, or what they should survive.
+    has_chosen_targets: bool,
+    /// The nodes that serve the clients.
+    endpoints: Vec<String>,
     /// If set, faults do not overlap.
     pub min_gap_ms: Option<u64>,
     pub has_leader: bool,

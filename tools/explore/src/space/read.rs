@@ -22,13 +22,25 @@ use crate::space::restarts::PlannedRestarts;
 const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl BasePlan {
-    /// Reads the plan. Unless `real_time`, it runs in virtual time whatever testbed it names.
+    /// Reads a plan that assize has drafted, so that only overrides can choose its targets.
+    pub(crate) fn read_draft(source: &PlanSource<'_>, real_time: bool) -> Result<BasePlan, RunError> {
+        let mut plan = BasePlan::read(source, real_time)?;
+        let sets_services = source.set.iter().any(|(key, _)| key.trim() == "system.services");
+        plan.has_chosen_targets = plan.has_listed_nodes || sets_services;
+        Ok(plan)
+    }
+
+    /// Reads the plan. Unless `real_time`, it runs in virtual time whatever testbed it names. The API of
+    /// a running server is always tested in real time.
     pub(crate) fn read(source: &PlanSource<'_>, real_time: bool) -> Result<BasePlan, RunError> {
         let mut set = source.set.to_vec();
         if !real_time {
             set.push(("testbed".into(), virtual_backend::NAME.into()));
         }
         let (mut plan, written) = read_without_schedule(&PlanSource { set: &set, seed: None, ..source.clone() })?;
+        if !real_time && is_attached(&plan) && plan.extensions.get::<ApiSettings>().is_some() {
+            return BasePlan::read(source, true);
+        }
         let space: SearchSpace = plan.extensions.take().unwrap_or_default();
         if !real_time && let Some(reason) = &space.needs_real_time {
             return Err(RunError::Unavailable(format!(
@@ -39,7 +51,8 @@ impl BasePlan {
         }
         let _names = plan.system.use_node_names();
         let mut base = BasePlan::from_plan(&PlanSource { set: &set, ..source.clone() }, &plan, &space, &written)?;
-        base.saved_case = saved::read(&written).filter(|case| base.is_traced && base.render(case).is_ok());
+        let can_run = |case: &Case| (base.is_traced || !case.pairs().is_empty()) && base.render(case).is_ok();
+        base.saved_case = saved::read(&written).filter(can_run);
         if base.saved_case.is_none() && written.has(virtual_backend::versions::SETTING) {
             base.warnings
                 .push("the saved faults do not fit these settings, so the search does not start from them".into());
@@ -72,6 +85,7 @@ impl BasePlan {
             ..BasePlan::default()
         };
         base.read_nodes(plan, space);
+        base.has_chosen_targets = base.has_listed_nodes || space.faults.is_some() || written.has("system.services");
         base.read_faults(plan, space, written);
         base.read_testbed(plan, &root);
         base.read_load(plan, &root);
@@ -80,6 +94,7 @@ impl BasePlan {
             base.has_api = true;
             base.api_pairs = api.ranked_pairs().map_err(RunError::Unavailable)?;
             base.api_writes = api.ranked_writes();
+            base.known_api = api.file_text().filter(|_| saved::forbids_learning(&root)).map(String::from);
         }
         Ok(base)
     }
@@ -92,8 +107,10 @@ impl BasePlan {
         self.node_count = plan.system.nodes() - spared.len();
         self.node_names = NodeId::all(plan.system.nodes()).map(|node| node.to_string()).collect();
         self.applications = spared.iter().map(NodeId::to_string).collect();
+        self.endpoints = NodeId::all(plan.system.info().serving_nodes()).map(|node| node.to_string()).collect();
         self.load_targets = load_targets(plan);
         self.targets = targets.iter().map(NodeId::to_string).collect();
+        self.has_listed_nodes = space.nodes.is_some();
         self.has_leader = plan.system.info().reports_leader;
         self.actions = actions_by_node(plan, &targets);
         self.test_services = plan.test_services().into_iter().map(String::from).collect();
@@ -111,7 +128,7 @@ impl BasePlan {
     }
 
     fn read_testbed(&mut self, plan: &RunPlan, root: &Table<'_>) {
-        self.is_attached = matches!(plan.system.info().launch, sut::Launch::Attached(_));
+        self.is_attached = is_attached(plan);
         self.has_containers = plan.system.transport() == sut::Transport::Containers;
         self.may_share_data = root.section("system").get::<String>("start").is_some_and(|it| !it.contains("{dir}"));
         self.is_for_command = self.is_traced && root.section("virtual").get("tests_inherit") == Some(true);
@@ -155,6 +172,10 @@ impl BasePlan {
         }
         Ok(())
     }
+}
+
+fn is_attached(plan: &RunPlan) -> bool {
+    matches!(plan.system.info().launch, sut::Launch::Attached(_))
 }
 
 fn budget_factor(plan: &RunPlan, root: &Table<'_>) -> u64 {

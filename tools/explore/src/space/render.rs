@@ -3,6 +3,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use api_workload::ApiSettings;
+use plan::toml_text::{multiline_string, string};
 use plan::{Diagnostics, Document, EffectivePlan, FromValue};
 use run::{PlanSource, REGISTRY, RunPlan};
 use virtual_backend::versions::{self, RunVersions};
@@ -24,6 +26,7 @@ impl BasePlan {
 
     /// The plan of a case as a regression test. It has no defaults and no paths of this machine, and
     /// it cannot pass without the faults that had an effect. It keeps `[explore]`, for a search around it.
+    /// It contains its API file, so it needs nothing from the folder of the search.
     pub(crate) fn render_for_saving(&self, case: &Case, found_with: &RunVersions) -> Result<String, Diagnostics> {
         let mut case = Case { records_functions: false, ..case.clone() };
         for idle in case.faults.iter_mut().filter(|fault| fault.began_ms.is_none()) {
@@ -42,7 +45,10 @@ impl BasePlan {
         if self.is_traced && !found_with.is_empty() {
             document.set(versions::SETTING, &found_with.literal())?;
         }
-        Ok(document.effective())
+        match plan.extensions.get::<ApiSettings>().and_then(ApiSettings::embedded_file) {
+            Some(api) => with_api_text(document, &api),
+            None => Ok(document.effective()),
+        }
     }
 
     /// Reads the plan of a case. `finish` gets its settings before any default is added.
@@ -83,6 +89,14 @@ impl BasePlan {
         let source = PlanSource { name: &self.file, text: &self.text, set: &self.set, seed: Some(case.seed) };
         REGISTRY.read_plan_with(&source, &edit, &[])
     }
+}
+
+/// The text of a plan that has this API in place of the files that describe it.
+fn with_api_text(mut document: Document, api: &str) -> Result<String, Diagnostics> {
+    ["api.file", "api.openapi", "api.text"].iter().for_each(|setting| document.remove(setting));
+    document.set("api.text", &string(api))?;
+    // A document writes each value on one line.
+    Ok(document.effective().replacen(&string(api), &multiline_string(api), 1))
 }
 
 /// Variables are texts, also if they look like numbers.

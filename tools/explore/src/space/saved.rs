@@ -29,13 +29,15 @@ const OWN_KEYS: [&str; 12] = [
 
 /// `None` unless a search has saved these settings.
 pub(super) fn read(settings: &EffectivePlan) -> Option<Case> {
-    if !settings.has(versions::SETTING) {
+    let document = settings.document();
+    let root = document.root();
+    // A search in real time stores no versions.
+    let is_saved_pair = settings.has("api.pairs") && (settings.has("api.text") || forbids_learning(&root));
+    if !settings.has(versions::SETTING) && !is_saved_pair {
         return None;
     }
     let mut literals = settings.values();
     literals.extend(settings.texts().into_iter().map(|(path, text)| (path, text.literal())));
-    let document = settings.document();
-    let root = document.root();
     let entries = root.section("faults").tables("at");
     let mut case = Case {
         seed: root.get("seed")?,
@@ -50,8 +52,19 @@ pub(super) fn read(settings: &EffectivePlan) -> Option<Case> {
         case.set_recover_ms(millis(recover));
     }
     add_api_operations(&mut case, &root.section("api"));
+    // The other runs of the search get a shorter load.
+    if case.names_operations()
+        && let Some(load) = root.section("phases").get("load")
+    {
+        case.set_load_ms(millis(load));
+    }
     case.sort_faults();
     Some(case)
+}
+
+/// Each saved failure of the workload `api` does.
+pub(super) fn forbids_learning(root: &Table<'_>) -> bool {
+    root.section("api").get("learn") == Some(false)
 }
 
 fn add_api_operations(case: &mut Case, api: &Table<'_>) {

@@ -20,6 +20,8 @@ pub(super) const AROUND: StrategyKind = StrategyKind {
 };
 
 const MAX_CASES: u64 = 32;
+/// Fewer for the operations of an API, because one run tries many of their timings and calls.
+const MAX_CASES_OF_OPERATIONS: u64 = 4;
 /// With another seed, each of the first so many events may start a fault.
 const MAX_NTH: u64 = 3;
 
@@ -34,8 +36,7 @@ impl Strategy for Around {
         let case = match self.draws {
             0 => Some(saved.clone()),
             MAX_CASES.. => return None,
-            // One such run tries all their timings and calls.
-            _ if saved.names_operations() => return None,
+            draws if saved.names_operations() => return with_other_timings(saved, context, draws),
             draws if draws % 2 == 1 => aimed_at_neighbour(saved, context, rng),
             draws if draws % 4 == 2 => moved_to_neighbour(saved, context, rng),
             _ => None,
@@ -46,6 +47,14 @@ impl Strategy for Around {
     fn count_draw(&mut self, _case: &Case) {
         self.draws += 1;
     }
+}
+
+/// The saved pair or operation with another seed, unless it has failed again.
+fn with_other_timings(saved: &Case, context: &DrawContext<'_>, draws: u64) -> Option<Case> {
+    let coverage = &context.coverage;
+    let has_failed = saved.pairs().iter().any(|pair| coverage.failed_pairs.contains(pair))
+        || saved.broken_operations().iter().any(|name| coverage.failed_writes.contains(name));
+    (draws < MAX_CASES_OF_OPERATIONS && !has_failed).then(|| Case { seed: context.seed, ..saved.clone() })
 }
 
 /// Repeats a run that has reached a neighbour, so the fault there is sure to begin.
@@ -125,6 +134,7 @@ fn distance(saved: &Failpoint, point: &Failpoint) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::coverage::Coverage;
     use crate::testing::{DrySearch, WITNESS_SEED, cluster, run_with_rename};
 
     const SCHEDULE: &str = "
@@ -136,6 +146,28 @@ mod tests {
 
     fn cases(plan: &str) -> Vec<Case> {
         DrySearch::new(cluster(plan)).after(run_with_rename(Some(5_000))).cases(&AROUND)
+    }
+
+    #[test]
+    fn a_saved_pair_comes_with_other_seeds_until_it_fails_again() {
+        let plan = || {
+            let mut plan = cluster("");
+            let mut saved = Case { seed: 4242, ..Case::default() };
+            saved.set_pairs(&[vec!["like".into(), "hide".into()]]);
+            plan.saved_case = Some(saved);
+            plan
+        };
+        let saved = plan().saved_case.unwrap();
+        let mut coverage = Coverage::default();
+        let draw = |coverage: &mut Coverage, draws| {
+            let mut context = DrawContext { plan: &plan(), coverage, seed: 7, rounds: 1, is_resumed: false };
+            Around { draws }.draw(&mut context, &mut base::Seed(1).rng())
+        };
+        assert_eq!(draw(&mut coverage, 0), Some(saved.clone()));
+        assert_eq!(draw(&mut coverage, 1), Some(Case { seed: 7, ..saved.clone() }));
+        assert_eq!(draw(&mut coverage, MAX_CASES_OF_OPERATIONS), None);
+        coverage.failed_pairs.extend(saved.pairs());
+        assert_eq!(draw(&mut coverage, 1), None);
     }
 
     #[test]

@@ -89,7 +89,7 @@ pub(crate) fn kinds_for(profile: &CallProfile, plan: &BasePlan) -> Vec<(Kind, u3
         CallImpact::TransactionWrite => vec![(&RESET, 6), (&DELAY, 6)],
         CallImpact::Read => vec![(&RESET, 8), (&DELAY, 9)],
     };
-    let may_kill = plan.targets.contains(&profile.call.from);
+    let may_kill = plan.nodes_to_kill(None).contains(&profile.call.from);
     kinds.retain(|(kind, _)| plan.allows(kind) && (may_kill || !kind.is_crash()));
     kinds
 }

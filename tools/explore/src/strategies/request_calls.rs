@@ -7,8 +7,10 @@ use serde_json::Value;
 
 use crate::case::Case;
 use crate::coverage::Novelty;
+use crate::coverage::services::Link;
 use crate::drawing::DrawContext;
 use crate::drawing::settings::{SettingsPolicy, Variation};
+use crate::kinds::KILL;
 use crate::space::BasePlan;
 use crate::strategies::{Strategy, StrategyKind, Weights};
 
@@ -41,25 +43,24 @@ impl Strategy for RequestCalls {
         let services = &context.coverage.services;
         let mut links = services.links_to_break(plan);
         links.retain(|link| services.links.contains(link));
-        let may_kill_caller = links.iter().any(|(from, _)| plan.targets.contains(from));
-        let turns = allowed_turns(plan, may_kill_caller);
-        if links.is_empty() || turns.is_empty() {
+        if links.is_empty() {
             return None;
         }
         let tries = |name: &String| self.tries.get(name).copied().unwrap_or(0);
         let mut open = Vec::from_iter(plan.api_writes.iter().enumerate());
         open.retain(|(_, name)| !context.coverage.failed_writes.contains(*name));
         open.sort_by_key(|(index, name)| index + tries(name) * RETRY_DISTANCE);
-        let turn = tries(open.first()?.1) % turns.len();
-        let of_turn = open.into_iter().map(|(_, name)| name).filter(|name| tries(name) % turns.len() == turn);
-        let chosen = Vec::from_iter(of_turn.take(OPERATIONS_PER_BOOT).cloned());
+        let mut turns = open.into_iter().filter_map(|(_, name)| Some((name, turn(plan, &links, name, tries(name))?)));
+        let (first, turn) = turns.next()?;
+        let others = turns.filter(|(_, other)| *other == turn).map(|(name, _)| name);
+        let chosen = Vec::from_iter([first].into_iter().chain(others).take(OPERATIONS_PER_BOOT).cloned());
 
         let mut case = context.complete(Case::default(), SETTINGS, rng);
         case.takes_shortcuts = false;
         case.set_load_ms(MAX_LOAD_MS);
         case.set_broken_operations(&chosen);
-        case.settings.insert("api.calls.faults".into(), Value::from(turns[turn].clone()).to_string());
-        case.settings.insert("api.calls.nodes".into(), Value::from(plan.targets.clone()).to_string());
+        case.settings.insert("api.calls.faults".into(), Value::from(turn.kinds).to_string());
+        case.settings.insert("api.calls.nodes".into(), Value::from(turn.nodes).to_string());
         Some(case)
     }
 
@@ -72,9 +73,22 @@ impl Strategy for RequestCalls {
     }
 }
 
-fn allowed_turns(plan: &BasePlan, may_kill_caller: bool) -> Vec<Vec<&'static str>> {
+/// The faults that the calls of an operation get in one run.
+#[derive(PartialEq)]
+struct Turn {
+    kinds: Vec<&'static str>,
+    nodes: Vec<String>,
+}
+
+/// `None` if the failure model has no fault for its calls.
+fn turn(plan: &BasePlan, links: &[Link], operation: &str, tries: usize) -> Option<Turn> {
+    let nodes_to_kill = plan.nodes_to_kill(Some(operation));
+    let may_kill_caller = links.iter().any(|(from, _)| nodes_to_kill.contains(from));
     let is_allowed =
         |name: &&str| plan.kinds.iter().any(|kind| kind.name == *name && (may_kill_caller || !kind.is_crash()));
-    let turns = TURNS.iter().map(|kinds| Vec::from_iter(kinds.iter().copied().filter(is_allowed)));
-    turns.filter(|kinds| !kinds.is_empty()).collect()
+    let mut turns = Vec::from_iter(TURNS.map(|kinds| Vec::from_iter(kinds.iter().copied().filter(is_allowed))));
+    turns.retain(|kinds| !kinds.is_empty());
+    let kinds = turns.swap_remove(tries.checked_rem(turns.len())?);
+    let nodes = if kinds.contains(&KILL.name) { nodes_to_kill } else { plan.targets.clone() };
+    Some(Turn { kinds, nodes })
 }
