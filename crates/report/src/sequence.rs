@@ -54,6 +54,9 @@ pub struct SequenceRow {
     pub fault: String,
     /// Whether the arrow never arrived.
     pub is_lost: bool,
+    /// Whether it is a delayed write, the read before that, or a write that came between the two.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_race: bool,
 }
 
 base::named_enum! {

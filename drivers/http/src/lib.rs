@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod compat;
+pub mod cookies;
 mod driver;
 pub mod events;
 pub mod http;

@@ -39,17 +39,16 @@ use crate::events::{EventRules, Events};
 use crate::http::{self, Response};
 use crate::http_client::Exchange;
 
-mod cookies;
 mod extract;
 mod page;
 mod patterns;
-mod redact;
+pub(crate) mod redact;
 pub(crate) mod redirect;
 mod stream;
 #[cfg(test)]
 mod tests;
 
-use cookies::CookieJar;
+use crate::cookies::CookieJar;
 use extract::{StepResponse, Taken};
 use page::ResponseBody;
 use redact::Redactor;

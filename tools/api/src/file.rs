@@ -7,7 +7,10 @@ mod read;
 pub(crate) mod template;
 mod write;
 
-use template::{RequestTemplate, field_at, placeholders};
+use template::{ETAG, RequestTemplate, field_at, placeholders};
+
+use crate::judging::answers::SuccessField;
+use crate::settings::PLAN_PLACEHOLDERS;
 
 /// Its name in the folder of a run that has learnt it.
 pub(crate) const LEARNT_FILE: &str = "api.toml";
@@ -17,6 +20,8 @@ pub(crate) struct ApiFile {
     /// How many writes the OpenAPI file has; 0 without one.
     pub writes: u64,
     pub login: LoginMethod,
+    /// The field that tells a success from a refusal, if both have the status 200.
+    pub success: Option<SuccessField>,
     /// Invariant: a resource comes after those that its `create` names.
     pub resources: Vec<ApiResource>,
     pub operations: Vec<ApiOperation>,
@@ -52,6 +57,10 @@ pub(crate) struct ApiResource {
     pub recreate: Option<RequestTemplate>,
     /// Further reads that belong to its state.
     pub reads: Vec<RequestTemplate>,
+    /// The outline of the response to `read` for an object that does not exist; empty if it is not known.
+    pub missing: String,
+    /// The resource of which this is a second object. It then has no operations of its own.
+    pub copy_of: Option<String>,
     /// The fields that are never compared.
     pub masks: Vec<String>,
     /// Why it did not work.
@@ -75,7 +84,8 @@ pub(crate) struct ApiOperation {
     pub dropped: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum OperationKind {
     Create,
     /// A write to the object's own path.
@@ -92,7 +102,47 @@ impl ApiFile {
     }
 
     pub fn usable_resources(&self) -> impl Iterator<Item = &ApiResource> {
-        self.resources.iter().filter(|resource| resource.dropped.is_none())
+        self.resources.iter().filter(|resource| resource.dropped.is_none() && resource.copy_of.is_none())
+    }
+
+    /// This name, with a number if a resource has it.
+    pub fn unused_name(&self, name: &str) -> String {
+        let mut names = [name.to_string()].into_iter().chain((2..).map(|number| format!("{name}{number}")));
+        names.find(|name| self.is_free_name(name)).expect("there are enough numbers")
+    }
+
+    /// A plan would take `{secret.id}` for its own placeholder.
+    pub fn is_free_name(&self, name: &str) -> bool {
+        self.resource(name).is_none() && !PLAN_PLACEHOLDERS.contains(&format!("{name}.").as_str())
+    }
+
+    pub fn copy_of(&self, name: &str) -> Option<&ApiResource> {
+        self.resources.iter().find(|resource| resource.copy_of.as_deref() == Some(name))
+    }
+
+    /// For the second object of a resource, that resource; else the name itself.
+    pub fn original_name<'a>(&'a self, name: &'a str) -> &'a str {
+        self.resource(name).and_then(|resource| resource.copy_of.as_deref()).unwrap_or(name)
+    }
+
+    /// Leaves out the second objects that no request names.
+    pub fn remove_unused_copies(&mut self) {
+        let requests = self.resources.iter().map(|it| &it.create).chain(self.operations.iter().map(|it| &it.request));
+        let named = Vec::from_iter(requests.flat_map(|request| self.needs(request)).map(|it| it.name.clone()));
+        self.resources.retain(|resource| resource.copy_of.is_none() || named.contains(&resource.name));
+    }
+
+    /// Whether it sends back what it has read of its object, beside the key: an `ETag`, or a field that
+    /// may be a version.
+    pub fn is_conditional(&self, operation: &ApiOperation) -> bool {
+        let key = self.resource(&operation.resource).and_then(ApiResource::key_field);
+        let is_read_value = |name: &str| {
+            let field = name.split_once('.').filter(|(resource, _)| *resource == operation.resource);
+            field.is_some_and(|(_, field)| Some(field) != key && !openapi::is_id(field))
+        };
+        let in_path = Vec::from_iter(placeholders(operation.request.bare_path()));
+        let mut outside_path = operation.request.placeholders().filter(|name| !in_path.contains(name));
+        operation.request.has(ETAG) || (!self.is_rename(operation) && outside_path.any(is_read_value))
     }
 
     /// Those that each resource has, then the listed ones.
@@ -131,6 +181,25 @@ impl ApiFile {
 }
 
 impl ApiResource {
+    /// Whether each object is a new user's own profile, which exists once that user has signed up.
+    pub fn is_profile(&self) -> bool {
+        placeholders(&self.create.user).next().is_some()
+    }
+
+    /// A second object of this resource, under another name.
+    pub fn copy(&self, name: String) -> ApiResource {
+        let rename = |request: &RequestTemplate| request.with_swapped_resources(&self.name, &name);
+        ApiResource {
+            read: self.read.as_ref().map(rename),
+            delete: self.delete.as_ref().map(rename),
+            recreate: None,
+            reads: self.reads.iter().map(rename).collect(),
+            copy_of: Some(self.name.clone()),
+            name,
+            ..self.clone()
+        }
+    }
+
     /// A request to the path of one object.
     pub fn item(&self) -> Option<&RequestTemplate> {
         self.read.as_ref().or(self.delete.as_ref())
@@ -177,7 +246,7 @@ impl ApiResource {
     /// `create NAME`, `delete NAME`, `read NAME` and `list NAME`.
     fn operations(&self) -> impl Iterator<Item = ApiOperation> {
         let requests = [
-            ("create", OperationKind::Create, Some(&self.create)),
+            ("create", OperationKind::Create, Some(&self.create).filter(|_| !self.is_profile())),
             ("delete", OperationKind::Delete, self.delete.as_ref()),
             ("read", OperationKind::Read, self.read.as_ref()),
             ("list", OperationKind::Read, self.list.as_ref()),

@@ -1,31 +1,38 @@
 //! The workload `api`: tests an HTTP API without expected values. The application is its own model:
 //! what requests leave at once or under faults must be what they leave in turn, on other fresh objects.
 //!
-//! - `settings`: the section `[api]`. `script`: what a run does in each of its stages.
-//! - `trial`: what `assize try` reports.
-//! - `learning` tries the requests of an OpenAPI file, and keeps those that work in an API `file`.
-//! - `pairs`: which operations of that file to send at once, the likeliest bugs first.
-//! - `sending`: fresh objects, logins, and the way of a request to the load engine.
-//! - `checks`: reads states, and compares them.
-//! - `output`: explanations, scripts that show a bug without assize, and the record of a run.
+//! The data goes one way, and each step has its folder:
+//!
+//! 1. *Sources* describe requests: an OpenAPI file, or an API `file`.
+//! 2. `proposing` derives operations and their links from a source. It sends nothing.
+//! 3. `confirming` tries them, and keeps those that work in the API file.
+//! 4. `observing` sends them at once or with faults, and reads what they have left.
+//! 5. `judging` decides on these observations. It sends nothing.
+//! 6. `output` explains the counterexample, and stores its observations and the record of the run.
+//!
+//! `settings` is the section `[api]`, and `script` says what a run does in each of its stages, with the
+//! parts in its `session`. `sending` is the way of a request to the load engine.
+//! `trial` is what `assize try` reports.
 //!
 //! The script is `async` only so that it reads from top to bottom. There is no runtime: the load
 //! engine polls it with the run's clock, so in virtual time it repeats from the seed.
 
 #![forbid(unsafe_code)]
 
-mod checks;
+mod confirming;
 mod file;
-mod learning;
+mod judging;
+mod observing;
 mod output;
-mod pairs;
+mod proposing;
 mod script;
 mod sending;
+mod session;
 mod settings;
 mod trial;
 
-pub use checks::restarts::RestartOutcome;
+pub use observing::restarts::RestartOutcome;
 pub use output::record::{ApiFinding, ApiRecord, CallHit};
-pub use pairs::RequestPair;
+pub use proposing::pairs::RequestPair;
 pub use sending::driver::DRIVER;
 pub use settings::{ApiSettings, EXTENSION};

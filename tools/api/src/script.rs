@@ -2,14 +2,14 @@
 
 use runner::{ScriptInput, ScriptStage, WorkloadScript};
 
-use crate::checks::durability::{self, Acknowledged};
-use crate::checks::{atomicity, lists, races, restarts};
 use crate::file::{ApiFile, ApiOperation, LEARNT_FILE};
+use crate::observing::durability::{self, Acknowledged};
+use crate::observing::{atomicity, experiment, lists, races, restarts};
 use crate::sending::channel::{Abort, RequestChannel, Sent};
 use crate::sending::generator::ApiGenerator;
-use crate::sending::session::ApiSession;
+use crate::session::ApiSession;
 use crate::settings::{ApiSettings, ApiSource};
-use crate::{learning, trial};
+use crate::{confirming, trial};
 
 /// Those of `api.pairs` and `api.calls`.
 #[derive(Default)]
@@ -47,10 +47,10 @@ async fn run(mut session: ApiSession) {
     }
     // After the last fault, the application must still work.
     let last_hit = named.with_call_faults.iter().rfind(|it| session.record.call_faults.contains_key(&it.name));
-    acknowledged.extend(last_hit.map(|operation| Acknowledged::new(session, operation)));
+    acknowledged.extend(last_hit.map(|operation| Acknowledged::new(&session.api, operation)));
     session.enter(ScriptStage::Check).await;
     durability::check(session, &acknowledged).await;
-    session.flush_results().await;
+    session.client.flush_results().await;
     session.enter(ScriptStage::CleanUp).await;
     session.remove_objects().await;
     session.save_record();
@@ -60,20 +60,24 @@ async fn run(mut session: ApiSession) {
 async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
     match session.settings.source.clone() {
         ApiSource::Unusable(why) => return Err(why.into()),
-        ApiSource::OpenApi(text) => learning::from_openapi(session, &text).await?,
+        ApiSource::OpenApi(text) => confirming::from_openapi(session, &text).await?,
         ApiSource::Served(path) => {
-            let text = learning::fetch_openapi(session, &path).await?;
-            learning::from_openapi(session, &text).await?;
+            let text = confirming::fetch_openapi(&mut session.client, &path).await?;
+            confirming::from_openapi(session, &text).await?;
         }
         ApiSource::File { name, text } => {
             session.api = ApiFile::parse(&name, &text)?;
+            session.client.login = session.api.login.clone();
+            session.client.success = session.api.success.clone();
             // A fault may have hit the start. The first request then logs in.
-            let logged_in = session.log_in("").await;
-            if session.settings.learns || (400..500).contains(&session.last_status) {
+            let logged_in = session.client.log_in("").await;
+            if session.settings.learns || (400..500).contains(&session.client.last_status) {
                 logged_in?;
             }
             if session.settings.learns {
-                learning::from_file(session).await?;
+                confirming::from_file(session).await?;
+            } else {
+                confirming::answers::learn_if_unknown(session).await?;
             }
         }
     }
@@ -82,7 +86,7 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
         session.record.add_learnt(&session.api);
     }
     if session.api.usable_resources().next().is_none() {
-        return Err(learning::why_nothing_works(session).into());
+        return Err(confirming::why_nothing_works(session).into());
     }
     let find = |name: &String| session.api.operation(name).ok_or(format!("the API has no operation `{name}`"));
     let find_pair = |names: &Vec<String>| match names.len() {
@@ -106,7 +110,10 @@ async fn test_calls(session: &mut ApiSession, operation: &ApiOperation) {
     }
     match atomicity::test(session, operation).await {
         Ok(()) => session.record.add_tested(std::slice::from_ref(operation)),
-        Err(Abort::Failed(why)) => session.note(format!("the calls of `{}` were not all tried: {why}", operation.name)),
+        Err(Abort::Failed(why)) => {
+            session.record.note(format!("the calls of `{}` were not all tried: {why}", operation.name));
+            require_successes(session, std::slice::from_ref(operation)).await;
+        }
         Err(Abort::StageOver) => return,
     }
     session.remove_objects().await;
@@ -127,9 +134,22 @@ async fn test_pair(session: &mut ApiSession, pair: &[ApiOperation]) {
             session.record.add_tested(pair);
             session.record.pairs.insert(names);
         }
-        Err(Abort::Failed(why)) => session.note(format!("`{}` was not tested: {why}", names.join("` beside `"))),
+        Err(Abort::Failed(why)) => {
+            session.record.note(format!("`{}` was not tested: {why}", names.join("` beside `")));
+            require_successes(session, pair).await;
+        }
         Err(Abort::StageOver) => return,
     }
     session.remove_objects().await;
     session.save_record();
+}
+
+/// A run cannot pass with an operation that does not even work alone.
+async fn require_successes(session: &mut ApiSession, operations: &[ApiOperation]) {
+    for operation in operations {
+        if !session.record.has_tried_alone(operation) {
+            // A failure is recorded.
+            let _ = experiment::require_success(session, operation).await;
+        }
+    }
 }

@@ -9,7 +9,8 @@ use runner::{Extension, ExtensionInput, TextKind};
 use sut::Launch;
 
 use crate::file::ApiFile;
-use crate::pairs::{self, RequestPair};
+use crate::proposing::pairs::{self, RequestPair};
+use crate::proposing::safety::SafetyLevel;
 use crate::sending::calls::CallEffect;
 use crate::sending::hook::ScriptHook;
 use crate::{output, script};
@@ -17,12 +18,15 @@ use crate::{output, script};
 /// The name of the section, the workload and the driver.
 pub(crate) const NAME: &str = "api";
 
+/// The nodes of these have no route out.
+const ISOLATED_TESTBEDS: [&str; 2] = ["virtual", "namespaces"];
+
 const UNCONFIRMED: &str = "the server is not on loopback, and this test writes to it; if you may do that, confirm it with \
                            `--set api.allow_remote=true`";
 
 /// A plan fills in placeholders like `{secret.NAME}`, but in an API file they name a resource. So
 /// `api.text` has them as `{\secret.NAME}`.
-const PLAN_PLACEHOLDERS: [&str; 4] = ["env.", "secret.", "init.", "tls."];
+pub(crate) const PLAN_PLACEHOLDERS: [&str; 4] = ["env.", "secret.", "init.", "tls."];
 
 /// The registry entry.
 pub const EXTENSION: Extension = {
@@ -65,7 +69,10 @@ pub struct ApiSettings {
     pub(crate) settle: Duration,
     /// Requests a second.
     pub(crate) rate: Option<f64>,
-    /// Whether the server runs already, and not on loopback.
+    pub(crate) safety: SafetyLevel,
+    /// Whether the server runs already, and so outlives the run.
+    pub(crate) is_attached: bool,
+    /// Whether it runs already, and not on loopback.
     pub(crate) is_remote: bool,
     /// Whether the system has several nodes, which may call each other.
     has_services: bool,
@@ -147,7 +154,12 @@ impl ApiSettings {
         if !api.get("allow_remote").unwrap_or(false) && is_remote {
             source = ApiSource::Unusable(UNCONFIRMED.into());
         }
+        let is_attached = matches!(input.system?.info().launch, Launch::Attached(_));
+        let is_isolated =
+            input.root.get::<String>("testbed").is_some_and(|it| ISOLATED_TESTBEDS.contains(&it.as_str()));
         Some(ApiSettings {
+            safety: if is_isolated && !is_attached { SafetyLevel::Disposable } else { SafetyLevel::Shared },
+            is_attached,
             learns: api.get("learn").unwrap_or(false) || !matches!(source, ApiSource::File { .. }),
             source,
             base_path: api.get("base_path").unwrap_or_default(),

@@ -2,10 +2,10 @@
 
 use runner::ScriptOutcome;
 
+use crate::confirming::{NO_CHANGE, try_variants};
 use crate::file::{ApiFile, ApiOperation, OperationKind};
-use crate::learning::{NO_CHANGE, try_variants};
 use crate::sending::channel::Sent;
-use crate::sending::session::ApiSession;
+use crate::session::ApiSession;
 use crate::settings::ApiSource;
 
 /// The name of an operation, and why it does not work.

@@ -11,6 +11,7 @@ use crate::schema::Schema;
 const MAX_DEPTH: usize = 4;
 const MAX_FIELDS: usize = 300;
 const MAX_CHOICES: usize = 4;
+const BOUNDS: [&str; 4] = ["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"];
 
 /// What a file says about an API.
 #[derive(Debug)]
@@ -56,6 +57,8 @@ pub struct InputField {
     pub kind: String,
     /// The declared format, or the one that the name suggests.
     pub format: String,
+    /// Whether it is a number with a declared minimum or maximum.
+    pub has_bounds: bool,
     /// The first values of its `enum`, or that of its `const` or discriminator.
     pub choices: Vec<Value>,
     /// Its example or default, or its part of the example of an enclosing object.
@@ -138,6 +141,7 @@ impl FieldReader {
             is_required: *is_required,
             kind: schema.kind().into(),
             format: scalar::format_of(name, schema).into(),
+            has_bounds: BOUNDS.iter().any(|bound| schema.get(bound).is_number()),
             choices: choices.filter(|value| scalar::is_small(value)).take(MAX_CHOICES).cloned().collect(),
             ..InputField::default()
         };

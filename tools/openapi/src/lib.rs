@@ -3,7 +3,8 @@
 //! - `document`, `yaml`: the file as a tree, and its references.
 //! - `operation`, `schema`: views of that tree that hide the differences between the versions.
 //! - `endpoints`: all requests as data, for the workload `api`.
-//! - `resource`: pairs a request that creates with one that reads, and chooses the best pair.
+//! - `creations`, [`paths`]: which writes may create an object, and where it can be read.
+//! - `resource`: makes the requests of each such proposal, and chooses the best for a draft.
 //! - `lookup`: how to find a created resource again, by its id or in a list.
 //! - `request`, `sample`, `scalar`, `login`: request templates, with values that fit the schemas.
 //! - `sections`: the text for the plan.
@@ -12,12 +13,14 @@
 
 #![forbid(unsafe_code)]
 
+mod creations;
 mod document;
 mod endpoints;
 mod login;
 mod lookup;
 mod names;
 mod operation;
+pub mod paths;
 mod request;
 mod resource;
 mod sample;
@@ -26,6 +29,7 @@ mod schema;
 mod sections;
 mod yaml;
 
+pub use creations::{ProposedCreation, ProposedItem, RouteMap};
 pub use endpoints::{ApiDescription, Endpoint, InputField, describe};
 pub use names::{free_text_rank, has_word, is_id, words};
 pub use sections::{WorkloadDraft, draft_workload};

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::creations::RouteMap;
 use crate::document::{ApiDocument, text};
 use crate::login::ApiLogin;
 use crate::lookup::{self, Expectation, IdSource};
 use crate::names::has_word;
 use crate::operation::{ACCEPTED, ApiOperation};
+use crate::paths::collection;
 use crate::request::RequestDraft;
 use crate::sample::{RequestSampler, SampleValue, Varied};
 
@@ -34,16 +36,14 @@ pub(crate) struct ResourceSearch<'d> {
 
 /// Searches all paths, or only the `wanted` one.
 pub(crate) fn search<'d>(document: &'d ApiDocument, wanted: Option<&str>) -> ResourceSearch<'d> {
-    let mut reads: BTreeMap<String, Vec<ApiOperation<'d>>> = BTreeMap::new();
-    for read in ApiOperation::all(document, "GET") {
-        reads.entry(collection(&read)).or_default().push(read);
-    }
+    let reads = BTreeMap::from_iter(ApiOperation::all(document, "GET").into_iter().map(|read| (read.path, read)));
+    let routes = RouteMap::new(reads.keys().map(|path| ("GET", *path)));
     let posts = ApiOperation::all(document, "POST").into_iter().filter(|it| it.id_parameter().is_none());
     let puts = ApiOperation::all(document, "PUT");
     let is_wanted = |path: &str| wanted.is_none_or(|wanted| wanted.trim_matches('/') == path.trim_matches('/'));
     let mut search = ResourceSearch::default();
     for create in posts.chain(puts).filter(|create| is_wanted(create.path) && !document.is_exhausted()) {
-        match best_pair(create, reads.get(&collection(&create)).map_or(&[], Vec::as_slice)) {
+        match proposed_reads(&create, &routes, &reads).and_then(|reads| best_pair(create, &reads)) {
             Ok(resource) => search.found.push(resource),
             Err(reason) => search.rejected.push(format!("{}: {reason}", create.title())),
         }
@@ -52,43 +52,33 @@ pub(crate) fn search<'d>(document: &'d ApiDocument, wanted: Option<&str>) -> Res
     search
 }
 
-/// The same for `/pets`, `/pets/create`, `/pet/{id}` and `/pets/list`.
-fn collection(operation: &ApiOperation<'_>) -> String {
-    const VERBS: [&str; 6] = ["add", "all", "create", "get", "list", "new"];
-    let mut segments = Vec::from_iter(operation.path.trim_end_matches(".json").split('/').filter(|it| !it.is_empty()));
-    segments.pop_if(|_| operation.id_parameter().is_some());
-    segments.pop_if(|last| VERBS.contains(last));
-    let stems = segments.into_iter().map(|it| if it.starts_with('{') { "{}" } else { it.trim_end_matches('s') });
-    Vec::from_iter(stems).join("/")
+/// A draft is not tried first, so it takes only the reads of the creation's own collection.
+fn proposed_reads<'d>(
+    create: &ApiOperation<'d>,
+    routes: &RouteMap<'d>,
+    reads: &BTreeMap<&str, ApiOperation<'d>>,
+) -> Result<Vec<ApiOperation<'d>>, &'static str> {
+    let description = create.description() + text(&create.node["operationId"]);
+    let answers_created = create.success_statuses().contains(&201);
+    let proposed = routes.propose_creation((create.method, create.path), &description, answers_created)?;
+    if create.method == "PUT" && !proposed.says_it_creates {
+        return Err("it seems only to update");
+    }
+    let items = proposed.items.iter().filter(|item| item.is_in_collection).map(|item| item.path);
+    Ok(items.chain(proposed.lists).filter_map(|path| reads.get(path).copied()).collect())
 }
 
 fn best_pair<'d>(create: ApiOperation<'d>, reads: &[ApiOperation<'d>]) -> Result<ApiResource<'d>, &'static str> {
-    if create.method == "PUT" && !put_creates(&create) {
-        return Err("it seems only to update");
-    }
-    let mut reads = reads.to_vec();
-    reads.sort_by_key(|read| (read.id_parameter().is_none(), !read.path.starts_with(create.path)));
     let mut first_reason = None;
-    for &read in &reads {
+    for &read in reads {
         for varied in [Varied::FreeTexts, Varied::Texts, Varied::TextsAndNumbers] {
             match ApiResource::new(create, read, varied) {
-                Ok(resource) => return Ok(resource.with_list(&reads)),
+                Ok(resource) => return Ok(resource.with_list(reads)),
                 Err(reason) => first_reason = first_reason.or(Some(reason)),
             }
         }
     }
     Err(first_reason.unwrap_or("no `GET` reads it back"))
-}
-
-/// A `PUT` on a collection may also replace all of it, or update the object that its body names.
-fn put_creates(put: &ApiOperation<'_>) -> bool {
-    let description = put.description() + text(&put.node["operationId"]);
-    let creates =
-        put.success_statuses().contains(&201) || has_word(&description, &["create", "creates", "upsert", "upserts"]);
-    if put.id_parameter().is_some() {
-        return creates;
-    }
-    (creates || has_word(&description, &["add", "adds"])) && !has_word(&description, &["replace", "replaces"])
 }
 
 impl<'d> ApiResource<'d> {
@@ -148,7 +138,7 @@ impl<'d> ApiResource<'d> {
         let drawbacks = [
             (create.node["deprecated"] == true, 30),
             // These may expire, or need special rights or values.
-            (has_word(&collection(create), &["admin", "auth", "hook", "key", "session", "token", "webhook"]), 8),
+            (has_word(&collection(create.path), &["admin", "auth", "hook", "key", "session", "token", "webhook"]), 8),
             (self.id.is_none(), 25),
             (self.is_asynchronous(), 12),
             (create.method == "PUT", 6),
@@ -159,7 +149,7 @@ impl<'d> ApiResource<'d> {
             (matches!(self.id, Some(IdSource::Guess(_))), 2),
         ];
         let fixed: usize = drawbacks.iter().filter(|(applies, _)| *applies).map(|(_, cost)| cost).sum();
-        fixed + PER_UNKNOWN_FIELD * self.unknown.len() + PER_PATH_SEGMENT * collection(create).matches('/').count()
+        fixed + PER_UNKNOWN_FIELD * self.unknown.len() + PER_PATH_SEGMENT * collection(create.path).matches('/').count()
     }
 }
 

@@ -54,17 +54,27 @@ fn locks_caches_jobs_and_reused_ids_raise_no_alarm() {
     assert!(record["masks"].to_string().contains("post: views"), "{record}");
 }
 
+const TRAPS: [&str; 2] = ["system.start=python3 -S traps.py {ip} {port}", "api.openapi=/openapi.json"];
+
+/// On loopback the server has a route out, and may use a database that others share.
 #[test]
-fn no_harmful_write_is_sent_and_chance_is_no_race() {
+fn no_harmful_write_is_sent_to_a_shared_system() {
+    let bench = Bench::new();
+    bench.write("traps.py", include_str!("api_traps.py"));
+    let settings = ["testbed=loopback", "api.pairs=[['delete order', 'delete order']]", "phases.load=1m"];
+    run(&bench, "none", &[&TRAPS[..], &settings].concat()).expect(0);
+    assert_eq!(std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap(), "");
+}
+
+#[test]
+fn chance_is_no_race() {
     testkit::require!(virtual time);
     let bench = Bench::new();
     bench.write("traps.py", include_str!("api_traps.py"));
-    let server = ["system.start=python3 -S traps.py {ip} {port}", "api.openapi=/openapi.json"];
     let pairs = format!("api.pairs=[{}]", ["['post order pay', 'post order pay']"; 5].join(", "));
-    run(&bench, "none", &[&server[..], &[&pairs, "phases.load=1m"]].concat()).expect(0);
-    assert_eq!(std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap(), "");
+    run(&bench, "none", &[&TRAPS[..], &[&pairs, "phases.load=1m"]].concat()).expect(0);
     assert!(read_json(&bench.path("runs/latest/api.json"))["masks"].to_string().contains("order: status"));
-    run(&bench, "none", &server).expect(0);
+    run(&bench, "none", &TRAPS).expect(0);
 }
 
 /// The kill also ends the session, so the client must log in again.

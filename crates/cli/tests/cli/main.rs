@@ -9,6 +9,7 @@ mod addresses;
 mod agents;
 mod aiming;
 mod api;
+mod api_bank;
 mod api_calls;
 mod api_commands;
 mod api_commits;

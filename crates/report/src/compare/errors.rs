@@ -147,7 +147,8 @@ mod tests {
             every run is valid
 
             missed  p50 > +10%, new: it fails more requests, 25 % against 0 %
-        "#]].assert_eq(&compare([0; 6], [25; 6]).text(120));
+        "#]]
+        .assert_eq(&compare([0; 6], [25; 6]).text(120));
         let pairs = row("old", 600.0, [0; 6]).1.into_iter().zip(row("new", 300.0, [25; 6]).1);
         assert!(Comparison::from_pairs(&Vec::from_iter(pairs)).figures.iter().all(|it| it.summary() != "better"));
     }

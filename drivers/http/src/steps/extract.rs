@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use history::Datum;
 
-use super::cookies::CookieJar;
 use super::page::{self, ResponseBody};
 use super::patterns::{css_matches, regex_matches};
 use super::redact::Redactor;
 use super::{pairs, words};
+use crate::cookies::CookieJar;
 
 /// The final response of a step.
 pub(super) struct StepResponse<'a> {

@@ -12,8 +12,8 @@ use base::text::shortened;
 use history::Datum;
 use plan::secret::{self, REDACTED, Secrets};
 
-use super::cookies::CookieJar;
 use super::page::ResponseBody;
+use crate::cookies::CookieJar;
 
 /// Registers what the user has computed from secrets, and keeps its tokens from being forgotten.
 pub(super) fn register_sent(step: &Datum) {
@@ -22,7 +22,7 @@ pub(super) fn register_sent(step: &Datum) {
 }
 
 /// Registers a value that need not be a credential, unless it is as plain as the cookie `theme=dark`.
-pub(super) fn register_if_distinctive(value: &str) {
+pub(crate) fn register_if_distinctive(value: &str) {
     if secret::is_distinctive(value) {
         secret::register_token(value);
     }

@@ -1,9 +1,11 @@
 //! Reads an API file, with the diagnostics of plans.
 
 use plan::{Document, Table};
+use serde_json::Value;
 
 use super::template::{ETAG, RequestTemplate};
 use super::{ApiFile, ApiOperation, ApiResource, LoginMethod};
+use crate::judging::answers::SuccessField;
 
 pub(super) const FORMAT: u64 = 1;
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
@@ -18,6 +20,7 @@ impl ApiFile {
         }
         let mut api = ApiFile { writes: root.get("writes").unwrap_or(0), ..ApiFile::default() };
         api.login = api.read_login(&root.section("login"));
+        api.success = read_success(&root.section("success"));
         for table in root.tables("resource") {
             api.read_resource(&table);
         }
@@ -45,6 +48,10 @@ impl ApiFile {
         if create.is_none() {
             table.error("create", "a resource needs `create`", "add `create.request = \"POST /notes\"`");
         }
+        let copy_of: Option<String> = table.get("copy_of");
+        if copy_of.as_ref().is_some_and(|original| self.resource(original).is_none()) {
+            table.error("copy_of", "there is no such resource above this one", "give its `name`");
+        }
         // Its other requests may name it.
         self.resources.push(ApiResource { name: name.clone(), ..ApiResource::default() });
         let [read, list, delete, recreate] =
@@ -67,6 +74,8 @@ impl ApiFile {
             delete,
             recreate,
             reads: self.read_reads(table),
+            missing: text_of(table, "missing"),
+            copy_of,
             masks: table.get("masks").unwrap_or_default(),
             dropped: table.unexpanded().get("dropped"),
         };
@@ -146,6 +155,18 @@ impl ApiFile {
         }
         request
     }
+}
+
+fn read_success(table: &Table<'_>) -> Option<SuccessField> {
+    let [field, value, missing] = ["field", "value", "missing"].map(|key| text_of(table, key));
+    let json = |key: &str, text: &str| {
+        serde_json::from_str(text).unwrap_or_else(|_| {
+            table.error(key, "this is no JSON", "write it like `'0'`, `'\"ok\"'` or `'null'`");
+            Value::Null
+        })
+    };
+    let missing = if missing.is_empty() { "null" } else { &missing };
+    (!field.is_empty()).then(|| SuccessField { value: json("value", &value), missing: json("missing", missing), field })
 }
 
 fn from_line(line: &str) -> RequestTemplate {

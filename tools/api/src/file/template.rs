@@ -1,17 +1,14 @@
 //! A request with placeholders, such as `{unique}` or `{repo.owner.login}`.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use regex_lite::Regex;
+use plan::template::Placeholder;
 use serde_json::Value;
 
 pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
 pub(crate) const ETAG: &str = "etag";
 const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-
-static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\{[A-Za-z_][\w.@$-]*\}").expect("valid"));
 
 /// Returns the value of a placeholder, given without its braces.
 pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<Value>;
@@ -23,7 +20,7 @@ pub(crate) struct RequestTemplate {
     pub headers: Vec<String>,
     /// JSON, unless a header says otherwise.
     pub body: String,
-    /// Who sends it; empty for the main user.
+    /// Who sends it; empty for the main user. A placeholder names a user who is made up for a trial.
     pub user: String,
 }
 
@@ -47,16 +44,11 @@ impl RequestTemplate {
     }
 
     pub fn placeholders(&self) -> impl Iterator<Item = &str> {
-        [&self.path, &self.body].into_iter().chain(&self.headers).flat_map(|text| placeholders(text))
+        [&self.path, &self.body, &self.user].into_iter().chain(&self.headers).flat_map(|text| placeholders(text))
     }
 
     pub fn has(&self, placeholder: &str) -> bool {
         self.placeholders().any(|name| name == placeholder)
-    }
-
-    /// Whether it names the version that it expects, in `If-Match` or in a field.
-    pub fn is_conditional(&self) -> bool {
-        self.placeholders().any(|name| [ETAG, "version", "revision", "_rev"].iter().any(|end| name.ends_with(end)))
     }
 
     pub fn has_idempotency_key(&self) -> bool {
@@ -70,6 +62,22 @@ impl RequestTemplate {
     /// The `repo` of each `{repo.name}`.
     pub fn resource_names(&self) -> BTreeSet<&str> {
         self.placeholders().filter_map(|name| Some(name.split_once('.')?.0)).filter(|name| *name != "login").collect()
+    }
+
+    /// The same request with the objects of two resources exchanged.
+    pub fn with_swapped_resources(&self, one: &str, other: &str) -> RequestTemplate {
+        let swap = |text: &String| {
+            let swapped = replace(text, |placeholder| {
+                Ok(match placeholder.name().split_once('.') {
+                    Some((name, field)) if name == one => format!("{{{other}.{field}}}"),
+                    Some((name, field)) if name == other => format!("{{{one}.{field}}}"),
+                    _ => placeholder.as_str().into(),
+                })
+            });
+            swapped.unwrap_or_default()
+        };
+        let headers = self.headers.iter().map(swap).collect();
+        RequestTemplate { path: swap(&self.path), headers, body: swap(&self.body), ..self.clone() }
     }
 
     /// Replaces the placeholders. A value from the server stays one value: it cannot add a path
@@ -90,19 +98,40 @@ impl RequestTemplate {
             path: fill_text(&self.path, lookup, &in_path)?,
             headers: self.headers.iter().map(|line| fill_text(line, lookup, &in_header)).collect::<Result<_, _>>()?,
             body,
-            ..self.clone()
+            user: fill_text(&self.user, lookup, &in_header)?,
+            method: self.method.clone(),
         })
     }
 }
 
 /// The names between braces.
 pub(crate) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
-    PLACEHOLDER.find_iter(text).map(|found| found.as_str().trim_matches(['{', '}']))
+    find_placeholders(text).map(|placeholder| placeholder.name())
+}
+
+/// Those of plans, without spaces and functions.
+fn find_placeholders(text: &str) -> impl Iterator<Item = Placeholder<'_>> {
+    let is_name = |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || "_.@$-".contains(it));
+    plan::template::placeholders(text).filter(move |placeholder| is_name(placeholder.name()))
 }
 
 /// The value at a path like `owner.login`.
 pub(crate) fn field_at<'v>(value: &'v Value, path: &str) -> Option<&'v Value> {
     path.split('.').try_fold(value, |value, key| value.get(key).or_else(|| value.get(key.parse::<usize>().ok()?)))
+}
+
+/// The texts and numbers of an object and of the objects in it, by paths like `owner.login`.
+pub(crate) fn scalar_fields(object: &Value) -> Vec<(String, Value)> {
+    let is_name = |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || "_-@$".contains(it));
+    let mut fields = Vec::new();
+    for (name, value) in object.as_object().into_iter().flatten().filter(|(name, _)| is_name(name)) {
+        if value.is_number() || value.as_str().is_some_and(|text| !text.is_empty()) {
+            fields.push((name.clone(), value.clone()));
+        }
+        fields.extend(scalar_fields(value).into_iter().map(|(inner, value)| (format!("{name}.{inner}"), value)));
+    }
+    fields.sort_by_key(|(path, _)| path.matches('.').count());
+    fields
 }
 
 /// A string without its quotes, and any other value as JSON.
@@ -119,31 +148,38 @@ pub(crate) fn url_escaped_template(text: &str) -> String {
     url_escaped(text).replace("%7B", "{").replace("%7D", "}")
 }
 
-fn value_of(placeholder: &str, lookup: Lookup<'_>) -> Result<Value, String> {
-    lookup(placeholder.trim_matches(['{', '}'])).ok_or_else(|| format!("`{placeholder}` has no value"))
+fn value_of(placeholder: &Placeholder<'_>, lookup: Lookup<'_>) -> Result<Value, String> {
+    lookup(placeholder.name()).ok_or_else(|| format!("`{}` has no value", placeholder.as_str()))
+}
+
+fn replace(text: &str, value: impl Fn(&Placeholder<'_>) -> Result<String, String>) -> Result<String, String> {
+    let mut filled = String::new();
+    let mut end = 0;
+    for placeholder in find_placeholders(text) {
+        filled += &placeholder.before()[end..];
+        filled += &value(&placeholder)?;
+        end = text.len() - placeholder.after().len();
+    }
+    Ok(filled + &text[end..])
 }
 
 fn fill_text(text: &str, lookup: Lookup<'_>, encode: &dyn Fn(&Value) -> Option<String>) -> Result<String, String> {
-    let mut filled = String::new();
-    let mut end = 0;
-    for found in PLACEHOLDER.find_iter(text) {
-        let value = value_of(found.as_str(), lookup)?;
-        filled += &text[end..found.start()];
-        filled += &encode(&value).ok_or_else(|| format!("`{}` is {value}", found.as_str()))?;
-        end = found.end();
-    }
-    Ok(filled + &text[end..])
+    replace(text, |placeholder| {
+        let value = value_of(placeholder, lookup)?;
+        encode(&value).ok_or_else(|| format!("`{}` is {value}", placeholder.as_str()))
+    })
 }
 
 /// A placeholder that is a whole string gets the JSON type of its value.
 fn fill_json(text: &str, lookup: Lookup<'_>) -> Result<String, String> {
     let mut filled = String::new();
     let mut end = 0;
-    for found in PLACEHOLDER.find_iter(text) {
-        let value = value_of(found.as_str(), lookup)?;
-        let before = &text[end..found.start()];
-        end = found.end();
-        match before.strip_suffix('"').filter(|before| !before.ends_with('\\') && text[end..].starts_with('"')) {
+    for placeholder in find_placeholders(text) {
+        let value = value_of(&placeholder, lookup)?;
+        let before = &placeholder.before()[end..];
+        end = text.len() - placeholder.after().len();
+        match before.strip_suffix('"').filter(|before| !before.ends_with('\\') && placeholder.after().starts_with('"'))
+        {
             Some(before) => {
                 filled += &format!("{before}{value}");
                 end += 1;

@@ -21,15 +21,23 @@ impl ApiFile {
         out.text("header", &self.login.header);
         out.text("query", &self.login.query);
         out.text("name", &self.login.name);
+        if let Some(success) = &self.success {
+            out.heading("[success]");
+            out.text("field", &success.field);
+            out.text("value", &success.value.to_string());
+            out.text("missing", &success.missing.to_string());
+        }
         for resource in &self.resources {
             out.heading("[[resource]]");
             out.text("name", &resource.name);
+            out.text("copy_of", resource.copy_of.as_deref().unwrap_or_default());
             out.request("create", Some(&resource.create));
             out.request("read", resource.read.as_ref());
             out.request("list", resource.list.as_ref());
             out.request("delete", resource.delete.as_ref());
             out.request("recreate", resource.recreate.as_ref());
             out.reads(&resource.reads);
+            out.text("missing", &resource.missing);
             out.list("masks", &resource.masks);
             out.text("dropped", resource.dropped.as_deref().unwrap_or_default());
         }

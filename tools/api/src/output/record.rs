@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use report::Review;
+use report::{Check, Review, Verdict};
 use runner::folder::Folder;
 use serde::{Deserialize, Serialize};
 
-use crate::checks::restarts::RestartOutcome;
-use crate::checks::serial::Experiment;
+use crate::file::template::RequestTemplate;
 use crate::file::{ApiFile, ApiOperation, LEARNT_FILE, OperationKind};
+use crate::observing::restarts::RestartOutcome;
+use crate::observing::views::StateView;
 use crate::sending::calls::{AimedFault, CallEffect};
 
 /// The content of [`ApiRecord::FILE`]. A search merges those of its runs.
@@ -29,6 +30,13 @@ pub struct ApiRecord {
     pub(crate) learnt: Option<LearntCounts>,
     /// The method and path of each write that was tested.
     pub(crate) writes: BTreeSet<String>,
+    /// The names of the operations that have succeeded in a trial of this run.
+    #[serde(skip)]
+    succeeded: BTreeSet<String>,
+    /// The operations of trials that have failed even alone, each with the failure.
+    pub(crate) never_worked: BTreeMap<String, String>,
+    /// For each write that was tried while learning: its status if that was always a server error.
+    server_errors: BTreeMap<String, Option<u16>>,
     pub(crate) masks: BTreeSet<String>,
     pub(crate) notes: BTreeSet<String>,
     /// The objects that are still on a server which ran already.
@@ -90,6 +98,8 @@ impl ApiRecord {
             self.call_faults.entry(operation.clone()).or_default().extend(faults.iter().cloned());
         }
         self.writes.extend(other.writes.iter().cloned());
+        self.never_worked.extend(other.never_worked.clone());
+        self.server_errors.extend(other.server_errors.clone());
         self.masks.extend(other.masks.iter().cloned());
         self.notes.extend(other.notes.iter().cloned());
         self.left_behind.extend(other.left_behind.iter().cloned());
@@ -105,6 +115,11 @@ impl ApiRecord {
             ));
             lines.push(format!("tested {} of the file's {writes} writes", self.writes.len().min(writes)));
         }
+        let crashing =
+            self.server_errors.iter().filter_map(|(write, status)| Some(format!("`{write}` {}", (*status)?)));
+        lines.extend(shortened(&crashing.collect(), 10).map(|writes| format!("always got a server error: {writes}")));
+        let failing = self.never_worked.iter().map(|(name, why)| format!("`{name}`: {why}"));
+        lines.extend(shortened(&failing.collect(), 5).map(|failures| format!("failed even alone: {failures}")));
         if !self.call_faults.is_empty() {
             let faults: usize = self.call_faults.values().map(BTreeSet::len).sum();
             lines.push(format!(
@@ -130,7 +145,7 @@ impl ApiRecord {
 
     /// Whether a search must end, because it fills the server.
     pub fn has_left_too_many(&self) -> bool {
-        const MAX_LEFT_BEHIND: usize = 500;
+        const MAX_LEFT_BEHIND: usize = 200;
         self.left_behind.len() >= MAX_LEFT_BEHIND
     }
 
@@ -152,9 +167,33 @@ impl ApiRecord {
         });
     }
 
+    pub(crate) fn note(&mut self, note: String) {
+        const MAX_NOTES: usize = 50;
+        if self.notes.len() < MAX_NOTES {
+            self.notes.insert(note);
+        }
+    }
+
+    /// Notes whether all tries of a request have got a server error. Another answer of its endpoint counts more.
+    pub(crate) fn set_server_error(&mut self, request: &RequestTemplate, status: Option<u16>) {
+        let known = self.server_errors.entry(request.endpoint()).or_insert(status);
+        *known = known.and(status);
+    }
+
+    pub(crate) fn add_success(&mut self, operation: &ApiOperation) {
+        self.succeeded.insert(operation.name.clone());
+        self.never_worked.remove(&operation.name);
+    }
+
+    /// Whether it is known if the operation works.
+    pub(crate) fn has_tried_alone(&self, operation: &ApiOperation) -> bool {
+        self.succeeded.contains(&operation.name) || self.never_worked.contains_key(&operation.name)
+    }
+
+    /// A write that has never succeeded does not count.
     pub(crate) fn add_tested(&mut self, operations: &[ApiOperation]) {
-        let writes = operations.iter().filter(|operation| operation.kind != OperationKind::Read);
-        self.writes.extend(writes.map(|operation| operation.request.endpoint()));
+        let is_tested = |it: &&ApiOperation| it.kind != OperationKind::Read && self.succeeded.contains(&it.name);
+        self.writes.extend(operations.iter().filter(is_tested).map(|operation| operation.request.endpoint()));
     }
 
     pub(crate) fn add_call_fault(&mut self, operation: &ApiOperation, fault: &AimedFault) {
@@ -164,10 +203,9 @@ impl ApiRecord {
     }
 
     /// Adds the masks that apply to an experiment.
-    pub(crate) fn add_masks(&mut self, masks: &BTreeSet<String>, experiment: &Experiment) {
-        let applies = |mask: &&String| {
-            mask.split_once(": ").is_some_and(|(name, _)| experiment.views.iter().any(|it| it.name == name))
-        };
+    pub(crate) fn add_masks(&mut self, masks: &BTreeSet<String>, views: &[StateView]) {
+        let applies =
+            |mask: &&String| mask.split_once(": ").is_some_and(|(name, _)| views.iter().any(|it| it.name == name));
         let of_resource = |mask: &String| mask.trim_start_matches("new ").trim_start_matches("listed ").to_string();
         self.masks.extend(masks.iter().filter(applies).map(of_resource));
     }
@@ -183,6 +221,13 @@ fn shortened(all: &BTreeSet<String>, count: usize) -> Option<String> {
 
 pub(crate) fn review(folder: &Folder) -> Review {
     let mut review = Review::default();
-    review.notes = folder.read_json(ApiRecord::FILE).as_ref().map(ApiRecord::lines).unwrap_or_default();
+    let Some(record) = folder.read_json::<ApiRecord>(ApiRecord::FILE) else { return review };
+    review.notes = record.lines();
+    review.checks.extend(record.never_worked.iter().next().map(|(name, why)| Check {
+        model: "requests work alone".into(),
+        verdict: Verdict::Unknown,
+        reason: format!("`{name}` was not tested, because it fails without any race or fault: {why}"),
+        ..Check::default()
+    }));
     review
 }

@@ -4,12 +4,12 @@
 
 use serde_json::Value;
 
-use crate::checks::serial::Experiment;
-use crate::checks::state::FieldId;
 use crate::file::template::{ETAG, RequestTemplate};
-use crate::file::{ApiOperation, OperationKind};
+use crate::file::{ApiFile, ApiOperation, OperationKind};
+use crate::judging::evidence::StateEvidence;
+use crate::judging::state::{ApiState, FieldId};
+use crate::observing::experiment::Experiment;
 use crate::sending::objects;
-use crate::sending::session::ApiSession;
 
 const TEMPLATE: &str = include_str!("reproduce.py");
 const BEGIN: &str = "# The finding.\n";
@@ -24,8 +24,23 @@ pub(super) enum Symptom<'a> {
     Mismatch(&'a [FieldId; 2]),
 }
 
-pub(super) fn script(session: &ApiSession, experiment: &Experiment, title: &str, symptom: &Symptom<'_>) -> String {
-    let preparation = objects::preparation(session, &experiment.operations);
+/// The script compares the values of one field, and takes all ids for equal.
+pub(super) fn can_compare(field: &FieldId, evidence: &StateEvidence) -> bool {
+    let names_object = |state: &ApiState| {
+        state.observation().objects.iter().any(|object| state.show(field).contains(&format!("<{}>", object.label)))
+    };
+    let is_reference = evidence.serial.states().chain([&evidence.trial.state]).any(names_object);
+    field.rows.is_none() && !is_reference
+}
+
+pub(super) fn script(
+    api: &ApiFile,
+    login: &str,
+    experiment: &Experiment,
+    title: &str,
+    symptom: &Symptom<'_>,
+) -> String {
+    let preparation = objects::preparation(api, &experiment.operations);
     let mut setup = Vec::from_iter(
         preparation
             .resources
@@ -35,12 +50,10 @@ pub(super) fn script(session: &ApiSession, experiment: &Experiment, title: &str,
     );
     setup.extend(preparation.preconditions.iter().map(|operation| operation_step(operation, 0)));
     let conditional = experiment.operations.iter().find(|operation| operation.request.has(ETAG));
-    setup.extend(conditional.and_then(|it| Some(step(session.api.resource(&it.resource)?.read.as_ref()?, "", ""))));
+    setup.extend(conditional.and_then(|it| Some(step(api.resource(&it.resource)?.read.as_ref()?, "", ""))));
     let requests =
         experiment.operations.iter().zip(&experiment.variants).map(|(it, variant)| operation_step(it, *variant));
-    let parent = experiment
-        .parent_deletion(session)
-        .and_then(|index| session.api.resource(&experiment.operations[index].resource));
+    let parent = experiment.parent_deletion(api).and_then(|index| api.resource(&experiment.operations[index].resource));
     let after = parent.and_then(|parent| parent.recreate.as_ref()).map(|request| step(request, "", ""));
     let fields: &[FieldId] = match symptom {
         Symptom::Fields(fields) => fields,
@@ -62,8 +75,7 @@ pub(super) fn script(session: &ApiSession, experiment: &Experiment, title: &str,
         ("AFTER", Vec::from_iter(after)),
         ("READS", fields.iter().filter_map(read).collect()),
     ];
-    let mut finding =
-        format!("TITLE = {}\nLOGIN = {}\n", literal(title), literal(session.user_name("").unwrap_or_default()));
+    let mut finding = format!("TITLE = {}\nLOGIN = {}\n", literal(title), literal(login));
     for (name, items) in lists {
         let lines = String::from_iter(items.iter().map(|item| format!("\n    {item},")));
         finding += &format!("{name} = [{lines}{}]\n", if items.is_empty() { "" } else { "\n" });

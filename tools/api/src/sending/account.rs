@@ -1,28 +1,28 @@
 //! One user's credentials and session.
 
-use std::collections::BTreeMap;
-
+use base::Time;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use http_driver::cookies::SiteCookies;
 use plan::secret::register_token;
 use serde_json::Value;
 
-use super::channel::ApiResponse;
 use crate::file::LoginMethod;
 use crate::file::template::{RequestTemplate, url_escaped};
+use crate::judging::answers::ApiResponse;
 use crate::settings::Credentials;
 
 /// Cookies whose value frameworks expect again in a header.
 const CSRF_HEADERS: [(&str, &str); 2] = [("csrftoken", "X-CSRFToken"), ("XSRF-TOKEN", "X-XSRF-TOKEN")];
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct ApiAccount {
     pub given: Credentials,
     /// Whether assize has made the credentials up, and so may sign up with them.
     pub is_made_up: bool,
     pub is_logged_in: bool,
     pub token: String,
-    cookies: BTreeMap<String, String>,
+    cookies: SiteCookies,
 }
 
 impl ApiAccount {
@@ -62,32 +62,28 @@ impl ApiAccount {
         })
     }
 
-    pub fn store_cookies(&mut self, response: &ApiResponse) {
-        let cookies = response.headers("set-cookie").filter_map(|line| line.split(';').next()?.split_once('='));
-        for (name, value) in cookies {
-            if self.cookies.insert(name.into(), value.into()).as_deref() != Some(value)
-                && plan::secret::is_distinctive(value)
-            {
-                register_token(value);
-            }
-        }
+    pub fn store_cookies(&mut self, request: &RequestTemplate, response: &ApiResponse, now: Time) {
+        let date = response.headers("date").next();
+        response.headers("set-cookie").for_each(|header| self.cookies.store(header, &request.path, date, now));
     }
 
     /// Adds the session to a request.
-    pub fn authorize(&self, request: &mut RequestTemplate, method: &LoginMethod) {
+    pub fn authorize(&mut self, request: &mut RequestTemplate, method: &LoginMethod, now: Time) {
         if self.is_logged_in && !method.query.is_empty() {
             let separator = if request.path.contains('?') { '&' } else { '?' };
             request.path += &format!("{separator}{}={}", url_escaped(&method.query), url_escaped(&self.token));
         } else if self.is_logged_in {
             request.headers.extend(self.header(method));
         }
+        let stored = self.cookies.matching(&request.path, now);
         for (cookie, header) in CSRF_HEADERS {
-            request.headers.extend(self.cookies.get(cookie).map(|value| format!("{header}: {value}")));
+            let token = stored.iter().find(|(name, _)| *name == cookie);
+            request.headers.extend(token.map(|(_, value)| format!("{header}: {value}")));
         }
         // There may be only one such header.
         let lines = request.headers.extract_if(.., |line| line.to_ascii_lowercase().starts_with("cookie:"));
         let mut cookies = Vec::from_iter(lines.map(|line| line["cookie:".len()..].trim().to_string()));
-        cookies.extend(self.cookies.iter().map(|(name, value)| format!("{name}={value}")));
+        cookies.extend(stored.iter().map(|(name, value)| format!("{name}={value}")));
         if !cookies.is_empty() {
             request.headers.push(format!("Cookie: {}", cookies.join("; ")));
         }

@@ -8,10 +8,11 @@ use runner::calls::CallRecord;
 use runner::{FaultState, FaultStatus, HookContext};
 use serde_json::{Value, json};
 
-use super::channel::{ApiResponse, Sent};
-use super::objects::SetId;
-use super::session::ApiSession;
-use crate::checks::state::TAG;
+use super::channel::Sent;
+use crate::judging::answers::ApiResponse;
+use crate::judging::model::SetId;
+use crate::judging::state::TAG;
+use crate::session::ApiSession;
 
 const CLIENTS: &str = "clients";
 /// No test command has this number.

@@ -9,9 +9,9 @@ use std::time::Duration;
 use base::Time;
 use history::Datum;
 use runner::{ScriptOutcome, ScriptStage};
-use serde_json::Value;
 
 use crate::file::template::RequestTemplate;
+use crate::judging::answers::ApiResponse;
 
 /// How often a process without a request looks for one.
 pub(super) const IDLE_POLL: Duration = Duration::from_millis(10);
@@ -68,54 +68,7 @@ pub(crate) struct OutgoingRequest {
     pub delay: Duration,
 }
 
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ApiResponse {
-    /// The request's `n` in the history.
-    pub number: i64,
-    /// 0 without a response.
-    pub status: u16,
-    pub head: String,
-    pub text: String,
-    /// Null if the body is not JSON.
-    pub json: Value,
-    /// The start of an error's body, or why there is no response.
-    pub error: String,
-    /// Whether the request may have had an effect although it has failed.
-    pub is_uncertain: bool,
-    /// Whether the response is no HTTP, or has too long a body.
-    pub is_malformed: bool,
-    pub sent: Time,
-    pub took: Duration,
-}
-
 impl ApiResponse {
-    pub fn is_success(&self) -> bool {
-        (200..300).contains(&self.status)
-    }
-
-    /// Some applications answer 403, so as not to say whether an object exists.
-    pub fn is_missing(&self) -> bool {
-        matches!(self.status, 403 | 404 | 410)
-    }
-
-    /// Whether it says nothing about the object.
-    pub fn is_inconclusive(&self) -> bool {
-        matches!(self.status, 0 | 401 | 408 | 429 | 502..=504)
-    }
-
-    pub fn headers(&self, name: &str) -> impl Iterator<Item = &str> {
-        let lines = self.head.lines().filter_map(|line| line.split_once(':'));
-        lines.filter(move |(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
-    }
-
-    /// `422 {"detail": ...}`.
-    pub fn describe(&self) -> String {
-        match self.status {
-            0 => format!("no response ({})", self.error),
-            status => format!("{status} {}", self.error).trim_end().into(),
-        }
-    }
-
     /// Itself, if it is a success.
     pub fn success(self, request: &RequestTemplate) -> Sent<ApiResponse> {
         if self.is_success() { Ok(self) } else { Err(self.failure(request)) }

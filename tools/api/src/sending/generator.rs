@@ -10,7 +10,8 @@ use runner::{ScriptOutcome, ScriptStage, WorkloadScript};
 use sut::RunError;
 use workload::{Continuation, Generator};
 
-use super::channel::{ApiResponse, IDLE_POLL, OutgoingRequest, PendingRequest, RequestChannel};
+use super::channel::{IDLE_POLL, OutgoingRequest, PendingRequest, RequestChannel};
+use crate::judging::answers::ApiResponse;
 use crate::settings::NAME;
 
 pub(crate) struct ApiGenerator {
@@ -147,6 +148,7 @@ fn response(invoked: &Invocation, answer: &Answer) -> ApiResponse {
     ApiResponse {
         number: invoked.body.recorded().get("n").and_then(Datum::integer).unwrap_or(0),
         status: status.unwrap_or(0) as u16,
+        meaning: status.unwrap_or(0) as u16,
         head: text("head").into(),
         text: text("body").into(),
         json: serde_json::from_str(text("body")).unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! Creates fresh objects for each trial, fills requests with their ids, and removes them.
+//! Creates fresh objects for each trial, and fills requests with their ids.
 //!
 //! The objects of one trial are a *set*. All texts made up for a set begin with its *tag*: `az`, five
 //! letters of the run and three of the set. So an object can be told from anybody else's, and the
@@ -10,25 +10,26 @@ use std::time::Duration;
 use base::{Fingerprint, Seed};
 use serde_json::{Value, json};
 
-use super::channel::{ApiResponse, Sent, attempt};
-use super::session::ApiSession;
-use crate::file::template::{ETAG, RequestTemplate, field_at, placeholders};
-use crate::file::{ApiOperation, ApiResource, OperationKind};
+use super::channel::Sent;
+use crate::file::template::{ETAG, RequestTemplate, field_at, placeholders, plain_text, scalar_fields};
+use crate::file::{ApiFile, ApiOperation, ApiResource, OperationKind};
+use crate::judging::answers::ApiResponse;
+use crate::judging::model::SetId;
+use crate::judging::observation::{Observation, OwnObject};
+use crate::judging::state::TAG;
+use crate::session::ApiSession;
 
 /// The time for a request that was accepted for later (202).
 pub(crate) const ACCEPTED_WAIT: Duration = Duration::from_secs(1);
 pub(crate) const PRECONDITION_REQUIRED: u16 = 428;
-/// After this many removals without a response, the server is taken to be down.
-const MAX_UNANSWERED: usize = 3;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SetId(u64);
 
 #[derive(Clone, Default)]
 pub(crate) struct ApiObject {
     pub resource: String,
     /// The response to its creation. Beside its fields are `sent`, `location`, `unique` and `uuid`.
     pub fields: Value,
+    /// That response alone.
+    pub answer: Value,
     /// The text that only this object has, if its creation had one.
     pub marker: Option<String>,
     /// Its path, if its resource has one.
@@ -38,9 +39,9 @@ pub(crate) struct ApiObject {
     /// Whether its creation got 202, so that it may not exist yet.
     pub was_accepted: bool,
     /// Whether it was created below the path of another object.
-    has_parent: bool,
+    pub has_parent: bool,
     /// Whether a trial has deleted it.
-    was_deleted: bool,
+    pub was_deleted: bool,
 }
 
 pub(crate) struct CreatedObjects {
@@ -50,6 +51,10 @@ pub(crate) struct CreatedObjects {
     /// The set that has last created an object at each path. Some databases reuse ids.
     owners: BTreeMap<String, SetId>,
     left_behind: BTreeSet<String>,
+    /// The resources of which an object could not be removed.
+    unremovable: BTreeSet<String>,
+    /// The sets in which a creation has returned no object.
+    incomplete: BTreeSet<SetId>,
 }
 
 /// A request of an operation, ready to be sent.
@@ -74,6 +79,8 @@ impl CreatedObjects {
             sets: BTreeMap::new(),
             owners: BTreeMap::new(),
             left_behind: BTreeSet::new(),
+            unremovable: BTreeSet::new(),
+            incomplete: BTreeSet::new(),
         }
     }
 
@@ -84,6 +91,23 @@ impl CreatedObjects {
 
     pub fn tag(&self, set: SetId) -> String {
         format!("{}{}", self.run_tag, letters(set.0, 3))
+    }
+
+    /// The sets that have not been removed, the oldest first.
+    pub fn sets(&self) -> Vec<SetId> {
+        self.sets.keys().copied().collect()
+    }
+
+    pub fn forget(&mut self, set: SetId) {
+        self.sets.remove(&set);
+        self.incomplete.remove(&set);
+    }
+
+    /// An observation of the set, still without readings.
+    pub fn observation(&self, api: &ApiFile, set: SetId) -> Observation {
+        let tag = self.tag(set);
+        let objects = self.in_set(set).iter().filter_map(|object| object.for_observation(api, &tag)).collect();
+        Observation { objects, may_have_more_objects: self.incomplete.contains(&set), tag, ..Observation::default() }
     }
 
     pub fn in_set(&self, set: SetId) -> &[ApiObject] {
@@ -108,6 +132,21 @@ impl CreatedObjects {
         self.left_behind.insert(what);
     }
 
+    /// Records that an object could not be removed.
+    pub fn leave(&mut self, object: &ApiObject) {
+        self.left_behind.insert(object.describe());
+        self.unremovable.insert(object.resource.clone());
+    }
+
+    pub fn is_unremovable(&self, resource: &str) -> bool {
+        self.unremovable.contains(resource)
+    }
+
+    /// Forgets the objects of a resource that turn out not to exist.
+    pub fn discard(&mut self, set: SetId, resource: &str) {
+        self.sets.entry(set).or_default().retain(|object| object.resource != resource);
+    }
+
     /// Forgets the objects of a resource whose paths are wrong, so that nothing is deleted there.
     pub fn give_up(&mut self, set: SetId, resource: &str) {
         let lost = self.sets.entry(set).or_default().extract_if(.., |object| object.resource == resource);
@@ -124,6 +163,37 @@ impl ApiObject {
     /// One whose creation has returned nothing.
     pub fn with_marker(marker: &str) -> ApiObject {
         ApiObject { marker: Some(marker.into()), ..ApiObject::default() }
+    }
+
+    /// `None` if it has no id. A name that the run has made up needs no label.
+    fn for_observation(&self, api: &ApiFile, tag: &str) -> Option<OwnObject> {
+        let key = api.resource(&self.resource)?.key_field().filter(|key| openapi::is_id(key));
+        let id = key.and_then(|key| field_at(&self.fields, key)).or(self.fields.get("id"))?;
+        let original = api.original_name(&self.resource);
+        let label = match &self.marker {
+            _ if !self.is_result => self.resource.clone(),
+            Some(marker) if marker.starts_with(tag) => format!("new {} {}", self.resource, marker.replace(tag, TAG)),
+            _ => format!("new {}", self.resource),
+        };
+        let names_such_object = |value: &Value| {
+            let mut names = placeholders(value.as_str().unwrap_or_default()).filter_map(|name| name.split_once('.'));
+            names.any(|(resource, field)| api.original_name(resource) == original && openapi::is_id(field))
+        };
+        let requests = api.resources.iter().map(|it| &it.create).chain(api.operations.iter().map(|it| &it.request));
+        let bodies = requests.filter(|request| request.body.contains(original));
+        let fields = bodies.flat_map(|request| scalar_fields(&serde_json::from_str(&request.body).unwrap_or_default()));
+        let references = fields.filter(|(_, value)| names_such_object(value));
+        let mut sent_as =
+            BTreeSet::from_iter(references.filter_map(|(path, _)| Some(path.rsplit('.').next()?.to_string())));
+        // Every object has an `id`, and it is that of its own table.
+        sent_as.retain(|field| openapi::words(field).len() > 1 || !openapi::is_id(field));
+        Some(OwnObject {
+            label,
+            id: plain_text(id),
+            noun: openapi::words(original.trim_end_matches(|it: char| it.is_ascii_digit())).pop()?,
+            sent_as: Vec::from_iter(sent_as),
+            is_result: self.is_result,
+        })
     }
 
     fn describe(&self) -> String {
@@ -144,7 +214,7 @@ fn uuid(unique: &str) -> String {
 /// Creates what the operations need, and sends their preconditions.
 pub(crate) async fn prepare(session: &mut ApiSession, operations: &[ApiOperation]) -> Sent<SetId> {
     let set = session.objects.new_set();
-    let steps = preparation(session, operations);
+    let steps = preparation(&session.api, operations);
     for resource in &steps.resources {
         create(session, set, resource).await?;
     }
@@ -161,20 +231,20 @@ pub(crate) struct Preparation {
     pub preconditions: Vec<ApiOperation>,
 }
 
-pub(crate) fn preparation(session: &ApiSession, operations: &[ApiOperation]) -> Preparation {
-    fn add_preconditions(session: &ApiSession, operation: &ApiOperation, all: &mut Vec<ApiOperation>) {
-        for earlier in operation.before.iter().filter_map(|name| session.api.operation(name)) {
+pub(crate) fn preparation(api: &ApiFile, operations: &[ApiOperation]) -> Preparation {
+    fn add_preconditions(api: &ApiFile, operation: &ApiOperation, all: &mut Vec<ApiOperation>) {
+        for earlier in operation.before.iter().filter_map(|name| api.operation(name)) {
             if !all.contains(&earlier) {
-                add_preconditions(session, &earlier, all);
+                add_preconditions(api, &earlier, all);
                 all.push(earlier);
             }
         }
     }
     let mut preconditions = Vec::new();
-    operations.iter().for_each(|operation| add_preconditions(session, operation, &mut preconditions));
+    operations.iter().for_each(|operation| add_preconditions(api, operation, &mut preconditions));
     let requests = operations.iter().chain(&preconditions).flat_map(|it| it.reads.iter().chain([&it.request]));
-    let needed = BTreeSet::from_iter(requests.flat_map(|request| session.api.needs(request)).map(|it| &it.name));
-    let resources = session.api.resources.iter().filter(|it| needed.contains(&it.name)).cloned().collect();
+    let needed = BTreeSet::from_iter(requests.flat_map(|request| api.needs(request)).map(|it| &it.name));
+    let resources = api.resources.iter().filter(|it| needed.contains(&it.name)).cloned().collect();
     Preparation { resources, preconditions }
 }
 
@@ -182,7 +252,10 @@ pub(crate) fn preparation(session: &ApiSession, operations: &[ApiOperation]) -> 
 pub(crate) async fn create(session: &mut ApiSession, set: SetId, resource: &ApiResource) -> Sent<ApiObject> {
     let operation = resource.operation(format!("prepare {}", resource.name), resource.create.clone());
     let filled = fill(session, set, &operation, 0).await?;
-    let response = session.send(&operation.name, &filled.request).await?;
+    if resource.is_profile() {
+        session.client.add_user(&filled.request.user);
+    }
+    let response = session.client.send(&operation.name, &filled.request).await?;
     let object = add_created(session, set, &operation, &filled, &response, false);
     let object = object.ok_or_else(|| response.failure(&resource.create))?;
     let read = session.api.resource(&resource.name).and_then(|known| known.read.clone());
@@ -190,16 +263,16 @@ pub(crate) async fn create(session: &mut ApiSession, set: SetId, resource: &ApiR
         && let Some(read) = read
     {
         let read = fill_for(session, set, Some(&object), &read)?;
-        wait_until_readable(session, &read).await?;
+        wait_until_readable(session, &read, &resource.missing).await?;
     }
     Ok(object)
 }
 
-async fn wait_until_readable(session: &mut ApiSession, read: &RequestTemplate) -> Sent<()> {
+async fn wait_until_readable(session: &mut ApiSession, read: &RequestTemplate, missing: &str) -> Sent<()> {
     let deadline = session.channel.now() + session.settings.settle;
     loop {
-        let response = session.send("wait for the object", read).await?;
-        if response.is_success() || session.channel.now() >= deadline {
+        let response = session.client.send("wait for the object", read).await?;
+        if (response.is_success() && !response.is_missing(missing)) || session.channel.now() >= deadline {
             return response.success(read).map(drop);
         }
         session.channel.sleep(ACCEPTED_WAIT / 10).await?;
@@ -214,14 +287,19 @@ pub(crate) async fn fill(
     variant: u64,
 ) -> Sent<FilledRequest> {
     for user in Vec::from_iter(operation.request.placeholders().filter_map(|name| name.strip_prefix("login."))) {
-        session.log_in(user).await?;
+        session.client.log_in(user).await?;
     }
     let mut etag = None;
     if operation.request.has(ETAG) {
         let read = session.api.resource(&operation.resource).and_then(|it| it.read.clone());
         let read = fill_for(session, set, None, &read.ok_or("`{etag}` needs the resource's `read`")?)?;
-        etag =
-            session.send(&format!("read {}", operation.resource), &read).await?.headers(ETAG).next().map(String::from);
+        etag = session
+            .client
+            .send(&format!("read {}", operation.resource), &read)
+            .await?
+            .headers(ETAG)
+            .next()
+            .map(String::from);
     }
     let unique = session.objects.tag(set) + &unique_suffix(operation, variant);
     let request = operation.request.fill(&|name| match name {
@@ -247,9 +325,9 @@ pub(crate) fn fill_for(
     request.fill(&|name| lookup(session, set, object, name))
 }
 
-fn lookup(session: &ApiSession, set: SetId, object: Option<&ApiObject>, placeholder: &str) -> Option<Value> {
+pub(crate) fn lookup(session: &ApiSession, set: SetId, object: Option<&ApiObject>, placeholder: &str) -> Option<Value> {
     match placeholder.split_once('.').unwrap_or((placeholder, "")) {
-        ("login", user) => session.user_name(user).map(Value::from),
+        ("login", user) => session.client.user_name(user).map(Value::from),
         ("word" | "unique", "") => Some(session.objects.tag(set).into()),
         ("uuid", "") => Some(uuid(&session.objects.tag(set)).into()),
         (resource, field) => {
@@ -265,7 +343,7 @@ pub(crate) async fn send(
     operation: &ApiOperation,
     filled: &FilledRequest,
 ) -> Sent<ApiResponse> {
-    let response = session.send(&operation.name, &filled.request).await?;
+    let response = session.client.send(&operation.name, &filled.request).await?;
     note_response(session, set, operation, filled, &response);
     Ok(response)
 }
@@ -311,7 +389,8 @@ fn add_created(
     let FilledRequest { request, unique } = filled;
     let has_parent = is_below_object(&operation.request);
     if !response.is_success() && response.status != 303 {
-        if response.is_uncertain && !has_parent && response.status != 500 {
+        session.objects.incomplete.insert(set);
+        if response.is_uncertain && !has_parent && response.meaning != 500 {
             session
                 .objects
                 .leave_behind(format!("perhaps the {} `{unique}`, whose creation got no answer", operation.resource));
@@ -329,6 +408,7 @@ fn add_created(
     let object = ApiObject {
         resource: operation.resource.clone(),
         fields,
+        answer: response.json.clone(),
         marker: filled.marker(),
         path: None,
         is_result,
@@ -348,7 +428,8 @@ fn add_renamed(session: &mut ApiSession, set: SetId, resource: &str, name: &str)
 }
 
 fn add_object(session: &mut ApiSession, set: SetId, mut object: ApiObject) -> ApiObject {
-    let item = session.api.resource(&object.resource).and_then(ApiResource::item);
+    // The profiles of all users have one path.
+    let item = session.api.resource(&object.resource).filter(|it| !it.is_profile()).and_then(ApiResource::item);
     let item =
         item.and_then(|item| fill_for(session, set, Some(&object), &RequestTemplate::new("GET", &item.path)).ok());
     object.path = item.map(|item| item.path);
@@ -357,7 +438,7 @@ fn add_object(session: &mut ApiSession, set: SetId, mut object: ApiObject) -> Ap
     if !is_known || !session.objects.in_set(set).iter().any(|it| it.is_result && it.path == object.path) {
         session.objects.sets.entry(set).or_default().push(object.clone());
     }
-    if session.is_attached {
+    if session.settings.is_attached {
         session.save_record();
     }
     object
@@ -369,85 +450,4 @@ pub(crate) fn follow_move(session: &mut ApiSession, set: SetId, resource: &str, 
     for object in moved {
         response.json.as_object().into_iter().flatten().for_each(|(name, value)| object.fields[name] = value.clone());
     }
-}
-
-pub(crate) async fn remove_all(session: &mut ApiSession) -> Sent<()> {
-    let mut unanswered = 0;
-    for set in Vec::from_iter(session.objects.sets.keys().rev().copied()) {
-        if unanswered < MAX_UNANSWERED && attempt(remove_set(session, set).await)?.is_err() {
-            unanswered += 1;
-        }
-    }
-    Ok(())
-}
-
-/// If this fails, [`remove_all`] tries again.
-pub(crate) async fn remove(session: &mut ApiSession, set: SetId) -> Sent<()> {
-    attempt(remove_set(session, set).await).map(drop)
-}
-
-/// Removes children before their parents. On a system that the run has started, this only keeps the
-/// lists of all objects short.
-async fn remove_set(session: &mut ApiSession, set: SetId) -> Sent<()> {
-    let mut remaining = Vec::new();
-    for object in session.objects.in_set(set).to_vec().into_iter().rev() {
-        let resource = session.api.resource(&object.resource).cloned().unwrap_or_default();
-        let is_listed_by_parent = resource.list.iter().all(|list| !list.resource_names().is_empty());
-        if (session.is_attached || !is_listed_by_parent) && !try_remove(session, set, &resource, &object).await? {
-            remaining.push((resource, object));
-        }
-    }
-    // It may have gone with its parent, or another object may have kept it.
-    for (resource, object) in remaining {
-        let goes_with_parent = object.has_parent && resource.read.is_none();
-        if session.is_attached && !goes_with_parent && !try_remove(session, set, &resource, &object).await? {
-            session.objects.leave_behind(object.describe());
-        }
-    }
-    session.objects.sets.remove(&set);
-    Ok(())
-}
-
-/// Returns whether the object is gone.
-async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource, object: &ApiObject) -> Sent<bool> {
-    // Without a read, nothing would show whose object has the id now.
-    if session.objects.is_replaced(set, object) || (object.was_deleted && resource.read.is_none()) {
-        return Ok(true);
-    }
-    let name = format!("remove {}", resource.name);
-    let mut etag = None;
-    if let Some(Ok(read)) = resource.read.as_ref().map(|read| fill_for(session, set, Some(object), read)) {
-        let response = session.send(&name, &read).await?;
-        if response.is_inconclusive() {
-            return Err(response.failure(&read));
-        }
-        // Somebody else's object may have got the id of one that a test has deleted.
-        let text = response.text.to_lowercase();
-        let is_ours = |marker: &String| {
-            read.path.contains(marker) || text.contains(marker) || text.contains(&session.objects.tag(set))
-        };
-        // A deletion waits in the same queue as the creation.
-        let may_be_queued =
-            object.was_accepted && object.marker.as_ref().is_some_and(|marker| read.path.contains(marker));
-        if response.is_missing() && !may_be_queued {
-            return Ok(true);
-        }
-        if response.is_success() && !object.marker.as_ref().is_none_or(is_ours) {
-            return Ok(false);
-        }
-        etag = response.headers(ETAG).next().map(Value::from);
-    }
-    let value = |name: &str| if name == ETAG { etag.clone() } else { lookup(session, set, Some(object), name) };
-    let Some(Ok(mut delete)) = resource.delete.as_ref().map(|delete| delete.fill(&value)) else { return Ok(false) };
-    let mut response = session.send(&name, &delete).await?;
-    if response.status == PRECONDITION_REQUIRED
-        && let Some(Value::String(etag)) = etag
-    {
-        delete.headers.push(format!("If-Match: {etag}"));
-        response = session.send(&name, &delete).await?;
-    }
-    if response.is_inconclusive() {
-        return Err(response.failure(&delete));
-    }
-    Ok(response.is_success() || matches!(response.status, 404 | 410))
 }

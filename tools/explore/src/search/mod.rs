@@ -37,8 +37,8 @@ use crate::space::BasePlan;
 
 const PLAN_FILE: &str = "search.toml";
 const RUNNING_SERVER_WARNING: &str = "\
-this server runs already. assize creates objects on it, changes only those, and removes them.
-It skips hooks, mail and bulk writes, but that is a guess from their names. Use a test server.";
+this server runs already. assize creates objects on it, aims its writes at those, and removes them.
+It skips what may call out or change other data, but that is a guess. Use a test server.";
 
 /// A search for bugs in the system of one plan.
 #[derive(Clone, Debug)]

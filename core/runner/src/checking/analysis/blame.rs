@@ -1,6 +1,7 @@
 //! Names the requests to blame for the findings that do not name their own.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use base::Time;
 use history::Outcome;
@@ -94,6 +95,21 @@ impl StoredRun {
             }
             _ => Vec::new(),
         }
+    }
+
+    /// The letters by which the workload `api` calls the requests of its findings, by their indices in the history.
+    pub(super) fn request_letters(&self) -> BTreeMap<u32, char> {
+        let is_api = self.checker.workload.is_some_and(|workload| workload.name == "api");
+        let events = is_api.then(|| self.events().ok()).flatten();
+        let Some(operations) = events.and_then(|events| events.operations().ok()) else { return BTreeMap::new() };
+        let mut by_number = BTreeMap::new();
+        for found in operations.iter().filter_map(|it| it.value().get("found")).flat_map(Value::items) {
+            let list = |name| found.get(name).into_iter().flat_map(Value::items);
+            let letters = list("letters").filter_map(|letter| letter.word()?.chars().next());
+            by_number.extend(list("requests").filter_map(Value::integer).zip(letters));
+        }
+        let letter = |index: usize| by_number.get(&operations.get(index).invoke.value().get("n")?.integer()?);
+        (0..operations.len()).filter_map(|index| Some((index as u32, *letter(index)?))).collect()
     }
 
     /// In the order of the history.

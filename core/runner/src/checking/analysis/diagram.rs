@@ -3,7 +3,9 @@
 //! 1. `requests` finds the clients' calls that belong to the blamed operations and tests.
 //! 2. `origins` says which of those requests each further call may serve.
 //! 3. `selection` chooses the calls to draw.
-//! 4. `rows` lays them out, with the faults.
+//! 4. `rows` lays them out, with the faults. `race` says which of them show a race.
+
+use std::collections::BTreeMap;
 
 use base::Time;
 use calls::CallProtocol;
@@ -19,6 +21,7 @@ use crate::run_folder::fault_facts::FaultFactsById;
 use crate::run_folder::record::FaultRecord;
 
 mod origins;
+mod race;
 mod requests;
 mod rows;
 mod selection;
@@ -42,6 +45,7 @@ impl StoredRun {
         let mut traffic = RecordedTraffic::new(calls, self.client_operations().collect(), &self.faults);
         traffic.service_names = ServiceNames::from_deployment(self.plan.system.info());
         traffic.fault_facts = self.fault_facts.clone();
+        traffic.letters = self.request_letters();
         for finding in failures.into_iter().take(MAX_DIAGRAMS) {
             finding.diagram = traffic.diagram(&finding.requests).map(Box::new);
         }
@@ -62,6 +66,8 @@ pub(super) struct RecordedTraffic<'r> {
     /// One for each call.
     contexts: Vec<CallContext>,
     operations: Vec<ClientOperation>,
+    /// For the operations that a finding's text calls by a letter.
+    letters: BTreeMap<u32, char>,
     faults: &'r [FaultRecord],
     fault_facts: FaultFactsById,
     service_names: ServiceNames,
@@ -75,6 +81,7 @@ impl<'r> RecordedTraffic<'r> {
             calls,
             contexts,
             operations,
+            letters: BTreeMap::new(),
             faults,
             fault_facts: FaultFactsById::default(),
             service_names: ServiceNames::default(),

@@ -17,6 +17,7 @@ const TRANSIT: Duration = Duration::from_millis(3);
 
 const NOT_RECORDED: &str = "A request to blame is missing: it reached no service, or was not found among the calls.";
 const AMBIGUOUS: &str = "Some requests were sent at the same time as one to blame, and could not be told from it.";
+const MAY_BE_SWAPPED: &str = "The requests were sent to one path at the same time, so their letters may be swapped.";
 const OF_TEST: &str = "These requests were sent around the time of the test; some may be from other tests.";
 
 /// What a client has sent for one operation.
@@ -25,6 +26,8 @@ pub(super) struct ClientRequest {
     pub calls: Vec<usize>,
     /// The number that it writes.
     pub value: Option<String>,
+    /// What the finding's text calls it.
+    pub letter: Option<char>,
 }
 
 pub(super) struct FoundRequests {
@@ -40,16 +43,29 @@ pub(super) fn find(traffic: &RecordedTraffic<'_>, blamed: &[BlamedRequest]) -> F
         match *request {
             BlamedRequest::Operation(index) => {
                 let Some(operation) = traffic.operations.get(index as usize) else { continue };
-                let candidates = of_operation(&traffic.calls, operation);
+                let mut candidates = of_operation(&traffic.calls, operation);
+                let letter = traffic.letters.get(&index).copied();
+                // The workload `api` sends nothing beside the requests to blame.
+                if letter.is_some() {
+                    candidates.retain(|calls| requests.iter().all(|known: &ClientRequest| known.calls != *calls));
+                    candidates.sort();
+                    notes.extend((candidates.len() > 1).then_some(MAY_BE_SWAPPED));
+                    candidates.truncate(1);
+                }
                 notes.extend(candidates.is_empty().then_some(NOT_RECORDED));
                 let value = if candidates.len() == 1 { operation.value.clone() } else { None };
-                requests.extend(candidates.into_iter().map(|calls| ClientRequest { calls, value: value.clone() }));
+                let request = |calls| ClientRequest { calls, value: value.clone(), letter };
+                requests.extend(candidates.into_iter().map(request));
             }
             BlamedRequest::Test(from, to) => {
                 let [from, to] = [from, to].map(|seconds| Time((seconds * 1e9).round() as u64));
                 let sent = of_tests(traffic, from, to);
                 notes.insert(OF_TEST);
-                requests.extend(sent.into_iter().map(|call| ClientRequest { calls: vec![call], value: None }));
+                requests.extend(sent.into_iter().map(|call| ClientRequest {
+                    calls: vec![call],
+                    value: None,
+                    letter: None,
+                }));
             }
             _ => {}
         }

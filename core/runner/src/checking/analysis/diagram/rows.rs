@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use base::Time;
+use base::units::show_duration;
 use calls::{CallKind, CallProtocol};
 use report::{SequenceDiagram, SequenceRow, SequenceRowKind};
 
 use super::selection::DrawnCall;
-use super::{CLIENTS, RecordedTraffic, ServiceNames, last_seen};
+use super::{CLIENTS, RecordedTraffic, ServiceNames, last_seen, race};
 use crate::checking::analysis::timeline::RESTARTING;
 use crate::run_folder::calls::CallRecord;
 use crate::run_folder::record::FaultRecord;
@@ -64,9 +65,10 @@ fn call_rows(traffic: &RecordedTraffic<'_>, drawn: &DrawnCall<'_>, lanes: &[&str
         row.request = drawn.request;
         row.from = lane(from);
         row.to = lane(to);
+        row.is_in_race = drawn.is_in_race && kind == SequenceRowKind::Call;
         row
     };
-    let importance = importance(call);
+    let importance = if drawn.is_in_race { RowImportance::Essential } else { importance(call) };
     let mut sent = arrow(SequenceRowKind::Call, call.sent, label(drawn), [&call.from, &call.to]);
     let outcome = call.reply.as_ref().map(|reply| if reply.text.is_empty() { "reply" } else { &reply.text });
     let mut reply =
@@ -75,7 +77,12 @@ fn call_rows(traffic: &RecordedTraffic<'_>, drawn: &DrawnCall<'_>, lanes: &[&str
     let next = moments.get(moments.partition_point(|moment| *moment <= sent.at));
     let is_interrupted = next.is_some_and(|next| *next < last_seen(call).seconds());
     let needs_two_rows = is_interrupted || call.from == CLIENTS || call.fault.is_some();
-    if reply.is_none() || !needs_two_rows {
+    // Where it was sent, it would seem to come before the calls that have overtaken it.
+    if race::is_delayed(call) {
+        sent.at = last_seen(call).seconds();
+        sent.fault = format!("sent {} earlier: {}", show_duration(last_seen(call).since(call.sent)), sent.fault);
+    }
+    if reply.is_none() || !needs_two_rows || race::is_delayed(call) {
         sent.text += &format!(" → {}", outcome.unwrap_or("no reply"));
         reply = None;
     }

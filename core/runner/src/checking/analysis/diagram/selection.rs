@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use calls::CallKind;
 
-use super::CLIENTS;
 use super::origins::{CallOrigin, signature};
 use super::requests::ClientRequest;
+use super::{CLIENTS, race};
 use crate::run_folder::calls::CallRecord;
 
-/// The workload `api` has its own A and B, which may be sent in either order.
+/// For requests that the finding's text gives no letter.
 const FIRST_LETTER: char = 'P';
 /// Of the writes with a request's value.
 const MAX_MENTIONS: usize = 6;
@@ -23,6 +23,7 @@ pub(super) struct DrawnCall<'r> {
     pub request: Option<char>,
     /// What a client's write has sent. The record lacks the bodies of HTTP requests.
     pub value: Option<String>,
+    pub is_in_race: bool,
 }
 
 pub(super) struct CallSelection<'r> {
@@ -73,9 +74,14 @@ pub(super) fn select<'r>(
         uncertain.retain(|index| calls[*index].fault.is_some());
     }
     chosen.extend(uncertain.into_iter().take(MAX_UNCERTAIN));
+    let candidates = Vec::from_iter(possible.clone());
+    let in_race = race::calls_in_race(calls, &candidates, origins);
+    chosen.extend(&in_race);
+    let letter = |number: usize| requests[number].letter.or_else(|| (FIRST_LETTER..='Z').nth(number));
     let drawn = |index: &usize| DrawnCall {
         call: &calls[*index],
-        request: origins[*index].known_request().and_then(|number| (FIRST_LETTER..='Z').nth(number)),
+        is_in_race: in_race.contains(index),
+        request: origins[*index].known_request().and_then(letter),
         value: requests.iter().find(|request| request.calls == [*index]).and_then(|request| request.value.clone()),
     };
     CallSelection {
@@ -98,6 +104,6 @@ fn mentions(calls: &[CallRecord], request: &ClientRequest, may_serve: impl Fn(us
     found
 }
 
-fn is_write(call: &CallRecord) -> bool {
+pub(super) fn is_write(call: &CallRecord) -> bool {
     matches!(call.kind, CallKind::Write | CallKind::TransactionWrite | CallKind::Commit)
 }

@@ -143,3 +143,17 @@ fn no_call_gets_the_letter_of_another_request() {
     }
     assert!(attributed > 40, "{attributed}");
 }
+
+#[test]
+fn a_delayed_write_is_drawn_where_it_arrives_and_with_the_letter_of_the_text() {
+    let calls = "10 60 clients app 1 POST; 11 12 app db 3 SELECT; 13 50 app db 3 INSERT; \
+                 20 30 clients app 2 PUT; 21 22 app db 4 DELETE";
+    let mut traffic = traffic(calls, &[]);
+    traffic.calls[2].fault = Some(CallFault::new(1, "delay"));
+    traffic.letters = [(0, 'B'), (1, 'A')].into();
+    let diagram = traffic.diagram(&[0, 1].map(BlamedRequest::Operation)).unwrap();
+    let in_race = diagram.rows.iter().filter(|row| row.is_in_race);
+    let in_race = Vec::from_iter(in_race.map(|row| format!("{} {}", row.request.unwrap_or('?'), row.text)));
+    assert_eq!(in_race, ["B SELECT → ok", "? DELETE → ok", "B INSERT → ok"]);
+    assert!(diagram.rows.iter().any(|row| row.request == Some('A') && row.text == "PUT"));
+}

@@ -15,6 +15,8 @@ use crate::checking::analysis::timeline::RESTARTING;
 use crate::run_folder::record::FaultRecord;
 
 const MAX_FAULTS: usize = 2;
+/// A finding of the workload `api` goes on with a table of its requests and values.
+const MAX_SENTENCES_BESIDE_TABLE: usize = 2;
 /// Of a fault that ended earlier than this before the failure, the sentence says how much earlier.
 const AFTERMATH: Duration = Duration::from_secs(1);
 /// The faults that destroy what a node has in memory or on disk.
@@ -108,6 +110,9 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
     }
     let admin = facts.admin.iter().rfind(|it| facts.span.is_none_or(|(_, to)| Time(it.sent_ns) <= to));
     sentences.extend(admin.map(|it| format!("the last admin operation was {}", quoted(&it.action))));
+    if facts.requests.iter().any(|request| request.letter.is_some()) {
+        sentences.truncate(MAX_SENTENCES_BESIDE_TABLE);
+    }
     Vec::from_iter(sentences.iter().map(|text| sentence(text))).join(" ")
 }
 

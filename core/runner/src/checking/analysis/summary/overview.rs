@@ -43,13 +43,14 @@ fn abridged(whole: &SequenceDiagram) -> SequenceDiagram {
     diagram
 }
 
-/// Faults and the clients' requests come first, then the rows nearest to a fault.
+/// Faults, the calls of a race and the clients' requests come first, then the rows nearest to a fault.
 fn rank(rows: &[SequenceRow], index: usize) -> usize {
     let row = &rows[index];
     let is_fault = |row: &SequenceRow| row.kind == SequenceRowKind::Fault || !row.fault.is_empty();
     let to_fault = (0..rows.len()).filter(|other| is_fault(&rows[*other])).map(|other| other.abs_diff(index)).min();
     match row.kind {
         SequenceRowKind::Omitted => usize::MAX,
+        _ if row.is_in_race => 0,
         SequenceRowKind::Call if row.from == 0 => 0,
         SequenceRowKind::Reply if row.to == 0 => to_fault.unwrap_or(2).min(2),
         SequenceRowKind::Reply if !is_fault(row) => rows.len() + 1,
@@ -72,7 +73,7 @@ fn of_requests(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> SequenceDia
         };
         let text = format!("{} → {answer}", request.label().replace('`', ""));
         let mut row = SequenceRow::new(SequenceRowKind::Call, request.sent.seconds(), text);
-        row.request = Some(letter);
+        row.request = request.letter.or(Some(letter));
         row.to = diagram.lanes.iter().position(|known| *known == lane).unwrap_or(0);
         diagram.rows.push(row);
     }

@@ -23,6 +23,8 @@ const HTTP_SETTINGS: [(&str, &str); 2] = [("read", "get"), ("write", "put")];
 pub(super) struct NamedRequest {
     /// `POST /orders/13`.
     pub name: String,
+    /// What the finding's text calls it.
+    pub letter: Option<char>,
     /// What it has sent, unless the name shows that.
     pub body: Option<String>,
     pub node: String,

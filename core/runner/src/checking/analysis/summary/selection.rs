@@ -37,10 +37,14 @@ pub(super) fn requests(
     if let Some(index) = example(run, finding) {
         return Vec::from_iter(namer.request(index));
     }
+    let letters = run.request_letters();
     let mut requests = Vec::new();
     for blamed in &finding.requests {
         match blamed {
-            BlamedRequest::Operation(index) => requests.extend(namer.request(*index as usize)),
+            BlamedRequest::Operation(index) => {
+                let letter = letters.get(index).copied();
+                requests.extend(namer.request(*index as usize).map(|request| NamedRequest { letter, ..request }));
+            }
             _ => requests.extend(calls.iter().filter(|it| it.call.from == CLIENTS).map(NamedRequest::from_call)),
         }
     }

@@ -1,0 +1,92 @@
+//! Finds out what the answer for a missing object looks like, and by that how the API refuses.
+
+use serde_json::Value;
+
+use crate::file::ApiResource;
+use crate::file::template::{field_at, plain_text};
+use crate::judging::answers::{ApiResponse, SuccessField};
+use crate::judging::model::SetId;
+use crate::sending::channel::{Sent, attempt};
+use crate::sending::objects::{self, ApiObject};
+use crate::session::ApiSession;
+
+/// Fits a signed 32-bit column, and is beyond the rows of a test server.
+const UNUSED_NUMBER: u64 = 2_000_000_011;
+
+/// Reads an object and one that does not exist. Sets the resource's `missing`, and the file's `success`.
+pub(super) async fn learn(session: &mut ApiSession, index: usize, (set, object): &(SetId, ApiObject)) -> Sent<()> {
+    let resource = session.api.resources[index].clone();
+    let (Some(read), Some(absent)) = (&resource.read, absent_like(&resource, object)) else { return Ok(()) };
+    let mut responses = Vec::new();
+    for object in [object, &absent] {
+        let request = objects::fill_for(session, *set, Some(object), read)?;
+        responses.push(session.client.send(&format!("look for the {}", resource.name), &request).await?);
+    }
+    let [found, missing] = &mut responses[..] else { unreachable!("two were sent") };
+    if !found.is_success() || missing.is_inconclusive() {
+        return Ok(());
+    }
+    if missing.is_success() && session.api.success.is_none() {
+        let marker = object.marker.as_deref().unwrap_or(&session.objects.tag(*set)).to_string();
+        session.api.success = SuccessField::infer(&[&found.json, &object.answer], &missing.json, &marker);
+        session.client.success.clone_from(&session.api.success);
+        session.client.interpret(missing);
+    }
+    if is_told_apart(found, missing) {
+        session.api.resources[index].missing = missing.outline();
+    }
+    Ok(())
+}
+
+/// For a file that does not say it: one object of the first resource shows it for all.
+pub(crate) async fn learn_if_unknown(session: &mut ApiSession) -> Sent<()> {
+    let resources = &session.api.resources;
+    let is_readable = |it: &ApiResource| it.dropped.is_none() && it.read.is_some() && !it.is_profile();
+    let Some(index) = resources.iter().position(is_readable) else { return Ok(()) };
+    if session.api.success.is_some() || resources.iter().any(|resource| !resource.missing.is_empty()) {
+        return Ok(());
+    }
+    if let Ok(sample) = attempt(super::resources::create_sample(session, &resources[index].clone()).await)? {
+        drop(attempt(learn(session, index, &sample).await)?);
+    }
+    let missing = session.api.resources[index].missing.clone();
+    session.api.resources.iter_mut().for_each(|resource| resource.missing.clone_from(&missing));
+    session.remove_objects().await;
+    Ok(())
+}
+
+/// A server error would hide a read that fails for an object that exists.
+fn is_told_apart(found: &ApiResponse, missing: &ApiResponse) -> bool {
+    found.outline() != missing.outline() && missing.meaning < 500
+}
+
+/// The same object with a key of the same form that no object has.
+fn absent_like(resource: &ApiResource, object: &ApiObject) -> Option<ApiObject> {
+    let key = resource.key_field()?;
+    let unused = match field_at(&object.fields, key)? {
+        Value::Number(_) => UNUSED_NUMBER.into(),
+        other => unused_like(&plain_text(other)).into(),
+    };
+    let mut absent = object.clone();
+    *absent.fields.pointer_mut(&format!("/{}", key.replace('.', "/")))? = unused;
+    Some(absent)
+}
+
+/// Changes the last characters, and keeps a UUID or a number one.
+fn unused_like(key: &str) -> String {
+    const CHANGED: usize = 6;
+    if key.parse::<u64>().is_ok_and(|number| number < UNUSED_NUMBER) {
+        return UNUSED_NUMBER.to_string();
+    }
+    let other = |character: char| match character {
+        '7' => '3',
+        '0'..='9' => '7',
+        'e' => 'c',
+        'a'..='z' => 'e',
+        'E' => 'C',
+        'A'..='Z' => 'E',
+        other => other,
+    };
+    let first = key.chars().count().saturating_sub(CHANGED);
+    key.chars().enumerate().map(|(index, character)| if index < first { character } else { other(character) }).collect()
+}

@@ -1,0 +1,150 @@
+//! An acknowledged operation must survive the faults, and happen once.
+//!
+//! The load sends each operation to fresh objects, and leaves them alone. After the heal they must be
+//! in the state that the same operation leaves then.
+
+use std::time::Duration;
+
+use runner::ScriptOutcome;
+
+use super::experiment::{self, Experiment};
+use super::serial::{self, Suspects};
+use super::views;
+use crate::file::{ApiFile, ApiOperation, OperationKind};
+use crate::judging::evidence::RequestEffect;
+use crate::judging::model::{Execution, Order};
+use crate::judging::observation::Observation;
+use crate::output::findings;
+use crate::sending::channel::{Sent, attempt};
+use crate::sending::removal;
+use crate::session::ApiSession;
+
+/// Each operation needs serial runs of its own, so a run takes only some of each kind.
+const OPERATIONS_PER_RUN: [(OperationKind, usize); 4] =
+    [(OperationKind::Create, 2), (OperationKind::Update, 1), (OperationKind::Action, 2), (OperationKind::Delete, 1)];
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const PROBE_PAUSE: Duration = Duration::from_secs(1);
+
+/// An operation, and the executions of it in which every request was acknowledged.
+pub(crate) struct Acknowledged {
+    experiment: Experiment,
+    executions: Vec<Execution>,
+    /// Whether the load has sent it, and it has never succeeded.
+    has_only_failed: bool,
+}
+
+impl Acknowledged {
+    /// Without executions, [`check`] only shows that the operation still works.
+    pub fn new(api: &ApiFile, operation: &ApiOperation) -> Acknowledged {
+        let experiment = Experiment::new(api, std::slice::from_ref(operation));
+        Acknowledged { experiment, executions: Vec::new(), has_only_failed: false }
+    }
+}
+
+/// Sends operations until the load is over.
+pub(crate) async fn send_load(session: &mut ApiSession) -> Vec<Acknowledged> {
+    let mut operations = Vec::from_iter(session.api.usable_operations());
+    session.rng.shuffle(&mut operations);
+    let mut all = Vec::new();
+    for (kind, count) in OPERATIONS_PER_RUN {
+        for operation in operations.iter().filter(|operation| operation.kind == kind).take(count) {
+            all.push(Acknowledged::new(&session.api, operation));
+        }
+    }
+    for index in (0..all.len()).cycle() {
+        match attempt(send_one(session, &all[index].experiment).await) {
+            Ok(Ok(execution)) => all[index].executions.push(execution),
+            Ok(Err(_)) if session.channel.sleep(RETRY_PAUSE).await.is_ok() => all[index].has_only_failed = true,
+            _ => break,
+        }
+    }
+    all.iter_mut().for_each(|it| it.has_only_failed &= it.executions.is_empty());
+    all.retain(|it| it.has_only_failed || !it.executions.is_empty());
+    all
+}
+
+async fn send_one(session: &mut ApiSession, experiment: &Experiment) -> Sent<Execution> {
+    let (mut execution, requests) = experiment.prepare(session).await?;
+    experiment.send_in_turn(session, &mut execution, &requests, &vec![0], Duration::ZERO).await?;
+    execution.responses[0].clone().success(&experiment.operations[0].request)?;
+    // By the end, newer objects may have pushed a duplicate off the first page.
+    let lists = Vec::from_iter(experiment.views.iter().filter(|view| view.is_entry && view.of_results).cloned());
+    let listed = views::observe(session, execution.set, &lists).await.unwrap_or_default();
+    execution.state =
+        Observation { readings: listed.duplicates().cloned().collect(), ..listed.observation().clone() }.into();
+    Ok(execution)
+}
+
+pub(crate) async fn check(session: &mut ApiSession, all: &[Acknowledged]) {
+    let mut outcome = ScriptOutcome::default();
+    for acknowledged in all.iter().filter(|it| !it.has_only_failed) {
+        let deadline = session.channel.now() + session.recovery_timeout;
+        let result = loop {
+            let result = check_operation(session, acknowledged).await.map_err(|why| why.to_string());
+            outcome.probes.push(result.clone());
+            if result.is_ok() || session.channel.now() >= deadline || session.channel.sleep(PROBE_PAUSE).await.is_err()
+            {
+                break result;
+            }
+        };
+        outcome.reads.extend(vec![result.clone(); acknowledged.executions.len()]);
+        if result.is_err() {
+            // A refused login, a rate limit or a full quota leaves the run undecided. The system works.
+            if (400..500).contains(&session.client.last_status) {
+                outcome.probes.clear();
+            }
+            break;
+        }
+    }
+    if outcome.reads.iter().all(Result::is_ok) {
+        for failing in all.iter().filter(|it| it.has_only_failed) {
+            // A failure is recorded, and leaves the run undecided.
+            let _ = experiment::require_success(session, &failing.experiment.operations[0]).await;
+        }
+    }
+    session.channel.set_outcome(outcome);
+}
+
+async fn check_operation(session: &mut ApiSession, acknowledged: &Acknowledged) -> Sent<()> {
+    let Acknowledged { experiment, executions, .. } = acknowledged;
+    let orders = [vec![0]];
+    let operation = &experiment.operations[0];
+    let mut model = session.new_model();
+    for _ in 0..2 {
+        let mut run = send_one(session, experiment).await?;
+        experiment.observe(session, &mut run).await?;
+        // A list that gets shorter shows that it has only one page.
+        removal::remove(session, run.set).await?;
+        model.add(run);
+    }
+    serial::extend(session, &mut model, experiment, &[Order::new()], 1).await?;
+    let mut suspects = Vec::new();
+    for mut execution in executions.iter().cloned() {
+        experiment.observe(session, &mut execution).await?;
+        if !execution.state.is_empty() {
+            session.channel.count_comparison();
+        }
+        let fields = model.differences(&execution.state, &orders);
+        if fields.iter().any(|field| model.shows_effect(&operation.changes, field, &execution.state)) {
+            suspects.push(execution);
+        }
+    }
+    session.record.add_tested(&experiment.operations);
+    session.record.add_masks(&model.masks, &experiment.views);
+    // One lost commit breaks whichever operation it meets, so one finding is enough.
+    if suspects.is_empty() || !session.record.findings.is_empty() {
+        return Ok(());
+    }
+    let effect = Some(RequestEffect { changes: operation.changes.clone(), runs: model.clone() });
+    serial::shows_by_chance(session, &mut model, experiment, &orders, &suspects[0].state).await?;
+    let settle = session.settle_after_faults();
+    let suspects = Suspects { executions: suspects, orders: &orders, masks: model.masks, effect, settle };
+    match serial::confirm(session, experiment, suspects).await? {
+        Some(violation) if violation.evidence.serial.runs.iter().all(|run| run.responses[0].is_success()) => {
+            findings::lost_or_repeated(session, experiment, violation);
+            Ok(())
+        }
+        Some(_) => Err(format!("`{}` does not succeed each time", operation.name).into()),
+        None => Ok(()),
+    }
+}

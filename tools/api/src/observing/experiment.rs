@@ -1,0 +1,133 @@
+//! Sends one or two operations to fresh objects, and reads what they have left.
+
+use std::time::Duration;
+
+use super::views::{self, StateView};
+use crate::file::{ApiFile, ApiOperation, OperationKind};
+use crate::judging::answers::ApiResponse;
+use crate::judging::model::{Execution, Order};
+use crate::judging::observation::{Observation, Reading};
+use crate::sending::channel::{Sent, attempt};
+use crate::sending::objects::{self, FilledRequest};
+use crate::session::ApiSession;
+
+/// One or two operations, and how to look at their effect.
+#[derive(Clone)]
+pub(crate) struct Experiment {
+    pub operations: Vec<ApiOperation>,
+    /// For each, which `{unique}` it gets.
+    pub variants: Vec<u64>,
+    pub views: Vec<StateView>,
+    /// How long background tasks get before the operations, and before the first look.
+    pub task_wait: Duration,
+}
+
+impl Experiment {
+    pub fn new(api: &ApiFile, operations: &[ApiOperation]) -> Experiment {
+        let views = views::for_operations(api, operations);
+        Experiment {
+            operations: operations.to_vec(),
+            variants: vec![0; operations.len()],
+            views,
+            task_wait: Duration::ZERO,
+        }
+    }
+
+    /// All requests are filled before any is sent, so that all have the same `{etag}`.
+    pub async fn prepare(&self, session: &mut ApiSession) -> Sent<(Execution, Vec<FilledRequest>)> {
+        let set = objects::prepare(session, &self.operations).await?;
+        session.channel.sleep(self.task_wait).await?;
+        let mut requests = Vec::new();
+        for (operation, variant) in self.operations.iter().zip(&self.variants) {
+            requests.push(objects::fill(session, set, operation, *variant).await?);
+        }
+        let responses = vec![ApiResponse::default(); requests.len()];
+        Ok((Execution { set, responses, ..Execution::default() }, requests))
+    }
+
+    pub async fn run_in_turn(&self, session: &mut ApiSession, order: &Order) -> Sent<Execution> {
+        let (mut execution, requests) = self.prepare(session).await?;
+        self.send_in_turn(session, &mut execution, &requests, order, Duration::ZERO).await?;
+        self.observe(session, &mut execution).await?;
+        Ok(execution)
+    }
+
+    pub async fn send_in_turn(
+        &self,
+        session: &mut ApiSession,
+        execution: &mut Execution,
+        requests: &[FilledRequest],
+        order: &Order,
+        pause: Duration,
+    ) -> Sent<()> {
+        for &index in order {
+            if !execution.order.is_empty() {
+                session.channel.sleep(pause).await?;
+            }
+            let operation = &self.operations[index];
+            let response = objects::send(session, execution.set, operation, &requests[index]).await?;
+            if response.is_inconclusive() {
+                return Err(response.failure(&operation.request));
+            }
+            if response.is_success() {
+                session.record.add_success(operation);
+            }
+            if execution.order.contains(&index) {
+                execution.retry = Some(response);
+            } else {
+                execution.responses[index] = response;
+            }
+            execution.order.push(index);
+        }
+        self.recreate_parent(session, execution).await
+    }
+
+    /// The index of the operation that deletes a parent of the other's object.
+    pub fn parent_deletion(&self, api: &ApiFile) -> Option<usize> {
+        self.operations.iter().position(|deletion| {
+            let is_on_child = |other: &ApiOperation| {
+                other.resource != deletion.resource && api.needs_resource(&other.request, &deletion.resource)
+            };
+            deletion.kind == OperationKind::Delete && self.operations.iter().any(is_on_child)
+        })
+    }
+
+    /// An orphan shows once its parent exists again.
+    pub async fn recreate_parent(&self, session: &mut ApiSession, execution: &Execution) -> Sent<()> {
+        let deleted = self.parent_deletion(&session.api).filter(|index| execution.responses[*index].is_success());
+        let Some(resource) = deleted.and_then(|index| session.api.resource(&self.operations[index].resource)) else {
+            return Ok(());
+        };
+        let Some(recreate) = resource.recreate.clone() else { return Ok(()) };
+        let name = format!("recreate {}", resource.name);
+        let request = objects::fill_for(session, execution.set, None, &recreate)?;
+        let response = session.client.send(&name, &request).await?;
+        if response.is_inconclusive() { Err(response.failure(&recreate)) } else { Ok(()) }
+    }
+
+    pub async fn observe(&self, session: &mut ApiSession, execution: &mut Execution) -> Sent<()> {
+        if execution.state.is_empty() {
+            let is_accepted = execution.responses.iter().any(|response| response.status == 202);
+            let wait = if is_accepted { objects::ACCEPTED_WAIT } else { Duration::ZERO };
+            session.channel.sleep(wait.max(self.task_wait)).await?;
+        }
+        let mut observation = Observation::from(views::observe(session, execution.set, &self.views).await?);
+        // One request's duplicate stays one when it has moved to another page.
+        let is_unread = |moved: &&Reading| observation.readings.iter().all(|reading| reading.view != moved.view);
+        let moved = execution.state.duplicates().filter(|_| self.operations.len() == 1).filter(is_unread);
+        observation.readings.extend(Vec::from_iter(moved.cloned()));
+        execution.state = observation.into();
+        Ok(())
+    }
+}
+
+/// Sends an operation alone, and records if it fails. A comparison of failures shows nothing.
+pub(crate) async fn require_success(session: &mut ApiSession, operation: &ApiOperation) -> Sent<()> {
+    let alone = Experiment { views: Vec::new(), ..Experiment::new(&session.api, std::slice::from_ref(operation)) };
+    let execution = alone.run_in_turn(session, &vec![0]).await;
+    let result = attempt(execution.and_then(|mut run| run.responses.remove(0).success(&operation.request)))?;
+    if let Err(why) = &result {
+        session.record.never_worked.insert(operation.name.clone(), why.clone());
+    }
+    Ok(result.map(drop)?)
+}
