@@ -46,19 +46,40 @@ impl CustomModel {
         CustomModel { command, stop: Stop::default(), process: Mutex::default() }
     }
 
-    /// Checks what was imported from the file or run folder at `path`. Also returns the traceback of a mistake.
+    /// Checks the events of the file or run folder at `path`. Also returns the traceback of a mistake.
     ///
     /// # Errors
     /// If the history is malformed, or the request has another setting than `tuples`.
-    pub fn check(&self, import: &Import, path: &Path, request: &CheckRequest) -> Result<(Report, String), CheckError> {
-        if let Some(name) = request.settings.keys().find(|name| *name != TUPLES) {
-            return Err(CheckError::Unsupported(format!("a model of your own has no setting `{name}`")));
-        }
-        let history = NamedHistory::from_import(import, request.settings.get(TUPLES).is_some_and(|it| it == "true"))?;
+    pub fn check(&self, events: &Events, path: &Path, request: &CheckRequest) -> Result<(Report, String), CheckError> {
+        let history = NamedHistory::from_events(events, has_tuples(request)?)?;
+        Ok(self.check_history(&history, events, path, request))
+    }
+
+    /// The same for an imported file, whose format may have types that its events lack.
+    ///
+    /// # Errors
+    /// As for [`CustomModel::check`].
+    pub fn check_import(
+        &self,
+        import: &Import,
+        path: &Path,
+        request: &CheckRequest,
+    ) -> Result<(Report, String), CheckError> {
+        let history = NamedHistory::from_import(import, has_tuples(request)?)?;
+        Ok(self.check_history(&history, &import.events, path, request))
+    }
+
+    fn check_history(
+        &self,
+        history: &NamedHistory,
+        events: &Events,
+        path: &Path,
+        request: &CheckRequest,
+    ) -> (Report, String) {
         let mut scope = Folder::open(path).map(|folder| scope_of_run(&folder)).unwrap_or_default();
         scope.options = Options { own_run: scope.options.own_run, ..request.options.clone() };
-        let verdict = self.decide(&history, &scope);
-        Ok((report(&verdict, &history, &import.events), verdict.mistake.unwrap_or_default().traceback))
+        let verdict = self.decide(history, &scope);
+        (report(&verdict, history, events), verdict.mistake.unwrap_or_default().traceback)
     }
 
     /// `None` for any other workload.
@@ -131,6 +152,14 @@ pub(crate) fn stored_report(folder: Option<&Path>, events: &Events) -> Result<Re
         return Ok(Report::new(MODEL, Verdict::unknown(reason), 0));
     };
     Ok(report(&verdict, &NamedHistory::from_events(events, false)?, events))
+}
+
+/// Reads the only setting that a model of one's own takes.
+fn has_tuples(request: &CheckRequest) -> Result<bool, CheckError> {
+    if let Some(name) = request.settings.keys().find(|name| *name != TUPLES) {
+        return Err(CheckError::Unsupported(format!("a model of your own has no setting `{name}`")));
+    }
+    Ok(request.settings.get(TUPLES).is_some_and(|it| it == "true"))
 }
 
 /// The mistake that the model, a rule or an operation has shown in this run.

@@ -44,7 +44,7 @@ pub(super) fn check(
     import.events.has_own_functions = true;
     on_progress(import.events.len(), "events");
     let start = Instant::now();
-    let checked = model.check(&import, path, &job.request);
+    let checked = model.check_import(&import, path, &job.request);
     let (report, traceback) = checked.map_err(|error| check_error(path, &import, error))?;
     let traceback = traceback.lines().map(printable).reduce(|lines, line| format!("{lines}\n  {line}"));
     let skipped = import.first_skipped.as_ref().map(|first| (import.skipped, first.to_string()));
