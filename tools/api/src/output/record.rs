@@ -117,7 +117,7 @@ impl ApiRecord {
         }
         let crashing =
             self.server_errors.iter().filter_map(|(write, status)| Some(format!("`{write}` {}", (*status)?)));
-        lines.extend(shortened(&crashing.collect(), 10).map(|writes| format!("always got a server error: {writes}")));
+        lines.extend(shortened(&crashing.collect(), 5).map(|writes| format!("always got a server error: {writes}")));
         let failing = self.never_worked.iter().map(|(name, why)| format!("`{name}`: {why}"));
         lines.extend(shortened(&failing.collect(), 5).map(|failures| format!("failed even alone: {failures}")));
         if !self.call_faults.is_empty() {
