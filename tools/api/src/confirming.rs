@@ -136,7 +136,7 @@ pub(crate) async fn from_file(session: &mut ApiSession) -> Sent<()> {
     for index in 0..session.api.operations.len() {
         let operation = session.api.operations[index].clone();
         if session.is_trial || operation.dropped.is_some() || operation.changes.is_empty() {
-            session.api.operations[index] = operations::try_variants(session, vec![operation], &mut None).await?;
+            session.api.operations[index] = try_variants(session, vec![operation], &mut None).await?;
             session.remove_objects().await;
         }
     }
