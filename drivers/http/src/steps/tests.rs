@@ -52,7 +52,8 @@ fn an_answer_is_taken_apart() {
     );
     check(&format!("{send}}}"), "200 OK", (Ok, ErrorKind::None, "null"));
     check(&format!("{send}}}"), "409 Conflict\n\nsold out", (Fail, ErrorKind::Precondition, "null"));
-    let wrong = r#""`buy: pay` was answered with status 500: `oh`""#;
+    let wrong =
+        r#"{"error-message":"`buy: pay` was answered with status 500: `oh`","error-status":500,"error-response":"oh"}"#;
     check(&format!("{send}}}"), "500 Oops\n\noh", (Info, ErrorKind::Other, wrong));
     let missing = r#"{"wrong":"expected `2` at `/a`, found `1`"}"#;
     check(&format!("{send}, \"json\": {{\"/a\": 2}}}}"), "200 OK\n\n{\"a\": 1}", (Ok, ErrorKind::Unexpected, missing));
