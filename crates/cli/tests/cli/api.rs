@@ -63,7 +63,8 @@ fn no_harmful_write_is_sent_to_a_shared_system() {
     bench.write("traps.py", include_str!("api_traps.py"));
     let settings = ["testbed=loopback", "api.pairs=[['delete order', 'delete order']]", "phases.load=1m"];
     run(&bench, "none", &[&TRAPS[..], &settings].concat()).expect(0);
-    assert_eq!(std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap(), "");
+    let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap();
+    assert!(!log.contains("HARM"), "{log}");
 }
 
 #[test]

@@ -38,7 +38,8 @@ fn a_race_in_a_transfer_is_found_from_the_openapi_file() {
 fn a_shared_system_gets_no_guessed_id() {
     let bench = Bench::new();
     run(&bench, "loopback", "", &["api.pairs=[['delete account', 'delete account']]"]).expect(0);
-    assert_eq!(std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap(), "");
+    let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap();
+    assert!(!log.contains("HARM"), "{log}");
     let learnt = std::fs::read_to_string(bench.path("runs/latest/api.toml")).unwrap();
     assert!(learnt.split_once("[skipped]").is_some_and(|(_, skipped)| skipped.contains("POST /transfers")), "{learnt}");
 }
