@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::{error_at, output, read_json, root, step};
 
 mod agents;
-mod api;
+pub(crate) mod api;
 mod arm64;
 mod choice;
 mod drivers;

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use testkit::on_path;
 
-use crate::{output, root, step};
+use crate::{output, root};
 
 /// Program (or file) to look for, and the package that brings it.
 const NEEDS: &[(&str, &str)] = &[
@@ -40,6 +40,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("rsync", "rsync"),
     ("clamscan", "clamav"),
     ("curl", "curl"),
+    ("xz", "xz-utils"),
 ];
 
 /// Installs its arguments. Meanwhile a policy keeps packages from starting their services: a
@@ -58,15 +59,14 @@ apt-get update -qq
 apt-get install -y -qq --no-install-recommends "$@"
 "#;
 
-/// Prints the packages whose program is missing, and returns the command that installs them. `sudo`
-/// asks for its password here, before the build writes over the prompt.
+/// Installs the packages whose program is missing.
 ///
 /// # Errors
-/// If this user cannot install packages.
-pub fn prepare() -> Result<Option<Command>, String> {
+/// If this user cannot install packages, or apt-get fails.
+pub fn run() -> Result<(), String> {
     let packages: Vec<&str> = missing().into_iter().map(|(_, package)| package).collect();
     if packages.is_empty() {
-        return Ok(None);
+        return Ok(());
     }
     eprintln!("\nsome tests need these Debian packages: {}", packages.join(" "));
     if !on_path("apt-get") {
@@ -76,16 +76,8 @@ pub fn prepare() -> Result<Option<Command>, String> {
     if !is_root && !on_path("sudo") {
         return Err("you are not root, and there is no sudo".into());
     }
-    if !is_root {
-        step("sudo", &["true"], &[])?;
-    }
     let mut command = Command::new(if is_root { "env" } else { "sudo" });
     command.args(["sh", "-c", SCRIPT, "install"]).args(packages);
-    Ok(Some(command))
-}
-
-/// Runs the command from [`prepare`].
-pub fn run(mut command: Command) -> Result<(), String> {
     let status = command.status().map_err(|error| format!("apt-get does not start: {error}"))?;
     if status.success() { Ok(()) } else { Err(format!("apt-get ended with {status}")) }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{skips, step};
+use crate::{all_errors, skips, step};
 
 const SCRIPTS: &str = "crates/report/src/html";
 /// The scripts that have types.
@@ -17,9 +17,10 @@ pub fn lint() -> Result<(), String> {
     // A Node.js that is not Debian's does not look there.
     let modules = [("NODE_PATH", "/usr/share/nodejs:/usr/lib/nodejs")];
     // The default format needs packages that Debian only recommends.
-    step("/usr/bin/eslint", &["--format", "unix", SCRIPTS], &modules)?;
+    let pages = step("/usr/bin/eslint", &["--format", "unix", SCRIPTS], &modules);
     let for_node = ["--format", "unix", "--config", &format!("{SCRIPTS}/.eslintrc.json"), "--env", "node", EXAMPLE];
-    step("/usr/bin/eslint", &for_node, &modules)?;
+    let example = step("/usr/bin/eslint", &for_node, &modules);
     let options = "--allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022";
-    step("/usr/bin/tsc", &Vec::from_iter(options.split(' ').chain([TYPED, EXAMPLE, NODE_TYPES])), &modules)
+    let types = step("/usr/bin/tsc", &Vec::from_iter(options.split(' ').chain([TYPED, EXAMPLE, NODE_TYPES])), &modules);
+    all_errors([pages, example, types])
 }

@@ -7,6 +7,7 @@ mod dist;
 mod fuzz;
 mod install;
 mod javascript;
+mod lines;
 mod pgo;
 mod pictures;
 mod python;
@@ -27,8 +28,11 @@ const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
   test [--install]     format, lints, all tests; --install first installs what they need (Debian, with sudo)
-  test --rest          the same, without the tests that `cargo test` runs
+  test --cargo-test-first
+                       the same, but `cargo test` itself runs its tests, before anything is installed
+  test --failed        only what the last `test` or `.ci/run` has not passed, on the same build
   test --quick         format, clippy and the unit tests
+  api [--store]        compares the public API with the stored one of the last release; --store replaces that
   search               a seed search in every reference protocol, 90 seconds in all: after a change of a protocol
   accept [NAME...] [--times N]
                        the long acceptance runs that CI has no time for: the suites of suites/accept (green, red, power, ...), and
@@ -52,6 +56,7 @@ fn main() -> ExitCode {
     let rest = arguments.get(1..).unwrap_or_default();
     let done = match arguments.first().map(String::as_str) {
         Some("test") => test::run(rest),
+        Some("api") => accept::api::stored::run(rest),
         Some("search" | "hunt") => search::run(),
         Some("accept") => accept::run(rest),
         Some("fuzz") => fuzz::run(rest),
@@ -91,6 +96,12 @@ fn step(program: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Resu
     let status = command(program).args(arguments).envs(environment.iter().copied()).status();
     let status = status.map_err(|error| format!("`{line}` does not start: {error}"))?;
     if status.success() { Ok(()) } else { Err(format!("`{line}` ended with {status}")) }
+}
+
+/// Joins the errors of steps that have all run.
+fn all_errors(results: impl IntoIterator<Item = Result<(), String>>) -> Result<(), String> {
+    let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
+    if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
 }
 
 /// A command that runs in the workspace root.

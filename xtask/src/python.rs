@@ -2,11 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::{output, root, skips, step, text};
+use crate::{all_errors, command, lines, output, root, skips, step, text};
 
 /// Pinned, so that a new release cannot fail an unchanged checkout. Flask is there for its types.
 const TOOLS: [&str; 5] = ["ruff==0.14.0", "mypy==1.18.2", "flask==3.1.2", "pytest==8.4.2", "toxiproxy-python==0.1.1"];
 const ENVIRONMENT: &str = "target/python-tools";
+const PLUGIN_TESTS: &str = "python/tests/test_plugin.py";
+/// The exit code of pytest if it has run all tests, and some have failed.
+const TESTS_FAILED: i32 = 1;
 const NOT_INSTALLED: &str = "`cargo xtask test --install` installs the Python tools";
 
 pub fn install() -> Result<(), String> {
@@ -22,15 +25,15 @@ pub fn lint() -> Result<(), String> {
         return skips::add("ruff and mypy", NOT_INSTALLED);
     }
     let ruff = text(&tool("ruff"));
-    step(&ruff, &["check", "--no-cache"], &[])?;
+    let mut results = vec![step(&ruff, &["check", "--no-cache"], &[])];
     let files = output(&ruff, &["check", "--show-files"], &root())?;
     let prefix = format!("{}/", root().display());
     let files = files.lines().map(|file| file.trim_start_matches(&prefix));
     let sources = files.filter(|file| file.ends_with(".py") && !file.contains("/tests/"));
     for batch in batches(sources) {
-        step(&text(&tool("mypy")), &[&["--strict", "--cache-dir=target/mypy"], &batch[..]].concat(), &[])?;
+        results.push(step(&text(&tool("mypy")), &[&["--strict", "--cache-dir=target/mypy"], &batch[..]].concat(), &[]));
     }
-    Ok(())
+    all_errors(results)
 }
 
 /// Groups files so that no group has a name twice, which mypy refuses.
@@ -47,21 +50,34 @@ fn batches<'a>(files: impl Iterator<Item = &'a str>) -> Vec<Vec<&'a str>> {
 }
 
 /// Tests the plugin with the binary of the tests. `accept pytest` does so with the wheel, which
-/// takes a release build.
-pub fn test_plugin() -> Result<(), String> {
+/// takes a release build. Runs these tests, or all without any, and returns those that fail.
+pub fn test_plugin(tests: &[String]) -> Result<Vec<String>, String> {
     const NAME: &str = "the tests of the pytest plugin";
     if !tool("pytest").exists() {
-        return skips::add(NAME, NOT_INSTALLED);
+        return skips::add(NAME, NOT_INSTALLED).map(|()| Vec::new());
     }
     let has_programs = ["nft", "gunicorn", "pg_createcluster", "redis-server"].into_iter().all(testkit::on_path);
     if !has_programs || output("docker", &["version"], &root()).is_err() {
-        return skips::add(NAME, "they need Docker, and the packages of `cargo xtask test --install`");
+        let why = "they need Docker, and the packages of `cargo xtask test --install`";
+        return skips::add(NAME, why).map(|()| Vec::new());
     }
     install_plugin()?;
+    eprintln!("\n== pytest {PLUGIN_TESTS}");
+    let mut pytest = command(&text(&tool("pytest")));
+    pytest.args(tests).args(tests.is_empty().then_some(PLUGIN_TESTS));
     // That client's build takes minutes, and it does not use the plugin.
-    let chosen = ["python/tests/test_plugin.py", "-k", "not crates_io"];
-    let options = ["-p", "no:cacheprovider", "--durations=5", "--verbose"];
-    step(&text(&tool("pytest")), &[&chosen[..], &options].concat(), &[])
+    pytest.args(["-k", "not crates_io"]);
+    pytest.args(["-p", "no:cacheprovider", "--durations=5", "--verbose", "--color=no"]);
+    let mut failed = Vec::new();
+    let status = lines::follow(pytest, |line| failed.extend(failed_test(line).map(String::from)))?;
+    let is_explained = status.code() == Some(TESTS_FAILED) && !failed.is_empty();
+    if status.success() || is_explained { Ok(failed) } else { Err(format!("pytest ended with {status}")) }
+}
+
+/// The test in a line like `FILE::TEST[PARAMETERS] FAILED [ 50%]`.
+fn failed_test(line: &str) -> Option<&str> {
+    let (test, _) = line.rsplit_once(" FAILED").or_else(|| line.rsplit_once(" ERROR"))?;
+    test.starts_with(PLUGIN_TESTS).then_some(test)
 }
 
 /// Puts the binary, the plugin and its entry point into the environment, as the wheel would.
@@ -78,4 +94,18 @@ fn install_plugin() -> Result<(), String> {
 
 fn tool(name: &str) -> PathBuf {
     root().join(ENVIRONMENT).join("bin").join(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_and_errors_of_the_plugins_own_tests_are_found() {
+        let test = format!("{PLUGIN_TESTS}::test_hint[no such file]");
+        assert_eq!(failed_test(&format!("{test} FAILED   [ 50%]")), Some(test.as_str()));
+        assert_eq!(failed_test(&format!("{test} ERROR [100%]")), Some(test.as_str()));
+        assert_eq!(failed_test(&format!("{test} PASSED [100%]")), None);
+        assert_eq!(failed_test("test_checkout.py::test_of_a_nested_pytest FAILED [100%]"), None);
+    }
 }

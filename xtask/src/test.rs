@@ -1,106 +1,212 @@
 //! `cargo xtask test`: all tests and lints, on the build of `cargo test`.
 //!
+//! - [`checklist`]: what has not passed yet. It decides what runs, and `--failed` goes on with it.
 //! - [`programs`]: finds the test programs, sorts their tests into tiers, and runs them.
+//! - [`results`]: reads the results from a test program's output.
+//! - [`cargo_test`]: runs `cargo test` itself, and the doctests.
 //! - [`times`]: how long each step and each test took.
 
+mod cargo_test;
+mod checklist;
 mod programs;
+mod results;
 mod times;
 
+use std::collections::BTreeMap;
+use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
 use std::thread::ScopedJoinHandle;
 
-use crate::{fuzz, install, javascript, output, python, root, site, skips, step};
+use crate::accept::api;
+use crate::{all_errors, fuzz, install, javascript, output, python, root, site, skips, step};
+use checklist::{Checklist, Settings};
 use programs::{TestProgram, Tier};
 use times::Times;
 
-struct Options {
-    /// Whether to install what the tests and lints need.
-    install: bool,
-    /// Whether `cargo test` has run already, as in CI.
-    only_rest: bool,
-}
+/// The variables that a repeat takes from the first run: with another `CARGO_INCREMENTAL` it would
+/// build everything again, and without `ASSIZE_SKIP_NOTHING` it could skip what has failed.
+const VARIABLES: [&str; 2] = ["CARGO_INCREMENTAL", "ASSIZE_SKIP_NOTHING"];
+
+const RUSTFMT: &str = "rustfmt";
+const INSTALL: &str = "installing";
+const BUILD: &str = "building";
+/// Stands for all Rust tests, until a build has told their names.
+const RUST_TESTS: &str = "the Rust tests";
+const DOCTESTS: &str = "doctests";
+const PYTEST: &str = "tests of the pytest plugin";
+
+/// A lint's name and its function.
+type Lint = (&'static str, fn(&Settings) -> Result<(), String>);
+
+const LINTS: [Lint; 6] = [
+    ("clippy", |_| clippy()),
+    ("the public API", |_| api::stored::check()),
+    ("compiling the fuzz targets", |_| fuzz::check()),
+    ("ruff and mypy", |_| python::lint()),
+    ("ESLint and TypeScript", |_| javascript::lint()),
+    ("the site of the manual", |settings| site::check(settings.install)),
+];
 
 pub fn run(arguments: &[String]) -> Result<(), String> {
-    let mut options = Options { install: false, only_rest: false };
+    let mut settings = Settings { install: false, environment: environment() };
+    let mut cargo_test_first = false;
     for argument in arguments {
         match argument.as_str() {
             "--quick" => return quick(),
-            "--install" => options.install = true,
-            "--rest" => options.only_rest = true,
+            "--failed" => return repeat(),
+            "--install" => settings.install = true,
+            "--cargo-test-first" => cargo_test_first = true,
             option => return Err(format!("`test` has no option `{option}`")),
         }
     }
-    skips::clear()?;
-    let times = Times::default();
-    let tested = times.step("all", || everything(&options, &times));
-    times.print();
-    skips::print();
-    tested
+    let checklist = Checklist::create(&checklist_file(), &settings)?;
+    let steps = [RUSTFMT, RUST_TESTS, DOCTESTS, PYTEST].into_iter().chain(LINTS.map(|(name, _)| name));
+    steps.chain(settings.install.then_some(INSTALL)).for_each(|step| checklist.add_step(step));
+    TestRun { settings, cargo_test_first, checklist, times: Times::default() }.run()
 }
 
 /// Formats and lints, and runs the unit tests: an answer in a few minutes on a warm tree.
 fn quick() -> Result<(), String> {
-    rustfmt()?;
-    clippy()?;
-    step("cargo", &["test", "--quiet", "--no-fail-fast", "--lib", "--bins", "--test", "layers", "--test", "links"], &[])
+    let tests = ["test", "--quiet", "--no-fail-fast", "--lib", "--bins", "--test", "layers", "--test", "links"];
+    all_errors([rustfmt(), clippy(), step("cargo", &tests, &[])])
 }
 
-/// Tests and lints everything that can run here, and names the rest.
-fn everything(options: &Options, times: &Times) -> Result<(), String> {
-    let installer = if options.install { install::prepare() } else { Ok(None) };
-    times.step("rustfmt", rustfmt)?;
-    let install = || {
-        let packages = installer.and_then(|command| command.map_or(Ok(()), install::run));
-        packages.or_else(|why| skips::add("installing packages", &why))?;
-        if options.install { python::install() } else { Ok(()) }
-    };
-    // The build needs none of the packages.
-    let programs = std::thread::scope(|scope| {
-        let installed = scope.spawn(|| times.step("installing", install));
-        let programs = times.step("building", programs::build);
-        join(installed).and(programs)
-    })?;
-    let quiet = times.step("tests that need idle processors", || run_tier(&programs, Tier::Quiet, times));
-    // Three lanes, because most tests by the wall clock leave the processors idle.
-    std::thread::scope(|scope| {
-        let exclusive = scope.spawn(|| exclusive_tests(&programs, times));
-        let lints = scope.spawn(|| lints(options, times));
-        all_errors([quiet, parallel_tests(&programs, options, times), join(exclusive), join(lints)])
-    })
-}
-
-fn exclusive_tests(programs: &[TestProgram], times: &Times) -> Result<(), String> {
-    all_errors([
-        times.step("tests that run one at a time", || run_tier(programs, Tier::Exclusive, times)),
-        times.step("tests of the pytest plugin", python::test_plugin),
-    ])
-}
-
-fn parallel_tests(programs: &[TestProgram], options: &Options, times: &Times) -> Result<(), String> {
-    let mut results = Vec::new();
-    if !options.only_rest {
-        results.push(times.step("tests of `cargo test`", || run_tier(programs, Tier::First, times)));
+/// Runs what the last run has left on the checklist, with that run's settings.
+fn repeat() -> Result<(), String> {
+    let (checklist, settings) = Checklist::open(&checklist_file())?;
+    if settings.environment != environment() {
+        return Err(restart_with(&settings.environment));
     }
-    results.push(times.step("slow tests", || run_tier(programs, Tier::Slow, times)));
-    if !options.only_rest {
-        results.push(times.step("doctests", || step("cargo", &["test", "--quiet", "--no-fail-fast", "--doc"], &[])));
+    TestRun { settings, cargo_test_first: false, checklist, times: Times::default() }.run()
+}
+
+fn checklist_file() -> PathBuf {
+    root().join("target/failed-tests.jsonl")
+}
+
+fn environment() -> BTreeMap<String, String> {
+    VARIABLES.iter().filter_map(|name| Some((name.to_string(), std::env::var(name).ok()?))).collect()
+}
+
+/// Replaces this process with one that has these [`VARIABLES`]. Returns only an error.
+fn restart_with(environment: &BTreeMap<String, String>) -> String {
+    let mut xtask = std::process::Command::new("/proc/self/exe");
+    for name in VARIABLES {
+        xtask.env_remove(name);
     }
-    all_errors(results)
+    let error = xtask.envs(environment).args(["test", "--failed"]).exec();
+    format!("xtask does not start again: {error}")
 }
 
-fn run_tier(programs: &[TestProgram], tier: Tier, times: &Times) -> Result<(), String> {
-    all_errors(programs.iter().map(|program| program.run(tier, times)))
+/// One pass over the checklist. No failure ends it early.
+struct TestRun {
+    settings: Settings,
+    /// Whether `cargo test` itself runs the first tier and the doctests, before anything is installed.
+    cargo_test_first: bool,
+    checklist: Checklist,
+    times: Times,
 }
 
-fn lints(options: &Options, times: &Times) -> Result<(), String> {
-    // This thread and its children take only the processor time that the tests leave.
-    let _ = rustix::process::nice(19);
-    all_errors([
-        times.step("clippy", clippy),
-        times.step("compiling the fuzz targets", fuzz::check),
-        times.step("ruff and mypy", python::lint),
-        times.step("ESLint and TypeScript", javascript::lint),
-        times.step("the site of the manual", || site::check(options.install)),
-    ])
+impl TestRun {
+    fn run(self) -> Result<(), String> {
+        skips::clear()?;
+        self.times.step("all", || self.everything());
+        self.times.print();
+        skips::print();
+        match self.checklist.summary() {
+            None => {
+                eprintln!("\nnothing has failed");
+                Ok(())
+            }
+            Some(list) => Err(format!("these have not passed:\n\n{list}\nrepeat only them: cargo xtask test --failed")),
+        }
+    }
+
+    fn everything(&self) {
+        self.step(RUSTFMT, rustfmt);
+        // Before the build, so that `sudo` asks for its password while the user is still there.
+        if !self.cargo_test_first {
+            self.install();
+        }
+        let programs = self.build();
+        if self.cargo_test_first {
+            if let Some(programs) = &programs {
+                self.times.step("cargo test", || cargo_test::run(programs, &self.checklist));
+            }
+            self.install();
+        }
+        let Some(programs) = programs else { return self.lints() };
+        self.run_tier("tests that need idle processors", &programs, Tier::Quiet);
+        // Three lanes, because most tests by the wall clock leave the processors idle.
+        std::thread::scope(|scope| {
+            scope.spawn(|| self.exclusive_tests(&programs));
+            scope.spawn(|| self.lints());
+            self.parallel_tests(&programs);
+        });
+    }
+
+    fn install(&self) {
+        let packages = || install::run().or_else(|why| skips::add("installing packages", &why));
+        self.step(INSTALL, || all_errors([packages(), python::install()]));
+    }
+
+    /// `None` if the build fails, or if no test is left to run.
+    fn build(&self) -> Option<Vec<TestProgram>> {
+        let is_needed = [BUILD, RUST_TESTS, DOCTESTS, PYTEST].iter().any(|step| self.checklist.has_step(step));
+        if !is_needed && !self.checklist.has_tests() {
+            return None;
+        }
+        let built = self.times.step(BUILD, programs::build);
+        self.checklist.end_step(BUILD, built.as_ref().map(|_| ()).map_err(String::clone));
+        let programs = built.ok()?;
+        if self.checklist.has_step(RUST_TESTS) {
+            programs.iter().for_each(|program| program.add_tests(&self.checklist));
+            self.checklist.end_step(RUST_TESTS, Ok(()));
+        }
+        programs::drop_missing_tests(&programs, &self.checklist);
+        Some(programs)
+    }
+
+    fn exclusive_tests(&self, programs: &[TestProgram]) {
+        self.run_tier("tests that run one at a time", programs, Tier::Exclusive);
+        self.step_with_parts(PYTEST, python::test_plugin);
+    }
+
+    fn parallel_tests(&self, programs: &[TestProgram]) {
+        if !self.cargo_test_first {
+            self.run_tier("tests of `cargo test`", programs, Tier::First);
+        }
+        self.run_tier("slow tests", programs, Tier::Slow);
+        if !self.cargo_test_first {
+            self.step_with_parts(DOCTESTS, cargo_test::run_doctests);
+        }
+    }
+
+    fn lints(&self) {
+        // This thread and its children take only the processor time that the tests leave.
+        let _ = rustix::process::nice(19);
+        for (name, lint) in LINTS {
+            self.step(name, || lint(&self.settings));
+        }
+    }
+
+    fn run_tier(&self, name: &str, programs: &[TestProgram], tier: Tier) {
+        self.times.step(name, || programs.iter().for_each(|program| program.run(tier, &self.checklist, &self.times)));
+    }
+
+    /// Runs a step if it is on the checklist.
+    fn step(&self, name: &str, run: impl FnOnce() -> Result<(), String>) {
+        if self.checklist.has_step(name) {
+            self.checklist.end_step(name, self.times.step(name, run));
+        }
+    }
+
+    /// Like [`Self::step`]. `run` gets the parts to run, or none for all, and returns those that fail.
+    fn step_with_parts(&self, name: &str, run: impl FnOnce(&[String]) -> Result<Vec<String>, String>) {
+        if let Some(parts) = self.checklist.parts(name) {
+            self.checklist.end_step_with_parts(name, self.times.step(name, || run(&parts)));
+        }
+    }
 }
 
 fn rustfmt() -> Result<(), String> {
@@ -108,7 +214,7 @@ fn rustfmt() -> Result<(), String> {
 }
 
 fn clippy() -> Result<(), String> {
-    optional_cargo(&["clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"])
+    optional_cargo(&["clippy", "--workspace", "--all-targets", "--keep-going", "--quiet", "--", "-D", "warnings"])
 }
 
 /// Runs a subcommand of cargo that a minimal toolchain lacks.
@@ -118,11 +224,6 @@ fn optional_cargo(arguments: &[&str]) -> Result<(), String> {
         Ok(_) => step("cargo", arguments, &[]),
         Err(_) => skips::add(&format!("cargo {subcommand}"), "it is not installed"),
     }
-}
-
-fn all_errors(results: impl IntoIterator<Item = Result<(), String>>) -> Result<(), String> {
-    let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
-    if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
 }
 
 pub fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {

@@ -3,7 +3,9 @@
 //! release.
 //!
 //! Each version of the workspace is documented as rustdoc JSON, which [`rustdoc`] reads and
-//! [`compare`] compares. `accept api/COMMIT` compares with that commit instead.
+//! [`compare`] compares. `accept api/COMMIT` compares with that commit instead. [`stored`] is
+//! the quick form of this check.
+//!
 //! `cargo-semver-checks` is no substitute: it compares no types, and it cannot follow a re-export
 //! into another crate.
 
@@ -16,11 +18,15 @@ use rustdoc::Api;
 
 mod compare;
 mod rustdoc;
+pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
 
 /// The commits whose API is released, the oldest first.
-const RELEASES: [&str; 4] = ["cc1f51a", "bb9a1ab", "16174ae", "8cfb21d"];
+const RELEASES: [&str; 5] = ["cc1f51a", "bb9a1ab", "16174ae", "8cfb21d", "1d859c7"];
+
+/// Not below `acceptance.folder`, which is emptied: later runs reuse this build.
+const CACHE: &str = "target/api";
 
 /// Old paths are hidden re-exports, and they lead through private modules.
 const RUSTDOC_FLAGS: &str =
@@ -29,9 +35,8 @@ const RUSTDOC_FLAGS: &str =
 /// Rustdoc's JSON is unstable.
 const UNSTABLE: (&str, &str) = ("RUSTC_BOOTSTRAP", "1");
 
-pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
-    // Not below `acceptance.folder`, which is emptied: later runs reuse this build.
-    let cache = root().join("target/api");
+pub(super) fn run(acceptance: &mut Acceptance) -> Result<(), String> {
+    let cache = root().join(CACHE);
     document(&root(), &cache.join("target"))?;
     // The folder may still hold the JSON of a crate that was removed.
     let files = target_names("lib")?.into_iter().map(|name| cache.join(format!("target/doc/{name}.json")));
@@ -57,14 +62,17 @@ fn report_additions(additions: &compare::Additions, commit: &str, acceptance: &m
     additions.paths.iter().for_each(|path| eprintln!("+ {path}"));
     eprintln!("{} public names are new since {commit}; the next release makes each a promise", additions.paths.len());
     for path in &additions.exhaustive_types {
-        acceptance.miss(format!("the new type `{path}` cannot grow: make it `pub(crate)` or `#[non_exhaustive]`"));
+        acceptance.miss(cannot_grow(path));
     }
+}
+
+fn cannot_grow(path: &str) -> String {
+    format!("the new type `{path}` cannot grow: make it `pub(crate)` or `#[non_exhaustive]`")
 }
 
 /// The JSON files of a commit, made once for each version of rustdoc.
 fn document_commit(commit: &str, cache: &Path) -> Result<Vec<PathBuf>, String> {
-    let version = output("rustdoc", &["--version"], &root())?;
-    let docs = cache.join(format!("{commit}-{}", version.split_whitespace().nth(1).unwrap_or_default()));
+    let docs = cache.join(format!("{commit}-{}", rustdoc_version()?));
     if !docs.is_dir() {
         let source = cache.join("release");
         let _ = fs::remove_dir_all(&source);
@@ -76,14 +84,26 @@ fn document_commit(commit: &str, cache: &Path) -> Result<Vec<PathBuf>, String> {
         // Cargo tells versions of a crate apart by the times of files, so this one has its own target.
         // It begins as a copy, in which only the dependencies are up to date.
         fs::create_dir(source.join("target")).map_err(|error| error_at(&source, &error))?;
-        output("cp", &["--archive", "target/debug", "release/target"], cache)?;
+        if cache.join("target/debug").is_dir() {
+            output("cp", &["--archive", "target/debug", "release/target"], cache)?;
+        }
         document(&source, &source.join("target"))?;
         fs::rename(source.join("target/doc"), &docs).map_err(|error| error_at(&docs, &error))?;
         let _ = fs::remove_dir_all(&source);
     }
-    let files = fs::read_dir(&docs).map_err(|error| error_at(&docs, &error))?.flatten().map(|entry| entry.path());
-    let files: Vec<PathBuf> = files.filter(|file| file.extension().is_some_and(|it| it == "json")).collect();
-    if files.is_empty() { Err(format!("`{}` has no crates; remove it", docs.display())) } else { Ok(files) }
+    json_files(&docs)
+}
+
+fn json_files(folder: &Path) -> Result<Vec<PathBuf>, String> {
+    let files = fs::read_dir(folder).map_err(|error| error_at(folder, &error))?.flatten().map(|entry| entry.path());
+    let mut files: Vec<PathBuf> = files.filter(|file| file.extension().is_some_and(|it| it == "json")).collect();
+    files.sort();
+    if files.is_empty() { Err(format!("`{}` has no crates; remove it", folder.display())) } else { Ok(files) }
+}
+
+fn rustdoc_version() -> Result<String, String> {
+    let version = output("rustdoc", &["--version"], &root())?;
+    Ok(version.split_whitespace().nth(1).unwrap_or_default().into())
 }
 
 fn document(workspace: &Path, target: &Path) -> Result<(), String> {

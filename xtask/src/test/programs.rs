@@ -1,14 +1,18 @@
 //! The test programs of the workspace. They are started directly, so that no lane waits for cargo's
 //! lock on the build folder.
 
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use serde_json::Value;
 
+use super::checklist::{Checklist, NOT_RUN};
+use super::results::{ProgramResults, parse_result, parse_seconds};
 use super::times::Times;
-use crate::{command, output, root, skips};
+use crate::{command, lines, output, root, skips, text};
+
+const NO_COMMAND: &str =
+    "nothing runs these; end each `ignore` with `: cargo xtask test` or `: cargo xtask accept NAME`";
 
 /// When a test runs. The reason of its `#[ignore]` says so, in the form `WHY: COMMAND`.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -38,10 +42,13 @@ impl Tier {
 }
 
 pub struct TestProgram {
+    /// Its main source file, which unlike the executable keeps its name from build to build.
+    source: String,
     executable: String,
     /// The folder of its package, in which cargo would run it.
     folder: PathBuf,
-    tests: Vec<(String, Tier)>,
+    /// A test has no tier if the reason of its `#[ignore]` names no command.
+    tests: Vec<(String, Option<Tier>)>,
 }
 
 /// Builds what `cargo test` builds.
@@ -58,24 +65,26 @@ pub fn build() -> Result<Vec<TestProgram>, String> {
         let message = message.map_err(|error| format!("cargo's output is not JSON: {error}"))?;
         if message["profile"]["test"] == true
             && let Some(executable) = message["executable"].as_str()
+            && let Some(source) = message["target"]["src_path"].as_str().map(Path::new)
             && let Some(folder) = message["manifest_path"].as_str().and_then(|file| Path::new(file).parent())
         {
             let tests = list_tests(executable, folder)?;
-            programs.push(TestProgram { executable: executable.into(), folder: folder.into(), tests });
+            let source = text(source.strip_prefix(root()).unwrap_or(source));
+            programs.push(TestProgram { source, executable: executable.into(), folder: folder.into(), tests });
         }
     }
     programs.sort_by(|a, b| a.executable.cmp(&b.executable));
     Ok(programs)
 }
 
-fn list_tests(executable: &str, folder: &Path) -> Result<Vec<(String, Tier)>, String> {
+fn list_tests(executable: &str, folder: &Path) -> Result<Vec<(String, Option<Tier>)>, String> {
     let names = |arguments: &[&str]| -> Result<Vec<String>, String> {
         let list = output(executable, arguments, folder)?;
         Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
     };
     let ignored = names(&["--list", "--ignored"])?;
     let first_tier = names(&["--list"])?.into_iter().filter(|name| !ignored.contains(name));
-    let mut tests: Vec<(String, Tier)> = first_tier.map(|name| (name, Tier::First)).collect();
+    let mut tests: Vec<_> = first_tier.map(|name| (name, Some(Tier::First))).collect();
     if ignored.is_empty() {
         return Ok(tests);
     }
@@ -84,55 +93,86 @@ fn list_tests(executable: &str, folder: &Path) -> Result<Vec<(String, Tier)>, St
     let reasons = output(executable, &arguments, folder)?;
     for name in ignored {
         let result = reasons.lines().filter_map(parse_result).find(|(test, _)| *test == name);
-        let tier = result.and_then(|(_, result)| Tier::from_reason(result)).ok_or_else(|| {
-            format!("nothing runs `{name}`: end its `ignore` with `: cargo xtask test` or `: cargo xtask accept NAME`")
-        })?;
+        let tier = result.and_then(|(_, result)| Tier::from_reason(result));
         tests.push((name, tier));
     }
     Ok(tests)
 }
 
+/// Takes the tests off the checklist that were renamed, removed or moved to an acceptance run since
+/// it was made.
+pub(super) fn drop_missing_tests(programs: &[TestProgram], checklist: &Checklist) {
+    for (source, name) in checklist.tests() {
+        let program = programs.iter().find(|program| program.source == source);
+        if !program.is_some_and(|program| program.tests_for_ci().any(|test| test.0 == name)) {
+            eprintln!("{source} no longer has the test `{name}`; if it was renamed, run it by its new name");
+            checklist.remove(&source, &name);
+        }
+    }
+}
+
 impl TestProgram {
-    /// Runs its tests of one tier.
-    pub fn run(&self, tier: Tier, times: &Times) -> Result<(), String> {
-        let names: Vec<&String> = self.tests.iter().filter(|test| test.1 == tier).map(|test| &test.0).collect();
+    /// Puts its tests on the checklist.
+    pub(super) fn add_tests(&self, checklist: &Checklist) {
+        for (name, tier) in self.tests_for_ci() {
+            checklist.add(&self.source, name, if tier.is_some() { NOT_RUN } else { NO_COMMAND });
+        }
+    }
+
+    /// Runs its tests of one tier that are on the checklist.
+    pub(super) fn run(&self, tier: Tier, checklist: &Checklist, times: &Times) {
+        let names = self.listed_tests(tier, checklist);
         if names.is_empty() {
-            return Ok(());
+            return;
         }
         let package = self.folder.strip_prefix(root()).unwrap_or(&self.folder).display();
-        eprintln!("\n== {package}");
+        eprintln!("\n== {}", self.source);
         let mut command = command(&self.executable);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).env("ASSIZE_SKIPPED", skips::file());
-        command.args(["--include-ignored", "--exact"]).args(names);
+        command.args(["--include-ignored", "--exact"]).args(&names);
         command.args(["-Zunstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
         if tier == Tier::Exclusive {
             command.arg("--test-threads=1");
         }
-        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| format!("{package}: {error}"))?;
-        let mut failed = Vec::new();
-        for line in BufReader::new(child.stdout.take().expect("piped")).split(b'\n').map_while(Result::ok) {
-            let line = String::from_utf8_lossy(&line);
-            println!("{line}");
-            let Some((name, result)) = parse_result(&line) else { continue };
-            times.add_test(&format!("{package}  {name}"), parse_seconds(result).unwrap_or(0.0));
-            if result.starts_with("FAILED") {
-                failed.push(name.to_string());
+        let mut results = ProgramResults::new(checklist, &self.source, names);
+        let status = lines::follow(command, |line| {
+            results.read_line(line);
+            if let Some((name, result)) = parse_result(line) {
+                times.add_test(&format!("{package}  {name}"), parse_seconds(result).unwrap_or(0.0));
             }
-        }
-        let status = child.wait().map_err(|error| format!("{package}: {error}"))?;
-        if status.success() { Ok(()) } else { Err(format!("tests of {package} failed: {}", failed.join(", "))) }
+        });
+        results.finish(match status {
+            Ok(status) if status.success() => Ok(()),
+            Ok(status) => Err(format!("the program ended with {status}")),
+            Err(error) => Err(error),
+        });
     }
-}
 
-/// The name and the result in `test NAME ... RESULT`. The result of an ignored test is its reason.
-fn parse_result(line: &str) -> Option<(&str, &str)> {
-    let (name, result) = line.strip_prefix("test ")?.split_once(" ... ")?;
-    Some((name, result.trim_start_matches("ignored, ")))
-}
+    /// A reader for the output of a run that cargo has started.
+    pub(super) fn results<'a>(&'a self, tier: Tier, checklist: &'a Checklist) -> ProgramResults<'a> {
+        ProgramResults::new(checklist, &self.source, self.listed_tests(tier, checklist))
+    }
 
-/// The time in `ok <1.500s>`.
-fn parse_seconds(result: &str) -> Option<f64> {
-    result.strip_suffix("s>")?.rsplit_once('<')?.1.parse().ok()
+    /// The name of the executable, with its hash.
+    pub(super) fn file_name(&self) -> &str {
+        self.executable.rsplit('/').next().unwrap_or_default()
+    }
+
+    fn tests_for_ci(&self) -> impl Iterator<Item = &(String, Option<Tier>)> {
+        self.tests.iter().filter(|test| test.1 != Some(Tier::Acceptance))
+    }
+
+    fn listed_tests(&self, tier: Tier, checklist: &Checklist) -> Vec<&str> {
+        let names = self.tests.iter().filter(|test| test.1 == Some(tier)).map(|test| test.0.as_str());
+        names.filter(|name| checklist.has(&self.source, name)).collect()
+    }
+
+    /// A program with these tests in the first tier.
+    #[cfg(test)]
+    pub(super) fn example(executable: &str, tests: &[&str]) -> TestProgram {
+        let tests = tests.iter().map(|name| (name.to_string(), Some(Tier::First))).collect();
+        TestProgram { source: format!("{executable}.rs"), executable: executable.into(), folder: root(), tests }
+    }
 }
 
 #[cfg(test)]

@@ -16,7 +16,9 @@ use super::rustdoc::{Api, Bindings, Item};
 
 /// One sentence for each breaking change.
 pub fn breaking_changes(old: &Api, new: &Api) -> BTreeSet<String> {
-    Comparison::run(old, new).breaks
+    let mut comparison = Comparison::run(old, new);
+    comparison.compare_trait_impls();
+    comparison.breaks
 }
 
 /// What a version promises beyond an older one.
@@ -90,7 +92,6 @@ impl<'a> Comparison<'a> {
                 comparison.report(&path, "has another signature");
             }
         }
-        comparison.compare_trait_impls();
         comparison
     }
 

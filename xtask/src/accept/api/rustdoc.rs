@@ -30,14 +30,17 @@ pub type Bindings = BTreeMap<String, Value>;
 
 impl Api {
     pub fn load(files: &[PathBuf]) -> Result<Api, String> {
-        let crates: Vec<Value> = files.iter().map(|file| read_json(file)).collect::<Result<_, _>>()?;
+        files.iter().map(|file| read_json(file)).collect::<Result<_, _>>().map(Api::from_crates)
+    }
+
+    pub fn from_crates(crates: Vec<Value>) -> Api {
         let mut definitions = BTreeMap::new();
         for (index, docs) in crates.iter().enumerate() {
             for (id, summary) in docs["paths"].as_object().into_iter().flatten().filter(|(_, it)| it["crate_id"] == 0) {
                 definitions.insert(key_of(summary), (index, id.clone()));
             }
         }
-        Ok(Api { crates, definitions })
+        Api { crates, definitions }
     }
 
     /// `None` for an item from outside the workspace.
