@@ -682,8 +682,6 @@ impl StoredRun {
         (results.started, results.seconds) = (rfc3339(record.started_unix), record.seconds);
         results.elections = self.elections(&metrics);
         results.faults = self.faults.iter().map(StoredRun::fault).collect();
-        // They are recorded in the order of their heals.
-        results.faults.sort_by(|a, b| a.start.total_cmp(&b.start));
         (results.left_out, results.dropped_faults) = (record.left_out.clone(), self.dropped_faults.clone());
         results.tests = self.review.tests.clone();
         results.cut_short = !record.complete;
