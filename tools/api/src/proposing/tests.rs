@@ -41,7 +41,9 @@ fn proposals(level: SafetyLevel, endpoints: &str) -> Vec<String> {
     let description = describe(endpoints);
     let mut map = PathMap::new(&description.endpoints, SafetyPolicy { level, ..SafetyPolicy::default() });
     let (mut api, mut lines) = (ApiFile::default(), Vec::new());
-    let all = creations::all(&map);
+    let mut all = creations::all(&map);
+    // A run tries the others again once it has their parents.
+    all.sort_by_key(|creation| creation.endpoint.path != "/accounts");
     for creation in &all {
         let create = match creations::requests(&api, &map, creation) {
             Ok(requests) => requests[0].clone(),
@@ -106,26 +108,29 @@ fn a_field_refers_to_an_object_of_the_run() {
     check(
         &rows,
         expect![[r#"
-        POST /cards name account_id:integer; GET /cards/{id}
-            POST /accounts {"name":"{unique}"}
-        POST /cards name accountId:integer; GET /cards/{id}
-            POST /accounts {"name":"{unique}"}
-        POST /cards name account:integer; GET /cards/{id}
-            POST /accounts {"name":"{unique}"}
-        POST /cards name shirt_id:integer; GET /cards/{id}
-            POST /accounts {"name":"{unique}"}
-        POST /cards name payer:integer; GET /cards/{id}
-            POST /accounts {"name":"{unique}"}
-        POST /accounts/{account_id}/cards name; GET /accounts/{account_id}/cards/{id}
-            POST /accounts/{account.id}/cards {"name":"{unique}"}
-        POST /transfers debit_account:integer credit_account:integer amount:integer; GET /transfers/{id}
-            POST /transfers {"amount":1,"credit_account":"{account.id}","debit_account":"{other_account.id}"}
-        POST /accounts/{id}/send to_account_id:integer amount:integer
-            shared: no POST /accounts/{id}/send: it may make the server call out
-            disposable: POST /accounts/{account.id}/send {"amount":1,"to_account_id":"{other_account.id}"}
-        POST /likes account_id:integer
-            POST /likes {"account_id":"{account.id}"}
-    "#]],
+            POST /cards name account_id:integer; GET /cards/{id}
+                POST /cards {"account_id":"{account.id}","name":"{unique}"}
+            POST /cards name accountId:integer; GET /cards/{id}
+                POST /cards {"accountId":"{account.id}","name":"{unique}"}
+            POST /cards name account:integer; GET /cards/{id}
+                POST /cards {"account":"{account.id}","name":"{unique}"}
+            POST /cards name shirt_id:integer; GET /cards/{id}
+                no POST /cards: no created object or made-up value fits its `shirt_id`
+            POST /cards name payer:integer; GET /cards/{id}
+                shared: POST /cards {"name":"{unique}","payer":0}
+                disposable: POST /cards {"name":"{unique}","payer":1}
+            POST /accounts/{account_id}/cards name; GET /accounts/{account_id}/cards/{id}
+                POST /accounts/{account.id}/cards {"name":"{unique}"}
+            POST /transfers debit_account:integer credit_account:integer amount:integer; GET /transfers/{id}
+                POST /transfers {"amount":1,"credit_account":"{account.id}","debit_account":"{other_account.id}"}
+            POST /accounts/{id}/send to_account_id:integer amount:integer
+                shared: no POST /accounts/{id}/send: it may make the server call out
+                disposable: POST /accounts/{account.id}/send {"amount":1,"to_account_id":"{other_account.id}"}
+            POST /likes account_id:integer
+                POST /likes {"account_id":"{account.id}"}
+            POST /secrets name; GET /secrets/{id}; POST /secrets/{id}/rotate
+                POST /secrets {"name":"{unique}"}; POST /secrets/{secret2.id}/rotate
+        "#]],
     );
 }
 
@@ -148,38 +153,39 @@ fn the_level_decides_on_risky_writes() {
     check(
         &rows,
         expect![[r#"
-        POST /accounts/{id}/freeze
-            POST /accounts/{account.id}/freeze
-        POST /accounts/{id}/invitations email
-            shared: no POST /accounts/{id}/invitations: it may make the server call out
-            disposable: POST /accounts/{account.id}/invitations {"email":"{unique}@example.com"}
-        POST /accounts/{id}/transfer
-            shared: no POST /accounts/{id}/transfer: it may leave an object that cannot be found again
-            disposable: POST /accounts/{account.id}/transfer
-        POST /accounts/{id}/test
-            shared: no POST /accounts/{id}/test: it may make the server call out
-            disposable: POST /accounts/{account.id}/test
-        POST /accounts/batch ids:array
-            shared: no POST /accounts/batch: it may be a bulk or global write
-            disposable: POST /accounts/batch {"ids":["{account.id}","{other_account.id}"]}
-        POST /hooks name url; GET /hooks/{id}
-            shared: no POST /hooks: it may make the server call out
-            disposable: POST /accounts {"name":"{unique}"}
-        POST /storages name s3_bucket; GET /storages/{id}
-            shared: no POST /storages: it may make the server call out
-            disposable: POST /storages {"name":"{unique}","s3_bucket":"{unique}"}
-        PATCH /accounts/{id} note? is_default?:boolean
-            shared: PATCH /accounts/{account.id} {"note":"{unique}"}
-            disposable: PATCH /accounts/{account.id} {"is_default":false}; PATCH /accounts/{account.id} {"note":"{unique}"}
-        POST /locks enabled:boolean; GET /locks/{id}
-            POST /accounts {"name":"{unique}"}
-        POST /logout
-            no POST /logout: it concerns the login
-        POST /system/shutdown
-            no POST /system/shutdown: it may stop the server
-        POST /accounts/{id}/password password
-            no POST /accounts/{id}/password: it concerns the login
-    "#]],
+            POST /accounts/{id}/freeze
+                POST /accounts/{account.id}/freeze
+            POST /accounts/{id}/invitations email
+                shared: no POST /accounts/{id}/invitations: it may make the server call out
+                disposable: POST /accounts/{account.id}/invitations {"email":"{unique}@example.com"}
+            POST /accounts/{id}/transfer
+                shared: no POST /accounts/{id}/transfer: it may leave an object that cannot be found again
+                disposable: POST /accounts/{account.id}/transfer
+            POST /accounts/{id}/test
+                shared: no POST /accounts/{id}/test: it may make the server call out
+                disposable: POST /accounts/{account.id}/test
+            POST /accounts/batch ids:array
+                shared: no POST /accounts/batch: it may be a bulk or global write
+                disposable: POST /accounts/batch {"ids":["{account.id}","{other_account.id}"]}
+            POST /hooks name url; GET /hooks/{id}
+                shared: no POST /hooks: it may make the server call out
+                disposable: POST /hooks {"name":"{unique}","url":"http://assize.invalid/{unique}"}
+            POST /storages name s3_bucket; GET /storages/{id}
+                shared: no POST /storages: it may make the server call out
+                disposable: POST /storages {"name":"{unique}","s3_bucket":"{unique}"}
+            PATCH /accounts/{id} note? is_default?:boolean
+                shared: PATCH /accounts/{account.id} {"note":"{unique}"}
+                disposable: PATCH /accounts/{account.id} {"is_default":false}; PATCH /accounts/{account.id} {"note":"{unique}"}
+            POST /locks enabled:boolean; GET /locks/{id}
+                shared: no POST /locks: it carries no fresh name
+                disposable: POST /locks {"enabled":false}
+            POST /logout
+                no POST /logout: it concerns the login
+            POST /system/shutdown
+                no POST /system/shutdown: it may stop the server
+            POST /accounts/{id}/password password
+                no POST /accounts/{id}/password: it concerns the login
+        "#]],
     );
 }
 
