@@ -10,7 +10,7 @@ const ITEMS: &[(&str, &[&str])] = &[
     ("core/sut/src/init_output.rs", &["fn find("]),
     ("crates/testbed/src/namespaces/netlink.rs", &["fn attributes(", "fn take_value<"]),
     ("crates/testbed/src/nodes/footprint.rs", &["fn field("]),
-    ("crates/testbed/src/process.rs", &["struct Process ", "fn parse_stat(", "fn parse_ticks("]),
+    ("crates/testbed/src/process.rs", &["struct Process ", "fn parse_stat("]),
     ("crates/tracer/src/machine/text.rs", &["fn replace_fields(", "fn zero_numbers("]),
     ("crates/tracer/src/network/dns_message.rs", &["const MAX_LABEL_BYTES:", "fn take_name("]),
     ("systems/compose/src/build_context.rs", &["fn is_surely_ignored("]),

@@ -115,7 +115,8 @@ fn a_field_refers_to_an_object_of_the_run() {
             POST /cards name account:integer; GET /cards/{id}
                 POST /cards {"account":"{account.id}","name":"{unique}"}
             POST /cards name shirt_id:integer; GET /cards/{id}
-                no POST /cards: no created object or made-up value fits its `shirt_id`
+                shared: no POST /cards: no created object or made-up value fits its `shirt_id`
+                disposable: POST /cards {"name":"{unique}","shirt_id":"{account.id}"}
             POST /cards name payer:integer; GET /cards/{id}
                 shared: POST /cards {"name":"{unique}","payer":0}
                 disposable: POST /cards {"name":"{unique}","payer":1}
