@@ -29,6 +29,7 @@ mod mutator;
 mod node_metrics {
     pub mod exposition;
     pub mod labels;
+    pub mod sample;
     pub mod selector;
 }
 mod own_models;

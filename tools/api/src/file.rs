@@ -7,10 +7,12 @@ mod read;
 pub(crate) mod template;
 mod write;
 
+use serde_json::Value;
 use template::{ETAG, RequestTemplate, field_at, placeholders};
 
-use crate::judging::answers::SuccessField;
-use crate::settings::PLAN_PLACEHOLDERS;
+/// A plan fills in placeholders like `{secret.NAME}`, but in an API file they name a resource. So
+/// `api.text` has them as `{\secret.NAME}`.
+pub(crate) const PLAN_PLACEHOLDERS: [&str; 4] = ["env.", "secret.", "init.", "tls."];
 
 /// Its name in the folder of a run that has learnt it.
 pub(crate) const LEARNT_FILE: &str = "api.toml";
@@ -27,6 +29,16 @@ pub(crate) struct ApiFile {
     pub operations: Vec<ApiOperation>,
     /// The writes that are never sent, each with the reason.
     pub skipped: Vec<(String, String)>,
+}
+
+/// The field of a body that tells a success from a refusal, such as `code` in `{code, msg, data}`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct SuccessField {
+    pub field: String,
+    /// Its value in a success; null if only refusals have it.
+    pub value: Value,
+    /// Its value for a missing object.
+    pub missing: Value,
 }
 
 /// How credentials become a session. Texts that do not apply are empty.

@@ -8,7 +8,7 @@ use plan::{Rate, Table};
 use runner::{Extension, ExtensionInput, TextKind};
 use sut::Launch;
 
-use crate::file::ApiFile;
+use crate::file::{ApiFile, PLAN_PLACEHOLDERS};
 use crate::proposing::pairs::{self, RequestPair};
 use crate::proposing::safety::SafetyLevel;
 use crate::sending::calls::CallEffect;
@@ -23,10 +23,6 @@ const ISOLATED_TESTBEDS: [&str; 2] = ["virtual", "namespaces"];
 
 const UNCONFIRMED: &str = "the server is not on loopback, and this test writes to it; if you may do that, confirm it with \
                            `--set api.allow_remote=true`";
-
-/// A plan fills in placeholders like `{secret.NAME}`, but in an API file they name a resource. So
-/// `api.text` has them as `{\secret.NAME}`.
-pub(crate) const PLAN_PLACEHOLDERS: [&str; 4] = ["env.", "secret.", "init.", "tls."];
 
 /// The registry entry.
 pub const EXTENSION: Extension = {

@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::file::ApiResource;
 use crate::file::template::{field_at, plain_text};
-use crate::judging::answers::{ApiResponse, SuccessField};
+use crate::file::{ApiResource, SuccessField};
+use crate::judging::answers::ApiResponse;
 use crate::judging::model::SetId;
 use crate::sending::channel::{Sent, attempt};
 use crate::sending::objects::{self, ApiObject};

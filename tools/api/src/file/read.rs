@@ -4,8 +4,7 @@ use plan::{Document, Table};
 use serde_json::Value;
 
 use super::template::{ETAG, RequestTemplate};
-use super::{ApiFile, ApiOperation, ApiResource, LoginMethod};
-use crate::judging::answers::SuccessField;
+use super::{ApiFile, ApiOperation, ApiResource, LoginMethod, SuccessField};
 
 pub(super) const FORMAT: u64 = 1;
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::observation::without_secrets;
+use crate::file::SuccessField;
 
 /// With these an application marks the record of an attempt that it has given up.
 pub(super) const FAILURE_WORDS: &[&str] =
@@ -106,16 +107,6 @@ fn is_empty(value: &Value) -> bool {
         Value::Object(fields) => fields.is_empty(),
         _ => false,
     }
-}
-
-/// The field of a body that tells a success from a refusal, such as `code` in `{code, msg, data}`.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct SuccessField {
-    pub field: String,
-    /// Its value in a success; null if only refusals have it.
-    pub value: Value,
-    /// Its value for a missing object.
-    pub missing: Value,
 }
 
 impl SuccessField {

@@ -9,9 +9,9 @@ use sut::InitOutput;
 use super::account::ApiAccount;
 use super::channel::{OutgoingRequest, RequestChannel, Sent};
 use super::{objects, token_command};
-use crate::file::LoginMethod;
 use crate::file::template::{RequestTemplate, field_at, plain_text};
-use crate::judging::answers::{ApiResponse, SuccessField};
+use crate::file::{LoginMethod, SuccessField};
+use crate::judging::answers::ApiResponse;
 use crate::settings::{ApiSettings, Credentials};
 
 /// Requests a second to a server that runs already: on loopback, and elsewhere.
