@@ -101,6 +101,11 @@ examples! {
         "compose.yaml" "make-images.sh" "plan.toml" "web.py" "worker.py";
     "vault", "a service with security findings, and one without":
         "right.toml" "vault.py" "wrong.toml";
+    "webshop", "a shop with forms, a cache and a worker in Compose, to search from a recording":
+        "compose.yaml" "make-images.sh" "shop/app.py" "shop/database.py" "shop/schema.sql"
+        "shop/templates/account.html" "shop/templates/basket.html" "shop/templates/csrf.html"
+        "shop/templates/layout.html" "shop/templates/order.html" "shop/templates/orders.html"
+        "shop/templates/product.html" "shop/templates/products.html" "shop/worker.py" "walk.py";
 }
 
 /// Writes the folder `name`, and beside it the other examples whose files it uses.
