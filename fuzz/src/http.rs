@@ -9,6 +9,9 @@ use crate::input::{Target, files, texts};
 #[allow(dead_code)]
 #[path = "../../tools/fault-api/src/http/message.rs"]
 mod fault_api;
+#[allow(dead_code)]
+#[path = "../../tools/recorder/src/tap.rs"]
+mod recorder;
 
 pub const RESPONSE: Target = (response, || {
     let coded = |coding: &str, body: &[u8]| {
@@ -33,6 +36,19 @@ pub const REQUEST: Target = (request, || {
 pub const ERROR_FAULT: Target = (error_fault, || {
     texts(&["PUT http://a/b HTTP/1.1\r\n\r\n|HTTP/1.1 100 Continue\r\n\r\n|42|HTTP/1.1 200 OK\r\n\r\n"])
 });
+
+pub const TAP: Target = (tap, || {
+    texts(&["PUT / HTTP/1.1\r\nContent-Length: 2\r\n\r\n|HTTP/1.1 100 Continue\r\n\r\n|42|HTTP/1.1 204 OK\r\n\r\n"])
+});
+
+/// The client and the server take turns at each `|`.
+fn tap(bytes: &[u8]) {
+    let mut tap = recorder::HttpTap::default();
+    for (turn, data) in bytes.split(|byte| *byte == b'|').enumerate() {
+        let send = [recorder::HttpTap::client_sent, recorder::HttpTap::server_sent][turn % 2];
+        send(&mut tap, data, 0);
+    }
+}
 
 /// It replaces the responses for the path `/b`.
 pub fn error_filter() -> HttpFilter {

@@ -55,12 +55,17 @@ pub enum Command {
     /// Run a plan: deploy, load, inject faults, check, report
     #[command(after_help = help::RUN)]
     Run {
-        /// The plan: a file, or the name of a built-in plan (`assize list plans`). With a command, also a
-        /// Compose file
+        /// The plan: a file, or the name of a built-in plan (`assize list plans`). With a command or
+        /// `--record`, also a Compose file
         plan: Option<String>,
         /// Run only this test command against the system, once. A shell keeps the system up
         #[arg(last = true, value_name = "COMMAND")]
         test: Vec<String>,
+        /// Start the system with fresh data, and record its HTTP requests for `assize explore --har`: your
+        /// clicks until Ctrl-C, or those of the command. The file holds passwords, so use test accounts
+        #[arg(long, value_name = "FILE.har")]
+        #[arg(conflicts_with_all = ["hosts", "times", "until_invalid", "spark", "quiet", "json", "metrics", "keep"])]
+        record: Option<PathBuf>,
         #[command(flatten)]
         options: crate::run::RunOptions,
     },

@@ -67,6 +67,8 @@ Examples:
   assize run plans/raft-kv.toml --set load.rate=2k/s --set phases.load=10s
   assize run plans/etcd-pause.toml --until-invalid
   assize run compose.yaml -- go test ./...
+  assize run compose.yaml --record walk.har
+  assize run compose.yaml --record walk.har -- npx playwright test
   assize run plans/raft-kv.toml --json | jq -c 'select(.event == \"fault-ended\")'";
 
 pub const CHECK: &str = "\

@@ -110,7 +110,10 @@ fn main() -> ExitCode {
 fn dispatch(arguments: Arguments) -> CliResult {
     match arguments.command {
         None => run::command(None, &arguments.run),
-        Some(Command::Run { plan, test, options }) => run::dispatch(plan.as_deref(), &test, &options),
+        Some(Command::Run { plan, test, record: Some(har), options }) => {
+            run::record::command(plan.as_deref(), &test, &har, &options)
+        }
+        Some(Command::Run { plan, test, record: None, options }) => run::dispatch(plan.as_deref(), &test, &options),
         Some(Command::Try { plan, set, runs }) => trial::command(&plan, &set, &runs),
         Some(Command::Explore(options)) => explore::command(options),
         Some(Command::Replay(options)) => replay::command(&options),

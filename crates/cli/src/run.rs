@@ -15,6 +15,7 @@ use crate::exit::{CliResult, Exit, exit_of, failed, stop_on_signals, usage, wors
 use crate::view::{self, View};
 
 mod foreground;
+pub mod record;
 mod saved_failure;
 mod search;
 mod tee;

@@ -24,29 +24,25 @@ use crate::view::{self, View};
 
 const SHELLS: [&str; 11] = ["sh", "ash", "bash", "csh", "dash", "fish", "ksh", "nu", "pwsh", "tcsh", "zsh"];
 /// The user sees the command, and can end it.
-const NO_TIMEOUT: &str = "8760h";
+pub(super) const NO_TIMEOUT: &str = "8760h";
 /// How long a command may clean up before it gets the next signal.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Starts the system of `target`, runs the command, and stops the system.
 pub fn command(target: &str, words: &[String], options: &RunOptions) -> CliResult {
-    // No shell stays between us and the command, so signals reach it.
-    let prefix: &[&str] = if words[0].contains('=') { &["exec", "env"] } else { &["exec"] };
-    let line = Vec::from_iter(prefix.iter().map(ToString::to_string).chain(words.iter().cloned()));
     let test_name = options.test_name.as_deref().unwrap_or(TEST_NAME);
-    let (name, text) = plan_for(target, test_name, &line)?;
+    let (name, text) = plan_for(target, test_name, &exec_words(words))?;
     let mut options = options.clone();
     options.set.insert(0, (format!("tests.{test_name}.timeout"), NO_TIMEOUT.into()));
-    let foreground = ForegroundCommand {
-        program: words.iter().find(|word| !word.contains('=')).unwrap_or(&words[0]).clone(),
-        test_name: test_name.into(),
-        is_shell: is_shell(words),
-        variables_file: options.runs.join("shell.env"),
-        is_stdout_taken: options.json,
-        tees: Mutex::default(),
-    };
+    let foreground = ForegroundCommand::new(words, test_name, &options);
     super::run_series(target, &name, &text, &options, Some(Arc::new(foreground)))
+}
+
+/// No shell stays between us and the command, so signals reach it.
+pub(super) fn exec_words(words: &[String]) -> Vec<String> {
+    let prefix: &[&str] = if words[0].contains('=') { &["exec", "env"] } else { &["exec"] };
+    Vec::from_iter(prefix.iter().map(ToString::to_string).chain(words.iter().cloned()))
 }
 
 /// Whether it is a shell that reads commands from its input.
@@ -69,6 +65,17 @@ pub(super) struct ForegroundCommand {
 }
 
 impl ForegroundCommand {
+    pub fn new(words: &[String], test_name: &str, options: &RunOptions) -> ForegroundCommand {
+        ForegroundCommand {
+            program: words.iter().find(|word| !word.contains('=')).unwrap_or(&words[0]).clone(),
+            test_name: test_name.into(),
+            is_shell: is_shell(words),
+            variables_file: options.runs.join("shell.env"),
+            is_stdout_taken: options.json,
+            tees: Mutex::default(),
+        }
+    }
+
     /// Finds mistakes before the system is started, and names the services that a draft has left out.
     pub fn check(&self, plan: &RunPlan) -> CliResult<()> {
         if self.is_shell && (plan.testbed == virtual_backend::NAME || !plan.has_local_tests()) {

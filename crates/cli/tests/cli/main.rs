@@ -86,6 +86,7 @@ mod products;
 mod protocols;
 mod python;
 mod race;
+mod record;
 mod recovery_under_load;
 mod redirects;
 mod redis;

@@ -1,0 +1,131 @@
+//! `assize run FILE --record HAR`: a run whose only test is the user's command, or the user, with a
+//! recording proxy before the system.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use recorder::{Recording, RecordingCounts};
+use run::{Event, PlanSource, RunError, RunPlan, RunRequest, Stop};
+use runner::folder::shell_word;
+
+use self::ports::RecorderPorts;
+use self::session::RecordingSession;
+use super::RunOptions;
+use super::foreground::{ForegroundCommand, NO_TIMEOUT, exec_words};
+use crate::arguments::Setting;
+use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage};
+use crate::test_command::{TEST_NAME, plan_for, shell_line};
+
+mod ports;
+mod session;
+
+/// Stands in for the test while the user clicks. It reads a pipe of ours, so it ends when we do.
+const IDLE_COMMAND: &str = "cat";
+
+/// Records the requests of the command `words`, or without one those that come until Ctrl-C.
+pub fn command(target: Option<&str>, words: &[String], har: &Path, options: &RunOptions) -> CliResult {
+    let target =
+        target.ok_or_else(|| usage("name a Compose file or a plan: `assize run compose.yaml --record walk.har`"))?;
+    let stop = stop_on_signals()?;
+    let recording = Recording::create(har, import::MAX_INPUT_BYTES).map_err(|error| unwritable(har, error))?;
+    let (mut plan, ports) = plan_with_ports(target, words, options)?;
+    let command = (!words.is_empty()).then(|| ForegroundCommand::new(words, TEST_NAME, options));
+    command.iter().try_for_each(|command| command.check(&plan))?;
+    let url = ports.main_url();
+    let session = Arc::new(RecordingSession::new(recording.clone(), ports, command));
+    plan.foreground = Some(session.clone());
+
+    let outcome = execute(plan, &options.runs, &stop, &recording);
+    let counts = recording.counts();
+    if counts.requests > 0 {
+        println!("recorded {} in {}", describe(counts), har.display());
+        println!("it holds the passwords and cookies that were sent, so only you can read it");
+        println!("next: {}", explore_command(target, har, &options.set));
+    }
+    match outcome {
+        Ok(results) => super::show_node_exit(&results),
+        Err(RunError::Interrupted { .. }) if session.has_begun() => {}
+        Err(error) => return Err(error.into()),
+    }
+    if counts.requests == 0 {
+        return Err(Exit::NoInput.error(format!(
+            "nothing was recorded, so `{}` is not written; requests must go to {url} or to `{{addr}}`, \
+             over HTTP/1 without TLS",
+            har.display()
+        )));
+    }
+    if !stop.is_set() && !session.has_succeeded() {
+        let reason = if words.is_empty() { "the run has ended early" } else { "the command has failed" };
+        return Err(Exit::Invalid.error(format!("{reason}, so the recording may be incomplete")));
+    }
+    Ok(Exit::Success)
+}
+
+/// Reads the plan twice: to learn its ports, and then with those left to the recorder.
+fn plan_with_ports(target: &str, words: &[String], options: &RunOptions) -> CliResult<(RunPlan, RecorderPorts)> {
+    let line = if words.is_empty() { exec_words(&[IDLE_COMMAND.into()]) } else { exec_words(words) };
+    let (name, text) = plan_for(target, TEST_NAME, &line)?;
+    let read = |set: &[Setting]| {
+        run::read_plan(&PlanSource { name: &name, text: &text, set, seed: options.seed }).map_err(RunError::Plan)
+    };
+    let mut set =
+        vec![(format!("tests.{TEST_NAME}.timeout"), NO_TIMEOUT.into()), ("phases.settle".into(), "0s".into())];
+    set.extend_from_slice(&options.set);
+    let plan = read(&set)?;
+    if !plan.has_local_tests() {
+        return Err(usage("a command inside a service cannot be recorded; run it on this machine"));
+    }
+    let ports = RecorderPorts::bind(&plan)?;
+    if !words.is_empty() && !plan.local_tests_name_addresses() {
+        ports.refuse_conflicts()?;
+    }
+    set.extend(ports.setting());
+    let line = shell_line(&line).replace("{addr}", &ports.main_address().to_string());
+    set.push((format!("tests.{TEST_NAME}.command"), plan::toml_text::string(&line)));
+    // The same plan serves the search, but a browser lives by the wall clock.
+    if plan.testbed == virtual_backend::NAME {
+        let testbed = if plan.system.deployment.containers().is_some() { "compose" } else { "loopback" };
+        set.push(("testbed".into(), testbed.into()));
+    }
+    Ok((read(&set)?, ports))
+}
+
+/// Runs the plan. The run folder stays only if nothing was recorded: the logs of the services and
+/// of the command may quote passwords, which no redactor knows.
+fn execute(plan: RunPlan, runs: &Path, stop: &Stop, recording: &Recording) -> Result<report::RunResults, RunError> {
+    let latest = runs.join("latest");
+    let earlier_run = latest.read_link();
+    let mut run_folder = None;
+    let outcome = run::execute(RunRequest::new(plan, runs, stop), &mut |event: &Event| match event {
+        Event::Started { folder, plan, .. } => {
+            eprintln!("starting {plan}");
+            run_folder = Some(PathBuf::from(folder));
+        }
+        Event::Note { text } if !text.starts_with("tests: ") => eprintln!("note: {text}"),
+        _ => {}
+    });
+    recording.finish();
+    if let Some(folder) = run_folder.filter(|_| recording.counts().requests > 0) {
+        if let Err(error) = std::fs::remove_dir_all(&folder) {
+            eprintln!("warning: cannot remove {}; its logs may hold passwords", base::io_error::at(&folder, error));
+        }
+        if !latest.exists() {
+            let _ = std::fs::remove_file(&latest);
+            let _ = earlier_run.and_then(|run| std::os::unix::fs::symlink(run, &latest));
+        }
+    }
+    outcome
+}
+
+fn describe(counts: RecordingCounts) -> String {
+    let counted = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    format!("{} ({})", counted(counts.requests, "request"), counted(counts.writes, "write"))
+}
+
+fn explore_command(target: &str, har: &Path, set: &[Setting]) -> String {
+    let mut line = format!("assize explore {} --har {}", shell_word(target), shell_word(&har.to_string_lossy()));
+    for (key, value) in set {
+        line += &format!(" --set {}", shell_word(&format!("{key}={value}")));
+    }
+    line
+}

@@ -1,0 +1,56 @@
+//! Tests `assize run FILE --record HAR`.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::MetadataExt as _;
+use std::process::Stdio;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::bench::{Bench, CommandOutput, read_json};
+
+const PLAN: &str = "testbed = 'loopback'\nsystem = { kind = 'command', start = 'python3 record.py {ip} {port}' }";
+const RECORD: &[&str] = &["run", "plan.toml", "--record", "walk.har"];
+
+fn bench_with_old_recording() -> Bench {
+    let bench = Bench::new();
+    bench.write("plan.toml", PLAN);
+    bench.write("record.py", include_str!("record.py"));
+    bench.write("walk.har", "old");
+    bench
+}
+
+#[test]
+#[ignore = "needs python3: cargo xtask test"]
+fn the_requests_of_a_command_end_up_only_in_a_private_file() {
+    testkit::require!(&["python3"]);
+    let bench = bench_with_old_recording();
+    let output = bench.assize(&[RECORD, &["--set=name=a b", "--", "python3", "record.py", "{addr}"]].concat());
+    output.expect(0).says(&["3 requests (3 writes)", "assize explore plan.toml --har walk.har --set 'name=a b'"]);
+    assert_eq!(bench.path("walk.har").metadata().expect("written").mode() & 0o777, 0o600);
+    assert_eq!(bench.path("runs").read_dir().expect("a folder").count(), 0);
+
+    bench.assize(&[RECORD, &["--", "true"]].concat()).refuses(66, &["nothing was recorded"]);
+    let entries = &read_json(&bench.path("walk.har"))["log"]["entries"];
+    assert_eq!(entries[0]["request"]["url"], "http://shop.test/login");
+    assert_eq!(entries[0]["response"]["content"]["text"], "password=hunter2");
+    assert_eq!(entries[1]["request"]["postData"]["text"], "/wA=");
+    assert_eq!(entries[1]["request"]["postData"]["encoding"], "base64");
+}
+
+#[test]
+#[ignore = "needs python3: cargo xtask test"]
+fn ctrl_c_is_the_normal_end_of_a_recording() {
+    testkit::require!(&["python3"]);
+    let bench = bench_with_old_recording();
+    let mut assize = bench.command(RECORD).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+    let mut lines = BufReader::new(assize.stderr.take().expect("piped")).lines().map_while(Result::ok);
+    let address = lines.find_map(|line| Some(line.split_once(" at http://")?.1.to_string()));
+    let response = TcpStream::connect(address.unwrap_or_default()).and_then(|mut browser| {
+        browser.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
+        browser.read_to_end(&mut Vec::new())
+    });
+    kill_process(Pid::from_child(&assize), Signal::INT).expect("our child");
+    CommandOutput::of(assize.wait_with_output().expect("our child")).expect(0).says(&["1 request (0 writes)"]);
+    assert!(response.is_ok_and(|length| length > 0));
+}
