@@ -54,6 +54,8 @@ pub(crate) struct ComposeNodes<'a> {
     no_filter: OnceLock<Option<Unsupported>>,
     /// The addresses of the clients.
     gateways: Vec<IpAddr>,
+    /// Those of all services, also while they are not running.
+    pub fixed_addresses: Vec<IpAddr>,
     tracked: Mutex<Vec<TrackedNode>>,
     /// The first process of each container on this machine, also of the services that are no nodes.
     root_processes: Mutex<Vec<u32>>,
@@ -129,6 +131,7 @@ impl<'a> ComposeNodes<'a> {
             has_requested_links: AtomicBool::new(false),
             no_filter: OnceLock::new(),
             gateways,
+            fixed_addresses: networks.addresses.values().flat_map(BTreeMap::values).map(|ip| IpAddr::V4(*ip)).collect(),
             tracked,
             root_processes: Mutex::default(),
             restart_log: Mutex::default(),

@@ -3,17 +3,19 @@
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use base::NodeId;
 use base::thread::lock;
 use compose_system::ComposeProject;
 use local_backend::Services;
-use runner::{Folder, HostCommand, RunPlan, SdkMount};
+use runner::{Folder, HostCommand, RunPlan, SdkMount, Stop};
 use serde_json::json;
 use sut::RunError;
 
 use crate::containers::ComposeNodes;
 use crate::engine::{self, ContainerState};
+use crate::fixture::FixtureRunner;
 
 /// The engine cannot kill what `docker exec` has started. This script kills the processes whose
 /// environment has its argument.
@@ -50,6 +52,15 @@ fn mark(id: usize) -> String {
 }
 
 impl ComposeNodes<'_> {
+    /// `docker exec` with these options. Values are passed in the environment, because they may be secret.
+    pub(crate) fn exec_with(&self, options: &[&str], service: &str, id: usize, command: &HostCommand) -> Command {
+        lock(&self.exec_services).insert(service.into());
+        let mut exec = self.tools.docker.command(["exec", "--env", &mark(id)]);
+        exec.args(command.env.iter().map(|(name, _)| format!("--env={name}"))).envs(command.env.iter().cloned());
+        exec.args(options).arg(self.tools.docker.name_of(service)).args(&command.words);
+        exec
+    }
+
     /// The container whose network a service uses, if it is up.
     fn network_container(&self, service: &str) -> Option<ContainerState> {
         let owner = self.project.network_owner(service).to_string();
@@ -78,13 +89,13 @@ impl ComposeNodes<'_> {
 }
 
 impl Services for ComposeNodes<'_> {
-    /// Values are passed in the environment, because they may be secret.
     fn exec(&self, service: &str, id: usize, command: &HostCommand) -> Command {
-        lock(&self.exec_services).insert(service.into());
-        let mut exec = self.tools.docker.command(["exec", "--env", &mark(id)]);
-        exec.args(command.env.iter().map(|(name, _)| format!("--env={name}"))).envs(command.env.iter().cloned());
-        exec.arg(self.tools.docker.name_of(service)).args(&command.words);
-        exec
+        self.exec_with(&[], service, id, command)
+    }
+
+    fn tear_down(&self, service: &str, line: &str, limit: Duration) -> Result<(), String> {
+        let result = FixtureRunner::new(self, &Stop::default()).run(service, line, limit);
+        result.map_err(|error| error.to_string())?.map_err(|failure| failure.message)
     }
 
     /// The image may have no shell, so ours joins its processes.

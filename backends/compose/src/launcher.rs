@@ -10,15 +10,18 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
-use compose_system::ImageHealthchecks;
+use compose_system::{ImageHealthchecks, StartCondition};
 use local_backend::{LocalNodes as _, not_ready};
 use runner::Stop;
+use runner::fixture::{ServiceLauncher, StepFailure};
 use runner::logs::log_ending;
 use runner::startup::{NodeLauncher, NotReady};
 use sut::{Deployment as _, ReadinessProbe, RunError};
 
 use crate::containers::ComposeNodes;
 use crate::engine::{self, ContainerState};
+use crate::fixture::FixtureRunner;
+use crate::shell::NetworkShell;
 
 /// Each poll of the containers spawns one `docker` process.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -30,6 +33,9 @@ pub(crate) struct ComposeLauncher<'a> {
     began: Option<Instant>,
     up: Option<Child>,
     healthchecks: ImageHealthchecks,
+    fixture: FixtureRunner<'a>,
+    /// The services that wait for the fixture, once the others have been started.
+    postponed: Option<Vec<String>>,
 }
 
 type States = BTreeMap<String, ContainerState>;
@@ -47,31 +53,19 @@ impl NodeLauncher for ComposeLauncher<'_> {
         Ok(())
     }
 
-    /// Returns when Compose is done and every job has succeeded.
     fn start(&mut self, _nodes: &[NodeId], deadline: Time) -> Result<(), RunError> {
-        self.spawn_up()?;
-        loop {
-            let compose_exit = self.up.as_mut().map(Child::try_wait).transpose()?.flatten();
-            // Ctrl-C also ends Compose, so check for a stop request before its exit code.
-            self.sleep(POLL_INTERVAL)?;
-            let states = self.inspect();
-            self.began = self.began.or_else(|| (!states.is_empty()).then(Instant::now));
-            self.healthchecks.extend(states.iter().map(|(name, state)| (name.clone(), state.healthcheck.clone())));
-            if let Some(error) = self.failure(&states) {
-                return Err(error);
-            }
-            let mut jobs = self.nodes.system.selection.jobs.iter();
-            let running_job = jobs.find(|job| states.get(*job).is_none_or(|state| state.exit().is_none()));
-            match (compose_exit, running_job) {
-                (Some(status), _) if !status.success() => return Err(self.stalled(&states, "failed")),
-                (Some(_), None) => return Ok(()),
-                _ if self.now() < deadline + self.extra_start_time() => {}
-                (Some(_), Some(job)) => {
-                    return Err(self.error(job, "is a job, and did not end within `system.start_limit`"));
-                }
-                (None, _) => return Err(self.stalled(&states, "did not end within `system.start_limit`")),
-            }
+        let Some(postponed) = self.postponed.take() else { return self.up(&[], &[], deadline) };
+        if postponed.is_empty() {
+            return Ok(());
         }
+        // Compose would run the jobs again, and give up on a service that was unhealthy before the fixture.
+        self.wait_for_dependencies(&postponed, deadline + self.extra_start_time())?;
+        self.began = None;
+        self.up(&["--no-deps"], &postponed, deadline)
+    }
+
+    fn as_service_launcher(&mut self) -> Option<&mut dyn ServiceLauncher> {
+        Some(self)
     }
 
     fn extra_start_time(&self) -> Duration {
@@ -100,16 +94,106 @@ impl NodeLauncher for ComposeLauncher<'_> {
     }
 }
 
-impl<'a> ComposeLauncher<'a> {
-    pub fn new(nodes: &'a ComposeNodes<'a>, stop: &'a Stop) -> ComposeLauncher<'a> {
-        ComposeLauncher { nodes, stop, began: None, up: None, healthchecks: ImageHealthchecks::new() }
+impl ServiceLauncher for ComposeLauncher<'_> {
+    fn start_for_fixture(&mut self, service: &str, deadline: Time) -> Result<(), RunError> {
+        let ComposeNodes { system, project, tools, .. } = *self.nodes;
+        let postponed = system.services_after_fixture(service);
+        let first = Vec::from_iter(project.services.keys().filter(|name| !postponed.contains(name)).cloned());
+        self.postponed = Some(postponed);
+        self.up(&[], &first, deadline)?;
+        let listens = |state: &ContainerState| {
+            state.is_up() && tools.network_shell(Some(state)).is_ok_and(NetworkShell::has_listener)
+        };
+        let end = self.now() + system.fixture_port_timeout(service);
+        loop {
+            let states = self.inspect();
+            self.failure(&states).map_or(Ok(()), Err)?;
+            match states.get(service) {
+                Some(state) if listens(state) => return Ok(()),
+                _ if self.now() < end => self.sleep(POLL_INTERVAL)?,
+                Some(state) if state.is_up() => return Ok(()),
+                _ => return Err(self.error(service, "keeps ending")),
+            }
+        }
     }
 
-    fn spawn_up(&mut self) -> std::io::Result<()> {
+    fn run_in_service(
+        &mut self,
+        service: &str,
+        line: &str,
+        limit: Duration,
+    ) -> Result<Result<(), StepFailure>, RunError> {
+        self.fixture.run(service, line, limit)
+    }
+
+    fn end_fixture(&mut self) -> Result<(), RunError> {
+        let opened = self.fixture.egress.open();
+        opened.map_err(|why| RunError::Unavailable(format!("the routes out stay closed after the fixture: {why}")))
+    }
+}
+
+impl<'a> ComposeLauncher<'a> {
+    pub fn new(nodes: &'a ComposeNodes<'a>, stop: &'a Stop) -> ComposeLauncher<'a> {
+        ComposeLauncher {
+            nodes,
+            stop,
+            began: None,
+            up: None,
+            healthchecks: ImageHealthchecks::new(),
+            fixture: FixtureRunner::new(nodes, stop),
+            postponed: None,
+        }
+    }
+
+    /// Starts these services, or all if none is named. Returns when Compose is done and every job has succeeded.
+    fn up(&mut self, options: &[&str], services: &[String], deadline: Time) -> Result<(), RunError> {
+        let is_wanted = |name: &String| services.is_empty() || services.contains(name);
+        self.spawn_up(options, services)?;
+        loop {
+            let compose_exit = self.up.as_mut().map(Child::try_wait).transpose()?.flatten();
+            // Ctrl-C also ends Compose, so check for a stop request before its exit code.
+            self.sleep(POLL_INTERVAL)?;
+            let states = self.inspect();
+            self.began = self.began.or_else(|| states.keys().any(is_wanted).then(Instant::now));
+            self.healthchecks.extend(states.iter().map(|(name, state)| (name.clone(), state.healthcheck.clone())));
+            if let Some(error) = self.failure(&states) {
+                return Err(error);
+            }
+            let mut jobs = self.nodes.system.selection.jobs.iter().filter(|job| is_wanted(job));
+            let running_job = jobs.find(|job| states.get(*job).is_none_or(|state| state.exit().is_none()));
+            match (compose_exit, running_job) {
+                (Some(status), _) if !status.success() => return Err(self.stalled(&states, "failed")),
+                (Some(_), None) => return Ok(()),
+                _ if self.now() < deadline + self.extra_start_time() => {}
+                (Some(_), Some(job)) => {
+                    return Err(self.error(job, "is a job, and did not end within `system.start_limit`"));
+                }
+                (None, _) => return Err(self.stalled(&states, "did not end within `system.start_limit`")),
+            }
+        }
+    }
+
+    /// Waits until the running services are healthy, as far as these depend on that.
+    fn wait_for_dependencies(&mut self, services: &[String], deadline: Time) -> Result<(), RunError> {
+        let mut awaited = Vec::from_iter(services.iter().flat_map(|service| self.nodes.project.dependencies(service)));
+        awaited.retain(|it| it.is_required && it.condition == StartCondition::Healthy);
+        loop {
+            let states = self.inspect();
+            let unready = awaited.iter().find_map(|it| Some((&it.service, states.get(&it.service)?.why_not_ready()?)));
+            let Some((service, reason)) = unready else { return Ok(()) };
+            if self.now() >= deadline {
+                return Err(self.error(service, &format!("is not ready: {reason}")));
+            }
+            self.failure(&states).map_or(Ok(()), Err)?;
+            self.sleep(POLL_INTERVAL)?;
+        }
+    }
+
+    fn spawn_up(&mut self, options: &[&str], services: &[String]) -> std::io::Result<()> {
         log::debug!("starting the containers");
         let mut command = self.nodes.compose_command();
-        command.args(["up", "--detach"]);
-        let output = File::create(self.raw_output())?;
+        command.args(["up", "--detach"]).args(options).args(services);
+        let output = File::options().create(true).append(true).open(self.raw_output())?;
         let child = command.stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output).spawn()?;
         if let Some(mut stdin) = self.up.insert(child).stdin.take() {
             // If Compose stops reading, its output says why.

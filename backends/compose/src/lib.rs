@@ -16,9 +16,11 @@ use testbed::DockerProject;
 
 mod addresses;
 mod containers;
+mod egress;
 mod engine;
 mod exec;
 mod filter;
+mod fixture;
 mod flows;
 mod launcher;
 mod listener;
@@ -76,6 +78,12 @@ impl Backend for ComposeBackend {
         let tools = HostTools::new(&docker);
         let no_filter = std::cell::LazyCell::new(|| filter::unavailable(&tools));
         let left_out = leave_out(plan, &|injection, plan| unsupported(injection, &plan.system, &|| no_filter.clone()))?;
+        if plan.system.fixture.service.is_some()
+            && let Some(obstacle) = &*no_filter
+        {
+            let text = format!("commands in `fixture.service` must reach only the run's services, but {obstacle}");
+            return Err(RunError::Unavailable(text));
+        }
         upgrades::pull_images(plan, &docker)?;
         let (nodes, notes) = ComposeNodes::prepare(system, project, &tools, &guard, plan, journal.folder())?;
         journal.started(plan, BACKEND.name, &notes)?;

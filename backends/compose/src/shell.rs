@@ -45,6 +45,17 @@ impl NetworkShell {
         Err(printed.join("; "))
     }
 
+    /// Whether a program listens on a TCP port. Docker's name server at 127.0.0.11 does not count.
+    pub fn has_listener(mut self) -> bool {
+        const SCRIPT: &str = r#"for table in /proc/net/tcp*; do
+            while read -r _ own _ state _; do
+                case $own/$state in 0B00007F:*) ;; */0A) echo listens; esac
+            done <"$table"
+        done; exit"#;
+        let _ = writeln!(self.input, "{SCRIPT}");
+        self.expect("listens").is_ok()
+    }
+
     /// Runs `nft` commands as one transaction, and returns the JSON that they print.
     pub fn nft(&mut self, script: &str) -> Result<String, String> {
         log::debug!("nft: {}", script.replace('\n', "; "));

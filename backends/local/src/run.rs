@@ -126,7 +126,12 @@ pub fn run_nodes(
     journal.metrics.gauges = leaders.gauges();
     journal.nodes_ended(shared.findings());
     let site = deployed.site();
-    let failures = deployed.clients().run_inside(|| fixture::tear_down(system, site, &mut fixture::run_here));
+    let failures = match system.fixture.service.as_ref().zip(deployed.as_services()) {
+        Some((service, services)) => {
+            fixture::tear_down(system, site, &mut |line, limit| services.tear_down(service, line, limit))
+        }
+        None => deployed.clients().run_inside(|| fixture::tear_down(system, site, &mut fixture::run_here)),
+    };
     outcome.and(failures.into_iter().try_for_each(|failure| journal.note(failure)))
 }
 

@@ -45,6 +45,8 @@ mod kill_process;
 mod new_address;
 mod power_cut;
 mod programs;
+mod reset;
+mod sandbox;
 mod scrapes;
 
 /// The nodes of a virtual run.
@@ -100,6 +102,7 @@ pub(crate) struct VirtualCluster<'a> {
     /// The plan's commands by their ids.
     host_commands: Vec<ProgramId>,
     restarts: BTreeMap<NodeId, u64>,
+    resets: reset::NodeResets,
     /// Set for a Compose project.
     pub(crate) supervisor: Option<Supervisor>,
     mechanisms: FaultMechanisms<Self>,
@@ -153,6 +156,7 @@ impl<'a> VirtualCluster<'a> {
             actions: Vec::new(),
             host_commands: Vec::new(),
             restarts: BTreeMap::new(),
+            resets: reset::NodeResets::default(),
             mechanisms: FaultMechanisms::new(vec![
                 Box::new(action::Actions),
                 Box::new(hold::Holds),

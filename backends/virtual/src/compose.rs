@@ -186,7 +186,9 @@ impl VirtualProject {
         for (index, disk) in disks.iter_mut().enumerate() {
             disk.sources = SourceFiles::find(project, services.iter().filter(|it| it.machine == index), disk, date);
             guard.tag().add_temporary(&disk.generated())?;
-            disk.saved = saved_start.map(|folder| SavedDisk::open(&folder.join(index.to_string()))).transpose()?;
+            if let Some(folder) = saved_start {
+                disk.saved = SavedDisk::open(&folder.join(index.to_string()))?.into();
+            }
         }
         let mut networks = VirtualNetworks::new(project, &machines)?;
         if plan.has_local_tests() {
@@ -224,6 +226,16 @@ impl VirtualProject {
     /// Keeps the disks of the stopped services in a folder, from which a later run can start.
     pub fn save(&self, world: &mut World, folder: &Path) -> std::io::Result<()> {
         self.disks.iter().enumerate().try_for_each(|(index, disk)| disk.save(world, &folder.join(index.to_string())))
+    }
+
+    /// Saves the disks as they are, and makes that copy what a reinstalled machine begins with.
+    fn rebase(&self, world: &mut World, folder: &Path) -> std::io::Result<()> {
+        self.save(world, folder)?;
+        for (index, disk) in self.disks.iter().enumerate() {
+            let saved = SavedDisk::open(&folder.join(index.to_string()))?;
+            disk.saved.get_or_init(|| saved);
+        }
+        Ok(())
     }
 
     /// Lets the files of a saved start stay in the run folder, also those that the run has not used.

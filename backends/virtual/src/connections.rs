@@ -17,6 +17,7 @@ use crate::compose::VirtualProject;
 use crate::cost::Stopwatch;
 use crate::events::EventWatcher;
 use crate::host::ProgramHost;
+use crate::reset_data::ResetData;
 use crate::stdio::StdioLinks;
 
 /// The part of assize that uses a connection.
@@ -62,6 +63,8 @@ pub(crate) struct SharedState {
     pub(crate) fork: Option<(Time, base::Seed)>,
     /// Present if the system is a Compose project.
     pub(crate) project: Option<Rc<VirtualProject>>,
+    /// It outlives the cluster, because it may be a layer of the disks.
+    pub(crate) reset_data: Option<ResetData>,
     pub(crate) stopwatch: Stopwatch,
     /// The hash of all bytes that the load's clients have read.
     pub(crate) received: Fingerprint,
@@ -84,6 +87,7 @@ impl SharedState {
             calls: None,
             fork: None,
             project: None,
+            reset_data: None,
             stopwatch: Stopwatch::default(),
             received: Fingerprint::new(),
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use report::{EvidenceLine, Finding, FindingKind};
+use runner::fixture::ServiceLauncher as _;
 use runner::folder::JsonLinesFile;
 use runner::startup::NodeLauncher as _;
 use runner::{Cluster as _, FaultScheduler, Journal, LogFollower, OutputLine, Stop};
@@ -98,6 +99,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             }
             self.nodes.finish_setups()?;
             self.nodes.poll_services()?;
+            self.nodes.poll_reset();
             self.nodes.poll_leader();
             self.nodes.poll_actions();
             // A hook may read them.
@@ -145,7 +147,9 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         let protected =
             NodeId::all(self.nodes.nodes()).filter(|node| self.is_in_fixture || !self.scheduler.may_take_down(*node));
         shared.events.borrow_mut().protected = protected.collect();
-        let Some((node, mut problem)) = self.livelock.check(world, is_healed) else { return Ok(()) };
+        let Some((node, mut problem)) = self.livelock.check(world, is_healed && !self.nodes.is_resetting()) else {
+            return Ok(());
+        };
         problem.evidence.extend(world.thread_stacks(node.index()).into_iter().map(EvidenceLine::stack));
         drop(shared);
         self.nodes.give_up(node, problem);
@@ -323,7 +327,15 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             }
         }
         let (system, site) = (self.nodes.system, self.nodes.site);
-        let mut run = |line: &str, limit| self.run_command(line, limit).unwrap_or_else(|error| Err(error.to_string()));
+        let mut run = |line: &str, limit| {
+            let result = match &system.fixture.service {
+                Some(service) => {
+                    self.run_in_service(service, line, limit).map(|it| it.map_err(|failure| failure.message))
+                }
+                None => self.run_command(line, limit),
+            };
+            result.unwrap_or_else(|error| Err(error.to_string()))
+        };
         runner::fixture::tear_down(system, site, &mut run)
             .into_iter()
             .try_for_each(|failure| self.journal.note(failure))

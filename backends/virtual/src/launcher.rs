@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, Time};
+use runner::fixture::ServiceLauncher;
 use runner::startup::{NodeLauncher, NotReady};
 use runner::{Cluster as _, POLL_INTERVAL};
 use sut::{NodeCall, ReadinessProbe, RunError};
@@ -13,6 +14,8 @@ use crate::determinism;
 use crate::event_loop::VirtualRun;
 use crate::noexec;
 use crate::probes::{PendingCall, PendingReadiness};
+
+mod fixture;
 
 /// The polling interval for a pending probe or program.
 const STEP: Duration = POLL_INTERVAL.checked_div(10).unwrap();
@@ -97,6 +100,10 @@ impl NodeLauncher for VirtualRun<'_, '_> {
 
     fn process_ids(&self, node: NodeId) -> Vec<u32> {
         self.nodes.shared.borrow().world.world().map(|world| world.process_ids(node.index())).unwrap_or_default()
+    }
+
+    fn as_service_launcher(&mut self) -> Option<&mut dyn ServiceLauncher> {
+        Some(self)
     }
 
     fn sync_disks(&mut self) -> Result<(), RunError> {

@@ -66,6 +66,7 @@ mod noexec;
 mod pipes;
 mod probes;
 mod real_time_hint;
+mod reset_data;
 pub mod saved_start;
 mod stages;
 mod stdio;
@@ -520,6 +521,7 @@ fn leave_nodes(
         }
         project.tidy();
     }
+    shared.reset_data = None;
     shared.stopwatch.charge(CostPart::Files);
     determinism::record(&shared.world, shared.world.client_node(), journal)
 }

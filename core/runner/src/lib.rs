@@ -61,6 +61,7 @@ pub use extension::fault_control::{FaultControl, FaultState, FaultStatus};
 pub use extension::fault_settings::FaultRequest;
 pub use extension::hook::{HookContext, HookStage, HookStatus, Outages, RunHook};
 pub use extension::interface::{Extension, ExtensionInput, ExtensionSettings, HookInput, TextKind};
+pub use extension::sandbox::{RunningService, ServiceSandbox};
 pub use extension::scrape::{ScrapePlan, ScrapeProbe, ScrapeResult, ScrapeSender};
 pub use extension::script::{ScriptInput, ScriptOutcome, ScriptStage, WorkloadScript};
 pub use extension::test_server::{TestContext, TestServer, TestStart};

@@ -230,6 +230,8 @@ pub struct DeploymentInfo {
     pub supports_upgrade: bool,
     /// How long each node may take to stop before it is killed; empty if the deployment does not say.
     pub grace_periods: Vec<Duration>,
+    /// The Compose services that keep running, also those that are no nodes. Empty if they are unknown.
+    pub services: Vec<String>,
     /// Whether it is known to be too small to replace a node. A search then destroys no data.
     pub needs_every_disk: bool,
     /// Whether its review reads the logs of the nodes, which a simulation must then write too.
@@ -257,6 +259,7 @@ impl DeploymentInfo {
             starts_sequentially: false,
             supports_upgrade: false,
             grace_periods: Vec::new(),
+            services: Vec::new(),
             needs_every_disk: false,
             reviews_logs: false,
             init_output: InitOutput::default(),

@@ -12,6 +12,8 @@ pub struct Fixture {
     pub setup: Vec<String>,
     /// Templates of the commands that run before the nodes stop.
     pub teardown: Vec<String>,
+    /// The Compose service in which those commands run; `None` beside the clients.
+    pub service: Option<String>,
     /// The timeout of each setup or teardown command.
     pub timeout: Duration,
     /// Extra placeholders for these commands, as (name, path relative to the run folder).

@@ -133,6 +133,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     info.auxiliary_nodes = info.nodes - selection.endpoints.len();
     if let Some(project) = &project {
         info.grace_periods = selection.nodes.iter().map(|node| grace_period(node, project)).collect();
+        info.services = project.services.keys().filter(|name| !selection.jobs.contains(name)).cloned().collect();
     }
     let system = ComposeSystem {
         project,
@@ -230,6 +231,34 @@ impl ComposeSystem {
             ports.retain(|first, _| needed.contains(first));
         }
         ports
+    }
+
+    /// The services that start only after a fixture has run in `service`, because they may need its
+    /// migrations: those with the same code, such as workers, and those that depend on any of these.
+    pub fn services_after_fixture(&self, service: &str) -> Vec<String> {
+        let Some(project) = &self.project else { return Vec::new() };
+        let needed = project.all_dependencies(service);
+        let has_same_code = |other: &String| {
+            let specs = [service, other.as_str()].map(|name| project.services.get(name).map(|it| &it.spec));
+            let [Some(own), Some(spec)] = specs else { return false };
+            ["image", "build"].into_iter().any(|key| !own[key].is_null() && own[key] == spec[key])
+        };
+        let needs_fixture =
+            |other: &String| has_same_code(other) && !needed.contains(other) && !self.selection.jobs.contains(other);
+        let is_later =
+            |other: &&String| needs_fixture(other) || project.all_dependencies(other).iter().any(needs_fixture);
+        project.services.keys().filter(|other| *other != service).filter(is_later).cloned().collect()
+    }
+
+    /// How long a fixture waits for its service to open a port, which shows that its entrypoint is done.
+    pub fn fixture_port_timeout(&self, service: &str) -> Duration {
+        const WITHOUT_KNOWN_PORT: Duration = Duration::from_secs(10);
+        let is_endpoint = self.selection.nodes.iter().take(self.selection.endpoints.len()).any(|node| node == service);
+        let has_port = self.project.as_ref().is_some_and(|project| {
+            let lists_port = project.services.get(service).is_some_and(|it| !it.ports().is_empty());
+            lists_port || known_databases(project).contains_key(service)
+        });
+        if is_endpoint || has_port { self.info.start_timeout } else { WITHOUT_KNOWN_PORT }
     }
 
     /// What the healthchecks of the images add to `start_limit`, unless the plan has changed that.

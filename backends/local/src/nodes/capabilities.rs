@@ -162,4 +162,12 @@ pub trait Services {
     fn listen(&self, _service: &str, _port: u16) -> Result<TcpListener, String> {
         Err("this testbed cannot listen in a service".into())
     }
+
+    /// Runs a step of `fixture.teardown` in a service, where it reaches only the run's services.
+    ///
+    /// # Errors
+    /// A description of the failure, with the end of the command's output.
+    fn tear_down(&self, _service: &str, _line: &str, _limit: Duration) -> Result<(), String> {
+        Err("this testbed cannot run commands in `fixture.service`".into())
+    }
 }

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 
 use base::NodeId;
-use runner::{CommandHost, HostCommand};
+use runner::{CommandHost, HostCommand, ServiceSandbox};
 use sut::{Site, System};
 use tracer::{Exit, World};
 
@@ -87,15 +87,25 @@ impl CommandHost for VirtualCluster<'_> {
     fn wake(&mut self, service: Option<&str>) {
         self.on_machine_of(service, World::wake_node);
     }
+
+    fn as_sandbox(&mut self) -> Option<&mut dyn ServiceSandbox> {
+        let is_traced = self.shared.borrow().world.world().is_some();
+        if is_traced { Some(self) } else { None }
+    }
 }
 
 impl VirtualCluster<'_> {
-    /// Calls `act` with the tracer's node of a service, or with that of the clients.
-    fn on_machine_of<T>(&self, service: Option<&str>, act: impl FnOnce(&mut World, usize) -> T) -> Option<T> {
+    /// Calls `act` with the tracer's node of a service or a node, or with that of the clients.
+    pub(super) fn on_machine_of<T>(
+        &self,
+        service: Option<&str>,
+        act: impl FnOnce(&mut World, usize) -> T,
+    ) -> Option<T> {
         let shared = &mut *self.shared.borrow_mut();
-        let machine = match service {
-            Some(service) => self.supervisor.as_ref()?.machine_of(service)?,
-            None => shared.world.client_node(),
+        let machine = match (service, &self.supervisor) {
+            (Some(service), Some(supervisor)) => supervisor.machine_of(service)?,
+            (Some(name), None) => NodeId::all(self.running.len()).position(|node| node.to_string() == name)?,
+            (None, _) => shared.world.client_node(),
         };
         Some(act(shared.world.world_mut()?, machine))
     }

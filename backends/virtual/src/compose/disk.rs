@@ -31,7 +31,7 @@ pub(super) struct MachineDisk {
     /// What it starts with, by real path.
     pub files: BTreeMap<PathBuf, InitialFile>,
     /// If set, it replaces those files, except the first root and the generated ones.
-    pub saved: Option<SavedDisk>,
+    pub saved: OnceCell<SavedDisk>,
     /// The owners of copied host files. They are read before the world is made, which hides them.
     host_owners: OnceCell<Vec<(PathBuf, FileOwner)>>,
     pub sources: SourceFiles,
@@ -64,7 +64,7 @@ impl MachineDisk {
         MachineDisk {
             data,
             files: BTreeMap::new(),
-            saved: None,
+            saved: OnceCell::new(),
             host_owners: OnceCell::new(),
             sources: SourceFiles::default(),
             overlay: RefCell::default(),
@@ -90,7 +90,7 @@ impl MachineDisk {
         // They may have secrets, and files that anybody may write.
         fs::set_permissions(&self.data, fs::Permissions::from_mode(0o700))?;
         for (path, file) in &self.files {
-            if *path == self.data.join(ROOT) || (self.saved.is_some() && !path.starts_with(self.generated())) {
+            if *path == self.data.join(ROOT) || (self.saved.get().is_some() && !path.starts_with(self.generated())) {
                 continue;
             }
             create_folders(path.parent().unwrap_or(path))?;
@@ -127,7 +127,7 @@ impl MachineDisk {
     pub fn attach(&self, machine: usize, world: &mut World) -> io::Result<Option<io::Error>> {
         let copy = |layer: &PathBuf| FileCopier::default().copy_missing(layer, &self.data);
         let mut layers = Vec::from_iter(self.image_layer());
-        match &self.saved {
+        match self.saved.get() {
             // An overlay would separate the names of a file at its first change.
             Some(saved) if saved.has_hard_links => copy(&saved.files)?,
             Some(saved) => layers.insert(0, saved.files.clone()),
@@ -141,7 +141,7 @@ impl MachineDisk {
             }
             layers.iter().try_for_each(copy)?;
         }
-        for path in self.saved.iter().flat_map(|saved| &saved.removed).map(|path| self.data.join(path)) {
+        for path in self.saved.get().into_iter().flat_map(|saved| &saved.removed).map(|path| self.data.join(path)) {
             let removed = if is_folder(&path) { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
             removed.map_err(|error| at(&path, error))?;
         }
@@ -156,7 +156,7 @@ impl MachineDisk {
         let _ = fs::remove_dir_all(self.data.with_file_name(WORK_FOLDER));
     }
 
-    /// Keeps in `folder` what the services have changed. They must have stopped.
+    /// Keeps in `folder` what the services have changed. If they still run, it is what a kill would leave.
     pub fn save(&self, world: &mut World, folder: &Path) -> io::Result<()> {
         let is_disk = |name: &&std::ffi::OsString| {
             *name != GENERATED && self.files.keys().any(|path| path.starts_with(self.data.join(name)))
@@ -167,7 +167,7 @@ impl MachineDisk {
 
     /// Takes the files of the saved start out of their layer, so that they stay after the run.
     pub fn keep_saved_files(&self) {
-        if let Some(saved) = &self.saved {
+        if let Some(saved) = self.saved.get() {
             tracer::uninterrupted(|| copy_up(&saved.files, &self.data));
         }
     }
@@ -196,12 +196,14 @@ impl MachineDisk {
 
     /// The owners that containers see, by real path.
     fn owners(&self) -> Vec<(PathBuf, FileOwner)> {
-        let mut all: Vec<_> = match &self.saved {
+        let mut all: Vec<_> = match self.saved.get() {
             Some(saved) => saved.owners.iter().map(|(path, owner)| (self.data.join(path), *owner)).collect(),
             None => self.host_owners.get().cloned().unwrap_or_default(),
         };
         let upgrades = self.generated().join(UPGRADES);
-        for (path, file) in self.files.iter().filter(|(path, _)| self.saved.is_none() || path.starts_with(&upgrades)) {
+        for (path, file) in
+            self.files.iter().filter(|(path, _)| self.saved.get().is_none() || path.starts_with(&upgrades))
+        {
             match file {
                 InitialFile::Image { owners, .. } => {
                     all.extend(owners.iter().map(|(below, owner)| (path.join(below), *owner)))

@@ -1,12 +1,13 @@
 //! Combines a service's settings with the configuration of its image, as Compose and Docker do.
 
 use std::collections::BTreeMap;
+use std::os::fd::AsRawFd as _;
 use std::path::Path;
 
 use compose_system::{ComposeProject, Healthcheck, ServiceDependency};
 use images::{ARCHITECTURE, Image, resolve_in_root};
 use serde_json::Value;
-use tracer::{Container, ContainerUser, Program};
+use tracer::{Container, ContainerUser, Program, ProgramId, World};
 
 use super::{hostname, items, privileges, scalar, texts};
 
@@ -96,6 +97,19 @@ impl ServiceSpec {
             is_job: false,
             is_optional: project.is_optional(name),
         })
+    }
+
+    /// Its environment, in which `X_FILE` also sets `X`, as the entrypoints of official images do.
+    pub fn resolved_environment(&self, container: ProgramId, world: &World) -> BTreeMap<String, String> {
+        const MAX_BYTES: u64 = 4096;
+        let read = |(name, path): &(String, String)| {
+            let name = name.strip_suffix("_FILE")?;
+            let file = std::fs::File::from(world.open_in(container, Path::new(path))?);
+            file.metadata().ok().filter(|it| it.is_file() && it.len() <= MAX_BYTES)?;
+            let text = std::fs::read_to_string(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()?;
+            Some((name.to_string(), text.trim_end_matches('\n').to_string()))
+        };
+        self.program.env.iter().filter_map(read).chain(self.program.env.iter().cloned()).collect()
     }
 
     /// Another program with its environment and working folder.

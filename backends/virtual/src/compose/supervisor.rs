@@ -10,8 +10,8 @@ use base::{NodeId, Time};
 use compose_system::{Healthcheck, StartCondition};
 use runner::folder::log_tail;
 use runner::logs::log_ending;
-use runner::startup::is_listening;
-use runner::{HostCommand, OutputLine};
+use runner::startup::{is_listening, listening_ports};
+use runner::{HostCommand, OutputLine, RunningService};
 use sut::RunError;
 use tracer::{Exit, ProgramId, World};
 
@@ -26,6 +26,8 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// A service of `system.start_first` may open its port only once another has started.
 const MAX_PORT_WAIT: Duration = Duration::from_secs(30);
+/// After a reset the first healthcheck comes this early. The pauses then double, up to its interval.
+const FIRST_EARLY_CHECK: Duration = Duration::from_millis(250);
 
 pub(crate) struct Supervisor {
     project: Rc<VirtualProject>,
@@ -51,6 +53,10 @@ struct ServiceState {
     health: HealthState,
     /// The indices of the project's upgrades that it has had. The last one applies.
     upgrades: Vec<usize>,
+    /// Whether it had ended before the disks were saved, so that a reset does not run it again.
+    stays_done: bool,
+    /// Set from a reset until it is healthy.
+    is_checked_early: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -58,6 +64,8 @@ enum Phase {
     /// For its dependencies.
     #[default]
     Waiting,
+    /// Until the fixture has run.
+    Postponed,
     /// Its program may have ended since.
     Started(ProgramId),
     Restarting(Time),
@@ -126,6 +134,74 @@ impl Supervisor {
             self.start_service(index, world)?;
         }
         Ok(())
+    }
+
+    /// These services start only after [`end_fixture`](Self::end_fixture).
+    pub fn postpone(&mut self, names: &[String]) {
+        for (service, state) in self.project.services.iter().zip(&mut self.states) {
+            if names.contains(&service.name) {
+                state.phase = Phase::Postponed;
+            }
+        }
+    }
+
+    /// Also forgets the healthchecks that have failed, because they may have needed the fixture.
+    pub fn end_fixture(&mut self) {
+        for state in &mut self.states {
+            if state.phase == Phase::Postponed {
+                state.phase = Phase::Waiting;
+            }
+            state.health.failures = 0;
+            state.health.is_healthy.take_if(|is_healthy| !*is_healthy);
+        }
+    }
+
+    /// Saves the disks for [`reset`](Self::reset) into `folder`, unless they are those of a saved start.
+    pub fn prepare_resets(&mut self, world: &mut World, folder: &Path) -> io::Result<()> {
+        for index in 0..self.states.len() {
+            let has_ended = self.program(index).is_some_and(|program| world.exit(program).is_some());
+            let state = &mut self.states[index];
+            state.stays_done = if self.project.is_restored { state.phase == Phase::Done } else { has_ended };
+        }
+        if self.project.is_restored { Ok(()) } else { self.project.rebase(world, folder) }
+    }
+
+    /// Gives the killed services those disks. The next polls start them in the order of their dependencies.
+    pub fn reset(&mut self, world: &mut World) -> io::Result<()> {
+        self.is_ready = false;
+        for state in &mut self.states {
+            *state = ServiceState {
+                phase: if state.stays_done { Phase::Done } else { Phase::Waiting },
+                stays_done: state.stays_done,
+                late_restarts: state.late_restarts,
+                is_checked_early: true,
+                ..ServiceState::default()
+            };
+        }
+        for machine in NodeId::all(self.project.machines.len()) {
+            self.reinstall(machine, world)?;
+            self.addresses.before_start(machine.index(), world)?;
+        }
+        Ok(())
+    }
+
+    /// The TCP ports on which a service listens; `None` if it is not running.
+    pub fn open_ports(&self, service: &str, world: &World) -> Option<Vec<u16>> {
+        let container = self.container(service).filter(|program| world.exit(*program).is_none())?;
+        Some(listening_ports(&world.process_ids_of(container)))
+    }
+
+    pub fn running_services(&self, world: &World) -> Vec<RunningService> {
+        let describe = |(index, state): (usize, &ServiceState)| {
+            let spec = state.spec(&self.project, index);
+            let mut service = RunningService::default();
+            service.name.clone_from(&spec.name);
+            service.ports = self.open_ports(&spec.name, world)?;
+            service.env = spec.resolved_environment(self.program(index)?, world);
+            service.command = format!("{} {}", spec.program.program.display(), spec.program.args.join(" "));
+            Some(service)
+        };
+        self.states.iter().enumerate().filter_map(describe).collect()
     }
 
     /// From its next start on, a node has a new container of this image.
@@ -232,7 +308,7 @@ impl Supervisor {
                 None if self.states[index].phase == Phase::Waiting => {
                     awaited = self.awaited_by(service, world).or(awaited).or(Some((index, "it has not started".into())))
                 }
-                None if self.states[index].phase == Phase::Done => {}
+                None if matches!(self.states[index].phase, Phase::Done | Phase::Postponed) => {}
                 None if service.is_job => awaited = awaited.or(Some((index, "it is a job, and has not ended".into()))),
                 _ => {}
             }
@@ -454,9 +530,12 @@ impl Supervisor {
         // It may have secrets.
         let _ = std::fs::remove_file(log);
         match failure {
-            None => (state.health.is_healthy, state.health.failures) = (Some(true), 0),
+            None => {
+                (state.health.is_healthy, state.health.failures) = (Some(true), 0);
+                state.is_checked_early = false;
+            }
             Some(failure) => {
-                state.health.failures += u64::from(!state.is_starting(check, now));
+                state.health.failures += u64::from(!state.is_starting(check, now) && !state.is_checked_early);
                 state.health.is_healthy =
                     if state.health.failures >= check.retries { Some(false) } else { state.health.is_healthy };
                 state.health.last_failure = failure.trim_end_matches([':', ' ']).into();
@@ -478,6 +557,9 @@ impl ServiceState {
     }
 
     fn next_check(&self, check: &Healthcheck, now: Time) -> Time {
+        if self.is_checked_early {
+            return now + now.since(self.started).max(FIRST_EARLY_CHECK).min(check.interval);
+        }
         now + if self.is_starting(check, now) { check.start_interval } else { check.interval }
     }
 }

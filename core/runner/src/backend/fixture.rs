@@ -5,6 +5,12 @@ use std::time::Duration;
 use base::NodeId;
 use sut::{NodeTemplates, RunError, Site, System};
 
+pub use self::in_service::{ServiceLauncher, ServiceStep, StepFailure};
+
+mod in_service;
+
+const PREAMBLE: &str = "set -e; ";
+
 /// Runs a shell command with a timeout. The error describes its failure.
 pub type RunCommand<'a> = &'a mut dyn FnMut(&str, Duration) -> Result<(), String>;
 
@@ -54,5 +60,5 @@ pub(crate) fn command(step: &str, system: &System, site: &Site) -> String {
     for (placeholder, path) in &system.fixture.files {
         templates = templates.with(placeholder, site.folder.join(path).display().to_string());
     }
-    format!("set -e; {}", templates.with("{prefix}", site.prefix.clone()).command(step))
+    format!("{PREAMBLE}{}", templates.with("{prefix}", site.prefix.clone()).command(step))
 }

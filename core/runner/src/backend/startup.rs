@@ -1,7 +1,7 @@
 //! Brings a cluster up, in the same order on every backend: the setup and start of the nodes, the
 //! command that forms the cluster, readiness, and the setup of the clients and of the plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -10,13 +10,15 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use sut::{CLIENT_PORT, InitOutput, NodeCall, Probe, ReadinessProbe, RunError, Site, StartContext, System};
 
-use crate::backend::fixture;
+use crate::backend::fixture::{self, ServiceLauncher};
 use crate::backend::listeners;
 use crate::run_folder::secrets;
 
 /// The pause between two probes. They back off, because each may start a program.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The same for the steps of a fixture, each of which may load a whole application.
+const MAX_STEP_PAUSE: Duration = Duration::from_secs(4);
 
 /// The exit code with which the clients' setup command wants to be retried (`EX_TEMPFAIL`).
 const TRY_AGAIN: i32 = 75;
@@ -88,6 +90,11 @@ pub trait NodeLauncher {
     fn sync_disks(&mut self) -> Result<(), RunError> {
         Ok(())
     }
+
+    /// `None` unless it can run a fixture inside a service.
+    fn as_service_launcher(&mut self) -> Option<&mut dyn ServiceLauncher> {
+        None
+    }
 }
 
 /// Why a probe failed.
@@ -114,6 +121,7 @@ impl NotReady {
 pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLauncher) -> Result<(), RunError> {
     let (info, nodes) = (system.info(), Vec::from_iter(NodeId::all(system.nodes())));
     let mut startup = Startup { system, site, launcher, deadline: Time::ZERO };
+    let has_early_fixture = startup.run_early_fixture()?;
     // Otherwise the next node would wait for one that cannot get ready.
     let has_early_hooks = info.starts_sequentially && system.lifecycle().cluster_init(site).is_none();
     for group in nodes.chunks(if info.starts_sequentially { 1 } else { nodes.len().max(1) }) {
@@ -147,7 +155,9 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
         startup.deadline = startup.launcher.now() + info.start_timeout;
         startup.run(NodeId(0), command, "the setup of the clients", &|code| code == TRY_AGAIN)?;
     }
-    fixture::set_up(system, site, |line, limit| startup.launcher.run_command(line, limit))?;
+    if !has_early_fixture {
+        startup.run_fixture()?;
+    }
     let has_setup = nodes.iter().any(|node| system.node_setup(*node, site).command.is_some());
     let has_setup = has_setup || !system.fixture.setup.is_empty();
     if has_setup || init.is_some() || client_setup.is_some() { startup.launcher.sync_disks() } else { Ok(()) }
@@ -156,6 +166,11 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
 /// Whether one of these processes of this machine accepts connections of other hosts on a port.
 pub fn is_listening(processes: &[u32], port: u16) -> bool {
     listeners::addresses(processes).iter().any(|it| it.port() == port && !it.ip().to_canonical().is_loopback())
+}
+
+/// The TCP ports on which these processes of this machine accept connections, in ascending order.
+pub fn listening_ports(processes: &[u32]) -> Vec<u16> {
+    BTreeSet::from_iter(listeners::addresses(processes).iter().map(|address| address.port())).into_iter().collect()
 }
 
 /// The shell has these exit codes for a program that is missing or not executable.
@@ -171,6 +186,56 @@ struct Startup<'a> {
 }
 
 impl Startup<'_> {
+    /// A service may get ready only after its migrations, so a fixture inside one comes first, unless
+    /// the cluster has yet to be formed. Returns whether it has run.
+    fn run_early_fixture(&mut self) -> Result<bool, RunError> {
+        let Startup { system, site, .. } = *self;
+        let Some(service) = &system.fixture.service else { return Ok(false) };
+        let has_steps = !system.fixture.setup.is_empty() && system.fixture.restore.is_none();
+        if !has_steps || system.lifecycle().cluster_init(site).is_some() {
+            return Ok(false);
+        }
+        let deadline = self.launcher.now() + system.info().start_timeout;
+        self.services()?.start_for_fixture(service, deadline).map_err(|error| match error {
+            RunError::Unavailable(why) => RunError::Unavailable(format!(
+                "{why}\n`fixture.setup` has not run yet; if the start depends on it, make it a job of the Compose file"
+            )),
+            other => other,
+        })?;
+        self.run_fixture().map(|()| true)
+    }
+
+    fn run_fixture(&mut self) -> Result<(), RunError> {
+        let Startup { system, site, .. } = *self;
+        let Some(service) = &system.fixture.service else {
+            return fixture::set_up(system, site, |line, limit| self.launcher.run_command(line, limit));
+        };
+        self.deadline = self.launcher.now() + system.info().start_timeout;
+        fixture::set_up(system, site, |line, limit| self.run_in_service(service, line, limit))?;
+        self.services()?.end_fixture()
+    }
+
+    /// Repeats a step while its database is still starting.
+    fn run_in_service(&mut self, service: &str, line: &str, limit: Duration) -> Result<Result<(), String>, RunError> {
+        let mut pause = MAX_POLL_INTERVAL;
+        loop {
+            let Err(failure) = self.services()?.run_in_service(service, line, limit)? else { return Ok(Ok(())) };
+            if !failure.is_transient || self.launcher.now() >= self.deadline {
+                return Ok(Err(failure.message));
+            }
+            if let Some(error) = self.launcher.exit_error(NodeId(0)) {
+                return Err(error);
+            }
+            self.launcher.sleep(pause)?;
+            pause = MAX_STEP_PAUSE.min(2 * pause);
+        }
+    }
+
+    fn services(&mut self) -> Result<&mut dyn ServiceLauncher, RunError> {
+        let unsupported = || RunError::Unavailable("this testbed cannot run commands in `fixture.service`".into());
+        self.launcher.as_service_launcher().ok_or_else(unsupported)
+    }
+
     fn wait_ready(&mut self, node: NodeId) -> Result<(), RunError> {
         self.wait(node, &|| None, NOT_READY, &|_| true)
     }

@@ -8,6 +8,7 @@ use std::process::{Child, Command};
 use base::NodeId;
 use sut::{Site, System};
 
+use crate::extension::sandbox::ServiceSandbox;
 use crate::run_folder::output_line::OutputLine;
 use crate::run_folder::secrets;
 
@@ -80,6 +81,11 @@ pub trait CommandHost {
     /// The log lines so far, if they reach the run folder only at the end.
     fn delayed_logs(&mut self) -> Vec<OutputLine> {
         Vec::new()
+    }
+
+    /// `None` unless the services are certain to have no route out.
+    fn as_sandbox(&mut self) -> Option<&mut dyn ServiceSandbox> {
+        None
     }
 }
 

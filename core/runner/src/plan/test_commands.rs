@@ -260,6 +260,6 @@ pub(crate) fn read_log_patterns(table: &Table<'_>) -> Vec<Regex> {
 }
 
 /// Reads a text, or a list of them.
-fn texts(table: &Table<'_>, key: &str) -> Vec<String> {
+pub(crate) fn texts(table: &Table<'_>, key: &str) -> Vec<String> {
     if table.is_nested(key) { table.get(key).unwrap_or_default() } else { Vec::from_iter(table.get(key)) }
 }

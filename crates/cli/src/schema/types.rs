@@ -49,7 +49,6 @@ const TYPES: &[(&[JsonType], &[&str])] = &[
         &[
             "a list like `[\"db1\", \"admin@db2\", { host = \"db3\", address = \"10.0.0.3\" }]`",
             "a list of columns",
-            "a list of commands",
             "a list of hosts",
             "a list of lists of names",
             "a list of names",
@@ -157,6 +156,7 @@ const TYPES: &[(&[JsonType], &[&str])] = &[
     (
         &[Array, String],
         &[
+            "a command, or a list of them",
             "a condition, or a list of them",
             "a name, or a list of them",
             "a path, or a list",

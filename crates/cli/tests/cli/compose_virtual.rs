@@ -144,6 +144,36 @@ fn an_image_is_not_copied_to_a_noexec_folder() {
         .refuses(69, &["is mounted `noexec`", "`--runs`"]);
 }
 
+/// `peer` is healthy only after the fixture, and `reader` waits for that.
+const UNMIGRATED: &str = r#"
+services:
+  peer:
+    image: IMAGE
+    command: redis-server
+    stop_signal: SIGKILL
+    environment: { WORD: migrated }
+    volumes: ["data:/data"]
+    healthcheck: { test: cat /data/schema, interval: 200ms, retries: 1 }
+  reader:
+    image: IMAGE
+    command: cat /data/schema
+    volumes: ["data:/data"]
+    depends_on: { peer: { condition: service_healthy } }
+volumes: { data: {} }
+"#;
+
+#[test]
+#[ignore = "one at a time: cargo xtask test"]
+fn a_fixture_runs_inside_a_service_before_that_is_healthy() {
+    let _exclusive = exclusive();
+    let fixture = "[fixture]\nservice = 'peer'\nsetup = 'sleep 0.5; echo $WORD >/data/schema'\n";
+    let plan = format!("jobs = ['reader']\n{IDLE_PEER}{fixture}");
+    let Some((bench, _image)) = project("a_fixture_runs_inside", UNMIGRATED, &plan) else { return };
+    assert_eq!(logs_on_both_testbeds(&bench, &["reader"]), "migrated\n");
+    run(&bench, &["fixture.setup=cat /missing"]).refuses(69, &["in `peer` ended with exit code 1", "No such file"]);
+    run(&bench, &["fixture.service=reader"]).refuses(65, &["write one of `peer`"]);
+}
+
 const OPTIONAL: &str = r#"
 services:
   peer:

@@ -43,6 +43,12 @@ impl Storage {
         self.inodes.retain(|_, inode| inode.location != Location::Disk(node));
     }
 
+    /// The same for its `/tmp` and `/dev/shm` too.
+    pub fn replace_all_files(&mut self, node: NodeIndex) {
+        self.replace_disk(node);
+        self.inodes.retain(|_, inode| inode.location != Location::Scratch(node));
+    }
+
     /// Treats the current state of a node's files as durable, and rescans them.
     pub(super) fn settle(&mut self, caller: Caller, node: NodeIndex) -> ScannedFiles {
         self.forget_unsynced(node);

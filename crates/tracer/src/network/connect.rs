@@ -96,6 +96,7 @@ impl Network {
         let local = self.hosts[node].ensure_bound(file)?;
         set_writable(file, true);
         let to = self.behind_published_port(env, node, to).map_or(to, SocketAddr::V4);
+        self.note_tcp_destination(node, to);
         let remote = match self.route(node, to, env.unmodelled) {
             Route::Kernel => return self.connect_loopback(env, node, socket, file, to),
             Route::Gateway(_) => return Err(Errno::NETUNREACH),

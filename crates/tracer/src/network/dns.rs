@@ -52,6 +52,9 @@ impl Network {
             let name = if records.is_some() { query.name.as_str() } else { "an unknown name" };
             debug!("{node} looks up {name}, type {}: {} records", query.kind, records.iter().flatten().count());
             let upstream = if records.is_none() { self.upstream_server(node) } else { None };
+            if records.is_none() && upstream.is_none() {
+                self.note_failed_lookup(node, &query.name);
+            }
             let server = self.hosts[node].name_server.as_mut().expect("it has received the query");
             if let Some(upstream) = upstream {
                 let id = server.note_forwarded(sender, query.id);

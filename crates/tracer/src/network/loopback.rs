@@ -1,7 +1,7 @@
 //! TCP within a node. The two sockets are connected directly, and the kernel delivers at once. The
 //! tracer only limits the unread bytes, and retries a `connect` that has met a full backlog.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 
 use log::debug;
@@ -9,7 +9,7 @@ use rustix::io::Errno;
 
 use super::host::Unaccepted;
 use super::listeners::Backlog;
-use super::namespace::Target;
+use super::namespace::{Target, tcp_socket_for};
 use super::real_socket::{connect_now, local_address, redirect, unread_bytes};
 use super::sockets::{Role, SocketId};
 use super::tcp::connect_timeout;
@@ -65,6 +65,23 @@ impl Network {
             self.follow_connect(env, socket, file, backlog, connect);
         }
         result
+    }
+
+    /// Connects a socket of assize to a port of a node, from the node itself.
+    pub fn connect_for_caller(&mut self, env: &mut NetworkEnv, node: NodeIndex, port: u16) -> Result<OwnedFd, Errno> {
+        let mut ips = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
+        ips.extend(self.topology.interfaces(node).iter().map(|interface| IpAddr::from(interface.address.addr())));
+        ips.push(Ipv6Addr::LOCALHOST.into());
+        let is_open = |to: &SocketAddr| matches!(self.choose_listener(env, node, *to), Backlog::Open(_));
+        let to = ips.into_iter().map(|ip| SocketAddr::new(ip, port)).find(is_open).ok_or(Errno::CONNREFUSED)?;
+        let host = &mut self.hosts[node];
+        host.namespace.enter()?;
+        let socket = tcp_socket_for(to)?;
+        host.bind_ephemeral(&socket, to.ip())?;
+        // The handshake is complete when the first call returns.
+        connect_now(&socket, to).or_else(|_| connect_now(&socket, to))?;
+        env.activity.note(node);
+        Ok(socket)
     }
 
     /// Records the result of a SYN.

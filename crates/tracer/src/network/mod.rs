@@ -13,6 +13,7 @@
 //! - [`calls`], [`client_words`]: the calls on each connection, and which of their values are recorded.
 //! - [`http`]: the faults that answer HTTP requests.
 //! - [`lookups`]: who has looked up whom, and the faults of the name servers.
+//! - [`outside`]: the hosts outside the world that programs have tried to reach.
 //! - [`clients`]: assize's own connections, which have buffers instead of sockets.
 //!
 //! Its methods are grouped by the kind of traffic:
@@ -47,6 +48,7 @@ mod loopback;
 mod names;
 mod namespace;
 mod netlink;
+mod outside;
 mod poller;
 mod real_socket;
 mod routes;
@@ -72,6 +74,7 @@ use self::host::Host;
 use self::http::HttpFaults;
 use self::link::Links;
 use self::lookups::Lookups;
+use self::outside::OutsideHosts;
 use self::poller::{Poller, Watched};
 use self::sockets::{SocketId, Sockets};
 use self::topology::{Peers, Topology};
@@ -102,6 +105,7 @@ pub(crate) struct Network {
     held_data: BTreeSet<HeldData>,
     toxics: Vec<FlowToxic>,
     pub lookups: Lookups,
+    pub outside_hosts: OutsideHosts,
     clients: Clients,
     sockets: Sockets,
     /// The node that has bound each Unix socket.
@@ -158,6 +162,7 @@ impl Network {
             held_data: BTreeSet::new(),
             toxics: Vec::new(),
             lookups: Lookups::default(),
+            outside_hosts: OutsideHosts::default(),
             clients: Clients::default(),
             sockets: Sockets::new(host_count),
             unix_sockets: BTreeMap::new(),

@@ -85,6 +85,7 @@ impl Network {
         to: SocketAddr,
     ) -> Result<(), Errno> {
         self.hosts[holder.node].ensure_bound(file)?;
+        self.note_udp_destination(holder.node, to);
         let route = self.route(holder.node, to, env.unmodelled);
         net::connect(file, &for_socket(file, to))?;
         let socket = self.sockets.track(holder, file, env.processes)?;

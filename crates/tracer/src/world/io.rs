@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{SocketAddrV4, TcpListener};
+use std::net::{SocketAddrV4, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -86,6 +86,20 @@ impl World {
     /// If the port is in use.
     pub fn listen(&mut self, node: usize, port: u16) -> io::Result<TcpListener> {
         Ok(self.network.listen_for_caller(NodeIndex(node), port)?.into())
+    }
+
+    /// Connects to a port of a node from the node itself, with a real socket that does not block. No
+    /// fault of a link affects it, and its calls are not seen. Call [`wake_node`](World::wake_node) after writing.
+    ///
+    /// # Errors
+    /// If nothing listens there.
+    pub fn connect_inside(&mut self, node: usize, port: u16) -> io::Result<TcpStream> {
+        Ok(self.with_network(|network, env| network.connect_for_caller(env, NodeIndex(node), port))?.into())
+    }
+
+    /// The names and TCP addresses outside the world that nodes have tried since the last call.
+    pub fn take_outside_hosts(&mut self) -> Vec<String> {
+        self.network.outside_hosts.take()
     }
 
     /// Identifies the network namespace of a node, which [`set_networks`](World::set_networks) replaces.
@@ -305,6 +319,18 @@ impl World {
     /// The disk of a node was emptied or replaced, or is about to be: a power cut has nothing to undo.
     pub fn new_disk(&mut self, node: usize) {
         self.storage.replace_disk(NodeIndex(node));
+    }
+
+    /// Kills the programs of all nodes, resets the clients' connections, and frees all ports. The caller
+    /// may then replace any file in the nodes' folders.
+    pub fn reset_nodes(&mut self) {
+        for index in 0..self.client_node() {
+            let node = NodeIndex(index);
+            self.break_connections(self.client_node(), index);
+            self.kill_programs_on(node);
+            self.network.power_off(node);
+            self.storage.replace_all_files(node);
+        }
     }
 
     /// Makes all that a node has written durable at once. None of its programs may be running.

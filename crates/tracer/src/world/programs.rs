@@ -153,6 +153,11 @@ impl World {
         BTreeSet::from_iter(ids).into_iter().collect()
     }
 
+    /// The same for one program.
+    pub fn process_ids_of(&self, running: ProgramId) -> Vec<u32> {
+        self.processes.of_program(running).into_iter().map(|process| i32::from(process) as u32).collect()
+    }
+
     /// Kills a program and all its descendants at once. Returns how many processes there were.
     pub fn kill(&mut self, running: ProgramId) -> usize {
         let count = self.processes(running);

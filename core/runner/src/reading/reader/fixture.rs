@@ -10,6 +10,7 @@ use workload::records::Dataset;
 
 use super::reference::FIXTURE;
 use crate::plan::FixtureSettings;
+use crate::plan::test_commands::texts;
 use crate::registry::BackendKind;
 
 /// Sets the system's fixture, and returns the runner's part of it.
@@ -17,8 +18,8 @@ pub(super) fn read(root: &Table<'_>, system: Option<&mut System>, backend: &Back
     let (mut fixture, mut settings) = (sut::Fixture::default(), FixtureSettings::default());
     let (datasets, table) = (Dataset::all_from_plan(root), root.table("fixture"));
     if let Some(table) = &table {
-        [fixture.setup, fixture.teardown] =
-            ["setup", "teardown"].map(|key| table.unexpanded().get(key).unwrap_or_default());
+        [fixture.setup, fixture.teardown] = ["setup", "teardown"].map(|key| texts(&table.unexpanded(), key));
+        fixture.service = table.get("service");
         fixture.timeout = table.or_declared(FIXTURE.fields, "timeout");
         settings.snapshots = table.get::<String>("snapshots").map(PathBuf::from);
     }
@@ -39,10 +40,29 @@ pub(super) fn read(root: &Table<'_>, system: Option<&mut System>, backend: &Back
         Some(table) if !is_local && settings.snapshots.is_some() => {
             table.error("snapshots", "these nodes have no data folders in the run folder", help);
         }
-        Some(table) => check_templates(table, system),
+        Some(table) => {
+            check_templates(table, system);
+            check_service(table, system);
+        }
         None => {}
     }
     settings
+}
+
+fn check_service(table: &Table<'_>, system: &System) {
+    let fixture = &system.fixture;
+    let Some(service) = &fixture.service else { return };
+    let known = &system.info().services;
+    let uses_data = |step: &String| fixture.files.iter().any(|(placeholder, _)| step.contains(placeholder));
+    if system.transport() != Transport::Containers {
+        table.error("service", "only a system of the kind `compose` has services", "take it out");
+    } else if !known.is_empty() && !known.contains(service) {
+        let help = format!("write one of `{}`", known.join("`, `"));
+        table.error("service", format!("`{service}` is not one of the services that keep running"), help);
+    } else if fixture.setup.iter().chain(&fixture.teardown).any(uses_data) {
+        let help = "write the file with `assize data`, and mount it into the service";
+        table.error("service", "a service cannot read the file of `{data.NAME}`", help);
+    }
 }
 
 fn check_templates(table: &Table<'_>, system: &System) {

@@ -102,12 +102,12 @@ fn is_too_large(source: &str, file: &str) -> bool {
 
 /// Whether a setting belongs to a test that runs in a service, and so has no paths of this machine.
 fn settings_in_services(document: &mut Document) -> impl Fn(&str) -> bool + use<> {
-    let mut tests = Vec::new();
+    let mut tables = Vec::new();
     document.edit_strings(&mut |setting, _, _| {
-        let test = setting.split('[').next().and_then(|it| it.strip_suffix("service"));
-        tests.extend(test.filter(|it| it.starts_with("tests.")).map(String::from));
+        let table = setting.split('[').next().and_then(|it| it.strip_suffix("service"));
+        tables.extend(table.filter(|it| it.starts_with("tests.") || *it == "fixture.").map(String::from));
     });
-    move |setting| tests.iter().any(|test| setting.starts_with(test))
+    move |setting| tables.iter().any(|table| setting.starts_with(table))
 }
 
 /// Replaces `{current_dir}`, and each `/..` behind it.

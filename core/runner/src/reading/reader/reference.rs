@@ -77,14 +77,20 @@ pub(super) const SECTIONS: &[Section] = &[
 pub(super) const FIXTURE: Section = Section {
     when: None,
     path: "fixture",
-    about: "[Prepares the system](../guides/clusters.md#test-data) for the load, and cleans up. Commands run beside the clients. They are [templates](../guides/clusters.md#templates) of `n1` that also have `{data.NAME}`, and `{prefix}`, with which the run's keys begin.",
+    about: "[Prepares the system](../guides/clusters.md#test-data) for the load, and cleans up. Commands run beside the clients, or in `service`. They are [templates](../guides/clusters.md#templates) of `n1` that also have `{data.NAME}`, and `{prefix}`, with which the run's keys begin.",
     fields: &[
-        field("setup", "a list of commands", "none", "run once the system serves; a failure ends the run"),
+        field("setup", "a command, or a list of them", "none", "run once the system serves; a failure ends the run"),
         field(
             "teardown",
-            "a list of commands",
+            "a command, or a list of them",
             "none",
             "run before the nodes stop, however the run ends; a failure is a note",
+        ),
+        field(
+            "service",
+            "text",
+            "none",
+            "the Compose service [in which the commands run](command-systems.md#inside-a-service), for migrations and seed data; they reach only the run's services",
         ),
         field("timeout", "duration", "`\"10m\"`", "how long each command may take"),
         field(

@@ -1,0 +1,72 @@
+//! Implements [`ServiceSandbox`]: no packet leaves the tracer's network.
+
+use std::net::TcpStream;
+
+use base::NodeId;
+use runner::secrets::required_variables;
+use runner::startup::listening_ports;
+use runner::{RunningService, ServiceSandbox};
+use sut::StartContext;
+use tracer::World;
+
+use super::VirtualCluster;
+
+impl ServiceSandbox for VirtualCluster<'_> {
+    fn services(&self) -> Vec<RunningService> {
+        self.supervised(|supervisor, world| supervisor.running_services(world)).unwrap_or_else(|| {
+            let running = NodeId::all(self.running.len()).filter(|node| self.process_count(*node) > 0);
+            running.map(|node| self.describe_node(node)).collect()
+        })
+    }
+
+    fn connect(&mut self, service: &str, port: u16) -> Result<TcpStream, String> {
+        let connected = self.on_machine_of(Some(service), |world, machine| world.connect_inside(machine, port));
+        let connected = connected.ok_or_else(|| format!("there is no service `{service}`"))?;
+        connected.map_err(|error| format!("cannot connect to {service}:{port}: {error}"))
+    }
+
+    fn prepare_resets(&mut self) -> Result<(), String> {
+        self.save_reset_data().map_err(|error| format!("the data of the services cannot be saved: {error}"))
+    }
+
+    fn begin_reset(&mut self) -> Result<(), String> {
+        self.reset_nodes().map_err(|error| format!("the services cannot start anew: {error}"))
+    }
+
+    fn take_reset_result(&mut self) -> Option<Result<(), String>> {
+        Some(self.resets.result.take()?.map_err(|error| format!("the services do not start anew: {error}")))
+    }
+
+    fn take_outside_hosts(&mut self) -> Vec<String> {
+        self.shared.borrow_mut().world.world_mut().map(World::take_outside_hosts).unwrap_or_default()
+    }
+}
+
+impl VirtualCluster<'_> {
+    fn describe_node(&self, node: NodeId) -> RunningService {
+        let setup = self.system.lifecycle().node_setup(node, self.site).command;
+        let programs = self.system.node_programs(node, self.site, &StartContext::default());
+        let processes = self.shared.borrow().world.world().map(|world| world.process_ids(node.index()));
+        let mut service = RunningService::default();
+        service.name = node.to_string();
+        service.ports = listening_ports(&processes.unwrap_or_default());
+        service.own_folder = Some(self.site.node_folder(node));
+        for spec in setup.into_iter().chain(programs.into_iter().map(|program| program.spec)) {
+            service.command += &format!("{} {}\n", spec.program.display(), spec.args.join(" "));
+            service.env.extend(spec.env);
+            service.env.extend(required_variables(&spec.args));
+            service.env.extend(spec.args.iter().flat_map(|script| exported_variables(script)));
+        }
+        service
+    }
+}
+
+/// A plan's `env` reaches a node as `export NAME=VALUE;` before its command.
+fn exported_variables(script: &str) -> Vec<(String, String)> {
+    let words = Vec::from_iter(shlex::Shlex::new(script));
+    let assignments = words.windows(2).filter(|pair| pair[0] == "export");
+    let variables = assignments.filter_map(|pair| pair[1].strip_suffix(';')?.split_once('='));
+    let required = required_variables(&[script.into()]);
+    let fill = |text: String, (name, value): &(String, String)| text.replace(&format!("${{{name}?}}"), value);
+    variables.map(|(name, value)| (name.into(), required.iter().fold(value.into(), fill))).collect()
+}
