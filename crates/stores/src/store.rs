@@ -1,0 +1,68 @@
+//! What a product implements.
+
+use std::any::Any;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::logins::StoreLogin;
+use crate::network::{LinkFuture, StoreEndpoint};
+use crate::tables::{RowChange, TableNames, TableSchema};
+
+/// How to recognise a kind of server and log in.
+pub(crate) struct StoreProduct {
+    pub name: &'static str,
+    /// The usual port and programs only decide which probe is sent first.
+    pub usual_port: u16,
+    pub programs: &'static [&'static str],
+    /// Harmless first bytes for a new connection.
+    pub probe: &'static [u8],
+    pub is_probe_reply: fn(&[u8]) -> bool,
+    pub default_user: &'static str,
+    /// Parts of the names of variables and URL schemes whose logins are tried first.
+    pub keywords: &'static [&'static str],
+    /// Logs in, and changes nothing.
+    pub inspect: for<'a> fn(&'a StoreEndpoint, &'a [StoreLogin]) -> LinkFuture<'a, InspectedServer>,
+}
+
+/// What a server holds. A replica holds nothing.
+#[derive(Default)]
+pub(crate) struct InspectedServer {
+    pub stores: Vec<Box<dyn Store>>,
+    /// Empty if the server does not say.
+    pub data_folders: Vec<PathBuf>,
+    pub problems: Vec<String>,
+}
+
+/// A state of one store, of a type that only this store knows.
+pub(crate) type StoreMark = Arc<dyn Any + Send + Sync>;
+
+pub(crate) const FOREIGN_MARK: &str = "the mark is of another store";
+
+/// Data that can be set back. The methods are those of [`crate::Stores`].
+pub(crate) trait Store: Send + Sync {
+    fn description(&self) -> String;
+
+    /// The first call that may change the server.
+    fn install(&mut self) -> LinkFuture<'_, ()>;
+
+    fn mark(&mut self) -> LinkFuture<'_, StoreMark>;
+
+    fn restore<'a>(&'a mut self, mark: &'a StoreMark) -> LinkFuture<'a, ()>;
+
+    fn as_rows(&mut self) -> Option<&mut dyn RowStore> {
+        None
+    }
+}
+
+/// The capability of a store with tables.
+pub(crate) trait RowStore: Send + Sync {
+    fn tables(&self) -> Vec<Arc<TableSchema>>;
+
+    /// Fetches the writes that have been committed since the last call.
+    fn catch_up(&mut self) -> LinkFuture<'_, ()>;
+
+    /// The changes up to the last `catch_up`.
+    fn changes(&self, since: &StoreMark, names: &TableNames) -> Result<Vec<RowChange>, String>;
+
+    fn reset_sequences<'a>(&'a mut self, mark: &'a StoreMark) -> LinkFuture<'a, ()>;
+}

@@ -1,0 +1,122 @@
+//! All stores of a run, as one state.
+
+use std::collections::BTreeMap;
+
+use crate::discovery::discover;
+use crate::network::{ServiceDescription, StoreNetwork};
+use crate::store::{Store, StoreMark};
+use crate::tables::{RowChange, Table, TableNames};
+
+/// The databases and caches of a run. Open them again after their files have been replaced.
+pub struct Stores {
+    stores: Vec<Box<dyn Store>>,
+    problems: Vec<String>,
+    names: TableNames,
+}
+
+/// A state of all stores. Marks can be restored in any order, and many times.
+#[derive(Clone)]
+pub struct Mark(Vec<StoreMark>);
+
+impl Stores {
+    /// Finds PostgreSQL, MariaDB, MySQL, Redis and Valkey with their logins, and installs the journals.
+    ///
+    /// # Errors
+    /// A store keeps its data outside its service's `own_folder`. No store has been changed then.
+    pub async fn open(network: Box<dyn StoreNetwork>, services: &[ServiceDescription]) -> Result<Stores, String> {
+        let found = discover(network.into(), services).await?;
+        let mut opened = Stores { stores: Vec::new(), problems: found.problems, names: TableNames::default() };
+        for mut store in found.stores {
+            match store.install().await {
+                Ok(()) => opened.stores.push(store),
+                Err(error) => opened.problems.push(in_store(&*store, &error)),
+            }
+        }
+        opened.name_tables();
+        Ok(opened)
+    }
+
+    /// Whether some SQL table is journalled.
+    pub fn has_rows(&self) -> bool {
+        !self.names.tables.is_empty()
+    }
+
+    /// One for each store, such as "Redis in cache".
+    pub fn descriptions(&self) -> Vec<String> {
+        self.stores.iter().map(|store| store.description()).collect()
+    }
+
+    /// The stores that were found but cannot be set back, with what to do.
+    pub fn problems(&self) -> &[String] {
+        &self.problems
+    }
+
+    /// The journalled tables, by their shortest unambiguous names.
+    pub fn tables(&self) -> &BTreeMap<String, Table> {
+        &self.names.tables
+    }
+
+    /// Remembers the committed state.
+    ///
+    /// # Errors
+    /// A store does not answer, or has outgrown a limit.
+    pub async fn mark(&mut self) -> Result<Mark, String> {
+        let mut marks = Vec::new();
+        for store in &mut self.stores {
+            marks.push(store.mark().await.map_err(|error| in_store(&**store, &error))?);
+        }
+        self.name_tables();
+        Ok(Mark(marks))
+    }
+
+    /// The net change of each row since the mark, for each database in the order of first writes.
+    /// It includes updates that have left a row as it was.
+    ///
+    /// # Errors
+    /// A store does not answer, or a table has been altered or dropped since the mark.
+    pub async fn changes(&mut self, since: &Mark) -> Result<Vec<RowChange>, String> {
+        for store in &mut self.stores {
+            let Some(rows) = store.as_rows() else { continue };
+            rows.catch_up().await.map_err(|error| in_store(&**store, &error))?;
+        }
+        self.name_tables();
+        let mut changes = Vec::new();
+        for (store, mark) in self.stores.iter_mut().zip(&since.0) {
+            let Some(rows) = store.as_rows() else { continue };
+            changes.extend(rows.changes(mark, &self.names).map_err(|error| in_store(&**store, &error))?);
+        }
+        Ok(changes)
+    }
+
+    /// Sets rows and keys back. Sequences and `AUTO_INCREMENT` keep running.
+    ///
+    /// # Errors
+    /// Those of [`Stores::changes`], or a transaction keeps one of the rows locked.
+    pub async fn restore(&mut self, mark: &Mark) -> Result<(), String> {
+        for (store, mark) in self.stores.iter_mut().zip(&mark.0) {
+            store.restore(mark).await.map_err(|error| in_store(&**store, &error))?;
+        }
+        Ok(())
+    }
+
+    /// After [`Stores::restore`], sets sequences and `AUTO_INCREMENT` back too.
+    ///
+    /// # Errors
+    /// A store does not answer, or a transaction keeps a table locked.
+    pub async fn reset_sequences(&mut self, mark: &Mark) -> Result<(), String> {
+        for (store, mark) in self.stores.iter_mut().zip(&mark.0) {
+            let Some(rows) = store.as_rows() else { continue };
+            rows.reset_sequences(mark).await.map_err(|error| in_store(&**store, &error))?;
+        }
+        Ok(())
+    }
+
+    fn name_tables(&mut self) {
+        let with_rows = self.stores.iter_mut().filter_map(|store| store.as_rows());
+        self.names.update(with_rows.flat_map(|store| store.tables()).collect());
+    }
+}
+
+fn in_store(store: &dyn Store, error: &str) -> String {
+    format!("{}: {error}", store.description())
+}

@@ -1,0 +1,7 @@
+//! The stores against real servers on loopback.
+
+mod loopback;
+mod mariadb;
+mod postgres;
+mod random_writes;
+mod redis;

@@ -1,0 +1,34 @@
+//! What MariaDB and MySQL send to the client of `crates/stores`.
+
+#[allow(dead_code)]
+#[path = "../../crates/stores/src/mysql/packets.rs"]
+mod packets;
+
+use self::packets::{LoginPacket, PacketCodec, QueryReply};
+use crate::input::{Target, parts};
+
+pub const REPLY: Target = (reply, seeds);
+
+fn reply(bytes: &[u8]) {
+    let mut codec = PacketCodec::default();
+    let mut reply = QueryReply::default();
+    for part in parts(bytes) {
+        codec.receive(part);
+        while let Some(payload) = codec.next_payload() {
+            drop(LoginPacket::parse(&payload));
+            if reply.receive(&payload).is_none() {
+                reply = QueryReply::default();
+            }
+        }
+    }
+}
+
+fn seeds() -> Vec<Vec<u8>> {
+    let replies: [&[&[u8]]; 3] = [
+        &[b"\x0a11.4\0conn12345678capabilities-status123456789012\0mysql_native_password\0", b"\x01\x03"],
+        &[b"\x02", b"\x03def", b"\xfe\0\0\0\0", b"\xfc\x01\0a\xfb", b"\xfe\0\0\x08\0", b"\0\0\0\0\0\0\0"],
+        &[b"\xff\x15\x04#28000Access denied"],
+    ];
+    let mut codec = PacketCodec::default();
+    replies.iter().map(|payloads| payloads.iter().flat_map(|payload| codec.frame(payload)).collect()).collect()
+}
