@@ -24,6 +24,7 @@ mod images;
 mod input;
 mod local;
 mod mutator;
+mod mysql_replies;
 #[allow(dead_code)]
 #[path = "../../tools/node-metrics/src"]
 mod node_metrics {
@@ -58,6 +59,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("unit", plans::UNIT),
     ("http-response", http::RESPONSE),
     ("http-request", http::REQUEST),
+    ("http-tap", http::TAP),
     ("http-error", http::ERROR_FAULT),
     ("http-client", clients::HTTP),
     ("http2-client", clients::HTTP2),
@@ -67,6 +69,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("padded-value", padding::VALUE),
     ("resp", clients::RESP),
     ("postgres", clients::POSTGRES),
+    ("mysql", mysql_replies::REPLY),
     ("stdio", clients::STDIO),
     ("model-replies", own_models::REPLIES),
     ("probe", clients::PROBE),

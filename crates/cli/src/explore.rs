@@ -1,6 +1,7 @@
 //! `assize explore`: reads the options, shows the progress of the search, and prints its failures.
 
 mod command_plan;
+mod har;
 mod openapi;
 mod output;
 mod plain_run;
@@ -33,6 +34,7 @@ The exit code is 1 if a run has failed, 0 if most runs have passed, and 2 otherw
 Examples:
   assize explore -- cargo test --lib
   assize explore compose.yaml -- go test ./...
+  assize explore compose.yaml --har walk.har
   assize explore compose.yaml --openapi /openapi.json
   assize explore http://127.0.0.1:8000 --openapi openapi.json --set api.token=TOKEN
   assize explore store.toml --for 10m
@@ -42,13 +44,17 @@ Examples:
 /// Options of `explore`.
 #[derive(Args, Debug)]
 pub struct ExploreOptions {
-    /// A plan file, or the name of a built-in plan; with a command or `--openapi` also a Compose file, and with
-    /// `--openapi` a server's URL
+    /// A plan file, or the name of a built-in plan; with a command, `--har` or `--openapi` also a Compose file, and
+    /// with `--openapi` a server's URL
     #[arg(required_unless_present = "command")]
     plan: Option<String>,
     /// A test command, which is run until it fails
-    #[arg(last = true, conflicts_with_all = ["openapi", "spark"])]
+    #[arg(last = true, conflicts_with_all = ["har", "openapi", "spark"])]
     command: Vec<String>,
+    /// Replay a recording, and send its writes at once and with faults; can be repeated, also with an edited API
+    /// file (`.toml`)
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["openapi", "spark"])]
+    har: Vec<String>,
     /// Learn and test an HTTP API: its OpenAPI file, the path at which it serves one, or an API file (`.toml`)
     #[arg(long, value_name = "FILE", conflicts_with = "spark")]
     openapi: Option<String>,
@@ -114,7 +120,11 @@ pub fn command(options: ExploreOptions) -> CliResult {
     // Two runs of a command would share the files of the project.
     search.jobs = options.jobs.map_or(if has_command { 1 } else { usize::MAX }, usize::from);
     search.spark_command = options.spark.as_deref().map(crate::python::explore).transpose()?;
-    let mut view = SearchView::new();
+    let mut view = SearchView::new(if options.har.is_empty() {
+        "learning the API"
+    } else {
+        "starting the system, and replaying the recording"
+    });
     let summary = search.run(&stop, &mut |event| {
         if !options.json {
             view.show(&event);
@@ -136,9 +146,11 @@ pub fn command(options: ExploreOptions) -> CliResult {
 fn search_plan(target: &str, options: &ExploreOptions) -> CliResult<SearchPlan> {
     match &options.openapi {
         Some(description) => openapi::plan(target, description),
+        None if !options.har.is_empty() => har::plan(target, &options.har),
         None if !options.command.is_empty() => command_plan::with_services(target, options),
         None if openapi::is_url(target) || openapi::is_compose_file(target) => Err(usage(
-            "to search without a plan, add `--openapi FILE` or `-- COMMAND`; or draft a plan with `assize new system`",
+            "to search without a plan, add `--har FILE`, `--openapi FILE` or `-- COMMAND`; \
+             or draft a plan with `assize new system`",
         )),
         None => {
             let (name, text) = crate::run::plan_text(target)?;

@@ -17,6 +17,7 @@ use jiff::fmt::rfc2822::DateTimeParser;
 use url::Url;
 
 /// The cookies that a user has, oldest first.
+#[derive(Clone)]
 pub(crate) struct CookieJar {
     cookies: Vec<StoredCookie>,
     /// The session that they belong to, if it outlasts an iteration.
@@ -30,6 +31,7 @@ pub(crate) struct CookieJar {
     stored: u64,
 }
 
+#[derive(Clone)]
 struct StoredCookie {
     cookie: Cookie<'static>,
     expires: Time,
@@ -135,6 +137,7 @@ impl CookieJar {
 }
 
 /// The cookies of a client that talks only to the nodes, and so knows only paths.
+#[derive(Clone)]
 pub struct SiteCookies {
     jar: CookieJar,
 }

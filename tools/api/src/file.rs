@@ -2,8 +2,10 @@
 //!
 //! - `template`: a request with placeholders.
 //! - `read`, `write`: the TOML.
+//! - `recording`: the file for a recording, which has steps instead.
 
 mod read;
+pub(crate) mod recording;
 pub(crate) mod template;
 mod write;
 

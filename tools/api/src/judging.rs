@@ -2,6 +2,7 @@
 //!
 //! - `answers`: whether a response is a success, a refusal, or says that an object is missing.
 //! - `observation`: what the reads of one trial have returned. `state` makes that comparable.
+//! - `rows`, `pages`: the observations of a recording.
 //! - `model`: the serial runs, which say what is legal.
 //! - `evidence`: all that a finding rests on, as it is stored, and the verdict on it.
 //! - `lists`: an object beside its entry in a list. `existing`: the objects that were there before.
@@ -12,4 +13,6 @@ pub(crate) mod existing;
 pub(crate) mod lists;
 pub(crate) mod model;
 pub(crate) mod observation;
+pub(crate) mod pages;
+pub(crate) mod rows;
 pub(crate) mod state;

@@ -10,6 +10,9 @@
 //! 5. `judging` decides on these observations. It sends nothing.
 //! 6. `output` explains the counterexample, and stores its observations and the record of the run.
 //!
+//! A `recording` is a further source. `replaying` then takes the place of steps 3 and 4: it restores an
+//! earlier state instead of creating fresh objects, and observes the rows of the database.
+//!
 //! `settings` is the section `[api]`, and `script` says what a run does in each of its stages, with the
 //! parts in its `session`. `sending` is the way of a request to the load engine.
 //! `trial` is what `assize try` reports.
@@ -25,6 +28,8 @@ mod judging;
 mod observing;
 mod output;
 mod proposing;
+mod recording;
+mod replaying;
 mod script;
 mod sending;
 mod session;
@@ -33,6 +38,8 @@ mod trial;
 
 pub use observing::restarts::RestartOutcome;
 pub use output::record::{ApiFinding, ApiRecord, CallHit};
+pub use output::suspect::ApiSuspect;
 pub use proposing::pairs::RequestPair;
+pub use recording::source::recorded_origin;
 pub use sending::driver::DRIVER;
 pub use settings::{ApiSettings, EXTENSION};

@@ -14,5 +14,5 @@ pub(crate) mod lists;
 pub(crate) mod races;
 pub(crate) mod restarts;
 pub(crate) mod serial;
-mod timings;
+pub(crate) mod timings;
 pub(crate) mod views;

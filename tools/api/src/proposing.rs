@@ -6,6 +6,7 @@
 //! - `paths` links the parameters of a path to resources, and `bodies` fills in values.
 //! - `safety`: what may be sent to this system. Every proposal passes it.
 //! - `pairs`: which confirmed operations to send at once, the likeliest bugs first.
+//! - `recorded_pairs`: the same for the steps of a recording.
 //!
 //! Each guess from a name has a row in `tests.rs`.
 
@@ -15,6 +16,7 @@ pub(crate) mod login;
 pub(crate) mod operations;
 pub(crate) mod pairs;
 pub(crate) mod paths;
+pub(crate) mod recorded_pairs;
 pub(crate) mod safety;
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::sending::channel::{Abort, RequestChannel, Sent};
 use crate::sending::generator::ApiGenerator;
 use crate::session::ApiSession;
 use crate::settings::{ApiSettings, ApiSource};
-use crate::{confirming, trial};
+use crate::{confirming, replaying, trial};
 
 /// Those of `api.pairs` and `api.calls`.
 #[derive(Default)]
@@ -22,6 +22,9 @@ pub(crate) fn start(mut settings: ApiSettings, input: &ScriptInput<'_>) -> Box<d
     settings.learns |= input.is_trial;
     let channel = RequestChannel::default();
     let session = ApiSession::new(channel.clone(), settings, input);
+    if session.settings.has_recording() {
+        return Box::new(ApiGenerator::new(channel, replaying::script::run(session)));
+    }
     Box::new(ApiGenerator::new(channel, run(session)))
 }
 
@@ -60,6 +63,7 @@ async fn run(mut session: ApiSession) {
 async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
     match session.settings.source.clone() {
         ApiSource::Unusable(why) => return Err(why.into()),
+        ApiSource::Recording => unreachable!("a recording has its own script"),
         ApiSource::OpenApi(text) => confirming::from_openapi(session, &text).await?,
         ApiSource::Served(path) => {
             let text = confirming::fetch_openapi(&mut session.client, &path).await?;

@@ -5,6 +5,7 @@
 //! - `channel`: where the script waits for responses; `generator` is its other end, at the load engine.
 //! - `driver`: writes and parses HTTP.
 //! - `calls`: what a request sends on to other services, and faults there. They need the `hook`.
+//! - `sandbox`: reaches the stores of a system in virtual time, and starts it anew.
 
 pub(crate) mod account;
 pub(crate) mod calls;
@@ -15,4 +16,5 @@ pub(crate) mod generator;
 pub(crate) mod hook;
 pub(crate) mod objects;
 pub(crate) mod removal;
+pub(crate) mod sandbox;
 mod token_command;

@@ -12,6 +12,7 @@ use runner::{HookContext, ScriptInput, ScriptStage};
 use crate::file::ApiFile;
 use crate::judging::model::SerialModel;
 use crate::output::record::ApiRecord;
+use crate::output::suspect::ApiSuspect;
 use crate::sending::channel::{RequestChannel, Sent};
 use crate::sending::client::ApiClient;
 use crate::sending::objects::CreatedObjects;
@@ -33,6 +34,8 @@ pub(crate) struct ApiSession {
     pub longest_lists: BTreeMap<String, usize>,
     /// The fields that have differed in one of many equal serial runs.
     pub random_fields: BTreeSet<String>,
+    /// The bugs that trials of a recording have shown so far.
+    pub examined_bugs: Vec<ApiSuspect>,
     pub folder: Folder,
 }
 
@@ -59,6 +62,7 @@ impl ApiSession {
             is_trial: input.is_trial,
             longest_lists: BTreeMap::new(),
             random_fields: BTreeSet::new(),
+            examined_bugs: Vec::new(),
             folder: input.folder.clone(),
         }
     }
@@ -72,6 +76,11 @@ impl ApiSession {
     /// A model without runs, and with all masks so far.
     pub fn new_model(&self) -> SerialModel {
         SerialModel::new(&self.api, &self.random_fields)
+    }
+
+    pub fn count_trial(&mut self) {
+        self.channel.count_comparison();
+        self.record.trials += 1;
     }
 
     pub async fn in_hook<T: Send + 'static>(

@@ -8,9 +8,12 @@ use plan::{Rate, Table};
 use runner::{Extension, ExtensionInput, TextKind};
 use sut::Launch;
 
+use crate::file::recording::RecordingFile;
 use crate::file::{ApiFile, PLAN_PLACEHOLDERS};
 use crate::proposing::pairs::{self, RequestPair};
+use crate::proposing::recorded_pairs;
 use crate::proposing::safety::SafetyLevel;
+use crate::replaying::schedule::FirstTrial;
 use crate::sending::calls::CallEffect;
 use crate::sending::hook::ScriptHook;
 use crate::{output, script};
@@ -24,6 +27,9 @@ const ISOLATED_TESTBEDS: [&str; 2] = ["virtual", "namespaces"];
 const UNCONFIRMED: &str = "the server is not on loopback, and this test writes to it; if you may do that, confirm it with \
                            `--set api.allow_remote=true`";
 
+const NOT_ISOLATED: &str = "a recording is replayed only in virtual time, on a system that the run starts. Elsewhere \
+    its requests might send real mail or payments, and data that is not the run's own would be undone";
+
 /// The registry entry.
 pub const EXTENSION: Extension = {
     let mut extension = Extension::new(NAME, |input| match ApiSettings::from_plan(input) {
@@ -34,6 +40,7 @@ pub const EXTENSION: Extension = {
     extension.takes_secrets = true;
     extension.text_kind = |keys| match keys {
         ["openapi" | "file"] => Some(TextKind::Attached),
+        ["har"] => Some(TextKind::File),
         ["token_command"] => Some(TextKind::Command),
         _ => None,
     };
@@ -42,7 +49,7 @@ pub const EXTENSION: Extension = {
         let settings = input.settings.get::<ApiSettings>()?;
         let may_aim = settings.has_services && settings.names_operations();
         let needs_hook = may_aim || !settings.restarts.is_empty() || settings.token_command.is_some();
-        needs_hook.then(|| settings.hook.start())
+        (needs_hook || settings.has_recording()).then(|| settings.hook.start())
     });
     extension.review = Some(|_, folder| Ok(output::record::review(folder)));
     extension
@@ -52,6 +59,9 @@ pub const EXTENSION: Extension = {
 #[derive(Clone)]
 pub struct ApiSettings {
     pub(crate) source: ApiSource,
+    /// The HAR files.
+    pub(crate) recordings: Vec<String>,
+    pub(crate) trial: Option<FirstTrial>,
     pub(crate) base_path: String,
     pub(crate) learns: bool,
     pub(crate) pairs: Vec<Vec<String>>,
@@ -114,6 +124,8 @@ pub(crate) enum ApiSource {
     OpenApi(String),
     /// The path at which the application serves its OpenAPI file.
     Served(String),
+    /// Only `api.har`.
+    Recording,
     /// Why no run can begin. The report of a stored one can still be made.
     Unusable(String),
 }
@@ -153,7 +165,14 @@ impl ApiSettings {
         let is_attached = matches!(input.system?.info().launch, Launch::Attached(_));
         let is_isolated =
             input.root.get::<String>("testbed").is_some_and(|it| ISOLATED_TESTBEDS.contains(&it.as_str()));
+        let recordings = read_recordings(api);
+        if !recordings.is_empty() && (is_attached || input.root.get::<String>("testbed").as_deref() != Some("virtual"))
+        {
+            source = ApiSource::Unusable(NOT_ISOLATED.into());
+        }
         Some(ApiSettings {
+            recordings,
+            trial: read_trial(api),
             safety: if is_isolated && !is_attached { SafetyLevel::Disposable } else { SafetyLevel::Shared },
             is_attached,
             learns: api.get("learn").unwrap_or(false) || !matches!(source, ApiSource::File { .. }),
@@ -178,6 +197,17 @@ impl ApiSettings {
         !self.pairs.is_empty() || !self.calls.operations.is_empty() || !self.restarts.is_empty()
     }
 
+    /// Whether its requests come from `api.har`.
+    pub fn has_recording(&self) -> bool {
+        !self.recordings.is_empty()
+    }
+
+    /// Whether each trial starts the system anew.
+    pub fn starts_anew(&self) -> bool {
+        self.has_recording()
+            && self.file_text().is_some_and(|text| RecordingFile::parse("", text).is_ok_and(|it| !it.undo))
+    }
+
     /// The text of the API file, if the plan has one.
     pub fn file_text(&self) -> Option<&str> {
         if let ApiSource::File { text, .. } = &self.source { Some(text) } else { None }
@@ -193,6 +223,11 @@ impl ApiSettings {
     /// The writes of `api.file` for `api.calls.operations`, the likeliest bugs first.
     pub fn ranked_writes(&self) -> Vec<String> {
         let ApiSource::File { name, text } = &self.source else { return Vec::new() };
+        if self.has_recording() {
+            return RecordingFile::parse(name, text)
+                .map(|file| recorded_pairs::ranked_writes(&file))
+                .unwrap_or_default();
+        }
         ApiFile::parse(name, text).map(|api| pairs::ranked_writes(&api)).unwrap_or_default()
     }
 
@@ -202,9 +237,12 @@ impl ApiSettings {
     /// What is wrong with that file.
     pub fn ranked_pairs(&self) -> Result<Vec<RequestPair>, String> {
         match &self.source {
+            ApiSource::File { name, text } if self.has_recording() => {
+                Ok(recorded_pairs::ranked(&RecordingFile::parse(name, text)?))
+            }
             ApiSource::File { name, text } => Ok(pairs::ranked(&ApiFile::parse(name, text)?)),
             ApiSource::Unusable(why) => Err(why.clone()),
-            ApiSource::OpenApi(_) | ApiSource::Served(_) => Ok(Vec::new()),
+            ApiSource::OpenApi(_) | ApiSource::Served(_) | ApiSource::Recording => Ok(Vec::new()),
         }
     }
 }
@@ -225,11 +263,24 @@ fn read_source(api: &Table<'_>) -> ApiSource {
             Err(_) if name.starts_with('/') => ApiSource::Served(name),
             Err(why) => ApiSource::Unusable(format!("{why}; a path that the application serves begins with `/`")),
         },
+        (None, None, None) if !read_recordings(api).is_empty() => ApiSource::Recording,
         (None, None, None) => {
-            api.error("openapi", "nothing describes the API", "set `api.openapi` or `api.file`");
+            api.error("openapi", "nothing describes the API", "set `api.har`, `api.openapi` or `api.file`");
             ApiSource::Unusable(String::new())
         }
     }
+}
+
+fn read_recordings(api: &Table<'_>) -> Vec<String> {
+    api.get("har").unwrap_or_default()
+}
+
+fn read_trial(api: &Table<'_>) -> Option<FirstTrial> {
+    let trial = FirstTrial::from_json(&api.unexpanded().get::<String>("trial")?);
+    if trial.is_none() {
+        api.error("trial", "this is no trial that a search has saved", "take it out");
+    }
+    trial
 }
 
 fn read_rate(api: &Table<'_>) -> Option<f64> {
@@ -251,9 +302,11 @@ fn read_credentials(table: &Table<'_>) -> Credentials {
 const SECTION: Section = Section {
     path: NAME,
     when: None,
-    about: "The API that the workload `api` [tests](api.md). `assize explore --openapi` fills this section in.",
+    about: "The API that the workload `api` [tests](api.md). `assize explore` with `--openapi` or `--har` fills this section in.",
     fields: &[
         field("openapi", "text", "none", "an OpenAPI file, or else the path at which the application serves it"),
+        field("har", "list of paths", "none", "the HAR files of [a recording](recordings.md), in place of `openapi`"),
+        field("trial", "text", "none", "with `har`: the trial that comes before any undo. A search fills this in"),
         field("base_path", "text", "none", "goes in front of the paths of `openapi` that do not begin with it"),
         field("file", "a file", "none", "an [API file](api.md#the-api-file), which replaces `openapi`"),
         field("text", "text", "none", "the text of an API file, as a saved failure has it; `file` replaces it"),

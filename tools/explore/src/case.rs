@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use api_workload::ApiSuspect;
 use plan::FromValue;
 use serde::{Deserialize, Serialize};
 use virtual_backend::events::path_in_context;
@@ -89,6 +90,7 @@ pub(crate) const LOAD: &str = "phases.load";
 const RECOVER: &str = "faults.recover";
 /// The settings that only say how long a run lasts.
 pub(crate) const LENGTHS: [&str; 3] = [LOAD, RECOVER, "phases.settle"];
+pub(crate) const FIRST_TRIAL: &str = "api.trial";
 const PAIRS: &str = "api.pairs";
 const BROKEN_OPERATIONS: &str = "api.calls.operations";
 
@@ -115,6 +117,21 @@ impl Case {
     /// Whether it has either of those. The workload then aims the faults, and ends the load.
     pub(crate) fn names_operations(&self) -> bool {
         self.settings.contains_key(PAIRS) || self.settings.contains_key(BROKEN_OPERATIONS)
+    }
+
+    pub(crate) fn set_suspect(&mut self, suspect: &ApiSuspect) {
+        if suspect.operations.len() == 1 {
+            self.set_broken_operations(&suspect.operations);
+        } else {
+            self.set_pairs(std::slice::from_ref(&suspect.operations));
+        }
+        self.settings.insert(FIRST_TRIAL.into(), plan::toml_text::string(&suspect.trial));
+    }
+
+    pub(crate) fn is_for_suspect(&self, suspect: &ApiSuspect) -> bool {
+        let mut own = Case::default();
+        own.set_suspect(suspect);
+        own.settings.iter().all(|(key, value)| self.settings.get(key) == Some(value))
     }
 
     pub(crate) fn sort_faults(&mut self) {

@@ -33,6 +33,7 @@ mod test_hold;
 mod testing;
 mod trial;
 
+pub use api_workload::recorded_origin;
 pub use cause::find_cause;
 pub use reporting::failure::Failure;
 pub use reporting::summary::ExploreSummary;

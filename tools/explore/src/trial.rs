@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_workload::{ApiFinding, CallHit};
+use api_workload::{ApiFinding, ApiSuspect, CallHit};
 use report::signature::Signature;
 use report::{Finding, FindingKind};
 use runner::oracles::AssertionRecord;
@@ -37,6 +37,8 @@ pub(crate) struct Trial {
     /// The faults that it has aimed itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub api_hits: Vec<CallHit>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub api_suspects: Vec<ApiSuspect>,
     /// How long it took, by the wall clock.
     pub seconds: f64,
     /// The name of its run folder, if that is kept.
@@ -147,6 +149,7 @@ impl Trial {
             outcome,
             api_findings: Vec::new(),
             api_hits: Vec::new(),
+            api_suspects: Vec::new(),
             seconds: 0.0,
             run: None,
             points: Vec::new(),

@@ -6,6 +6,7 @@
 //! - `entry`: the requests and responses. `multipart`: their uploads. `cookies`: where the jar would differ.
 //! - `correlate`: takes tokens and ids from earlier responses. `body`, `page` and `headers`: find
 //!   them there. `shape`: tells them from other values. `leftover`: lists those that were not taken.
+//! - `recording`: the same entries as they are, for a replay.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +24,7 @@ mod headers;
 mod leftover;
 pub(crate) mod multipart;
 mod page;
+pub(crate) mod recording;
 mod shape;
 
 use cookies::{OwnCookies, SimulatedJar};
@@ -37,23 +39,15 @@ const MAX_THINK_S: u64 = 30;
 type Chain = Vec<Entry>;
 
 pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportError> {
-    let entries = entry::entries(text)?;
+    let mut entries = entry::entries(text)?;
     let origins = origins(&entries, options)?;
     let mut draft = Draft { main_origin: origins.first().cloned(), ..Draft::default() };
     draft.counts_entries = entry::counts_entries(text);
     draft.client.set("timeout", "30s");
-    let from_server = entries.iter().filter(|entry| entry.responder == Responder::Server);
-    let fetched = BTreeSet::from_iter(from_server.map(|entry| (entry.request.method.clone(), entry.url.clone())));
     let jar = SimulatedJar::new(&entries);
+    resolve_service_workers(&mut entries);
     let (mut seen_urls, mut kept, mut left_out) = (BTreeSet::new(), Vec::new(), Vec::new());
     for mut entry in entries {
-        // What a service worker passes on is mostly recorded a second time, as its own request.
-        if let Responder::ServiceWorker { has_fetched } = entry.responder {
-            let key = (entry.request.method.clone(), entry.url.clone());
-            if (has_fetched || key.0 != "GET") && !fetched.contains(&key) {
-                entry.responder = Responder::Server;
-            }
-        }
         // The address that the user typed may only lead to the application.
         if kept.is_empty() && entry.redirect().is_some() && !origins.contains(&entry.request.origin) {
             draft.notes.info(entry.request.line, "left out: a redirect from another origin before the first step");
@@ -78,6 +72,20 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
     draft.set_single_user(steps);
     draft.phases.set("load", Value::duration((2 * pauses_ms(&chains).sum::<u64>()).max(1).next_multiple_of(60_000)));
     Ok(draft)
+}
+
+/// What a service worker passes on is mostly recorded a second time, as its own request.
+fn resolve_service_workers(entries: &mut [Entry]) {
+    let from_server = entries.iter().filter(|entry| entry.responder == Responder::Server);
+    let fetched = BTreeSet::from_iter(from_server.map(|entry| (entry.request.method.clone(), entry.url.clone())));
+    for entry in entries {
+        if let Responder::ServiceWorker { has_fetched } = entry.responder {
+            let key = (entry.request.method.clone(), entry.url.clone());
+            if (has_fetched || key.0 != "GET") && !fetched.contains(&key) {
+                entry.responder = Responder::Server;
+            }
+        }
+    }
 }
 
 /// `left_out`: the entries that are no step, but may have given a value to one.

@@ -2,6 +2,7 @@
 //! Pure: it opens no file and contacts no host.
 //!
 //! - [`import`]: recognizes the format, and returns the plan with its [`Note`]s.
+//! - [`read_recording`]: the requests of a HAR file as they are.
 //! - `har`, `curl`, `jmx`: each reads one format into a `draft`, whose steps hold `request`s.
 //! - `credentials`: replaces credentials by `{env.NAME}`. `toml`: writes the settings.
 
@@ -18,6 +19,7 @@ mod request;
 mod tests;
 mod toml;
 
+pub use har::recording::{RecordedExchange, read_recording};
 pub use notes::{ImportError, Note, NoteKind};
 
 /// The largest file that is imported. A HAR file holds every response, images too.

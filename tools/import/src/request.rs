@@ -62,7 +62,7 @@ impl Part {
     }
 
     /// Its headers and its text.
-    fn encoded(&self) -> String {
+    pub(crate) fn encoded(&self) -> String {
         let quoted = |text: &str| format!("\"{}\"", text.replace('"', "%22").replace(['\r', '\n'], " "));
         let filename = self.filename.as_ref().map(|name| format!("; filename={}", quoted(name))).unwrap_or_default();
         let kind = self.content_type.as_ref().map(|kind| format!("Content-Type: {kind}\r\n")).unwrap_or_default();

@@ -68,7 +68,7 @@ fn for_running_server(origin: &str, base_path: &str) -> String {
     )
 }
 
-fn for_compose(file: &str) -> CliResult<String> {
+pub fn for_compose(file: &str) -> CliResult<String> {
     let draft = crate::new_compose::draft(file, "api", Path::new(file))?;
     let mut document = Document::parse(file, &draft).map_err(RunError::from)?;
     DRAFTED_SECTIONS.iter().for_each(|section| document.remove(section));

@@ -14,11 +14,13 @@ pub struct SearchView {
     start: Instant,
     line: StatusLine,
     is_minimizing: bool,
+    /// What it does before its first run.
+    preparation: &'static str,
 }
 
 impl SearchView {
-    pub fn new() -> SearchView {
-        SearchView { start: Instant::now(), line: StatusLine::new(), is_minimizing: false }
+    pub fn new(preparation: &'static str) -> SearchView {
+        SearchView { start: Instant::now(), line: StatusLine::new(), is_minimizing: false, preparation }
     }
 
     pub fn show(&mut self, event: &ExploreEvent<'_>) {
@@ -28,7 +30,8 @@ impl SearchView {
                 let kinds = if kinds.is_empty() { "no faults".into() } else { kinds.join(", ") };
                 self.print(&format!("searching from seed {seed} with {kinds}\nin {}", short_path(folder)));
             }
-            ExploreEvent::Learning => self.line.show(|| format!("{clock}  learning the API")),
+            ExploreEvent::Learning => self.line.show(|| format!("{clock}  {}", self.preparation)),
+            ExploreEvent::Replayed(lines) => lines.iter().for_each(|line| self.print(&printable(line))),
             ExploreEvent::Progress(summary) => self.line.show(|| format!("{clock}  {}", status(summary))),
             ExploreEvent::Saved(failure) => {
                 self.print(&format!("{clock}  found: {}", printable(&failure.what_happened)));
@@ -91,7 +94,8 @@ fn print_failure(failure: &Failure) {
         println!();
     }
     println!("  repeat it: assize run {}", shell_word(&failure.plan));
-    println!("  to keep it as a regression test, commit a copy of that one file");
+    let files = if failure.needs_recording { "that file, and the recording" } else { "that one file" };
+    println!("  to keep it as a regression test, commit a copy of {files}");
     if let Some(script) = &failure.script {
         println!("  without assize: python3 {}", shell_word(script));
     }

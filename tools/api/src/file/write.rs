@@ -60,20 +60,20 @@ impl ApiFile {
 }
 
 /// Leaves empty values out.
-struct TomlWriter(String);
+pub(super) struct TomlWriter(pub String);
 
 impl TomlWriter {
-    fn heading(&mut self, heading: &str) {
+    pub fn heading(&mut self, heading: &str) {
         self.0 += &format!("\n{heading}\n");
     }
 
-    fn text(&mut self, key: &str, text: &str) {
+    pub fn text(&mut self, key: &str, text: &str) {
         if !text.is_empty() {
             self.0 += &format!("{key} = {}\n", readable_string(text));
         }
     }
 
-    fn list(&mut self, key: &str, texts: &[String]) {
+    pub fn list(&mut self, key: &str, texts: &[String]) {
         if !texts.is_empty() {
             self.0 += &format!("{key} = {}\n", list(texts));
         }

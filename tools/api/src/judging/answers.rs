@@ -46,6 +46,11 @@ pub(crate) struct ApiResponse {
 }
 
 impl ApiResponse {
+    pub fn from_parts(status: u16, head: String, text: String) -> ApiResponse {
+        let json = serde_json::from_str(&text).unwrap_or_default();
+        ApiResponse { status, meaning: status, head, text, json, ..ApiResponse::default() }
+    }
+
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.meaning)
     }
@@ -72,6 +77,16 @@ impl ApiResponse {
     pub fn headers(&self, name: &str) -> impl Iterator<Item = &str> {
         let lines = self.head.lines().filter_map(|line| line.split_once(':'));
         lines.filter(move |(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+    }
+
+    /// Where it redirects to.
+    pub fn redirect(&self) -> Option<&str> {
+        if (300..400).contains(&self.status) { self.headers("location").next() } else { None }
+    }
+
+    /// The names and values of the cookies that it sets.
+    pub fn cookies(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.headers("set-cookie").filter_map(|line| line.split(';').next()?.split_once('='))
     }
 
     /// `422 {"detail": ...}`.

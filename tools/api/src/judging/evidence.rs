@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::answers::ApiResponse;
-use super::lists;
 use super::model::{Execution, Order, SerialModel};
 use super::state::{ApiState, FieldId};
+use super::{lists, rows};
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(tag = "check", rename_all = "kebab-case")]
@@ -59,8 +59,20 @@ pub(crate) struct ListEvidence {
 impl StateEvidence {
     /// The most telling first. Empty if there is no bug.
     pub fn wrong_fields(&self) -> Vec<FieldId> {
-        let is_relevant = |field: &FieldId| self.effect.as_ref().is_none_or(|it| it.is_shown_by(field, &self.trial));
+        let is_relevant = |field: &FieldId| {
+            !self.is_leftover(field) && self.effect.as_ref().is_none_or(|it| it.is_shown_by(field, &self.trial))
+        };
         self.serial.relevant_differences(&self.trial.state, &self.orders, &is_relevant)
+    }
+
+    /// A request that has failed and was sent again may leave further new rows.
+    fn is_leftover(&self, field: &FieldId) -> bool {
+        let state = &self.trial.state;
+        if self.trial.retry.is_none() || !state.observation().is_of_rows || !field.view.starts_with(rows::NEW) {
+            return false;
+        }
+        let mut sent_once = self.serial.runs.iter().filter(|run| run.order.len() == 1);
+        sent_once.all(|run| state.count(&field.view) > run.state.count(&field.view))
     }
 }
 

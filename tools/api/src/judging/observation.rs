@@ -16,6 +16,10 @@ pub(crate) struct Observation {
     /// Whether a creation has returned no object, so that the trial may have more.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_have_more_objects: bool,
+    /// Whether it has the changed rows of a database. Their values are compared as they are, and a view
+    /// that is left out is empty.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_rows: bool,
     /// In the order of the reads. A view that says nothing, such as a full page without the object, is left out.
     pub readings: Vec<Reading>,
 }
@@ -58,7 +62,7 @@ fn all_without_secrets<S: Serializer>(values: &[Value], serializer: S) -> Result
     serializer.collect_seq(values.iter().map(|value| redacted("", value)))
 }
 
-fn redacted(name: &str, value: &Value) -> Value {
+pub(crate) fn redacted(name: &str, value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
             Value::Object(fields.iter().map(|(name, it)| (name.clone(), redacted(name, it))).collect())

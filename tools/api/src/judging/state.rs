@@ -18,7 +18,7 @@ use super::observation::{Observation, Reading};
 
 mod values;
 
-pub(crate) use values::is_supply_name;
+pub(crate) use values::{is_supply_name, looks_like_id, without_times};
 
 /// The field that says whether a read has found anything.
 pub(crate) const STATUS: &str = "(status)";
@@ -136,12 +136,29 @@ impl ApiState {
 
     /// The fields that differ: by view, the outermost first, and last the combinations in rows.
     pub fn differences(&self, other: &ApiState, masks: &BTreeSet<String>) -> Vec<FieldId> {
+        if self.observation.is_of_rows {
+            return self.table_differences(other, masks);
+        }
         // An id that one of them cannot name may be that of the other's new object.
         let knows_all = !self.observation.may_have_more_objects && !other.observation.may_have_more_objects;
         let [ours, theirs] =
             [self, other].map(|it| if knows_all { Cow::Borrowed(it) } else { Cow::Owned(it.without_new_objects()) });
         let of_view = |view: &ViewState| Some(view.differences(theirs.view_state(&view.name)?, masks));
         ours.views.iter().filter_map(of_view).flatten().collect()
+    }
+
+    fn table_differences(&self, other: &ApiState, masks: &BTreeSet<String>) -> Vec<FieldId> {
+        let empty = ViewState::default();
+        let ours = self.views.iter().map(|view| (view, other.view_state(&view.name).unwrap_or(&empty)));
+        let only_theirs = other.views.iter().filter(|view| self.view_state(&view.name).is_none());
+        ours.chain(only_theirs.map(|view| (view, &empty)))
+            .flat_map(|(one, other)| one.differences(other, masks))
+            .collect()
+    }
+
+    /// How many objects or rows a view has.
+    pub fn count(&self, view: &str) -> usize {
+        self.observation.readings.iter().find(|reading| reading.view == view).map_or(0, |reading| reading.found.len())
     }
 
     fn without_new_objects(&self) -> ApiState {

@@ -20,9 +20,9 @@ use crate::sending::objects::{self, FilledRequest};
 use crate::sending::removal;
 use crate::session::ApiSession;
 
-const NEVER: &[usize] = &[];
-const ONCE: &[usize] = &[0];
-const TWICE: &[usize] = &[0, 0];
+pub(crate) const NEVER: &[usize] = &[];
+pub(crate) const ONCE: &[usize] = &[0];
+pub(crate) const TWICE: &[usize] = &[0, 0];
 /// A call this soon after the response still belongs to the request.
 const LINGER: Duration = Duration::from_millis(50);
 /// The time for background tasks that no read shows, before a state is read or a fault is aimed.
@@ -70,7 +70,7 @@ async fn has_late_effect(session: &mut ApiSession, experiment: &Experiment) -> S
     Ok(!run.state.differences(&at_once, &session.new_model().masks).is_empty())
 }
 
-fn choose_faults(session: &mut ApiSession, mut calls: Vec<RequestCall>) -> Vec<AimedFault> {
+pub(crate) fn choose_faults(session: &mut ApiSession, mut calls: Vec<RequestCall>) -> Vec<AimedFault> {
     session.rng.shuffle(&mut calls);
     let (commits, others) = split_commits(calls);
     let allowed = &session.settings.calls;
@@ -89,7 +89,7 @@ fn choose_faults(session: &mut ApiSession, mut calls: Vec<RequestCall>) -> Vec<A
 }
 
 /// A lock or a circuit breaker may refuse a request for a while.
-fn retry_waits(session: &ApiSession) -> [Duration; 3] {
+pub(crate) fn retry_waits(session: &ApiSession) -> [Duration; 3] {
     let settle = session.settle_after_faults();
     [Duration::ZERO, settle / 10, settle * 9 / 10]
 }
@@ -119,7 +119,7 @@ impl AtomicityTest {
         }
         trial.responses[0] = sent?;
         trial.fault = Some(fault.to_string().replace(TAG, &session.objects.tag(trial.set)));
-        session.record.add_call_fault(self.operation(), fault);
+        session.record.add_call_fault(&self.operation().name, fault);
         if self.reports_failure_in_body(&trial.responses[0]) {
             session.record.note(format!(
                 "`{}` reports a fault only in its body, and was not compared then",

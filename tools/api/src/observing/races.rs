@@ -146,7 +146,7 @@ async fn run_at_once(session: &mut ApiSession, experiment: &Experiment, timing: 
         if calls::heal(session, id).await? {
             let text = delay.to_string().replace(TAG, &session.objects.tag(execution.set));
             execution.fault = Some(format!("{text}, in {}", explanation::letter(*index)));
-            session.record.add_call_fault(&experiment.operations[*index], delay);
+            session.record.add_call_fault(&experiment.operations[*index].name, delay);
         }
         execution.responses = responses?;
     } else {

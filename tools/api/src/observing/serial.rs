@@ -13,7 +13,7 @@ use crate::sending::removal;
 use crate::session::ApiSession;
 
 /// The pause between two operations in the slow one of the serial runs that confirm a violation.
-const SLOW_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const SLOW_PAUSE: Duration = Duration::from_secs(1);
 /// So many serial runs show a value that one in ten has by chance, but for 2 times in 1000. A number
 /// that is off is seldom chance.
 const RUNS_AGAINST_CHANCE: usize = 60;

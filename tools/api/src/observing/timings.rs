@@ -6,7 +6,7 @@ use base::Rng;
 
 use super::experiment::Experiment;
 use crate::judging::model::SerialModel;
-use crate::sending::calls::{self, AimedFault, CallEffect};
+use crate::sending::calls::{self, AimedFault, CallEffect, RequestCall};
 use crate::sending::channel::Sent;
 use crate::session::ApiSession;
 
@@ -20,7 +20,7 @@ const MAX_DELAYED_WRITES: usize = 6;
 const MARGIN: Duration = Duration::from_millis(50);
 
 #[derive(Clone)]
-pub(super) struct PairTiming {
+pub(crate) struct PairTiming {
     /// When each request is sent.
     pub starts: [Duration; 2],
     /// The index of a request, and the delay of one of its calls.
@@ -33,24 +33,55 @@ pub(super) async fn draw(
     experiment: &Experiment,
     model: &SerialModel,
 ) -> Sent<Vec<PairTiming>> {
-    let mut all = delays_at_writes(session, model, 0).await?;
+    let mut all = delays_at_writes(session, model, 0, all_writes).await?;
     if experiment.operations[0] != experiment.operations[1] {
-        all.extend(delays_at_writes(session, model, 1).await?);
+        all.extend(delays_at_writes(session, model, 1, all_writes).await?);
     }
     let blind = if all.is_empty() { BLIND_TIMINGS } else { BLIND_TIMINGS_BESIDE_DELAYS };
-    for number in 0..blind {
-        all.push(PairTiming { starts: blind_starts(model, number, &mut session.rng), delayed: None });
-    }
+    all.extend(blind_timings(model, blind, &mut session.rng));
     Ok(all)
+}
+
+/// Fewer timings, for when only rows count. Others see nothing of a transaction before it commits.
+pub(crate) async fn draw_for_transactions(
+    session: &mut ApiSession,
+    model: &SerialModel,
+    is_symmetric: bool,
+) -> Sent<Vec<PairTiming>> {
+    let mut all = delays_at_writes(session, model, 0, first_writes_and_commits).await?;
+    if !is_symmetric {
+        all.extend(delays_at_writes(session, model, 1, first_writes_and_commits).await?);
+    }
+    let blind = if all.is_empty() { BLIND_TIMINGS } else { 1 };
+    all.extend(blind_timings(model, blind, &mut session.rng));
+    Ok(all)
+}
+
+fn all_writes(calls: &mut Vec<RequestCall>) {
+    calls.retain(RequestCall::may_write);
+}
+
+fn first_writes_and_commits(calls: &mut Vec<RequestCall>) {
+    all_writes(calls);
+    calls.dedup_by(|later, earlier| !later.may_commit() && !earlier.may_commit());
+}
+
+fn blind_timings(model: &SerialModel, count: usize, rng: &mut Rng) -> Vec<PairTiming> {
+    (0..count).map(|number| PairTiming { starts: blind_starts(model, number, rng), delayed: None }).collect()
 }
 
 /// One request waits before a write for as long as the other needs. So it is let go in any case, also
 /// if the other waits for its locks.
-async fn delays_at_writes(session: &mut ApiSession, model: &SerialModel, index: usize) -> Sent<Vec<PairTiming>> {
+async fn delays_at_writes(
+    session: &mut ApiSession,
+    model: &SerialModel,
+    index: usize,
+    choose: fn(&mut Vec<RequestCall>),
+) -> Sent<Vec<PairTiming>> {
     let run = model.runs.iter().find(|run| run.order.first() == Some(&index)).unwrap_or(&model.runs[0]);
     let mut writes =
         calls::of_request(session, run.set, &run.responses[index], Duration::ZERO).await?.unwrap_or_default();
-    writes.retain(calls::RequestCall::may_write);
+    choose(&mut writes);
     if writes.len() > MAX_DELAYED_WRITES {
         session.rng.shuffle(&mut writes[1..]);
         writes.truncate(MAX_DELAYED_WRITES);

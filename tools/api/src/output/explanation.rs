@@ -29,6 +29,12 @@ pub(crate) fn letter(index: usize) -> &'static str {
     ["A", "B"][index]
 }
 
+/// The start of a text from the application, on one line and without secrets.
+pub(crate) fn excerpt(text: &str) -> String {
+    const MAX_CHARACTERS: usize = 200;
+    draw::shorten(&Vec::from_iter(plan::secret::redact(text).split_whitespace()).join(" "), MAX_CHARACTERS)
+}
+
 /// `how` says how the trial was sent.
 pub(super) fn of_state(experiment: &Experiment, Violation { evidence, waited }: &Violation, how: &str) -> Explanation {
     let StateEvidence { trial, serial, .. } = evidence;
@@ -132,7 +138,7 @@ fn describe_field(experiment: &Experiment, id: &FieldId) -> String {
     if id.field.starts_with('(') { read } else { format!("`{}` in {read}", id.field) }
 }
 
-fn statuses(execution: &Execution) -> String {
+pub(super) fn statuses(execution: &Execution) -> String {
     let status = |response: &ApiResponse| match response.status {
         0 => "no response".to_string(),
         status if status < 300 && !response.is_success() => format!("{status} with a refusal"),
@@ -154,7 +160,7 @@ fn order_name(experiment: &Experiment, run: &Execution) -> String {
     }
 }
 
-fn one_of_each_order(model: &SerialModel) -> impl Iterator<Item = &Execution> {
+pub(super) fn one_of_each_order(model: &SerialModel) -> impl Iterator<Item = &Execution> {
     let mut orders = BTreeSet::new();
     model.runs.iter().filter(move |run| orders.insert(&run.order))
 }

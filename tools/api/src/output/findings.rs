@@ -18,17 +18,17 @@ use crate::session::ApiSession;
 
 const WITH_FAULT: &str = "with the fault";
 
-struct NamedBug {
-    kind: AnomalyType,
-    location: String,
+pub(super) struct NamedBug {
+    pub kind: AnomalyType,
+    pub location: String,
 }
 
-struct Counterexample {
-    bug: NamedBug,
-    trial: Execution,
-    explanation: Explanation,
-    script: Option<String>,
-    evidence: Evidence,
+pub(super) struct Counterexample {
+    pub bug: NamedBug,
+    pub trial: Execution,
+    pub explanation: Explanation,
+    pub script: Option<String>,
+    pub evidence: Evidence,
 }
 
 pub(crate) fn is_known_race(
@@ -156,9 +156,20 @@ fn is_known(record: &ApiRecord, bug: &NamedBug) -> bool {
 }
 
 fn record(session: &mut ApiSession, experiment: &Experiment, counterexample: Counterexample) {
+    let operations = experiment.operations.iter().map(|operation| operation.name.clone()).collect();
+    record_named(session, operations, counterexample);
+    session.save_record();
+}
+
+/// Returns the entry in the record, unless the bug is known.
+pub(super) fn record_named(
+    session: &mut ApiSession,
+    operations: Vec<String>,
+    counterexample: Counterexample,
+) -> Option<&mut ApiFinding> {
     let Counterexample { bug, trial, explanation, script, evidence } = counterexample;
     if is_known(&session.record, &bug) {
-        return;
+        return None;
     }
     let number = session.record.findings.len() + 1;
     session
@@ -166,8 +177,8 @@ fn record(session: &mut ApiSession, experiment: &Experiment, counterexample: Cou
     let Explanation { lines: explanation, mut facts } = explanation;
     let mut lines = explanation.clone();
     if let Some(fault) = &trial.fault {
-        lines.insert(experiment.operations.len(), format!("The fault: {fault}."));
-        facts.push(("fault_line", (experiment.operations.len() as i64).into()));
+        lines.insert(operations.len(), format!("The fault: {fault}."));
+        facts.push(("fault_line", (operations.len() as i64).into()));
     }
     if let Some(script) = &script {
         let file = format!("reproduce-{number}.py");
@@ -184,13 +195,14 @@ fn record(session: &mut ApiSession, experiment: &Experiment, counterexample: Cou
         ("explanation", Datum::list(lines.iter().map(|line| line.as_str().into()))),
         ("facts", Datum::map(facts)),
     ]));
-    let operations = experiment.operations.iter().map(|operation| operation.name.clone()).collect();
+
     session.record.findings.push(ApiFinding {
         location: bug.location,
         operations,
         explanation,
         fault: trial.fault,
         script,
+        is_only_in_rows: false,
     });
-    session.save_record();
+    session.record.findings.last_mut()
 }

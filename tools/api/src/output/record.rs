@@ -6,6 +6,8 @@ use report::{Check, Review, Verdict};
 use runner::folder::Folder;
 use serde::{Deserialize, Serialize};
 
+use super::replay_summary::ReplaySummary;
+use super::suspect::ApiSuspect;
 use crate::file::template::RequestTemplate;
 use crate::file::{ApiFile, ApiOperation, LEARNT_FILE, OperationKind};
 use crate::observing::restarts::RestartOutcome;
@@ -22,6 +24,18 @@ pub struct ApiRecord {
     pub hits: Vec<CallHit>,
     /// The pairs that were tested.
     pub pairs: BTreeSet<Vec<String>>,
+    /// The pairs of a recording whose second step does not work in the state before the first.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub impossible_pairs: BTreeSet<Vec<String>>,
+    /// The trials of a recording that a fresh run must confirm.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub suspects: Vec<ApiSuspect>,
+    /// How many trials of a recording were compared with serial runs.
+    pub trials: u64,
+    /// Whether the run had a recording.
+    pub has_recording: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replay: Option<ReplaySummary>,
     /// Set if the run had `api.restarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<RestartOutcome>,
@@ -70,6 +84,8 @@ pub struct ApiFinding {
     pub fault: Option<String>,
     /// A Python script that shows it, unless it takes a fault.
     pub script: Option<String>,
+    /// Whether no recorded page was seen to show it.
+    pub is_only_in_rows: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -89,10 +105,17 @@ impl ApiRecord {
     /// The API file that such a folder has if the API was learnt.
     pub const API_FILE: &str = LEARNT_FILE;
 
-    /// Adds all but the findings and hits of another run.
+    /// The name of the check that is undecided while a run has suspects.
+    pub const SUSPECTS_CHECK: &str = "suspects are confirmed";
+
+    /// Adds all but the findings, suspects and hits of another run.
     pub fn merge(&mut self, other: &ApiRecord) {
         self.learnt = self.learnt.take().or(other.learnt.clone());
         self.restart = self.restart.take().or(other.restart.clone());
+        self.replay = self.replay.take().or(other.replay.clone());
+        self.has_recording |= other.has_recording;
+        self.trials += other.trials;
+        self.impossible_pairs.extend(other.impossible_pairs.iter().cloned());
         self.pairs.extend(other.pairs.iter().cloned());
         for (operation, faults) in &other.call_faults {
             self.call_faults.entry(operation.clone()).or_default().extend(faults.iter().cloned());
@@ -108,7 +131,10 @@ impl ApiRecord {
     /// A few lines for a summary.
     pub fn lines(&self) -> Vec<String> {
         const MAX_NOTES: usize = 5;
-        let mut lines = Vec::new();
+        let mut lines = self.replay_lines();
+        if self.trials > 0 {
+            lines.push(format!("compared {} trials of {} writes with serial runs", self.trials, self.writes.len()));
+        }
         if let Some(LearntCounts { resources, operations, dropped, skipped, writes }) = self.learnt {
             lines.push(format!(
                 "learnt: resources {resources}, operations {operations}, dropped {dropped}, skipped {skipped}"
@@ -128,7 +154,8 @@ impl ApiRecord {
             ));
         }
         let masked = shortened(&self.masks, 8).map(|masks| format!(", and {masks}")).unwrap_or_default();
-        lines.push(format!("masked: ids, times, versions, links, secrets{masked}"));
+        let always = if self.has_recording { "new ids, times, versions" } else { "ids, times, versions, links" };
+        lines.push(format!("masked: {always}, secrets{masked}"));
         lines.extend(self.notes.iter().take(MAX_NOTES).map(|note| format!("note: {note}")));
         if self.notes.len() > MAX_NOTES {
             lines.push(format!("{} more notes are in `{}`", self.notes.len() - MAX_NOTES, ApiRecord::FILE));
@@ -138,9 +165,15 @@ impl ApiRecord {
         lines
     }
 
-    /// Whether a run has learnt an API in which something can be created.
+    /// What the first replay of a recording has shown. Empty without one.
+    pub fn replay_lines(&self) -> Vec<String> {
+        self.replay.as_ref().map(ReplaySummary::lines).unwrap_or_default()
+    }
+
+    /// Whether a run has learnt an API in which something can be created, or a recording with a write.
     pub fn has_working_resources(&self) -> bool {
         self.learnt.as_ref().is_some_and(|learnt| learnt.resources > 0)
+            || self.replay.as_ref().is_some_and(|replay| replay.tested_writes > 0)
     }
 
     /// Whether a search must end, because it fills the server.
@@ -196,8 +229,8 @@ impl ApiRecord {
         self.writes.extend(operations.iter().filter(is_tested).map(|operation| operation.request.endpoint()));
     }
 
-    pub(crate) fn add_call_fault(&mut self, operation: &ApiOperation, fault: &AimedFault) {
-        self.call_faults.entry(operation.name.clone()).or_default().insert(fault.to_string());
+    pub(crate) fn add_call_fault(&mut self, operation: &str, fault: &AimedFault) {
+        self.call_faults.entry(operation.into()).or_default().insert(fault.to_string());
         let from = (fault.effect != CallEffect::KillCaller).then(|| fault.call.from.clone());
         self.hits.push(CallHit { kind: fault.effect.kind().into(), from, node: fault.target().into() });
     }
@@ -223,6 +256,15 @@ pub(crate) fn review(folder: &Folder) -> Review {
     let mut review = Review::default();
     let Some(record) = folder.read_json::<ApiRecord>(ApiRecord::FILE) else { return review };
     review.notes = record.lines();
+    review.checks.extend(record.suspects.first().map(|suspect| Check {
+        model: ApiRecord::SUSPECTS_CHECK.into(),
+        verdict: Verdict::Unknown,
+        reason: format!(
+            "step {} left wrong rows after an undo; `assize explore` with this plan tries that in a fresh run",
+            suspect.operations.join(" beside ")
+        ),
+        ..Check::default()
+    }));
     review.checks.extend(record.never_worked.iter().next().map(|(name, why)| Check {
         model: "requests work alone".into(),
         verdict: Verdict::Unknown,

@@ -22,13 +22,13 @@ const MAX_FAULT_LENGTH: &str = "1m";
 const TIME_TO_RESTART: &str = "100ms";
 
 /// One call of a request, by which the same call of the next such request is found.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) struct RequestCall {
     pub from: String,
     pub to: String,
     pub kind: CallKind,
     /// Without the tag of its set. `None` for a turn, whose name depends on the age of its connection.
-    name: Option<String>,
+    pub name: Option<String>,
     /// Its number among the request's calls with this link and name, from 1.
     nth: usize,
     /// Its number among those of them that have a reply; `None` if it has none.

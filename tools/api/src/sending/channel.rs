@@ -63,6 +63,8 @@ pub(crate) struct OutgoingRequest {
     pub name: String,
     /// Without placeholders.
     pub request: RequestTemplate,
+    /// Replaces its body, and need not be text.
+    pub raw_body: Option<Vec<u8>>,
     /// The same for the history: without credentials.
     pub recorded: RequestTemplate,
     pub delay: Duration,

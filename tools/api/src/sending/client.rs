@@ -243,7 +243,13 @@ impl ApiClient {
         }
         let (login, now) = (self.login.clone(), self.channel.now());
         self.account(&recorded.user).authorize(&mut request, &login, now);
-        OutgoingRequest { name: name.into(), request, recorded: recorded.clone(), delay: Duration::ZERO }
+        OutgoingRequest {
+            name: name.into(),
+            request,
+            raw_body: None,
+            recorded: recorded.clone(),
+            delay: Duration::ZERO,
+        }
     }
 
     async fn exchange(&mut self, outgoing: Vec<OutgoingRequest>) -> Sent<Vec<ApiResponse>> {

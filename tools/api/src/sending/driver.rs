@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::NodeId;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Request};
 use http_driver::http::{self, Response};
 use http_driver::http_client::{Exchange, HttpClient};
@@ -98,7 +100,9 @@ impl Exchange for ApiExchange {
         let is_host = |line: &&str| line.to_ascii_lowercase().starts_with("host:");
         let (hosts, headers): (Vec<&str>, Vec<&str>) = text("headers").split_inclusive('\n').partition(is_host);
         let host = hosts.first().map_or(self.hosts[node.index()].as_str(), |line| line["host:".len()..].trim());
-        http::put_request(buffer, method, path, host, &headers.concat(), text("body").as_bytes());
+        let raw_body = BASE64.decode(text("base64")).unwrap_or_default();
+        let body = if raw_body.is_empty() { text("body").as_bytes() } else { &raw_body };
+        http::put_request(buffer, method, path, host, &headers.concat(), body);
     }
 
     fn heed(&mut self, _invocation: &Invocation, response: &[u8]) {

@@ -5,6 +5,8 @@ use std::pin::Pin;
 use std::task::{Context, Waker};
 
 use base::Time;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use history::{Answer, Datum, ErrorKind, Function, Invocation, Outcome};
 use runner::{ScriptOutcome, ScriptStage, WorkloadScript};
 use sut::RunError;
@@ -129,15 +131,18 @@ fn open_request(pending: &mut [PendingRequest], process: Option<u32>) -> Option<
     pending.iter_mut().find(|request| request.process == process && request.response.is_none())
 }
 
-fn invocation(OutgoingRequest { name, request, recorded, .. }: &OutgoingRequest, number: i64) -> Invocation {
+fn invocation(OutgoingRequest { name, request, raw_body, recorded, .. }: &OutgoingRequest, number: i64) -> Invocation {
     let text = |text: &str| Datum::from(text);
     let headers: String = request.headers.iter().map(|line| line.replace(char::is_control, " ") + "\r\n").collect();
     let mut for_history = vec![("n", number.into()), ("name", text(name)), ("request", text(&recorded.line()))];
     if !recorded.body.is_empty() {
         for_history.push(("body", text(&plan::secret::redact(&recorded.body))));
     }
-    let body =
-        Datum::map([("request", text(&request.line())), ("headers", text(&headers)), ("body", text(&request.body))]);
+    let body = match raw_body {
+        Some(bytes) => ("base64", text(&BASE64.encode(bytes))),
+        None => ("body", text(&request.body)),
+    };
+    let body = Datum::map([("request", text(&request.line())), ("headers", text(&headers)), body]);
     let function = if request.method == "GET" { Function::Visit } else { Function::Submit };
     Invocation::new(NAME, function, 0, body.recorded_as(Datum::map(for_history)))
 }
@@ -147,14 +152,9 @@ fn response(invoked: &Invocation, answer: &Answer) -> ApiResponse {
     let status = answer.body.get("status").and_then(Datum::integer);
     ApiResponse {
         number: invoked.body.recorded().get("n").and_then(Datum::integer).unwrap_or(0),
-        status: status.unwrap_or(0) as u16,
-        meaning: status.unwrap_or(0) as u16,
-        head: text("head").into(),
-        text: text("body").into(),
-        json: serde_json::from_str(text("body")).unwrap_or_default(),
         error: if status.is_some() { text("error").into() } else { answer.completion.error.to_string() },
         is_uncertain: answer.completion.outcome == Outcome::Info,
         is_malformed: answer.completion.error == ErrorKind::Malformed,
-        ..ApiResponse::default()
+        ..ApiResponse::from_parts(status.unwrap_or(0) as u16, text("head").into(), text("body").into())
     }
 }

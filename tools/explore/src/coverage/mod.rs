@@ -16,6 +16,7 @@ pub(crate) mod hold_places;
 pub(crate) mod lookups;
 pub(crate) mod rates;
 pub(crate) mod services;
+mod suspects;
 pub(crate) mod test_places;
 mod tried_kinds;
 
@@ -32,6 +33,7 @@ use crate::coverage::failovers::FailoverTimes;
 use crate::coverage::hold_places::HoldPlaces;
 use crate::coverage::rates::RateCosts;
 use crate::coverage::services::ServiceGraph;
+use crate::coverage::suspects::SuspectList;
 use crate::coverage::test_places::TestPlaces;
 use crate::coverage::tried_kinds::TriedKinds;
 use crate::kinds::{KILL, Kind, Targets};
@@ -52,6 +54,7 @@ pub(crate) struct Coverage {
     pub failed_pairs: BTreeSet<Vec<String>>,
     /// The operations that have shown one with a fault at a call.
     pub failed_writes: BTreeSet<String>,
+    pub suspects: SuspectList,
     pub points: CrashPoints,
     pub costs: SearchCosts,
     pub functions: HoldPlaces,
@@ -93,6 +96,7 @@ impl Coverage {
                 self.failed_pairs.extend(failed);
             }
             self.services.add_api_hits(trial);
+            self.suspects.add(trial);
             trial.points.clear();
             trial.call_profiles.clear();
             return Novelty::default();
@@ -138,6 +142,7 @@ impl Coverage {
         self.drawn_cases += 1;
         self.tried_kinds.count_draws(case);
         self.calls.count_draws(case);
+        self.suspects.count_draws(case);
         if !case.is_aimed {
             self.functions.count_draws(case);
         }

@@ -62,8 +62,15 @@ fn run_candidates(
 ) -> Result<(), RunError> {
     let plan = minimizer.runner.plan;
     let unchanged = std::slice::from_ref(&first.case);
-    // Only in virtual time is the whole run sure to repeat.
-    if let Some(alone) = with_only_its_operations(first, symptom) {
+    if plan.has_recording && first.api_finding(symptom).is_some() {
+        // Its run has only these steps, and has itself repeated an earlier trial.
+        if minimizer.is_sure_to_repeat(first) {
+            report(&first.case, Some(first));
+        } else {
+            shrinker.first_failing(unchanged, report)?;
+        }
+    } else if let Some(alone) = with_only_its_operations(first, symptom) {
+        // Only in virtual time is the whole run sure to repeat.
         if shrinker.first_failing(&[alone], report)?.is_none() && plan.is_traced {
             shrinker.first_failing(unchanged, report)?;
         }

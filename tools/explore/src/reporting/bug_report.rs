@@ -29,7 +29,9 @@ pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runne
     let versions = results.versions.iter().map(|fact| format!("{}: {}", fact.name, fact.value));
     text += &section("Versions", &Vec::from_iter(versions));
     text += &format!("## Expected\n\n{}\n\n", expectation(failure.kind));
-    text += &section("Seen", &observations(failure, results));
+    if !failure.is_of_recorded_steps() {
+        text += &section("Seen", &observations(failure, results));
+    }
     if !failure.picture_text().ends_with(&failure.diagram_text()) {
         text += &section("The requests and their calls", &failure.diagram_text());
     }

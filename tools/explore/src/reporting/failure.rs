@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use api_workload::ApiFinding;
 use draw::Markup;
 use report::{Finding, FindingKind, RunResults, SequenceDiagram};
 use run::{Folder, RunError};
@@ -81,6 +82,9 @@ pub struct Failure {
     /// Whether it comes from named operations of an API, so that its settings are no cause.
     #[serde(skip)]
     names_operations: bool,
+    /// Whether its plan needs the HAR files of the search.
+    #[serde(skip)]
+    pub needs_recording: bool,
     /// The finding that `what_happened` tells.
     #[serde(skip)]
     pub(super) main_finding: Option<Finding>,
@@ -97,6 +101,11 @@ pub(crate) fn save_all(
 ) -> Result<Vec<Failure>, RunError> {
     // A symptom that names a place in the program describes its bug best.
     groups.sort_by_key(|group| !group.smallest.signature(&group.symptom).is_specific);
+    // What users see comes first, and of that what needs no fault.
+    if runner.plan.has_recording {
+        let rank = |finding: &ApiFinding| (finding.is_only_in_rows, finding.operations.len() == 1);
+        groups.sort_by_key(|group| group.smallest.api_finding(&group.symptom).map(rank));
+    }
     let mut failures = Vec::new();
     while !groups.is_empty() {
         let group = groups.remove(0);
@@ -222,6 +231,7 @@ impl Failure {
             report: String::new(),
             script: None,
             names_operations: smallest.case.names_operations(),
+            needs_recording: plan.has_recording,
             diagram: None,
             main_finding: None,
             evidence_html: Markup::default(),
@@ -248,9 +258,14 @@ impl Failure {
         let Some(summary) = self.main_finding.as_ref().and_then(|finding| finding.summary.as_ref()) else {
             return self.diagram_text();
         };
-        let mut lines = summary.details.clone();
+        let mut lines = if self.is_of_recorded_steps() { &self.evidence } else { &summary.details }.clone();
         lines.extend(summary.diagram.iter().flat_map(|diagram| diagram.to_text(DIAGRAM_WIDTH)));
         lines
+    }
+
+    /// Its evidence is then a whole report, which is not cut short.
+    pub(super) fn is_of_recorded_steps(&self) -> bool {
+        self.needs_recording && matches!(self.kind, FindingKind::Anomaly(_))
     }
 
     /// The lines of its diagram; empty if it has none.
@@ -282,6 +297,8 @@ impl Failure {
         lines.extend(self.other_headlines.iter().map(|headline| format!("also seen: {headline}")));
         match self.repeats {
             Some(true) => {}
+            // Its run has repeated an earlier trial.
+            None if self.is_of_recorded_steps() => {}
             Some(false) => lines.push("it did not fail again when it was repeated".into()),
             None => lines.push("it has not been repeated or minimised".into()),
         }

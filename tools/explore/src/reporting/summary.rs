@@ -112,6 +112,16 @@ pub struct ExploreSummary {
     /// What the workload `api` has tested, a line each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     api: Vec<String>,
+    /// The steps of a recording that have left wrong rows after an undo, and have had no fresh run with a verdict.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    open_suspects: Vec<String>,
+    #[serde(skip)]
+    cleared_suspects: usize,
+    #[serde(skip)]
+    has_recording: bool,
+    /// Whether a trial of that recording was compared with serial runs.
+    #[serde(skip)]
+    has_trials: bool,
     /// The groups of failed runs.
     pub failures: Vec<Failure>,
 }
@@ -183,6 +193,10 @@ impl ExploreSummary {
                 .filter(|it| (it.dropped_size.is_some() || !it.excused.is_empty()) && it.symptoms().next().is_none())
                 .count(),
             api: Vec::new(),
+            open_suspects: coverage.suspects.undecided(),
+            cleared_suspects: coverage.suspects.cleared(),
+            has_recording: plan.has_recording,
+            has_trials: false,
             failures: Vec::new(),
         };
         ExploreSummary { verdict: summary.verdict_name().into(), ..summary }
@@ -192,9 +206,13 @@ impl ExploreSummary {
         if runner.plan.has_api {
             let record = base::thread::lock(&runner.api_record);
             self.api = record.lines();
-            self.api.push(format!("tested {} of {} pairs", record.pairs.len(), runner.plan.api_pairs.len()));
+            self.has_trials = record.trials > 0;
+            let impossible = record.impossible_pairs.difference(&record.pairs).count();
+            let pairs = runner.plan.api_pairs.len().saturating_sub(impossible);
+            self.api.push(format!("tested {} of {pairs} pairs", record.pairs.len()));
             self.api.extend(runner.plan.application_kills.reason.clone());
-            self.api.push(format!("for more operations, edit {}/{}", self.folder, ApiRecord::API_FILE));
+            let purpose = if self.has_recording { "to change what is ignored" } else { "for more operations" };
+            self.api.push(format!("{purpose}, edit {}/{}", self.folder, ApiRecord::API_FILE));
         }
     }
 
@@ -219,6 +237,15 @@ impl ExploreSummary {
         match self.failed {
             _ if self.tests.contradiction(self.passed, self.failed).is_some() => 2,
             0 if self.progress.is_some() || !self.stop_reasons.is_empty() || self.failovers.is_missing() => 2,
+            0 if !self.open_suspects.is_empty() => 2,
+            // Its races need no fault.
+            0 if self.has_recording => {
+                if self.have_most_passed() && self.has_trials {
+                    0
+                } else {
+                    2
+                }
+            }
             0 if self.have_most_passed() && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
             0 => 2,
             _ => 1,
@@ -253,6 +280,10 @@ impl ExploreSummary {
             1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
             _ if !self.stop_reasons.is_empty() => "undecided: the plan has no verdict even without faults".into(),
             _ if self.progress.is_some() => format!("{runs} so far"),
+            _ if !self.open_suspects.is_empty() => {
+                format!("undecided: {} without a fresh run", counted(self.open_suspects.len(), "suspect"))
+            }
+            _ if self.has_recording && !self.has_trials => format!("undecided: no trial was compared in {runs}"),
             _ if self.have_most_passed() && self.faults > 0 => format!("undecided: no failover in {runs}"),
             _ if self.have_most_passed() => format!("undecided: no fault had an effect in {runs}"),
             _ => format!("undecided: only {} of {runs} had a verdict", self.passed),
@@ -274,6 +305,14 @@ impl ExploreSummary {
         lines.extend(self.api.iter().cloned());
         lines.push(format!("{faults} with an effect, in {minutes:.1} minutes of runs"));
         lines.extend(listed("by kind", self.faults_by_kind.iter().map(|(kind, count)| format!("{kind} {count}"))));
+        if self.has_recording {
+            return lines
+                .into_iter()
+                .chain(self.suspect_lines())
+                .chain(self.excused_lines())
+                .chain(self.undecided_lines())
+                .collect();
+        }
         lines.extend(self.failovers.line());
         let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
         if !self.fault_kinds.is_empty() {
@@ -281,7 +320,7 @@ impl ExploreSummary {
         }
         lines.extend(self.calls.lines());
         lines.extend(self.failed_actions.iter().map(|error| format!("an action is hardly tested: {error}")));
-        lines.extend(self.excused.iter().map(|(reason, runs)| format!("{} with {reason}", counted(*runs, "run"))));
+        lines.extend(self.excused_lines());
         lines.extend(listed("runs", self.runs_by_strategy.iter().map(|(strategy, runs)| format!("{strategy} {runs}"))));
         if self.reached > 0 {
             let trend = match self.runs_since_new {
@@ -316,6 +355,17 @@ impl ExploreSummary {
         }
         lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
         lines
+    }
+
+    fn suspect_lines(&self) -> impl Iterator<Item = String> {
+        let cleared = format!("{} did not come again in a fresh run", counted(self.cleared_suspects, "suspect"));
+        let open =
+            listed("suspects without a fresh run, which `--resume` tries first", self.open_suspects.iter().cloned());
+        (self.cleared_suspects > 0).then_some(cleared).into_iter().chain(open)
+    }
+
+    fn excused_lines(&self) -> impl Iterator<Item = String> {
+        self.excused.iter().map(|(reason, runs)| format!("{} with {reason}", counted(*runs, "run")))
     }
 
     fn undecided_lines(&self) -> impl Iterator<Item = String> {

@@ -86,7 +86,8 @@ pub(crate) fn run(runner: &TrialRunner<'_>, seed: u64) -> Result<Option<Trial>, 
 
 /// The cheapest case, and then each with one saving less.
 fn attempts(plan: &BasePlan, seed: u64) -> Vec<Case> {
-    let records_functions = plan.records_functions() && (plan.applications.is_empty() || plan.is_for_command);
+    let records_functions =
+        plan.records_functions() && !plan.has_recording && (plan.applications.is_empty() || plan.is_for_command);
     let plain = Case { seed, records_functions, ..Case::default() };
     let mut case = Case { takes_shortcuts: plan.may_take_shortcuts, ..plain.clone() };
     let mut cases = Vec::from_iter(plan.has_tests.then_some(plain));
@@ -94,7 +95,7 @@ fn attempts(plan: &BasePlan, seed: u64) -> Vec<Case> {
     case.uses_saved_start =
         plan.is_traced && (plan.has_containers || plan.has_preload) && plan.saved_start_obstacle.is_none();
     cases.push(case.clone());
-    if !plan.applications.is_empty() {
+    if !plan.applications.is_empty() && !plan.has_recording {
         cases.extend(with_short_load(plan, &case));
     }
     cases.dedup();

@@ -35,7 +35,7 @@ pub(crate) fn learn(
     }
     let case = learning_case(runner.plan, seed);
     let trial = base::thread::scope(|scope| {
-        let run = scope.spawn(|| runner.run(case, 0, &|| false));
+        let run = scope.spawn(|| run_case(runner, case));
         while !run.is_finished() {
             emit(ExploreEvent::Learning);
             std::thread::sleep(PROGRESS_INTERVAL);
@@ -56,11 +56,25 @@ pub(crate) fn learn(
         None => Err(RunError::Interrupted { folder: folder.display().to_string() }),
         // The application has started, so the run's notes would only distract.
         Some(Trial { outcome: Outcome::Error(why), .. }) if !has_learnt && run.join(ApiRecord::FILE).exists() => {
-            Err(RunError::Unavailable(format!("the API was not learnt: {why}")))
+            Err(RunError::Unavailable(if runner.plan.has_recording {
+                why
+            } else {
+                format!("the API was not learnt: {why}")
+            }))
         }
         Some(trial) if !has_learnt => Err(diagnosis::start_error(runner, &trial)),
         Some(_) => Ok(fs::copy(run.join(ApiRecord::API_FILE), folder.join(ApiRecord::API_FILE)).map(drop)?),
     }
+}
+
+/// Not every system starts from saved disks.
+fn run_case(runner: &TrialRunner<'_>, case: Case) -> Result<Option<Trial>, RunError> {
+    let trial = runner.run(case.clone(), 0, &|| false)?;
+    let has_started = base::thread::lock(&runner.api_record).has_recording;
+    if trial.is_some() && case.uses_saved_start && !has_started {
+        return runner.run(Case { uses_saved_start: false, ..case }, 0, &|| false);
+    }
+    Ok(trial)
 }
 
 fn learning_case(plan: &BasePlan, seed: u64) -> Case {
@@ -68,7 +82,9 @@ fn learning_case(plan: &BasePlan, seed: u64) -> Case {
     case.settings.insert("api.learn".into(), "true".into());
     case.set_recover_ms(0);
     let restarts = plan.nodes_to_restart();
-    if restarts.is_empty() {
+    // The first start of an application may run all its migrations.
+    case.uses_saved_start = plan.has_recording && plan.has_containers && plan.saved_start_obstacle.is_none();
+    if restarts.is_empty() || plan.has_recording {
         case.set_load_ms(LOAD_MS);
     } else {
         case.set_load_ms(MAX_LOAD_MS);

@@ -81,6 +81,10 @@ impl TrialRunner<'_> {
     }
 
     fn time_budget(&self, case: &Case) -> Duration {
+        // The first run of a recording has no trials.
+        if self.plan.has_recording {
+            return self.timeout;
+        }
         let rounds = (case.load_ms().unwrap_or(0) / self.plan.load_ms.max(1)).max(1) as f64;
         let relative = |(seconds, _): &(f64, u64)| {
             MIN_TIME_BUDGET.max(Duration::from_secs_f64(seconds * (TIME_BUDGET_FACTOR + rounds)))
@@ -134,6 +138,7 @@ impl TrialRunner<'_> {
             base::thread::lock(&self.api_record).merge(&record);
             trial.api_findings = record.findings;
             trial.api_hits = record.hits;
+            trial.api_suspects = record.suspects;
         }
         if self.stop.is_set() || is_obsolete() {
             self.remove_run(&mut trial);

@@ -1,5 +1,6 @@
 //! Reads what a run has shown from its folder.
 
+use api_workload::ApiRecord;
 use base::Time;
 use history::History;
 use report::{RunResults, Verdict};
@@ -62,11 +63,17 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     trial.outcome = match results.exit_code {
         0 => Outcome::Passed,
         1 => Outcome::Failed(symptoms::texts(&trial.signatures)),
+        // The search decides on those itself.
+        _ if lacks_only_confirmation(&results) => Outcome::Passed,
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
     let end = folder.read_json("end.json").unwrap_or_default();
     let operations = || History::open(folder.path()).unwrap_or_default().iter().collect();
     trial.warnings = warnings::collect(trial, plan, &results, &record, &end, operations);
+}
+
+fn lacks_only_confirmation(results: &RunResults) -> bool {
+    results.reasons.len() == 1 && results.checks.iter().any(|check| check.model == ApiRecord::SUSPECTS_CHECK)
 }
 
 fn read_failures(trial: &mut Trial, results: &RunResults, load_start_ns: u64) {

@@ -107,6 +107,8 @@ pub enum ExploreEvent<'a> {
     Learning,
     /// Follows `Found`, with the plan that repeats the failure. That file stays as it is.
     Saved(&'a Failure),
+    /// What the first replay of a recording has shown, a line each.
+    Replayed(&'a [String]),
 }
 
 impl<'a> Exploration<'a> {
@@ -207,6 +209,7 @@ impl<'a> Exploration<'a> {
             }
             emit(event);
         })?;
+        emit(ExploreEvent::Replayed(&lock(&runner.api_record).replay_lines()));
         let file = std::path::absolute(folder.join(ApiRecord::API_FILE))?;
         runner.plan.with_learnt_api(&file, &lock(&runner.api_record))
     }
@@ -233,6 +236,9 @@ impl<'a> Exploration<'a> {
 
 fn announce(plan: &BasePlan, folder: &Path, seed: u64, emit: &mut dyn FnMut(ExploreEvent<'_>)) {
     let mut kinds = Vec::from_iter(plan.kinds.iter().map(|kind| kind.name));
+    if plan.has_recording {
+        kinds.insert(0, "pairs of requests");
+    }
     if plan.is_for_command {
         kinds.push("thread schedules and holds in the command");
     }

@@ -44,6 +44,7 @@ impl StrategyShares {
         };
         let mut all = Vec::from_iter(StrategyId::all());
         all.sort_by(|a, b| finish(a).total_cmp(&finish(b)));
+        all.sort_by_key(|strategy| !strategy.suits(plan));
         all
     }
 

@@ -101,6 +101,10 @@ impl SearchState {
         self.trials.iter().find(|trial| trial.number == 0).cloned()
     }
 
+    pub(super) fn has_open_suspect(&self) -> bool {
+        self.coverage.suspects.next().is_some()
+    }
+
     /// Of the runs after the first, which has no faults.
     pub(super) fn mean_run_time(&self) -> Duration {
         let later = self.trials.get(1..).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 use std::sync::mpsc::Sender;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use base::thread::lock;
 use report::FindingKind;
@@ -49,6 +49,12 @@ impl Workers<'_> {
             if !numbers.is_empty() && !is_last(&last) {
                 seeds::search(numbers, self.runner.cores.len(), &run_trial, &is_last, &mut |result| last = result);
             }
+        }
+        // The first idle worker ends that search, while the last runs may still bring suspects.
+        let mut next = self.first;
+        while !is_last(&last) && lock(self.state).has_open_suspect() && next < lock(self.state).next_number() {
+            next = lock(self.state).next_number();
+            seeds::search(next..=last_number, self.runner.cores.len(), &run_trial, &is_last, &mut |it| last = it);
         }
         last.map(drop)
     }
@@ -98,7 +104,10 @@ impl Workers<'_> {
 
     fn is_over(&self, job: &SeedJob<'_>) -> bool {
         let state = lock(self.state);
-        let is_late = job.seed > self.first && Instant::now() + state.mean_run_time() >= self.deadline;
+        // A suspect needs no minimising, so its fresh run may have that time.
+        let overtime = if state.has_open_suspect() { self.options.minimize_time } else { Duration::ZERO };
+        let beyond_deadline = (Instant::now() + state.mean_run_time()).checked_duration_since(self.deadline);
+        let is_late = job.seed > self.first && beyond_deadline.is_some_and(|span| span >= overtime);
         let fills_server = lock(&self.runner.api_record).has_left_too_many();
         self.runner.stop.is_set() || fills_server || is_late || !state.stop_reasons.is_empty()
     }

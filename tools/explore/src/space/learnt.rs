@@ -15,6 +15,9 @@ use crate::space::application::ApplicationKills;
 const PLAIN_LOAD: &str = "15s";
 const PLAIN_LOAD_OF_RUNNING_SERVER: &str = "1s";
 
+/// The load ends with its last step or trial.
+const MAX_LOAD_OF_RECORDING: &str = "12h";
+
 impl BasePlan {
     /// The same plan with the API file of the search, and with what learning has shown.
     pub(crate) fn with_learnt_api(&self, file: &Path, record: &ApiRecord) -> Result<BasePlan, RunError> {
@@ -27,6 +30,9 @@ impl BasePlan {
         }
         set.extend(self.set.iter().filter(|(key, _)| key != "api.openapi").cloned());
         set.push(("api.file".into(), string(&file.to_string_lossy())));
+        if self.has_recording {
+            set.push((LOAD.into(), MAX_LOAD_OF_RECORDING.into()));
+        }
         set.push(("api.learn".into(), "false".into()));
         set.extend(kills.settings.iter().cloned());
 

@@ -35,7 +35,7 @@ use crate::space::restarts::PlannedRestarts;
 use crate::test_hold::TestHold;
 
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 12] = [
+const REPLACED_SETTINGS: [&str; 13] = [
     "faults.at",
     "faults.random",
     "faults.only",
@@ -45,6 +45,7 @@ const REPLACED_SETTINGS: [&str; 12] = [
     "api.pairs",
     "api.calls",
     "api.restarts",
+    "api.trial",
     versions::SETTING,
     TestHold::SETTING,
     TestHold::STACKS_SETTING,
@@ -64,6 +65,9 @@ pub(crate) struct BasePlan {
     pub has_api: bool,
     pub api_pairs: Vec<api_workload::RequestPair>,
     pub api_writes: Vec<String>,
+    /// Whether those come from a recording, and whether each of its trials starts the system anew.
+    pub has_recording: bool,
+    pub starts_anew: bool,
     /// The text of its API file, if the plan says that nothing is to be learnt.
     pub known_api: Option<String>,
     pub application_kills: ApplicationKills,

@@ -21,6 +21,9 @@ use crate::space::restarts::PlannedRestarts;
 /// Long partitions make TCP and reconnecting clients back off, so recovery gets at least this long.
 const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The only faults that a recording gets.
+const FAULTS_AT_CALLS: [&str; 3] = ["lost-reply", "reset", "kill"];
+
 impl BasePlan {
     /// Reads a plan that assize has drafted, so that only overrides can choose its targets.
     pub(crate) fn read_draft(source: &PlanSource<'_>, real_time: bool) -> Result<BasePlan, RunError> {
@@ -92,8 +95,12 @@ impl BasePlan {
         base.read_times(plan, &root);
         if let Some(api) = plan.extensions.get::<ApiSettings>() {
             base.has_api = true;
+            base.may_take_shortcuts &= !api.has_recording();
+            base.has_recording = api.has_recording();
+            base.starts_anew = api.starts_anew();
             base.api_pairs = api.ranked_pairs().map_err(RunError::Unavailable)?;
             base.api_writes = api.ranked_writes();
+            base.kinds.retain(|kind| !api.has_recording() || FAULTS_AT_CALLS.contains(&kind.name));
             base.known_api = api.file_text().filter(|_| saved::forbids_learning(&root)).map(String::from);
         }
         Ok(base)

@@ -7,7 +7,7 @@ use plan::{EffectivePlan, FromValue, Table};
 use virtual_backend::versions;
 
 use super::millis;
-use crate::case::{Case, DrawnFault, Failpoint};
+use crate::case::{Case, DrawnFault, FIRST_TRIAL, Failpoint};
 use crate::kinds::{self, FaultOptions};
 use crate::test_hold::TestHold;
 
@@ -70,6 +70,9 @@ pub(super) fn forbids_learning(root: &Table<'_>) -> bool {
 fn add_api_operations(case: &mut Case, api: &Table<'_>) {
     if let Some(pairs) = api.unexpanded().get::<Vec<Vec<String>>>("pairs") {
         case.set_pairs(&pairs);
+    }
+    if let Some(trial) = api.unexpanded().get::<String>("trial") {
+        case.settings.insert(FIRST_TRIAL.into(), plan::toml_text::string(&trial));
     }
     let calls = api.section("calls");
     for key in calls.keys() {

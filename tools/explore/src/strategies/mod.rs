@@ -10,6 +10,7 @@ mod pairs;
 mod races;
 mod request_calls;
 mod sequences;
+mod suspects;
 mod swarm;
 mod sweep;
 mod test_races;
@@ -27,6 +28,7 @@ use crate::space::BasePlan;
 /// Of two whose turn it is, the earlier one draws.
 static STRATEGIES: &[StrategyKind] = &[
     around::AROUND,
+    suspects::SUSPECTS,
     test_races::ONLY_TEST_RACES,
     upgrade::PLAIN_UPGRADE,
     untried::UNTRIED,
@@ -46,6 +48,10 @@ static STRATEGIES: &[StrategyKind] = &[
     mutate::MUTATE,
     test_races::TEST_RACES,
 ];
+
+/// A recording has no load beside which the others could draw faults.
+const FOR_RECORDINGS: [&str; 4] =
+    [around::AROUND.name, suspects::SUSPECTS.name, pairs::PAIRS.name, request_calls::REQUEST_CALLS.name];
 
 /// A way to draw cases. It does no I/O, and reads no clock.
 pub(crate) trait Strategy: Send {
@@ -106,6 +112,10 @@ impl StrategyId {
 
     pub(crate) fn kind(self) -> &'static StrategyKind {
         &STRATEGIES[self.0]
+    }
+
+    pub(crate) fn suits(self, plan: &BasePlan) -> bool {
+        !plan.has_recording || FOR_RECORDINGS.contains(&self.kind().name)
     }
 
     fn find(name: &str) -> Option<StrategyId> {

@@ -8,6 +8,7 @@ use crate::case::Case;
 use crate::coverage::Novelty;
 use crate::drawing::DrawContext;
 use crate::drawing::settings::{SettingsPolicy, Variation};
+use crate::space::BasePlan;
 use crate::strategies::{Strategy, StrategyKind, Weights};
 
 pub(super) const PAIRS: StrategyKind = StrategyKind {
@@ -21,6 +22,8 @@ pub(super) const PAIRS: StrategyKind = StrategyKind {
 };
 
 const PAIRS_PER_BOOT: usize = 10;
+/// A run must also replay the recording up to its pairs.
+const PAIRS_PER_REPLAY: usize = 24;
 /// Without a boot to pay for, short runs show their findings sooner.
 const PAIRS_WITHOUT_BOOT: usize = 4;
 /// The pair at index i is tried again when the search reaches index (i + OFFSET) * FACTOR - OFFSET.
@@ -41,22 +44,22 @@ impl Strategy for Pairs {
         let failed = all.iter().filter(|pair| context.coverage.failed_pairs.contains(&pair.operations));
         let failed_groups = BTreeSet::from_iter(failed.map(|pair| &pair.group));
         let mut open = Vec::from_iter(all.iter().enumerate().filter(|(_, pair)| !failed_groups.contains(&pair.group)));
+        if open.is_empty() && context.plan.has_recording {
+            open.extend(all.iter().enumerate());
+        }
         open.sort_by_key(|(index, pair)| {
             let tries = self.tries.get(&pair.operations).copied().unwrap_or(0);
-            (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1))
+            // A recording has few timings for each pair, so a second try seldom shows more.
+            let round = if context.plan.has_recording { tries } else { 0 };
+            (round, (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1)))
         });
-        let count = if context.plan.is_attached { PAIRS_WITHOUT_BOOT } else { PAIRS_PER_BOOT };
+        let count = pairs_per_run(context.plan);
         let chosen = Vec::from_iter(open.into_iter().take(count).map(|(_, pair)| pair.operations.clone()));
         if chosen.is_empty() {
             return None;
         }
-        let mut case = context.complete(Case::default(), SETTINGS, rng);
-        case.takes_shortcuts = false;
+        let mut case = without_operations(context, rng);
         case.set_pairs(&chosen);
-        case.set_load_ms(MAX_LOAD_MS);
-        if context.plan.is_traced {
-            case.settings.insert("virtual.threads".into(), "drawn".into());
-        }
         Some(case)
     }
 
@@ -67,6 +70,31 @@ impl Strategy for Pairs {
     fn has_yield(&self, _novelty: &Novelty) -> bool {
         true
     }
+}
+
+fn pairs_per_run(plan: &BasePlan) -> usize {
+    if plan.starts_anew {
+        1
+    } else if plan.has_recording {
+        PAIRS_PER_REPLAY
+    } else if plan.is_attached {
+        PAIRS_WITHOUT_BOOT
+    } else {
+        PAIRS_PER_BOOT
+    }
+}
+
+/// A case that has all but its operations.
+pub(super) fn without_operations(context: &DrawContext<'_>, rng: &mut Rng) -> Case {
+    let mut case = context.complete(Case::default(), SETTINGS, rng);
+    case.takes_shortcuts = false;
+    if !context.plan.has_recording {
+        case.set_load_ms(MAX_LOAD_MS);
+    }
+    if context.plan.is_traced {
+        case.settings.insert("virtual.threads".into(), "drawn".into());
+    }
+    case
 }
 
 #[cfg(test)]

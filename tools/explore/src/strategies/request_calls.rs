@@ -53,7 +53,8 @@ impl Strategy for RequestCalls {
         let mut turns = open.into_iter().filter_map(|(_, name)| Some((name, turn(plan, &links, name, tries(name))?)));
         let (first, turn) = turns.next()?;
         let others = turns.filter(|(_, other)| *other == turn).map(|(name, _)| name);
-        let chosen = Vec::from_iter([first].into_iter().chain(others).take(OPERATIONS_PER_BOOT).cloned());
+        let count = if plan.starts_anew { 1 } else { OPERATIONS_PER_BOOT };
+        let chosen = Vec::from_iter([first].into_iter().chain(others).take(count).cloned());
 
         let mut case = context.complete(Case::default(), SETTINGS, rng);
         case.takes_shortcuts = false;

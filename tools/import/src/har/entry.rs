@@ -15,6 +15,8 @@ pub(super) struct Entry {
     /// Its origin is empty if the URL is not HTTP.
     pub request: HttpRequest,
     pub url: String,
+    /// The body of the request, if the file has it as a whole.
+    pub raw_body: Vec<u8>,
     pub started_ms: i64,
     pub ended_ms: i64,
     /// Chromium's kind of request: `document`, `image`, `fetch`, ...
@@ -199,6 +201,7 @@ impl Entry {
             had_body: has_bytes(&sent["bodySize"]) && matches!(&*request.method, "POST" | "PUT" | "PATCH"),
             lacks_header,
             needs_authorization: false,
+            raw_body: content_bytes(&sent["postData"]),
             request,
             url,
             started_ms,
@@ -289,10 +292,14 @@ fn pairs(json: &Json) -> Pairs {
 }
 
 fn content(json: &Json) -> String {
+    String::from_utf8_lossy(&content_bytes(json)).into_owned()
+}
+
+fn content_bytes(json: &Json) -> Vec<u8> {
     let text = string(&json["text"]);
     let is_base64 = json["encoding"] == "base64" || json["_encoding"] == "base64";
     let decoded = is_base64.then(|| base64::engine::general_purpose::STANDARD.decode(text.replace(['\r', '\n'], "")));
-    decoded.and_then(Result::ok).map_or(text, |bytes| String::from_utf8_lossy(&bytes).into_owned())
+    decoded.and_then(Result::ok).unwrap_or(text.into_bytes())
 }
 
 fn body(json: &Json, content_type: &str) -> Body {

@@ -16,8 +16,9 @@ const MAX_CLOCK_DISTANCE_SECONDS: f64 = 400.0 * 86_400.0;
 /// Without a clock: the seconds of the Unix epoch from 2020 to 2040.
 const RECENT_SECONDS: std::ops::Range<f64> = 1.577e9..2.209e9;
 
-static TIME: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:?\d\d)?").expect("valid"));
+static TIME: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d(:?\d\d)?)?").expect("valid")
+});
 
 pub(super) struct ValueReader<'a> {
     pub observation: &'a Observation,
@@ -35,7 +36,7 @@ impl ValueReader<'_> {
         // Whether a repeated write counts as a new version is the application's choice.
         let is_version =
             || words(name).last().is_some_and(|word| ["version", "revision", "rev", "etag"].contains(&word.as_str()));
-        if value.is_boolean() || *value == "" || *value == 0 {
+        if self.observation.is_of_rows || value.is_boolean() || *value == "" || *value == 0 {
             value.to_string()
         } else if value.is_string() && plan::secret::is_secret_name(name) {
             "<secret>".into()
@@ -45,7 +46,7 @@ impl ValueReader<'_> {
             format!("<{}>", object.label)
         } else if is_id(name) || is_version() || looks_like_id(text) || has_word(name, &["url", "href"]) {
             "<id>".into()
-        } else if value.as_f64().is_some_and(|number| self.is_time(name, number)) {
+        } else if value.as_f64().is_some_and(|number| is_time(name, number, self.observation.clock)) {
             "<time>".into()
         } else if text.contains(':') {
             self.untagged(&TIME.replace_all(&value.to_string(), "<time>"))
@@ -70,15 +71,6 @@ impl ValueReader<'_> {
         newest_first.find(|object| object.id == text && (looks_like_id(&text) || is_named(object)))
     }
 
-    /// In seconds, or in thousandths, millionths or billionths of them.
-    fn is_time(&self, name: &str, number: f64) -> bool {
-        let is_recent = |seconds: f64| match self.observation.clock {
-            Some(clock) => (seconds - clock as f64).abs() < MAX_CLOCK_DISTANCE_SECONDS,
-            None => RECENT_SECONDS.contains(&seconds),
-        };
-        [1.0, 1e3, 1e6, 1e9].into_iter().any(|unit| is_recent(number / unit)) && !is_supply_name(name)
-    }
-
     fn has_tag(&self, text: &str) -> bool {
         !self.observation.tag.is_empty() && text.contains(&self.observation.tag)
     }
@@ -94,6 +86,26 @@ pub(crate) fn is_supply_name(name: &str) -> bool {
 }
 
 /// A UUID, a hash, or the like.
-fn looks_like_id(text: &str) -> bool {
+pub(crate) fn looks_like_id(text: &str) -> bool {
     text.len() >= 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
+}
+
+/// In seconds, or in thousandths, millionths or billionths of them.
+fn is_time(name: &str, number: f64, clock: Option<i64>) -> bool {
+    let is_recent = |seconds: f64| match clock {
+        Some(clock) => (seconds - clock as f64).abs() < MAX_CLOCK_DISTANCE_SECONDS,
+        None => RECENT_SECONDS.contains(&seconds),
+    };
+    [1.0, 1e3, 1e6, 1e9].into_iter().any(|unit| is_recent(number / unit)) && !is_supply_name(name)
+}
+
+/// The value of a column with `<time>` for each time in it.
+pub(crate) fn without_times(name: &str, value: Value, clock: Option<i64>) -> Value {
+    let number = value.as_f64().or_else(|| value.as_str()?.parse().ok());
+    match value {
+        _ if number.is_some_and(|number| is_time(name, number, clock)) => "<time>".into(),
+        Value::String(text) if text.contains(':') => TIME.replace_all(&text, "<time>").into(),
+        Value::Array(items) => items.into_iter().map(|item| without_times(name, item, clock)).collect(),
+        other => other,
+    }
 }

@@ -45,6 +45,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
             let difference = difference_of_states(facts).unwrap_or_else(|| location.into());
             Some(format!("{}, but {difference}", facts.last_exchanges()))
         }
+        _ if facts.anomaly.names_requests => Some(location.into()),
         _ if API_ANOMALIES.contains(&anomaly) => Some(format!("{}, but {location}", facts.last_exchanges())),
         _ => missed_write(facts),
     };

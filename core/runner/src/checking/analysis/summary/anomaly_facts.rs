@@ -23,6 +23,8 @@ pub(super) struct AnomalyFacts {
     pub plain_name: Option<&'static str>,
     /// For the workload `api`.
     pub wrong_field: Option<WrongField>,
+    /// For the same: whether its location is a sentence about its requests.
+    pub names_requests: bool,
     /// For the user's own model and rules.
     pub custom: ViolationFacts,
 }
@@ -86,7 +88,8 @@ fn of_api(events: &Events, index: usize) -> Option<AnomalyFacts> {
     if let Some(line) = fault_line.filter(|line| *line < lines.len()) {
         lines.remove(line);
     }
-    Some(AnomalyFacts { lines, wrong_field: wrong_field(facts), ..AnomalyFacts::default() })
+    let names_requests = facts.get("names_requests").is_some();
+    Some(AnomalyFacts { lines, wrong_field: wrong_field(facts), names_requests, ..AnomalyFacts::default() })
 }
 
 fn wrong_field(facts: Value<'_>) -> Option<WrongField> {

@@ -74,12 +74,13 @@ fn at_call(facts: &FailureFacts<'_>, fault: &FaultRecord, LabelledCall { call, l
             }
         }
         ("lost-reply" | "reset", Some(_)) => format!("{server} handled {label}, but its reply to {caller} was lost"),
+        ("delay", _) => format!("{label} from {caller} to {server} was delayed"),
         ("reset", None) => format!("the connection from {caller} to {server} was reset at {label}"),
         _ => format!("{} during the call {label} from {caller} to {server}", in_general(facts, fault)),
     };
     let is_same = |it: &&LabelledCall<'_>| it.call.from == call.from && quoted(&it.label) == label;
     let has_values = !call.values.is_empty();
-    if has_values && facts.calls.iter().filter(is_same).any(|it| it.call.sent > call.sent) {
+    if has_values && fault.kind != "delay" && facts.calls.iter().filter(is_same).any(|it| it.call.sent > call.sent) {
         phrase += &format!("; {caller} then sent it again");
     }
     phrase

@@ -1,0 +1,173 @@
+//! The API file of a recording: what its first replay has shown. The requests stay in the HAR files,
+//! so this file has no password.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use plan::{Document, Table};
+
+use super::read::FORMAT;
+use super::write::TomlWriter;
+
+const HEAD: &str = "\
+# What assize has learnt from a recording. To change what is compared, edit `ignore`, which takes
+# `table` and `table.column`, and give this file to the search with a further `--har`.
+";
+const AS_SECOND_USER: &str = " by a second user";
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct RecordingFile {
+    /// Whether rows are the state, and are undone. Otherwise each trial starts the system anew.
+    pub undo: bool,
+    /// The tables and columns that are not compared.
+    pub ignore: Vec<String>,
+    /// By their indices.
+    pub steps: BTreeMap<usize, LearntStep>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct LearntStep {
+    pub name: String,
+    pub role: StepRole,
+    /// The steps whose responses have values that it sends.
+    pub needs: Vec<usize>,
+    /// The writes that are sent beside it, the likeliest bugs first.
+    pub partners: Vec<usize>,
+    /// How long its rows may still change after the response.
+    pub lag: Duration,
+    /// The tables that a write changes, or a page reads.
+    pub tables: Vec<String>,
+    /// Whether the second user repeats it.
+    pub is_repeated: bool,
+    /// For a sign-up, the fields in which the second user has other values.
+    pub renames: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum StepRole {
+    /// A read that no other step needs.
+    #[default]
+    Page,
+    /// Later steps may need it, but it changes nothing that is compared.
+    Setup,
+    Write,
+    /// It is sent, but gets another response than the recorded one.
+    Failing,
+}
+
+const ROLES: &[(&str, StepRole)] =
+    &[("page", StepRole::Page), ("setup", StepRole::Setup), ("write", StepRole::Write), ("failing", StepRole::Failing)];
+
+/// A step, and who sends it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct StepId {
+    pub index: usize,
+    pub is_second_user: bool,
+}
+
+impl StepId {
+    pub fn first(index: usize) -> StepId {
+        StepId { index, is_second_user: false }
+    }
+
+    pub fn second(index: usize) -> StepId {
+        StepId { index, is_second_user: true }
+    }
+
+    /// Only the number counts, because the rest of a name may have been redacted.
+    pub fn from_name(name: &str) -> Option<StepId> {
+        let index = name.split(' ').next()?.parse::<usize>().ok()?.checked_sub(1)?;
+        Some(StepId { index, is_second_user: name.ends_with(AS_SECOND_USER) })
+    }
+}
+
+/// The name of a step without its number and its user.
+pub(crate) fn endpoint_of(name: &str) -> &str {
+    name.split_once(' ').map_or(name, |(_, rest)| rest.trim_end_matches(AS_SECOND_USER))
+}
+
+impl RecordingFile {
+    pub fn step(&self, index: usize) -> &LearntStep {
+        static UNLISTED: LazyLock<LearntStep> = LazyLock::new(LearntStep::default);
+        self.steps.get(&index).unwrap_or(&UNLISTED)
+    }
+
+    pub fn step_mut(&mut self, index: usize) -> &mut LearntStep {
+        self.steps.entry(index).or_default()
+    }
+
+    /// As in `api.pairs`.
+    pub fn name(&self, id: StepId) -> String {
+        format!("{}{}", self.step(id.index).name, if id.is_second_user { AS_SECOND_USER } else { "" })
+    }
+
+    pub fn writes(&self) -> impl Iterator<Item = usize> {
+        self.steps.iter().filter(|(_, step)| step.role == StepRole::Write).map(|(index, _)| *index)
+    }
+
+    pub fn parse(name: &str, text: &str) -> Result<RecordingFile, String> {
+        let document = Document::parse(name, text).map_err(|errors| errors.to_string())?;
+        let root = document.root();
+        if root.get::<u64>("format").is_some_and(|format| format > FORMAT) {
+            return Err(format!("`{name}` is from a newer release of assize"));
+        }
+        let file = RecordingFile {
+            undo: root.get("undo").unwrap_or(true),
+            ignore: root.get("ignore").unwrap_or_default(),
+            steps: root.tables("step").iter().filter_map(read_step).collect(),
+        };
+        document.finish().map_err(|errors| errors.to_string())?;
+        let mut named = file.steps.values().flat_map(|step| step.needs.iter().chain(&step.partners));
+        match named.find(|index| !file.steps.contains_key(index)) {
+            Some(index) => Err(format!("`{name}` refers to step {}, which it lacks", index + 1)),
+            None => Ok(file),
+        }
+    }
+
+    pub fn to_toml(&self) -> String {
+        let ignore = plan::toml_text::list(&self.ignore);
+        let mut out = TomlWriter(format!("{HEAD}format = {FORMAT}\nundo = {}\nignore = {ignore}\n", self.undo));
+        for step in self.steps.values() {
+            out.heading("[[step]]");
+            out.text("name", &step.name);
+            out.text("role", ROLES.iter().find(|(_, role)| *role == step.role).map_or("", |(name, _)| name));
+            for (key, indices) in [("needs", &step.needs), ("partners", &step.partners)] {
+                if !indices.is_empty() {
+                    out.0 += &format!("{key} = {:?}\n", Vec::from_iter(indices.iter().map(|index| index + 1)));
+                }
+            }
+            if !step.lag.is_zero() {
+                out.text("lag", &format!("{}ms", step.lag.as_millis()));
+            }
+            out.list("tables", &step.tables);
+            out.list("renames", &step.renames);
+            if step.is_repeated {
+                out.0 += "second_user = true\n";
+            }
+        }
+        out.0
+    }
+}
+
+fn read_step(table: &Table<'_>) -> Option<(usize, LearntStep)> {
+    let indices = |key| {
+        let numbers: Vec<usize> = table.get(key).unwrap_or_default();
+        numbers.into_iter().map(|number| number.saturating_sub(1)).collect()
+    };
+    let step = LearntStep {
+        name: table.unexpanded().need("name")?,
+        role: table.choice("role", ROLES).unwrap_or_default(),
+        needs: indices("needs"),
+        partners: indices("partners"),
+        lag: table.get("lag").unwrap_or_default(),
+        tables: table.get("tables").unwrap_or_default(),
+        is_repeated: table.get("second_user").unwrap_or(false),
+        renames: table.get("renames").unwrap_or_default(),
+    };
+    let id = StepId::from_name(&step.name);
+    if id.is_none() {
+        table.error("name", "the name of a step begins with its number", "write it like `3 POST /orders`");
+    }
+    Some((id?.index, step))
+}

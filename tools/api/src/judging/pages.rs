@@ -1,0 +1,130 @@
+//! The text that a page shows, and whether two responses say the same.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use openapi::has_word;
+use serde_json::{Value, json};
+
+use super::answers::{ApiResponse, FAILURE_WORDS, admits_failure, lacks_result};
+use super::observation::Reading;
+use crate::recording::request::{bare_path, is_variable, without_origin};
+
+/// These do not end a line. So a row of a table is one line.
+const INLINE_TAGS: [&str; 12] = ["a", "b", "code", "em", "i", "input", "label", "small", "span", "strong", "td", "th"];
+/// A word this long with digits and letters is an id.
+const MIN_ID_BYTES: usize = 6;
+
+/// The visible lines of a page, or of plain text.
+pub(crate) fn lines(html: &str) -> Vec<String> {
+    let mut pieces = html.split('<');
+    let mut text = pieces.next().unwrap_or_default().to_string();
+    let mut hidden_until = None;
+    for (tag, after) in pieces.filter_map(|piece| piece.split_once('>')) {
+        let name = tag.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
+        hidden_until.take_if(|end| *end == name);
+        if hidden_until.is_none() && matches!(name.as_str(), "script" | "style") {
+            hidden_until = Some(format!("/{name}"));
+        }
+        if hidden_until.is_none() {
+            text.push(if INLINE_TAGS.contains(&name.trim_matches('/')) { ' ' } else { '\n' });
+            text += &after.trim().replace('\n', " ");
+        }
+    }
+    let text = html_escape::decode_html_entities(&text);
+    text.lines().map(|line| Vec::from_iter(line.split_whitespace()).join(" ")).filter(|it| !it.is_empty()).collect()
+}
+
+/// A line without its numbers and ids.
+pub(crate) fn line_shape(line: &str) -> String {
+    Vec::from_iter(line.split(' ').map(|word| if is_variable(word) { "#" } else { word })).join(" ")
+}
+
+/// The lines of a page of which another page has not even the shape.
+pub(crate) fn own_lines(page: &str, other: &str) -> Vec<String> {
+    let shapes = BTreeSet::from_iter(lines(other).iter().map(|line| line_shape(line)));
+    lines(page).into_iter().filter(|line| !shapes.contains(&line_shape(line))).collect()
+}
+
+/// In HTML each shape of a line is a field, so that one line can be masked.
+pub(crate) fn reading(view: &str, response: &ApiResponse) -> Reading {
+    if !response.is_success() {
+        return Reading { view: view.into(), error: Some(response.status), found: Vec::new() };
+    }
+    let mut by_shape: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    if response.json.is_null() {
+        lines(&response.text).iter().for_each(|line| by_shape.entry(line_shape(line)).or_default().push(stable(line)));
+    }
+    // The judge reads the names of fields, so the words of a line must not be one.
+    let field = |(shape, mut lines): (String, Vec<String>)| {
+        lines.sort();
+        (format!("line {:x}", base::Fingerprint::of(&shape)), json!(lines.join(" | ")))
+    };
+    let value = if response.json.is_null() { by_shape.into_iter().map(field).collect() } else { response.json.clone() };
+    Reading { view: view.into(), error: None, found: vec![value] }
+}
+
+/// A line without times of day and random ids.
+fn stable(line: &str) -> String {
+    let is_time = |word: &str| word.trim_matches(':').contains(':');
+    let is_id = |word: &str| word.len() >= MIN_ID_BYTES && word.contains(char::is_alphabetic);
+    let words =
+        line.split(' ').map(|word| if is_variable(word) && (is_time(word) || is_id(word)) { "…" } else { word });
+    Vec::from_iter(words).join(" ")
+}
+
+/// Whether a response has the outcome of the usual one. Forms and GraphQL refuse with 200, or by a redirect.
+pub(crate) fn has_same_outcome(response: &ApiResponse, usual: &ApiResponse) -> bool {
+    let has_same_target = match (response.redirect(), usual.redirect()) {
+        (Some(one), Some(other)) => is_same_page(one, other),
+        _ => true,
+    };
+    let has_same_errors = usual.json.is_null() || has_errors(&response.json) == has_errors(&usual.json);
+    response.status == usual.status && has_same_target && has_same_errors && !lacks_result(response, &[usual])
+}
+
+fn is_same_page(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(|url| Vec::from_iter(bare_path(without_origin(url)).split('/')));
+    // The name of the second user begins with that of the first.
+    let is_renamed = |one: &str, other: &str| !other.is_empty() && one.starts_with(other);
+    let agree = |(a, b): (&&str, &&str)| a == b || is_variable(a) || is_variable(b) || is_renamed(a, b);
+    one.len() == other.len() && one.iter().zip(&other).all(agree)
+}
+
+fn has_errors(body: &Value) -> bool {
+    let is_set =
+        |value: &Value| ![json!(null), json!(false), json!(0), json!(""), json!([]), json!({})].contains(value);
+    let is_error =
+        |(name, value): (&String, &Value)| (has_word(name, FAILURE_WORDS) && is_set(value)) || has_errors(value);
+    body.as_object().is_some_and(|fields| admits_failure(body) || fields.iter().any(is_error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_is_its_visible_lines() {
+        let page = "<script>if (a<b) x('<p>')</script><h1>Tea &amp;\n cake</h1><tr><td>Pot<td><b>2</b> left</tr>";
+        assert_eq!(lines(page), ["Tea & cake", "Pot 2 left"]);
+        assert_eq!(own_lines("<p>Pot 1 left<p>Try again", page), ["Try again"]);
+    }
+
+    #[test]
+    fn refusals_with_a_good_status_have_another_outcome() {
+        let response = |text: &str| match text.strip_prefix("to ") {
+            Some(location) => ApiResponse::from_parts(302, format!("Location: {location}"), String::new()),
+            None => ApiResponse::from_parts(200, String::new(), text.into()),
+        };
+        for (usual, other, is_same) in [
+            ("to /orders/7", "to http://shop/orders/8?new", true),
+            ("to /checkout/done", "to /checkout/address", false),
+            ("to /", "to /login", false),
+            ("to /orders/7", "<p>Sold out", false),
+            (r#"{"data":{"pay":{"id":1}}}"#, r#"{"data":{"pay":{"id":2}}}"#, true),
+            (r#"{"data":{"pay":{"id":1}}}"#, r#"{"data":{"pay":null},"errors":[{}]}"#, false),
+            (r#"{"data":{"pay":{"userErrors":[]}}}"#, r#"{"data":{"pay":{"userErrors":["paid"]}}}"#, false),
+        ] {
+            assert_eq!(has_same_outcome(&response(other), &response(usual)), is_same, "{other}");
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Makes an observation from the rows that a trial has changed.
+//!
+//! A table has up to three views: its new, its changed and its deleted rows. A time is only set or
+//! unset. The generated key of a new row is left out, and a reference to it becomes `<new TABLE>`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use openapi::{is_id, words};
+use serde_json::Value;
+use stores::{Row, RowChange, Table};
+
+use super::observation::{Observation, Reading};
+use super::state::{looks_like_id, without_times};
+use crate::file::template::plain_text;
+use crate::recording::request::noun;
+
+/// The field that names a row which was there before.
+pub(crate) const KEY: &str = "(row)";
+pub(crate) const NEW: &str = "new ";
+
+/// Frameworks join the words of a name, so these count anywhere in it.
+const BOOKKEEPING_PARTS: [&str; 6] = ["session", "cache", "token", "histor", "statistic", "analytic"];
+const BOOKKEEPING_WORDS: [&str; 7] = ["job", "queue", "outbox", "log", "logging", "audit", "stat"];
+
+/// Whether a table is ignored by default.
+pub(crate) fn is_bookkeeping(table: &str) -> bool {
+    let name = table.rsplit('.').next().unwrap_or_default();
+    words(name).iter().any(|word| {
+        BOOKKEEPING_PARTS.iter().any(|it| word.contains(it)) || BOOKKEEPING_WORDS.contains(&word.trim_end_matches('s'))
+    })
+}
+
+/// The table of a view like `new orders`.
+pub(crate) fn table_of(view: &str) -> &str {
+    view.split_once(' ').map_or(view, |(_, table)| table)
+}
+
+pub(crate) struct RowReader<'a> {
+    pub tables: &'a BTreeMap<String, Table>,
+    /// Tables, and columns like `users.last_seen`.
+    pub ignore: &'a [String],
+    /// The server's clock in seconds of the Unix epoch.
+    pub clock: Option<i64>,
+}
+
+/// The generated keys of the new rows, each with its tables.
+type NewKeys<'a> = BTreeMap<String, BTreeSet<&'a str>>;
+
+impl RowReader<'_> {
+    pub fn is_compared(&self, change: &RowChange) -> bool {
+        !self.ignore.contains(&change.table)
+    }
+
+    pub fn observation(&self, changes: &[RowChange]) -> Observation {
+        let mut new_keys = NewKeys::new();
+        for change in changes.iter().filter(|change| change.before.is_none()) {
+            if let Some((_, key)) = change.after.as_ref().and_then(|row| self.generated_key(&change.table, row)) {
+                new_keys.entry(plain_text(key)).or_default().insert(&change.table);
+            }
+        }
+        let mut seen = BTreeSet::new();
+        let mut readings = Vec::new();
+        for first in changes.iter().filter(|it| self.is_compared(it) && seen.insert(&it.table)) {
+            readings.extend(self.readings(&first.table, changes, &new_keys));
+        }
+        Observation { readings, is_of_rows: true, ..Observation::default() }
+    }
+
+    fn readings(&self, table: &str, changes: &[RowChange], new_keys: &NewKeys<'_>) -> Vec<Reading> {
+        let cells = |row: &Row| self.cells(table, row, new_keys);
+        let mut new = Vec::new();
+        let mut changed = Vec::new();
+        let mut deleted = Vec::new();
+        for change in changes.iter().filter(|change| change.table == table) {
+            match (&change.before, &change.after) {
+                (None, Some(after)) => new.push(cells(after)),
+                (Some(before), None) => deleted.push(cells(before)),
+                (Some(before), Some(after)) => {
+                    let mut row = changed_cells(&cells(before), cells(after));
+                    if !row.is_empty() {
+                        row.insert(KEY.into(), self.shown_key(table, before).into());
+                        changed.push(row);
+                    }
+                }
+                (None, None) => {}
+            }
+        }
+        // Applications often delete the rows of a list, and insert them again.
+        deleted.retain(|row| new.iter().position(|it| it == row).map(|index| new.remove(index)).is_none());
+        let reading = |(kind, rows): (&str, Vec<Row>)| Reading {
+            view: format!("{kind}{table}"),
+            error: None,
+            found: rows.into_iter().map(|row| super::observation::redacted("", &row.into())).collect(),
+        };
+        let views = [(NEW, new), ("changed ", changed), ("deleted ", deleted)];
+        views.into_iter().filter(|(_, rows)| !rows.is_empty()).map(reading).collect()
+    }
+
+    /// The values that are compared. Each field of a JSON object is one.
+    fn cells(&self, table: &str, row: &Row, new_keys: &NewKeys<'_>) -> Row {
+        let generated = self.generated_key(table, row).map(|(column, _)| column);
+        let mut open = Vec::from_iter(row.clone().into_iter().filter(|(column, _)| Some(column) != generated));
+        let mut cells = Row::new();
+        while let Some((column, value)) = open.pop() {
+            match parsed(value) {
+                _ if self.ignore.contains(&format!("{table}.{column}")) || is_version(&column) => {}
+                Value::Null => {}
+                Value::Object(fields) => {
+                    let name = |name: String| if new_keys.contains_key(&name) { "<new>".into() } else { name };
+                    open.extend(fields.into_iter().map(|(field, value)| (format!("{column}.{}", name(field)), value)));
+                }
+                value => {
+                    let text = plain_text(&value);
+                    let mut owners = new_keys.get(&text).into_iter().flatten();
+                    let cell = match owners.find(|owner| looks_like_id(&text) || self.refers_to(table, &column, owner))
+                    {
+                        Some(owner) => format!("<new {owner}>").into(),
+                        None => without_times(&column, value, self.clock),
+                    };
+                    cells.insert(column, cell);
+                }
+            }
+        }
+        cells
+    }
+
+    fn generated_key<'r>(&self, table: &str, row: &'r Row) -> Option<(&'r String, &'r Value)> {
+        let table = self.tables.get(table)?;
+        let [column] = &table.key[..] else { return None };
+        let (column, value) = row.get_key_value(column)?;
+        let is_generated = value.is_number() || value.as_str().is_some_and(looks_like_id);
+        (is_generated && !table.references.contains_key(column)).then_some((column, value))
+    }
+
+    /// By a foreign key, or without one by the name of the column.
+    pub fn refers_to(&self, table: &str, column: &str, parent: &str) -> bool {
+        match self.tables.get(table).and_then(|table| table.references.get(column)) {
+            Some(declared) => declared == parent,
+            None => is_id(column) && noun(column) == noun(parent),
+        }
+    }
+
+    /// The values of its primary key.
+    pub fn key(&self, table: &str, row: &Row) -> String {
+        Vec::from_iter(self.key_cells(table, row).map(|(_, value)| plain_text(value))).join(", ")
+    }
+
+    /// `id 7`.
+    fn shown_key(&self, table: &str, row: &Row) -> String {
+        let show = |(column, value): (&String, &Value)| {
+            format!("{column} {}", plain_text(&super::observation::redacted(column, value)))
+        };
+        Vec::from_iter(self.key_cells(table, row).map(show)).join(", ")
+    }
+
+    fn key_cells<'r>(&self, table: &str, row: &'r Row) -> impl Iterator<Item = (&'r String, &'r Value)> {
+        self.tables.get(table).into_iter().flat_map(|table| &table.key).filter_map(|column| row.get_key_value(column))
+    }
+}
+
+fn changed_cells(before: &Row, mut after: Row) -> Row {
+    for column in before.keys() {
+        after.entry(column).or_insert_with(|| "<null>".into());
+    }
+    after.retain(|column, value| before.get(column) != Some(value));
+    after
+}
+
+/// Many applications keep JSON in columns of text.
+fn parsed(value: Value) -> Value {
+    let json = value.as_str().filter(|text| text.starts_with(['{', '[']));
+    json.and_then(|text| serde_json::from_str(text).ok()).unwrap_or(value)
+}
+
+/// Whether a repeated write counts as a new version is the application's choice.
+fn is_version(column: &str) -> bool {
+    matches!(column, "version" | "lock_version" | "row_version" | "etag")
+}
+
+#[cfg(test)]
+mod tests;

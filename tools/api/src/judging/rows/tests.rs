@@ -1,0 +1,67 @@
+use serde_json::json;
+
+use super::*;
+use crate::judging::state::{ApiState, FieldId};
+
+/// Each side is a list of `[table, before, after]`.
+#[track_caller]
+fn check(trial: Value, serial: Value, expected: &[&str]) {
+    let mut tables: BTreeMap<String, Table> = BTreeMap::new();
+    for name in ["orders", "lines", "goods", "sessions"] {
+        tables.entry(name.into()).or_default().key = vec!["id".into()];
+    }
+    tables.get_mut("lines").unwrap().references.insert("owner".into(), "orders".into());
+    let reader = RowReader { tables: &tables, ignore: &["sessions".into(), "goods.views".into()], clock: None };
+    let change = |json: &Value| {
+        let mut change = RowChange::default();
+        change.table += json[0].as_str().unwrap();
+        change.before = json[1].as_object().cloned();
+        change.after = json[2].as_object().cloned();
+        change
+    };
+    let state =
+        |json: Value| ApiState::from(reader.observation(&Vec::from_iter(json.as_array().unwrap().iter().map(change))));
+    let wrong = state(trial).differences(&state(serial), &BTreeSet::new());
+    assert_eq!(Vec::from_iter(wrong.iter().map(FieldId::name)), expected);
+}
+
+#[test]
+fn new_ids_and_times_do_not_count() {
+    let order = |id, at| json!([["orders", null, {"id": id, "at": at}], ["lines", null, {"id": id, "owner": id, "order_id": id}]]);
+    check(order(5, "2030-01-01T10:00:00Z"), order(6, "2030-01-01 10:00:07.5+00"), &[]);
+    check(json!([["goods", {"id": 1, "at": 1_900_000_000}, {"id": 1, "at": 1_900_000_009}]]), json!([]), &[]);
+}
+
+#[test]
+fn a_missing_or_further_row_counts_on_either_side() {
+    let one = json!([["orders", null, {"id": 5}]]);
+    check(json!([["orders", null, {"id": 5}], ["orders", null, {"id": 6}]]), one.clone(), &["new orders: (status)"]);
+    check(json!([]), one.clone(), &["new orders: (status)"]);
+    check(one, json!([]), &["new orders: (status)"]);
+}
+
+#[test]
+fn a_lost_update_counts_also_in_json_and_in_a_reference() {
+    let update = |after| json!([["goods", {"id": 1, "stock": 9, "owner_id": 1, "meta": "{}"}, after]]);
+    let serial = update(json!({"id": 1, "stock": 7, "owner_id": 2, "meta": "{\"a\": 1}"}));
+    let trial = update(json!({"id": 1, "stock": 8, "owner_id": 3, "meta": "{}"}));
+    check(trial, serial, &["changed goods: owner_id", "changed goods: stock", "changed goods: meta.a"]);
+}
+
+#[test]
+fn ignored_and_reinserted_rows_do_not_count() {
+    check(
+        json!([["sessions", null, {"id": 1}], ["goods", {"id": 1, "views": 1}, {"id": 1, "views": 2}]]),
+        json!([]),
+        &[],
+    );
+    check(json!([["lines", {"id": 1, "tag": "a"}, null], ["lines", null, {"id": 2, "tag": "a"}]]), json!([]), &[]);
+}
+
+#[test]
+fn bookkeeping_tables_are_known_by_their_names() {
+    let ignored = "web_sessions l10n_cache authtokens app_historicalcase statistics analytics_views failed_jobs \
+        mail_queue outbox admin_log logging audits site_stats";
+    assert_eq!(ignored.split(' ').find(|table| !is_bookkeeping(table)), None);
+    assert_eq!("catalog blogs logins statuses states jobs.orders".split(' ').find(|table| is_bookkeeping(table)), None);
+}

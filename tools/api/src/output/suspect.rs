@@ -1,0 +1,71 @@
+//! A wrong state after an undo, which a fresh run has yet to confirm.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::file::recording::endpoint_of;
+use crate::judging::state::FieldId;
+
+/// A trial of a recording that has left wrong rows after an undo.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ApiSuspect {
+    /// The names of its steps: two for a race, and one for a fault.
+    pub operations: Vec<String>,
+    /// The value of `api.trial` that sends it again.
+    pub trial: String,
+    /// What was wrong, like `new orders`.
+    pub views: BTreeSet<String>,
+}
+
+impl ApiSuspect {
+    /// Still without its trial.
+    pub(crate) fn new(operations: Vec<String>, wrong: &[FieldId]) -> ApiSuspect {
+        ApiSuspect { operations, trial: String::new(), views: wrong.iter().map(|it| it.view.clone()).collect() }
+    }
+
+    /// Whether another one probably shows the same bug.
+    pub fn explains(&self, other: &ApiSuspect) -> bool {
+        let [ours, theirs] =
+            [self, other].map(|it| BTreeSet::from_iter(it.operations.iter().map(|it| endpoint_of(it))));
+        if self.operations.len() != other.operations.len() {
+            false
+        } else if ours == theirs && self.is_double_click() == other.is_double_click() {
+            self.operations.len() == 1 || !self.views.is_disjoint(&other.views)
+        } else {
+            !ours.is_disjoint(&theirs) && self.views == other.views
+        }
+    }
+
+    fn is_double_click(&self) -> bool {
+        self.operations.first() == self.operations.last()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_bug_has_a_common_request_and_the_same_wrong_tables() {
+        let suspect = |text: &str| {
+            let (operations, views) = text.split_once(": ").unwrap();
+            ApiSuspect {
+                operations: operations.split(", ").map(String::from).collect(),
+                views: views.split(", ").map(String::from).collect(),
+                trial: String::new(),
+            }
+        };
+        for (one, other, is_same) in [
+            ("1 assign, 2 close: changed tasks", "1 assign, 3 pause: changed tasks", true),
+            ("1 assign, 2 close: changed tasks", "7 close, 5 assign: changed tasks, new notes", true),
+            ("1 like, 1 like: changed goods", "2 buy, 2 buy: changed goods", false),
+            ("2 buy, 2 buy: new addresses", "2 buy, 2 buy by a second user: new addresses, new orders", false),
+            ("2 buy, 2 buy: new orders", "2 buy: new orders", false),
+        ] {
+            assert_eq!(suspect(one).explains(&suspect(other)), is_same, "{other}");
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Which live token or id stands for a recorded one.
+//!
+//! Each live response is laid beside the recorded one. Where it has another value at the same place,
+//! later requests send that one. A long value is replaced wherever it stands. A short one, such as `7`,
+//! is replaced only in a field of the same name, or as the id of the same kind of object.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde_json::Value;
+
+use super::request::{MAX_NESTING, ValueContext, parts, percent_decoded};
+use crate::file::template::plain_text;
+use crate::judging::answers::ApiResponse;
+
+pub(crate) mod alignment;
+
+const MIN_TOKEN_BYTES: usize = 8;
+
+#[derive(Clone, Default)]
+pub(crate) struct LiveValues {
+    /// The values that any recorded request sends. No others are kept.
+    wanted: Arc<BTreeSet<String>>,
+    /// By the recorded value, the latest last.
+    known: BTreeMap<String, Vec<LiveValue>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct LiveValue {
+    pub text: String,
+    /// The index of the step whose response had it.
+    pub step: usize,
+    context: ValueContext,
+    origin: ValueOrigin,
+}
+
+/// How a value was found, from the least certain way.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ValueOrigin {
+    /// By the words around it.
+    Text,
+    /// In a JSON list, whose items may be aligned wrongly.
+    Listed,
+    /// By the name of a header, a cookie or a hidden field.
+    Named,
+    Json,
+    /// The user has typed it, so no response changes it.
+    Typed,
+}
+
+/// Compares the two responses to one step.
+struct ResponseComparison<'a> {
+    values: &'a mut LiveValues,
+    step: usize,
+}
+
+pub(crate) fn is_token(text: &str) -> bool {
+    text.len() >= MIN_TOKEN_BYTES && !text.starts_with("http") && !text.contains(char::is_whitespace)
+}
+
+impl LiveValues {
+    pub fn new(wanted: Arc<BTreeSet<String>>) -> LiveValues {
+        LiveValues { wanted, known: BTreeMap::new() }
+    }
+
+    pub fn get(&self, context: &ValueContext, recorded: &str) -> Option<&LiveValue> {
+        let mut all = self.known.get(recorded)?.iter().rev();
+        if is_token(recorded) {
+            return all.next();
+        }
+        if context.name.is_empty() {
+            return None;
+        }
+        let fit = |it: &LiveValue| {
+            let is_in_json = matches!(it.origin, ValueOrigin::Json | ValueOrigin::Listed);
+            let has_name = it.context.name == context.name;
+            let has_noun = it.context.noun == context.noun;
+            if it.origin == ValueOrigin::Typed || (has_name && (has_noun || it.origin == ValueOrigin::Named)) {
+                Some(0)
+            } else if it.origin != ValueOrigin::Text && has_noun && (it.context.is_id || context.is_id) {
+                Some(1)
+            } else {
+                (is_in_json && context.is_id && it.context.is_id).then_some(2)
+            }
+        };
+        all.filter(|it| fit(it).is_some()).min_by_key(|it| fit(it))
+    }
+
+    /// From now on, the user types `text` in place of a recorded value.
+    pub fn set_typed(&mut self, recorded: &str, text: &str, step: usize) {
+        let value = LiveValue { text: text.into(), step, context: ValueContext::default(), origin: ValueOrigin::Typed };
+        self.known.insert(recorded.into(), vec![value]);
+    }
+
+    pub fn learn(&mut self, step: usize, target: &str, [recorded, live]: [&ApiResponse; 2]) {
+        let mut comparison = ResponseComparison { values: self, step };
+        let context = ValueContext::of_target(target);
+        comparison.add_named(&context, [recorded, live].map(header_values));
+        if !recorded.json.is_null() {
+            return comparison.add_json(&context, [&recorded.json, &live.json], ValueOrigin::Json);
+        }
+        let pages = [recorded.text.as_str(), &live.text];
+        comparison.add_named(&context, pages.map(alignment::hidden_fields));
+        comparison.add_text(pages);
+    }
+}
+
+impl ResponseComparison<'_> {
+    fn add_named(&mut self, outer: &ValueContext, [recorded, live]: [BTreeMap<String, Vec<String>>; 2]) {
+        for (name, olds) in &recorded {
+            let Some(news) = live.get(name) else { continue };
+            let context = outer.field(name);
+            for (index, old) in olds.iter().enumerate() {
+                // The forms of a list may have another order or number. Any of them has a good token.
+                let new = if news.contains(old) { old } else { &news[index.min(news.len() - 1)] };
+                self.add(&context, [old, new], ValueOrigin::Named, MAX_NESTING);
+            }
+        }
+    }
+
+    fn add_text(&mut self, texts: [&str; 2]) {
+        let [recorded, live] = texts.map(|text| html_escape::decode_html_entities(text).replace("\\/", "/"));
+        for pair in alignment::replaced_words(&recorded, &live) {
+            self.add(&ValueContext::default(), pair, ValueOrigin::Text, MAX_NESTING);
+        }
+    }
+
+    fn add_json(&mut self, context: &ValueContext, pair: [&Value; 2], origin: ValueOrigin) {
+        match pair {
+            [Value::Object(recorded), Value::Object(live)] => {
+                for (name, old) in recorded {
+                    let live_name = self.values.get(&ValueContext::default(), name).map_or(name, |it| &it.text);
+                    if let Some(new) = live.get(live_name) {
+                        self.add_json(&context.field(name), [old, new], origin);
+                    }
+                }
+            }
+            [Value::Array(recorded), Value::Array(live)] => {
+                let translate = |context: &ValueContext, old: &str| Some(self.values.get(context, old)?.text.clone());
+                for pair in alignment::similar_items(context, [recorded, live], &translate) {
+                    self.add_json(context, pair, ValueOrigin::Listed);
+                }
+            }
+            [Value::String(old), Value::String(new)] if old.contains('<') => self.add_text([old, new]),
+            [old @ (Value::String(_) | Value::Number(_)), new @ (Value::String(_) | Value::Number(_))] => {
+                self.add(context, [&plain_text(old), &plain_text(new)], origin, MAX_NESTING);
+            }
+            _ => {}
+        }
+    }
+
+    fn add(&mut self, context: &ValueContext, [old, new]: [&str; 2], origin: ValueOrigin, depth: usize) {
+        self.store(old, LiveValue { text: new.into(), step: self.step, context: context.clone(), origin });
+        if old == new || depth == 0 {
+            return;
+        }
+        if let [Some(old), Some(new)] = [old, new].map(decoded) {
+            self.add(context, [&old, &new], origin, depth - 1);
+        } else if old.contains('%') {
+            self.add(context, [&percent_decoded(old), new], origin, 0);
+        }
+        let [olds, news] = [old, new].map(|text| parts(context, text));
+        if olds.len() == news.len() {
+            for (old, new) in olds.iter().zip(&news).filter(|(old, new)| old.text != new.text) {
+                self.add(&old.context, [&old.text, &new.text], origin, depth - 1);
+            }
+        }
+    }
+
+    fn store(&mut self, old: &str, value: LiveValue) {
+        if !self.values.wanted.contains(old) || value.text.is_empty() || !may_be_generated(old, &value) {
+            return;
+        }
+        // An equal short value is kept, so that no other object's id is taken for it.
+        if is_token(old) && old == value.text {
+            return;
+        }
+        let known = self.values.known.entry(old.into()).or_default();
+        let is_same = |it: &LiveValue| {
+            let has_context = it.context.name == value.context.name && it.context.noun == value.context.noun;
+            is_token(old) || has_context || it.origin == ValueOrigin::Typed
+        };
+        if let Some(index) = known.iter().position(is_same) {
+            let is_long_id = is_token(old) && value.context.is_id;
+            let may_change = value.origin >= ValueOrigin::Named && !is_long_id;
+            if !may_change || known[index].origin == ValueOrigin::Typed || known[index].text == value.text {
+                return;
+            }
+            known.remove(index);
+        }
+        known.push(value);
+    }
+}
+
+/// Another word in the place of a word is other content.
+fn may_be_generated(old: &str, value: &LiveValue) -> bool {
+    let is_wordy = |text: &str| text.chars().skip(1).all(|it| it.is_lowercase() || " -_./@".contains(it));
+    let has_digit = |text: &str| text.contains(|it: char| it.is_ascii_digit());
+    let is_named_so = value.origin != ValueOrigin::Text && (value.context.is_id || value.context.is_secret());
+    is_named_so || [old, &value.text].into_iter().any(|text| has_digit(text) || !is_wordy(text))
+}
+
+/// Scripts decode a cookie before they send it, and take the key out of a global id of GraphQL.
+fn decoded(text: &str) -> Option<String> {
+    if text.contains('%') {
+        return Some(percent_decoded(text));
+    }
+    String::from_utf8(BASE64.decode(text).ok()?).ok().filter(|text| text.contains(':'))
+}
+
+/// The values of the headers and of the cookies, by their names.
+fn header_values(response: &ApiResponse) -> BTreeMap<String, Vec<String>> {
+    let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (name, value) in response.head.lines().filter_map(|line| line.split_once(':')) {
+        let name = name.to_ascii_lowercase();
+        if !matches!(name.as_str(), "set-cookie" | "date" | "expires" | "content-length") {
+            all.entry(name).or_default().push(value.trim().into());
+        }
+    }
+    for (name, value) in response.cookies() {
+        all.entry(name.into()).or_default().push(value.into());
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,101 @@
+use super::*;
+use crate::file::template::FORM;
+use crate::recording::request::RecordedRequest;
+
+/// Each response is its path, then as recorded and as replayed; `HEADER: VALUE` if it begins with a capital.
+/// The request is `PATH BODY`.
+#[track_caller]
+fn check(responses: &[[&str; 3]], request: &str, expected: &str) {
+    let (target, body) = request.split_once(' ').unwrap_or((request, ""));
+    let content_type = if body.starts_with("--") { "multipart/form-data; boundary=b" } else { FORM };
+    let headers = vec![("Content-Type".into(), content_type.into())];
+    let request = RecordedRequest { method: "POST".into(), target: target.into(), headers, body: body.into() };
+    let mut values = LiveValues::new(Arc::new(request.values().into_iter().map(|(_, text)| text).collect()));
+    let response = |text: &str| match text.starts_with(char::is_uppercase) {
+        true => ApiResponse::from_parts(302, text.into(), String::new()),
+        false => ApiResponse::from_parts(200, String::new(), text.into()),
+    };
+    for [path, recorded, live] in responses {
+        values.learn(0, path, [&response(recorded), &response(live)]);
+    }
+    let sent = request.with_values(&mut |context, text| Some(values.get(context, text)?.text.clone()));
+    assert_eq!(format!("{} {}", sent.target, String::from_utf8_lossy(&sent.body)).trim_end(), expected);
+}
+
+#[test]
+fn a_hidden_token_is_replaced_in_forms_and_uploads() {
+    let page =
+        ["/", r#"<input type="hidden" name="t" value="aB1/cD2+eF3">"#, "<input value='xY7+zz/Q99' name=t type=hidden>"];
+    check(&[page], "/pay t=aB1%2FcD2%2BeF3&note=a+b", "/pay t=xY7%2Bzz%2FQ99&note=a+b");
+    let upload = |token| {
+        let head = "\r\nContent-Disposition: form-data; name=";
+        format!("/up --b{head}\"t\"\r\n\r\n{token}\r\n--b{head}\"f\"; filename=\"f\"\r\n\r\naB1/cD2+eF3\r\n--b--")
+    };
+    check(&[page], &upload("aB1/cD2+eF3"), &upload("xY7+zz/Q99"));
+}
+
+#[test]
+fn tokens_come_from_scripts_links_and_cookies() {
+    check(
+        &[["/", r#"<script>a={"n":"1f2e3d4c5b"}"#, r#"<p>hi<script>a={"n":"9a8b7c6d5e"}"#]],
+        "/x k=1f2e3d4c5b",
+        "/x k=9a8b7c6d5e",
+    );
+    check(
+        &[["/", "<a href='/d?id=4&amp;k=1f2e3d4c'>x", "<a href='/d?id=6&amp;k=9a8b7c6d'>x"]],
+        "/d?id=4&k=1f2e3d4c",
+        "/d?id=6&k=9a8b7c6d",
+    );
+    check(
+        &[["/", "Set-Cookie: x=a1b2c3d4%3D; Path=/", "Set-Cookie: x=e5f6g7h8%3D"]],
+        r#"/x {"t":"a1b2c3d4="}"#,
+        r#"/x {"t":"e5f6g7h8="}"#,
+    );
+}
+
+#[test]
+fn a_small_id_is_replaced_only_for_its_kind_of_object() {
+    let responses = [["/goods", r#"[{"id":1}]"#, r#"[{"id":1}]"#], ["/orders", r#"{"id":1}"#, r#"{"id":2}"#]];
+    check(
+        &responses,
+        r#"/orders/1.json {"good_id":1,"order":1,"quantity":1}"#,
+        r#"/orders/2.json {"good_id":1,"order":2,"quantity":1}"#,
+    );
+    check(&[["/buy", "Location: /orders/1", "Location: /orders/2"]], "/orders/1/add/1 n=1", "/orders/2/add/1 n=1");
+    check(
+        &responses,
+        r#"/graphql {"query":"mutation { pay(orderId: 1, n: 1) }"}"#,
+        r#"/graphql {"query":"mutation { pay(orderId: 2, n: 1) }"}"#,
+    );
+}
+
+#[test]
+fn lists_are_aligned_by_their_content() {
+    let lists = [
+        "/",
+        r#"[{"id":"aaaa1111","n":"x"},{"id":"bbbb2222","n":"y"}]"#,
+        r#"[{"id":"dddd4444","n":"y"},{"id":"cccc3333","n":"x"}]"#,
+    ];
+    check(&[lists], "/tasks/aaaa1111", "/tasks/cccc3333");
+    let pages = [
+        "/",
+        "<a href='/t/aaaa1111'>x</a><a href='/t/bbbb2222'>y</a>",
+        "<a href='/t/dddd4444'>y</a><a href='/t/cccc3333'>x</a>",
+    ];
+    check(&[pages], "/t/aaaa1111", "/t/cccc3333");
+}
+
+#[test]
+fn the_key_in_a_global_id_is_replaced() {
+    let [old, new] = ["Task:aaaa1111", "Task:cccc3333"].map(|id| format!(r#"{{"id":"{}"}}"#, BASE64.encode(id)));
+    check(&[["/", &old, &new]], "/tasks/aaaa1111", "/tasks/cccc3333");
+}
+
+#[test]
+fn other_content_is_no_replacement() {
+    check(
+        &[["/", r#"{"status":"finished"}"#, r#"{"status":"cancelled"}"#]],
+        "/x status=finished",
+        "/x status=finished",
+    );
+}

@@ -1,0 +1,317 @@
+//! The values in a recorded request, and how to replace them.
+//!
+//! A request has fields: in its path, query, headers and body. The value of a field may have parts, as
+//! a URL or `Bearer TOKEN` does. What is not replaced keeps its bytes.
+
+use std::ops::Range;
+
+use openapi::paths::singular;
+use openapi::{is_id, words};
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+
+use crate::file::template::{FORM, plain_text, url_escaped};
+
+/// These enclose objects of any kind.
+const ENVELOPES: [&str; 9] = ["data", "node", "nodes", "edges", "items", "results", "result", "input", "variables"];
+/// Enough for a token in a URL in a query in a header.
+pub(crate) const MAX_NESTING: usize = 5;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct RecordedRequest {
+    pub method: String,
+    /// The path with its query.
+    pub target: String,
+    pub headers: Vec<(String, String)>,
+    pub body: Vec<u8>,
+}
+
+/// Where a value stands.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ValueContext {
+    /// Its field, or the path before it. Empty for a word in a text.
+    pub name: String,
+    /// The kind of object that it names, if it is an id.
+    pub noun: String,
+    pub is_id: bool,
+}
+
+pub(crate) struct ValuePart {
+    pub context: ValueContext,
+    /// Decoded.
+    pub text: String,
+    range: Range<usize>,
+    is_in_url: bool,
+}
+
+/// Returns the replacement of a value, if it has one.
+pub(crate) type ValueEdit<'a> = &'a mut dyn FnMut(&ValueContext, &str) -> Option<String>;
+
+impl ValueContext {
+    /// That of a whole body, which belongs to this path.
+    pub fn of_target(target: &str) -> ValueContext {
+        let segment = bare_path(target).rsplit('/').find(|it| !it.is_empty() && !is_variable(it)).unwrap_or_default();
+        ValueContext { noun: noun(segment.trim_end_matches(".json")), ..ValueContext::default() }
+    }
+
+    /// That of a field in this one.
+    pub fn field(&self, name: &str) -> ValueContext {
+        let own = noun(name);
+        let inherits = own.is_empty() || ENVELOPES.contains(&name);
+        ValueContext { name: name.into(), noun: if inherits { self.noun.clone() } else { own }, is_id: is_id(name) }
+    }
+
+    pub fn is_secret(&self) -> bool {
+        !self.name.contains('/') && plan::secret::is_secret_name(&self.name)
+    }
+
+    pub fn is_password(&self) -> bool {
+        let name = self.name.to_lowercase();
+        self.is_secret() && (name.contains("pass") || name.contains("pw"))
+    }
+}
+
+/// `order` for `orders`, `order_id` and `shop_order`.
+pub(crate) fn noun(name: &str) -> String {
+    let mut words = words(name);
+    if is_id(name) {
+        words.pop();
+    }
+    words.last().map(|word| singular(word)).unwrap_or_default()
+}
+
+pub(crate) fn bare_path(target: &str) -> &str {
+    target.split(['?', '#']).next().unwrap_or_default()
+}
+
+/// The path and query of a URL.
+pub(crate) fn without_origin(url: &str) -> &str {
+    let rest = url.strip_prefix("http://").or(url.strip_prefix("https://"));
+    rest.map_or(url, |rest| &rest[rest.find(['/', '?']).unwrap_or(rest.len())..])
+}
+
+/// Whether a segment of a path looks like an id or a token.
+pub(crate) fn is_variable(segment: &str) -> bool {
+    let is_version = segment.len() == 2 && segment.starts_with('v');
+    let capitals = segment.matches(char::is_uppercase).count();
+    (segment.contains(|it: char| it.is_ascii_digit()) && !is_version) || (capitals > 1 && capitals * 4 > segment.len())
+}
+
+/// `/orders/?/pay`.
+pub(crate) fn path_shape(target: &str) -> String {
+    Vec::from_iter(bare_path(target).split('/').map(|it| if is_variable(it) { "?" } else { it })).join("/")
+}
+
+impl RecordedRequest {
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
+    }
+
+    /// `edit` gets each value, and then the parts of those that it has left.
+    pub fn with_values(&self, edit: ValueEdit<'_>) -> RecordedRequest {
+        let mut deep = |context: &ValueContext, text: &str| edit_value(context, text, edit, MAX_NESTING);
+        let mut request = self.clone();
+        request.target = edit_parts(&self.target, url_parts(&self.target), &mut deep).unwrap_or(request.target);
+        for (name, value) in request.headers.iter_mut().filter(|(name, _)| may_have_values(name)) {
+            if let Some(new) = deep(&ValueContext::default().field(name), value) {
+                *value = new;
+            }
+        }
+        request.body = self.edit_body(&mut deep).unwrap_or(request.body);
+        request
+    }
+
+    /// All values, and all their parts.
+    pub fn values(&self) -> Vec<(ValueContext, String)> {
+        collect(|edit| drop(self.with_values(edit)))
+    }
+
+    /// The whole values of its body.
+    pub fn body_fields(&self) -> Vec<(ValueContext, String)> {
+        collect(|edit| drop(self.edit_body(edit)))
+    }
+
+    fn edit_body(&self, edit: ValueEdit<'_>) -> Option<Vec<u8>> {
+        let context = ValueContext::of_target(&self.target);
+        let content_type = self.header("content-type").unwrap_or_default();
+        if let Some((_, boundary)) = content_type.split_once("boundary=") {
+            let delimiter = format!("\r\n--{}", boundary.split(';').next()?.trim_matches('"'));
+            return Some(edit_multipart(&context, &self.body, delimiter.as_bytes(), edit));
+        }
+        let text = str::from_utf8(&self.body).ok().filter(|text| !text.is_empty())?;
+        let edited = match serde_json::from_str(text) {
+            Ok(mut json) => edit_json(&context, &mut json, edit).then(|| json.to_string()),
+            Err(_) if content_type.starts_with(FORM) => edit_parts(text, query_parts(&context, text, 0), edit),
+            Err(_) => edit(&context, text),
+        };
+        edited.map(String::into_bytes)
+    }
+}
+
+fn collect(visit: impl FnOnce(ValueEdit<'_>)) -> Vec<(ValueContext, String)> {
+    let mut all = Vec::new();
+    visit(&mut |context, text| {
+        all.push((context.clone(), text.to_string()));
+        None
+    });
+    all
+}
+
+fn may_have_values(header: &str) -> bool {
+    let header = header.to_ascii_lowercase();
+    !["accept", "content-", "host", "origin", "sec-", "user-agent"].iter().any(|start| header.starts_with(start))
+}
+
+fn edit_value(context: &ValueContext, text: &str, edit: ValueEdit<'_>, depth: usize) -> Option<String> {
+    if let Some(whole) = edit(context, text) {
+        return Some(whole);
+    }
+    let depth = depth.checked_sub(1)?;
+    edit_parts(text, parts(context, text), &mut |context, text| edit_value(context, text, edit, depth))
+}
+
+fn edit_parts(text: &str, parts: Vec<ValuePart>, edit: ValueEdit<'_>) -> Option<String> {
+    let mut edited = String::new();
+    let mut end = 0;
+    for part in parts {
+        if let Some(new) = edit(&part.context, &part.text).filter(|new| *new != part.text) {
+            edited += &text[end..part.range.start];
+            edited += &if part.is_in_url { url_escaped(&new) } else { new };
+            end = part.range.end;
+        }
+    }
+    (end > 0).then(|| edited + &text[end..])
+}
+
+/// Returns whether anything has changed.
+fn edit_json(context: &ValueContext, json: &mut Value, edit: ValueEdit<'_>) -> bool {
+    let mut has_changed = false;
+    match json {
+        Value::Object(fields) => {
+            for (name, mut value) in std::mem::take(fields) {
+                has_changed |= edit_json(&context.field(&name), &mut value, edit);
+                let new_name = if is_variable(&name) { edit(&ValueContext::default(), &name) } else { None };
+                has_changed |= new_name.is_some();
+                fields.insert(new_name.unwrap_or(name), value);
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| has_changed |= edit_json(context, item, edit)),
+        Value::String(_) | Value::Number(_) => {
+            let old = plain_text(json);
+            let Some(new) = edit(context, &old).filter(|new| *new != old) else { return false };
+            *json = match new.parse() {
+                Ok(number) if json.is_number() => Value::Number(number),
+                _ => new.into(),
+            };
+            has_changed = true;
+        }
+        Value::Null | Value::Bool(_) => {}
+    }
+    has_changed
+}
+
+fn edit_multipart(context: &ValueContext, mut body: &[u8], delimiter: &[u8], edit: ValueEdit<'_>) -> Vec<u8> {
+    let mut edit_field = |part: &[u8]| {
+        let (head, value) = str::from_utf8(part).ok()?.split_once("\r\n\r\n")?;
+        if head.contains("filename=") {
+            return None;
+        }
+        let name = head.split_once(" name=")?.1.trim_start_matches('"').split(['"', '\r']).next()?;
+        Some(format!("{head}\r\n\r\n{}", edit(&context.field(name), value)?).into_bytes())
+    };
+    let mut edited = Vec::new();
+    while let Some(end) = memchr::memmem::find(body, delimiter) {
+        edited.extend(edit_field(&body[..end]).as_deref().unwrap_or(&body[..end]));
+        edited.extend(delimiter);
+        body = &body[end + delimiter.len()..];
+    }
+    edited.extend(body);
+    edited
+}
+
+/// The largest parts of a value. None if it is one word.
+pub(crate) fn parts(context: &ValueContext, text: &str) -> Vec<ValuePart> {
+    if text.contains(is_separator) {
+        return text_parts(context, text);
+    }
+    if without_origin(text).starts_with('/') || text.contains('?') {
+        return url_parts(text);
+    }
+    let words = split(text, 0, |it| !it.is_alphanumeric() && it != '-' && it != '_');
+    let part = |(range, word): (Range<usize>, &str)| {
+        // As in `7.json`.
+        let context = if context.is_id { context.clone() } else { ValueContext::default() };
+        ValuePart { context, text: word.into(), range, is_in_url: false }
+    };
+    words.filter(|(_, word)| *word != text).map(part).collect()
+}
+
+/// Whether it ends a token in HTML, a script or a GraphQL query.
+pub(crate) fn is_separator(it: char) -> bool {
+    it.is_whitespace() || matches!(it, '"' | '\'' | '\\' | '<' | '>' | '(' | ')' | '{' | '}' | '[' | ']' | ',' | ';')
+}
+
+/// In `id: 7` and `"id": 7`, the word before the colon is the name.
+fn text_parts(outer: &ValueContext, text: &str) -> Vec<ValuePart> {
+    let mut all = Vec::new();
+    let mut before = ["", ""];
+    for (range, word) in split(text, 0, is_separator) {
+        let name = if before[1] == ":" { Some(before[0]) } else { before[1].strip_suffix(':') };
+        let name = name.filter(|name| !name.starts_with('$') && !word.starts_with('$'));
+        let context = name.map(|name| outer.field(name)).unwrap_or_default();
+        all.push(ValuePart { context, text: word.into(), range, is_in_url: false });
+        before = [before[1], word];
+    }
+    all
+}
+
+fn url_parts(url: &str) -> Vec<ValuePart> {
+    /// Beyond these, the text is no URL.
+    const MAX_SEGMENTS: usize = 32;
+    let target = without_origin(url);
+    let start = url.len() - target.len();
+    let path = bare_path(target);
+    let mut all = Vec::new();
+    for (range, segment) in split(path, start, |it| it == '/').take(MAX_SEGMENTS) {
+        let before = &url[start..range.start];
+        let context = ValueContext { name: path_shape(before), is_id: true, ..ValueContext::of_target(before) };
+        all.push(ValuePart { context, text: percent_decoded(segment), range, is_in_url: true });
+    }
+    if let Some(query) = target.get(path.len() + 1..) {
+        all.extend(query_parts(&ValueContext::of_target(path), query, url.len() - query.len()));
+    }
+    all
+}
+
+fn query_parts(outer: &ValueContext, query: &str, start: usize) -> Vec<ValuePart> {
+    let part = |context, text: &str, range| ValuePart {
+        context,
+        text: percent_decoded(&text.replace('+', " ")),
+        range,
+        is_in_url: true,
+    };
+    let mut all = Vec::new();
+    for (range, pair) in split(query, start, |it| it == '&' || it == '#') {
+        let (name, value) = pair.split_once('=').unwrap_or(("", pair));
+        // A token or an id may be the name of a field.
+        if is_variable(name) {
+            all.push(part(ValueContext::default(), name, range.start..range.start + name.len()));
+        }
+        all.push(part(outer.field(&percent_decoded(name)), value, range.end - value.len()..range.end));
+    }
+    all
+}
+
+/// The pieces that are not empty, with their ranges in a text in which this one begins at `start`.
+fn split(text: &str, mut start: usize, is_end: fn(char) -> bool) -> impl Iterator<Item = (Range<usize>, &str)> {
+    text.split_inclusive(is_end).filter_map(move |with_end| {
+        let piece = with_end.trim_end_matches(is_end);
+        let range = start..start + piece.len();
+        start += with_end.len();
+        (!piece.is_empty()).then_some((range, piece))
+    })
+}
+
+pub(crate) fn percent_decoded(text: &str) -> String {
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
+}

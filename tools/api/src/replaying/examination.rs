@@ -1,0 +1,245 @@
+//! Repeats a trial with care: workers get their time, and the pages are read.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::experiment::{NewIds, StepExperiment};
+use super::schedule::{FirstTrial, TrialSchedule};
+use super::{faults, races};
+use crate::file::recording::StepId;
+use crate::judging::answers::ApiResponse;
+use crate::judging::evidence::StateEvidence;
+use crate::judging::model::{Execution, Order, SerialModel};
+use crate::judging::rows::table_of;
+use crate::judging::state::{FieldId, STATUS};
+use crate::observing::serial::SLOW_PAUSE;
+use crate::output::recorded_finding::RecordedViolation;
+use crate::output::suspect::ApiSuspect;
+use crate::sending::channel::Sent;
+
+/// One trial, and the serial runs beside it.
+struct Examination {
+    trial: Execution,
+    serial: SerialModel,
+    /// How long the trial was watched.
+    waited: Duration,
+    /// How long it went on changing, which is the time that each serial run gets.
+    wait: Duration,
+    /// The recorded pages to read, and what they have shown after the serial runs.
+    pages: Vec<StepId>,
+    serial_pages: SerialModel,
+    /// The lines that the users of the trial have seen, and those of no serial run.
+    own_messages: BTreeSet<String>,
+}
+
+/// Examines a trial that has left these wrong fields, unless it has none or its bug is known. Returns
+/// whether it did.
+pub(super) async fn examine_if_new(
+    experiment: &mut StepExperiment<'_>,
+    schedule: &TrialSchedule,
+    model: &SerialModel,
+    wrong: &[FieldId],
+) -> Sent<bool> {
+    let first_sight = ApiSuspect::new(experiment.names(), wrong);
+    if wrong.is_empty() || experiment.session.examined_bugs.iter().any(|known| known.explains(&first_sight)) {
+        return Ok(false);
+    }
+    let Some(violation) = examine(experiment, schedule, &model.masks).await? else { return Ok(true) };
+    let again = violation.evidence.wrong_fields();
+    if !again.iter().any(|field| wrong.contains(field)) {
+        return Ok(true);
+    }
+    let suspect = ApiSuspect::new(experiment.names(), &again);
+    experiment.session.examined_bugs.push(suspect.clone());
+    if experiment.replay.has_undone {
+        let trial = FirstTrial { schedule: schedule.clone(), tables: differing_tables(&violation.evidence) };
+        experiment.session.record.suspects.push(ApiSuspect { trial: trial.to_json(), ..suspect });
+    } else {
+        violation.record(experiment.session);
+    }
+    Ok(true)
+}
+
+/// Those in which the trial differs from any serial run.
+fn differing_tables(StateEvidence { trial, serial, .. }: &StateEvidence) -> BTreeSet<String> {
+    let fields = serial.states().flat_map(|state| trial.state.differences(state, &serial.masks));
+    fields.map(|field| table_of(&field.view).into()).collect()
+}
+
+/// `None` if the trial leaves a legal state.
+pub(super) async fn examine_first(
+    experiment: &mut StepExperiment<'_>,
+    trial: &FirstTrial,
+) -> Sent<Option<RecordedViolation>> {
+    let replay = &mut *experiment.replay;
+    let ignored = replay.file.ignore.len();
+    replay.file.ignore.extend(replay.stores.tables().keys().filter(|table| !trial.tables.contains(*table)).cloned());
+    let violation = examine(experiment, &trial.schedule, &BTreeSet::new()).await;
+    experiment.replay.file.ignore.truncate(ignored);
+    violation
+}
+
+async fn examine(
+    experiment: &mut StepExperiment<'_>,
+    schedule: &TrialSchedule,
+    masks: &BTreeSet<String>,
+) -> Sent<Option<RecordedViolation>> {
+    let is_fresh = !experiment.replay.has_undone;
+    let trial = experiment.send_trial(schedule, NewIds::Recorded).await?;
+    let requests = experiment.requests.clone();
+    let is_served = !trial.responses.iter().any(ApiResponse::is_inconclusive);
+    if !(if schedule.is_race() { is_served } else { trial.fault.is_some() }) {
+        return Ok(None);
+    }
+    let mut examination = Examination::begin(experiment, trial, masks, is_fresh || !schedule.is_race()).await?;
+    if is_fresh && experiment.replay.file.undo {
+        examination.pages = experiment.pages();
+    }
+    let trial_pages = Execution { state: experiment.read_pages(&examination.pages).await?, ..Execution::default() };
+    experiment.session.count_trial();
+    let orders = match schedule {
+        TrialSchedule::AtOnce(_) => examination.orders_of_race(experiment).await?,
+        TrialSchedule::WithFault { .. } => examination.orders_after_fault(experiment).await?,
+    };
+    let Some(orders) = orders else { return Ok(None) };
+    record_masks(experiment, &examination.serial);
+    let Examination { trial, serial, serial_pages, waited: wait, .. } = examination;
+    let [evidence, pages] = [(trial, serial), (trial_pages, serial_pages)].map(|(trial, mut serial)| {
+        serial.runs.retain(|run| orders.contains(&run.order));
+        StateEvidence { trial, orders: orders.clone(), serial, effect: None }
+    });
+    let names = experiment.names();
+    let violation = RecordedViolation { names, requests, earlier: earlier_steps(experiment), evidence, pages, wait };
+    Ok((!violation.evidence.wrong_fields().is_empty()).then_some(violation))
+}
+
+impl Examination {
+    /// Reads the state of a trial. With `waits_long`, a periodic job or a retry gets the time to repair it.
+    async fn begin(
+        experiment: &mut StepExperiment<'_>,
+        mut trial: Execution,
+        masks: &BTreeSet<String>,
+        waits_long: bool,
+    ) -> Sent<Examination> {
+        let mut wait = experiment.lag();
+        // Where pages are the state, reading them takes the messages away.
+        let mut own_messages = BTreeSet::new();
+        if !experiment.replay.file.undo {
+            own_messages = experiment.messages(&trial, &trial).await?;
+        }
+        trial.state = experiment.observe(wait).await?;
+        let mut masks = masks.clone();
+        let mut waited = wait;
+        let long_wait = waits_long.then(|| experiment.session.settle_after_faults());
+        for further in [experiment.session.settings.settle].into_iter().chain(long_wait) {
+            let later = experiment.observe(further).await?;
+            waited += further;
+            if later != trial.state {
+                wait = waited;
+                // A page may count its readers.
+                masks.extend(later.unstable_fields(&experiment.observe(Duration::ZERO).await?));
+            }
+            trial.state = later;
+        }
+        if experiment.replay.file.undo {
+            own_messages = experiment.messages(&trial, &trial).await?;
+        }
+        let serial = SerialModel { runs: Vec::new(), masks };
+        Ok(Examination {
+            trial,
+            serial,
+            wait,
+            waited,
+            pages: Vec::new(),
+            serial_pages: SerialModel::default(),
+            own_messages,
+        })
+    }
+
+    async fn orders_of_race(&mut self, experiment: &mut StepExperiment<'_>) -> Sent<Option<Vec<Order>>> {
+        self.add_orders(experiment, &races::whole_orders(experiment)).await?;
+        let orders = races::legal_orders(experiment, races::refusals(&self.serial, &self.trial));
+        self.add_orders(experiment, &orders).await?;
+        if self.own_messages.is_empty() || self.is_legal(&orders) {
+            return Ok(Some(orders));
+        }
+        // A message that no state explains may be a refusal.
+        let with_refusals = races::legal_orders(experiment, [true; 2]);
+        self.add_orders(experiment, &with_refusals).await?;
+        Ok((self.own_messages.is_empty() || !self.is_legal(&with_refusals)).then_some(orders))
+    }
+
+    /// `None` if the request was refused, and not sent again.
+    async fn orders_after_fault(&mut self, experiment: &mut StepExperiment<'_>) -> Sent<Option<Vec<Order>>> {
+        let orders = faults::legal_orders(&self.trial);
+        self.add_orders(experiment, &orders).await?;
+        if !self.own_messages.is_empty() {
+            self.add_orders(experiment, &[Order::new()]).await?;
+        }
+        let is_refused = faults::is_refused(&self.serial, &self.trial) || !self.own_messages.is_empty();
+        Ok((!is_refused || self.trial.retry.is_some()).then_some(orders))
+    }
+
+    async fn add_orders(&mut self, experiment: &mut StepExperiment<'_>, orders: &[Order]) -> Sent<()> {
+        for order in orders {
+            if self.serial.runs.iter().any(|run| run.order == *order) {
+                continue;
+            }
+            let first = self.run(experiment, order, Duration::ZERO, NewIds::Recorded).await?;
+            self.serial.add(first);
+            let second = self.run(experiment, order, Duration::ZERO, NewIds::Unused).await?;
+            self.serial.add(second);
+            if order.len() > 1 || !self.pages.is_empty() {
+                // What a worker does between the two is another legal state, and no noise.
+                let slow = self.run(experiment, order, self.wait.max(SLOW_PAUSE), NewIds::Recorded).await?;
+                self.serial.runs.push(slow);
+            }
+        }
+        Ok(())
+    }
+
+    async fn run(
+        &mut self,
+        experiment: &mut StepExperiment<'_>,
+        order: &Order,
+        pause: Duration,
+        ids: NewIds,
+    ) -> Sent<Execution> {
+        let mut run = experiment.send_in_turn(order, pause, ids).await?;
+        if !experiment.replay.file.undo {
+            self.remove_messages_of(experiment, &run).await?;
+        }
+        run.state = experiment.observe(self.wait).await?;
+        if ids == NewIds::Recorded && experiment.replay.file.undo {
+            self.remove_messages_of(experiment, &run).await?;
+            let state = experiment.read_pages(&self.pages).await?;
+            self.serial_pages.add(Execution { state, order: order.clone(), ..Execution::default() });
+        }
+        Ok(run)
+    }
+
+    async fn remove_messages_of(&mut self, experiment: &mut StepExperiment<'_>, run: &Execution) -> Sent<()> {
+        self.own_messages = &self.own_messages - &experiment.messages(run, &self.trial).await?;
+        Ok(())
+    }
+
+    fn is_legal(&self, orders: &[Order]) -> bool {
+        self.serial.differences(&self.trial.state, orders).is_empty()
+    }
+}
+
+fn earlier_steps(experiment: &StepExperiment<'_>) -> Vec<String> {
+    let replay = &*experiment.replay;
+    let is_shown = |index: &usize| !replay.recording.steps[*index].is_read;
+    (0..experiment.steps[0].index).filter(is_shown).map(|index| replay.recording.steps[index].name.clone()).collect()
+}
+
+pub(super) fn record_masks(experiment: &mut StepExperiment<'_>, model: &SerialModel) {
+    let has_rows = experiment.replay.file.undo;
+    let describe = |(view, field): (&str, &str)| match field {
+        _ if !has_rows => format!("a part of step {view}"),
+        STATUS => format!("the number of rows in {}", table_of(view)),
+        column => format!("{}.{column}", table_of(view)),
+    };
+    experiment.session.record.masks.extend(model.masks.iter().filter_map(|mask| mask.split_once(": ")).map(describe));
+}

@@ -1,0 +1,321 @@
+//! Sends the steps of a recording in their order, and goes back to an earlier state.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::Time;
+use stores::{Mark, RowChange, Stores};
+
+use crate::file::recording::{RecordingFile, StepId, StepRole};
+use crate::file::template::RequestTemplate;
+use crate::judging::answers::ApiResponse;
+use crate::judging::pages::has_same_outcome;
+use crate::judging::rows::RowReader;
+use crate::recording::browsers::{Browsers, LiveRequest};
+use crate::recording::second_user;
+use crate::recording::source::{RecordedStep, Recording};
+use crate::sending::channel::{OutgoingRequest, RequestChannel, Sent};
+use crate::sending::sandbox::Sandbox;
+use crate::session::ApiSession;
+
+/// Of the user's pause before a step. Some forms refuse what comes too quickly.
+const MAX_PAUSE: Duration = Duration::from_secs(3);
+/// The trials take much virtual time, and access tokens often expire after five minutes.
+const MAX_TOKEN_AGE: Duration = Duration::from_secs(120);
+
+pub(super) struct Replay {
+    pub recording: Arc<Recording>,
+    pub file: RecordingFile,
+    pub stores: Stores,
+    pub sandbox: Sandbox,
+    /// Whether rows were undone since the system has started.
+    pub has_undone: bool,
+    pub users: ReplayUsers,
+    /// The index of the next step; `None` if only a new start gives a known state.
+    position: Option<usize>,
+    start: Option<Mark>,
+    /// The server's clock, in seconds of the Unix epoch.
+    clock: Option<i64>,
+    channel: RequestChannel,
+    settle: Duration,
+}
+
+#[derive(Clone)]
+pub(super) struct ReplayUsers {
+    first: Browsers,
+    /// Set while the second user repeats the steps.
+    second: Option<Browsers>,
+    /// When each step with a password was last sent.
+    logins: BTreeMap<StepId, Time>,
+}
+
+pub(super) struct StepOutcome {
+    pub sent: LiveRequest,
+    pub response: ApiResponse,
+    pub is_as_recorded: bool,
+    pub has_new_cookies: bool,
+}
+
+impl Replay {
+    pub async fn open(session: &ApiSession, recording: Recording, file: RecordingFile) -> Sent<Replay> {
+        let sandbox = Sandbox::new(session.settings.hook.clone(), session.channel.clone());
+        let stores = Stores::open(Box::new(sandbox.clone()), &sandbox.services().await?).await?;
+        let mut replay = Replay {
+            users: ReplayUsers { first: Browsers::new(&recording), second: None, logins: BTreeMap::new() },
+            recording: Arc::new(recording),
+            file,
+            stores,
+            sandbox,
+            has_undone: false,
+            position: Some(0),
+            start: None,
+            clock: None,
+            channel: session.channel.clone(),
+            settle: session.settings.settle,
+        };
+        replay.start = replay.mark().await?;
+        Ok(replay)
+    }
+
+    /// `None` if nothing is undone.
+    pub async fn mark(&mut self) -> Sent<Option<Mark>> {
+        Ok(if self.file.undo { Some(self.stores.mark().await?) } else { None })
+    }
+
+    pub async fn changes(&mut self, since: Option<&Mark>) -> Sent<Vec<RowChange>> {
+        let Some(mark) = since else { return Ok(Vec::new()) };
+        Ok(self.stores.changes(mark).await?)
+    }
+
+    /// New rows go on getting new ids.
+    pub async fn undo_rows(&mut self, mark: &Mark) -> Sent<()> {
+        self.has_undone = true;
+        Ok(self.stores.restore(mark).await.inspect_err(|_| self.position = None)?)
+    }
+
+    pub async fn undo(&mut self, mark: &Mark) -> Sent<()> {
+        self.undo_rows(mark).await?;
+        Ok(self.stores.reset_sequences(mark).await?)
+    }
+
+    pub fn forget_position(&mut self) {
+        self.position = None;
+    }
+
+    pub fn row_reader(&self) -> RowReader<'_> {
+        RowReader { tables: self.stores.tables(), ignore: &self.file.ignore, clock: self.clock }
+    }
+
+    /// Brings the system into the state before a step. The second user repeats the steps if it is theirs.
+    pub async fn go_to(&mut self, goal: StepId) -> Sent<()> {
+        let is_on_the_way = self.position.is_some_and(|position| position <= goal.index);
+        if !is_on_the_way || goal.is_second_user != self.users.second.is_some() {
+            self.rewind(goal.is_second_user).await?;
+        }
+        while let Some(index) = self.position.filter(|position| *position < goal.index) {
+            // The second user may have taken what the first needs.
+            if !self.advance(index).await? && self.has_undone && !goal.is_second_user {
+                // The trials have used up something that no undo restores, such as a session in a file.
+                self.position = None;
+                self.rewind(false).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn rewind(&mut self, has_second_user: bool) -> Sent<()> {
+        match (self.position.take(), self.start.clone()) {
+            (Some(0), _) => {}
+            (Some(_), Some(start)) => self.undo(&start).await?,
+            _ => self.start_anew().await?,
+        }
+        let first = Browsers::new(&self.recording);
+        let mut second = first.clone();
+        for (value, sign_up) in second_user::renamed_values(&self.recording, &self.file) {
+            second.values.set_typed(&value, &second_user::renamed(&value), sign_up);
+        }
+        self.users = ReplayUsers { first, second: has_second_user.then_some(second), logins: BTreeMap::new() };
+        self.position = Some(0);
+        Ok(())
+    }
+
+    async fn start_anew(&mut self) -> Sent<()> {
+        self.sandbox.start_anew().await?;
+        if self.file.undo {
+            self.stores = Stores::open(Box::new(self.sandbox.clone()), &self.sandbox.services().await?).await?;
+        }
+        self.start = self.mark().await?;
+        self.has_undone = false;
+        Ok(())
+    }
+
+    /// Goes past the next step. Returns false if it is a write that has replayed before, and does not now.
+    pub async fn advance(&mut self, index: usize) -> Sent<bool> {
+        self.position = Some(index + 1);
+        let learnt = self.file.step(index).clone();
+        // With a second user the ids differ from the recorded ones, and any page may have them.
+        if learnt.role == StepRole::Page && self.users.second.is_none() {
+            return Ok(true);
+        }
+        self.pause_before(index).await?;
+        let mut works = self.send(StepId::first(index)).await?.is_as_recorded || learnt.role != StepRole::Write;
+        if !works {
+            self.channel.sleep(self.settle).await?;
+            self.reload_pages(StepId::first(index)).await?;
+            works = self.send(StepId::first(index)).await?.is_as_recorded;
+        }
+        if learnt.is_repeated && self.users.second.is_some() {
+            self.repeat_as_second_user(index).await?;
+        }
+        self.channel.sleep(learnt.lag).await?;
+        Ok(works)
+    }
+
+    pub async fn pause_before(&self, index: usize) -> Sent<()> {
+        let step = &self.recording.steps[index];
+        if step.is_read { Ok(()) } else { self.channel.sleep(step.pause.min(MAX_PAUSE)).await }
+    }
+
+    async fn repeat_as_second_user(&mut self, index: usize) -> Sent<()> {
+        let id = StepId::second(index);
+        if self.send(id).await?.is_as_recorded || !self.recording.steps[index].has_password {
+            return Ok(());
+        }
+        // The form may have come while the browser belonged to another account.
+        self.reload_pages(id).await?;
+        if self.send(id).await?.is_as_recorded || self.file.step(index).renames.is_empty() {
+            return Ok(());
+        }
+        // An administrator creates the account.
+        let renamed = second_user::renamed_values(&self.recording, &self.file);
+        self.reload_pages(StepId::first(index)).await?;
+        let mut sent = self.fill(StepId::first(index));
+        sent.request =
+            sent.request.with_values(&mut |_, it| renamed.contains_key(it).then(|| second_user::renamed(it)));
+        let response = self.exchange(&sent).await?;
+        if let Some(second) = &mut self.users.second {
+            second.learn(index, &self.recording.steps[index], &response);
+        }
+        Ok(())
+    }
+
+    /// Sends the reads that give a step its tokens again, and those right before it.
+    pub async fn reload_pages(&mut self, id: StepId) -> Sent<()> {
+        const MAX_PAGES: usize = 3;
+        let steps = &self.recording.clone().steps;
+        let of_user = (0..id.index).rev().filter(|index| steps[*index].user == steps[id.index].user);
+        let mut pages = Vec::from_iter(of_user.take_while(|index| steps[*index].is_read).take(MAX_PAGES));
+        pages.extend(&self.file.step(id.index).needs);
+        pages.retain(|index| self.is_plain_read(*index));
+        pages.sort_unstable();
+        pages.dedup();
+        for index in pages {
+            self.send(StepId { index, ..id }).await?;
+        }
+        Ok(())
+    }
+
+    pub fn is_plain_read(&self, index: usize) -> bool {
+        let step = &self.recording.steps[index];
+        // A logout is often a link that redirects.
+        step.is_read && step.response.is_success() && self.file.step(index).role != StepRole::Write
+    }
+
+    /// Logs in again if the token of a step is old.
+    pub async fn renew_token(&mut self, id: StepId) -> Sent<()> {
+        for index in self.file.step(id.index).needs.clone() {
+            let login = StepId { index, ..id };
+            let is_old = self.users.logins.get(&login).is_some_and(|at| *at + MAX_TOKEN_AGE < self.channel.now());
+            let is_for_token = !self.recording.steps[index].response.json.is_null();
+            if is_old && is_for_token && self.file.step(index).role == StepRole::Setup {
+                self.send_once(login).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a step, and keeps what its response hands out.
+    pub async fn send(&mut self, id: StepId) -> Sent<StepOutcome> {
+        self.renew_token(id).await?;
+        let outcome = self.send_once(id).await?;
+        let is_unauthorized = !outcome.is_as_recorded && matches!(outcome.response.status, 401 | 403);
+        if is_unauthorized && self.users.of(id).begin_authorization(&self.recording.steps[id.index]) {
+            return self.send_once(id).await;
+        }
+        Ok(outcome)
+    }
+
+    async fn send_once(&mut self, id: StepId) -> Sent<StepOutcome> {
+        let sent = self.fill(id);
+        let response = self.exchange(&sent).await?;
+        let has_new_cookies = self.store_cookies(id, &response);
+        let step = &self.recording.steps[id.index];
+        if response.status == step.response.status {
+            self.users.of(id).learn(id.index, step, &response);
+        }
+        if step.has_password {
+            self.users.logins.insert(id, self.channel.now());
+        }
+        Ok(StepOutcome { sent, is_as_recorded: has_same_outcome(&response, &step.response), response, has_new_cookies })
+    }
+
+    pub fn store_cookies(&mut self, id: StepId, response: &ApiResponse) -> bool {
+        let step = &self.recording.steps[id.index];
+        self.users.of(id).store_cookies(step.user, &step.request.target, response, self.channel.now())
+    }
+
+    pub fn fill(&mut self, id: StepId) -> LiveRequest {
+        self.users.fill(id, &self.recording.steps[id.index], self.channel.now())
+    }
+
+    /// A `GET` of any page by the user of a step.
+    pub async fn visit(&mut self, id: StepId, target: &str) -> Sent<ApiResponse> {
+        let mut sent = self.fill(id);
+        sent.request.method = "GET".into();
+        sent.request.target = target.replace(char::is_whitespace, "%20");
+        sent.request.body.clear();
+        sent.request.headers.retain(|(name, _)| !name.eq_ignore_ascii_case("content-type"));
+        self.exchange(&sent).await
+    }
+
+    pub async fn exchange(&mut self, sent: &LiveRequest) -> Sent<ApiResponse> {
+        let response = self.exchange_at_once(&[(sent, Duration::ZERO)]).await?.remove(0);
+        self.clock = response.headers("date").find_map(http_driver::cookies::unix_seconds).or(self.clock);
+        Ok(response)
+    }
+
+    /// Sends each request after its delay.
+    pub async fn exchange_at_once(&self, requests: &[(&LiveRequest, Duration)]) -> Sent<Vec<ApiResponse>> {
+        let requests = requests.iter().map(|(sent, delay)| outgoing(sent, *delay)).collect();
+        self.channel.exchange(requests, Time::ZERO).await
+    }
+}
+
+impl ReplayUsers {
+    fn of(&mut self, id: StepId) -> &mut Browsers {
+        match &mut self.second {
+            Some(second) if id.is_second_user => second,
+            _ => &mut self.first,
+        }
+    }
+
+    fn fill(&mut self, id: StepId, step: &RecordedStep, now: Time) -> LiveRequest {
+        match &mut self.second {
+            Some(second) if id.is_second_user => second.fill(step, Some(&self.first.values), now),
+            _ => self.first.fill(step, None, now),
+        }
+    }
+}
+
+/// The history gets neither the headers nor the body.
+fn outgoing(LiveRequest { name, request, .. }: &LiveRequest, delay: Duration) -> OutgoingRequest {
+    let headers = request.headers.iter().map(|(name, value)| format!("{name}: {value}")).collect();
+    OutgoingRequest {
+        name: name.clone(),
+        request: RequestTemplate { headers, ..RequestTemplate::new(&request.method, &request.target) },
+        raw_body: Some(request.body.clone()),
+        recorded: RequestTemplate::new(&request.method, &plan::secret::redact(&request.target)),
+        delay,
+    }
+}

@@ -1,0 +1,31 @@
+//! For a recording: sends the trial of a suspect as the first of a fresh run, before any undo.
+
+use base::Rng;
+
+use crate::case::Case;
+use crate::drawing::DrawContext;
+use crate::strategies::{Strategy, StrategyKind, Weights, pairs};
+
+pub(super) const SUSPECTS: StrategyKind = StrategyKind {
+    name: "suspects",
+    description: "fresh runs for suspects",
+    weights: Weights { one_node: f64::INFINITY, cluster: f64::INFINITY, application: f64::INFINITY },
+    late_factor: 1.0,
+    repeats_failpoints: false,
+    new: || Box::new(Suspects),
+};
+
+struct Suspects;
+
+impl Strategy for Suspects {
+    fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case> {
+        let suspect = context.coverage.suspects.next()?;
+        let mut case = pairs::without_operations(context, rng);
+        case.set_suspect(suspect);
+        if case.pairs().is_empty() {
+            // Further faults might be outside the failure model.
+            case.settings.insert("api.calls.faults".into(), "[]".into());
+        }
+        Some(case)
+    }
+}
