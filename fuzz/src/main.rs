@@ -89,6 +89,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("plan-import", tools::PLAN_IMPORT),
     ("openapi", tools::OPENAPI),
     ("api-file", tools::API_FILE),
+    ("recording", tools::RECORDING),
     ("suite", tools::SUITE),
     ("argument", tools::ARGUMENT),
     ("log-text", tools::LOG_TEXT),

@@ -37,6 +37,10 @@ fn api_file(text: &str) {
     }
 }
 
+/// A HAR file, whose requests get the values of other responses.
+pub const RECORDING: Target =
+    (|bytes| with_text(bytes, api_workload::replay_offline), || files("tools/import/testdata", ".har"));
+
 /// The output of `docker compose config`, from which a plan is drafted.
 pub const COMPOSE: Target = (
     |bytes| with_text(bytes, compose_system::draft_from_config),

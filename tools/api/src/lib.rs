@@ -40,6 +40,7 @@ pub use observing::restarts::RestartOutcome;
 pub use output::record::{ApiFinding, ApiRecord, CallHit};
 pub use output::suspect::ApiSuspect;
 pub use proposing::pairs::RequestPair;
+pub use recording::fuzzing::replay_offline;
 pub use recording::source::recorded_origin;
 pub use sending::driver::DRIVER;
 pub use settings::{ApiSettings, EXTENSION};

@@ -9,6 +9,7 @@
 
 pub(crate) mod browsers;
 pub(crate) mod correlation;
+pub(crate) mod fuzzing;
 pub(crate) mod mismatch;
 pub(crate) mod request;
 pub(crate) mod second_user;

@@ -46,6 +46,7 @@ mod findings;
 mod fixtures;
 mod flaky_tests;
 mod foreground;
+mod har;
 mod hosts;
 mod http_errors;
 mod http_stores;

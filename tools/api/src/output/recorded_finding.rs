@@ -106,7 +106,12 @@ impl RecordedViolation {
     }
 
     fn request_line(&self, index: usize, LiveRequest { request, .. }: &LiveRequest) -> String {
+        if index == 1 && self.names[0] == self.names[1] {
+            return "B: the same request".into();
+        }
         let mut fields = request.body_fields();
+        // What the user has typed says most.
+        fields.sort_by_key(|(context, _)| context.name.starts_with('_') || context.name == "query");
         fields.retain(|(context, value)| !context.is_secret() && !context.name.is_empty() && !value.is_empty());
         let fields =
             String::from_iter(fields.iter().map(|(context, value)| format!(" {}={}", context.name, short(value))));

@@ -34,7 +34,7 @@ impl ReplaySummary {
         let mut lines = vec![format!("{replayed} of {} recorded writes replay", self.writes)];
         if self.tested_writes < replayed {
             lines[0] +=
-                &format!(", of which {} only log in or change nothing that is compared", replayed - self.tested_writes);
+                &format!("; without logins and those that change nothing, that leaves {} to test", self.tested_writes);
         }
         lines.extend(self.first_failure.iter().cloned());
         lines.extend(listed("further writes that do not replay", self.failing.iter().skip(1)));

@@ -1,11 +1,13 @@
 //! A wrong state after an undo, which a fresh run has yet to confirm.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use crate::file::recording::endpoint_of;
 use crate::judging::state::FieldId;
+use crate::proposing::recorded_pairs::is_page;
 
 /// A trial of a recording that has left wrong rows after an undo.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -37,6 +39,12 @@ impl ApiSuspect {
         } else {
             !ours.is_disjoint(&theirs) && self.views == other.views
         }
+    }
+
+    /// Lower ones get their fresh runs first. One with more wrong tables may explain the others.
+    pub fn rank(&self) -> impl Ord + use<> {
+        let pages = self.operations.iter().filter(|name| is_page(name)).count();
+        (pages, Reverse(self.operations.len()), Reverse(self.views.len()))
     }
 
     fn is_double_click(&self) -> bool {

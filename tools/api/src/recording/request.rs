@@ -62,12 +62,14 @@ impl ValueContext {
     }
 
     pub fn is_secret(&self) -> bool {
-        !self.name.contains('/') && plan::secret::is_secret_name(&self.name)
+        self.is_password() || (!self.name.contains('/') && plan::secret::is_secret_name(&self.name))
     }
 
     pub fn is_password(&self) -> bool {
-        let name = self.name.to_lowercase();
-        self.is_secret() && (name.contains("pass") || name.contains("pw"))
+        let is_password =
+            |word: &str| ["pass", "pw", "pwd", "passphrase", "passcode"].contains(&word) || word.contains("passw");
+        !self.name.contains('/')
+            && words(&self.name).iter().any(|word| is_password(word.trim_end_matches(char::is_numeric)))
     }
 }
 
@@ -124,6 +126,12 @@ impl RecordedRequest {
     /// All values, and all their parts.
     pub fn values(&self) -> Vec<(ValueContext, String)> {
         collect(|edit| drop(self.with_values(edit)))
+    }
+
+    /// The whole values of its query.
+    pub fn query_fields(&self) -> Vec<(ValueContext, String)> {
+        let (_, query) = self.target.split_once('?').unwrap_or_default();
+        query_parts(&ValueContext::default(), query, 0).into_iter().map(|part| (part.context, part.text)).collect()
     }
 
     /// The whole values of its body.

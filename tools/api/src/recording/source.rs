@@ -9,7 +9,8 @@ use plan::secret::{REDACTED, Secrets};
 use runner::TextFile;
 
 use self::users::UserTracker;
-use super::request::{RecordedRequest, is_variable, path_shape};
+use super::correlation::alignment::password_fields;
+use super::request::{RecordedRequest, path_shape};
 use crate::judging::answers::ApiResponse;
 
 mod users;
@@ -20,7 +21,7 @@ const MAX_STEPS: usize = 20_000;
 const DROPPED_HEADERS: &str = "accept-encoding connection content-length cookie expect host keep-alive \
     proxy-authorization proxy-connection te transfer-encoding upgrade";
 /// By these fields, applications with one path tell their requests apart.
-const ACTION_FIELDS: [&str; 7] = ["controller", "action", "method", "op", "do", "mode", "_method"];
+const ACTION_FIELDS: [&str; 8] = ["route", "controller", "action", "method", "op", "do", "mode", "_method"];
 
 pub(crate) struct Recording {
     pub steps: Vec<RecordedStep>,
@@ -86,7 +87,7 @@ impl Recording {
     }
 
     /// The files are merged by time. Each has users of its own.
-    fn from_exchanges(files: Vec<Vec<RecordedExchange>>) -> Recording {
+    pub(super) fn from_exchanges(files: Vec<Vec<RecordedExchange>>) -> Recording {
         let mut timed = Vec::new();
         let mut foreign = Vec::new();
         let mut users = UserTracker::default();
@@ -117,10 +118,12 @@ impl Recording {
 fn scan_values(steps: &mut [RecordedStep]) -> BTreeSet<String> {
     let mut secrets = Secrets::default();
     let mut all = BTreeSet::new();
+    let inputs = BTreeSet::from_iter(steps.iter().flat_map(|it| password_fields(&it.response.text)).map(String::from));
     for step in steps {
         for (context, value) in step.request.values().into_iter().filter(|(_, value)| !value.is_empty()) {
-            step.has_password |= context.is_password();
-            if context.is_password() || (context.is_secret() && plan::secret::is_distinctive(&value)) {
+            let is_password = context.is_password() || inputs.contains(&context.name);
+            step.has_password |= is_password;
+            if is_password || (context.is_secret() && plan::secret::is_distinctive(&value)) {
                 secrets.add_with_items(&value, REDACTED);
             }
             all.insert(value);
@@ -182,19 +185,14 @@ fn graphql_operation(request: &RecordedRequest) -> Option<(bool, String)> {
 }
 
 fn action_words(request: &RecordedRequest) -> String {
+    let is_action = |name: &str| ACTION_FIELDS.contains(&name) || name.ends_with("_action") || name.ends_with("_route");
     let is_word =
-        |text: &str| !is_variable(text) && text.chars().all(|it| it.is_ascii_alphabetic() || "_-.".contains(it));
-    let mut values = request.values();
-    values.retain(|(context, value)| ACTION_FIELDS.contains(&context.name.as_str()) && is_word(value));
-    let referer = request.header("referer").unwrap_or_default();
-    let is_own = |name: &str, value: &str| {
-        let pair = format!("{name}={value}");
-        request.target.contains(&pair) || !referer.contains(&pair)
-    };
+        |text: &str| text.len() > 1 && text.chars().all(|it| it.is_ascii_alphabetic() || "_-./?".contains(it));
     let mut words = Vec::new();
-    for (context, value) in values {
-        if is_own(&context.name, &value) && !words.contains(&value) {
-            words.push(value);
+    for (context, value) in request.query_fields().into_iter().chain(request.body_fields()) {
+        let shape = path_shape(&value);
+        if is_action(&context.name) && (is_word(&shape) || shape.starts_with('/')) && !words.contains(&shape) {
+            words.push(shape);
         }
     }
     words.join(" ")

@@ -17,6 +17,9 @@ use crate::output::recorded_finding::RecordedViolation;
 use crate::output::suspect::ApiSuspect;
 use crate::sending::channel::Sent;
 
+/// A job that runs once a minute may repair what a race has left.
+const PERIODIC_JOB_WAIT: Duration = Duration::from_secs(60);
+
 /// One trial, and the serial runs beside it.
 struct Examination {
     trial: Execution,
@@ -91,7 +94,12 @@ async fn examine(
     if !(if schedule.is_race() { is_served } else { trial.fault.is_some() }) {
         return Ok(None);
     }
-    let mut examination = Examination::begin(experiment, trial, masks, is_fresh || !schedule.is_race()).await?;
+    let long_wait = match (is_fresh, schedule.is_race()) {
+        (false, true) => None,
+        (true, false) => Some(experiment.session.settle_after_faults()),
+        _ => Some(PERIODIC_JOB_WAIT.min(experiment.session.recovery_timeout)),
+    };
+    let mut examination = Examination::begin(experiment, trial, masks, long_wait).await?;
     if is_fresh && experiment.replay.file.undo {
         examination.pages = experiment.pages();
     }
@@ -114,12 +122,12 @@ async fn examine(
 }
 
 impl Examination {
-    /// Reads the state of a trial. With `waits_long`, a periodic job or a retry gets the time to repair it.
+    /// Reads the state of a trial. With `long_wait`, a periodic job or a retry gets the time to repair it.
     async fn begin(
         experiment: &mut StepExperiment<'_>,
         mut trial: Execution,
         masks: &BTreeSet<String>,
-        waits_long: bool,
+        long_wait: Option<Duration>,
     ) -> Sent<Examination> {
         let mut wait = experiment.lag();
         // Where pages are the state, reading them takes the messages away.
@@ -130,7 +138,7 @@ impl Examination {
         trial.state = experiment.observe(wait).await?;
         let mut masks = masks.clone();
         let mut waited = wait;
-        let long_wait = waits_long.then(|| experiment.session.settle_after_faults());
+
         for further in [experiment.session.settings.settle].into_iter().chain(long_wait) {
             let later = experiment.observe(further).await?;
             waited += further;

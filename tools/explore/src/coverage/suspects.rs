@@ -1,7 +1,5 @@
 //! The suspects of a recording, and what their fresh runs have shown.
 
-use std::cmp::Reverse;
-
 use api_workload::ApiSuspect;
 
 use crate::case::Case;
@@ -24,7 +22,7 @@ enum SuspectState {
 }
 
 impl SuspectList {
-    /// The one to confirm next. One with more wrong tables may explain the others.
+    /// The one to confirm next.
     pub(crate) fn next(&self) -> Option<&ApiSuspect> {
         let is_due = |suspect: &&ApiSuspect| {
             let tries = self.count_like(suspect, &[SuspectState::Cleared, SuspectState::Undecided]);
@@ -32,7 +30,7 @@ impl SuspectList {
                 && self.count_like(suspect, &[SuspectState::Running, SuspectState::Confirmed]) == 0
         };
         let open = self.0.iter().filter(|(_, state)| *state == SuspectState::Open).map(|(suspect, _)| suspect);
-        open.filter(is_due).min_by_key(|suspect| (Reverse(suspect.operations.len()), Reverse(suspect.views.len())))
+        open.filter(is_due).min_by_key(|suspect| suspect.rank())
     }
 
     /// Those of which no fresh run has shown anything, by their steps.

@@ -23,7 +23,7 @@ pub(super) const PAIRS: StrategyKind = StrategyKind {
 
 const PAIRS_PER_BOOT: usize = 10;
 /// A run must also replay the recording up to its pairs.
-const PAIRS_PER_REPLAY: usize = 24;
+const PAIRS_PER_REPLAY: usize = 30;
 /// Without a boot to pay for, short runs show their findings sooner.
 const PAIRS_WITHOUT_BOOT: usize = 4;
 /// The pair at index i is tried again when the search reaches index (i + OFFSET) * FACTOR - OFFSET.
@@ -53,7 +53,8 @@ impl Strategy for Pairs {
             let round = if context.plan.has_recording { tries } else { 0 };
             (round, (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1)))
         });
-        let count = pairs_per_run(context.plan);
+        // A short first run brings the first findings sooner.
+        let count = if self.tries.is_empty() { PAIRS_PER_BOOT } else { usize::MAX }.min(pairs_per_run(context.plan));
         let chosen = Vec::from_iter(open.into_iter().take(count).map(|(_, pair)| pair.operations.clone()));
         if chosen.is_empty() {
             return None;

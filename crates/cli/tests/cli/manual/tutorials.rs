@@ -41,6 +41,18 @@ fn a_limit_is_measured_and_raised() {
     follow(&Bench::exclusive(), "docs/tutorials/load.md");
 }
 
+#[test]
+#[ignore = "one at a time: cargo xtask test"]
+fn a_recording_shows_the_last_item_sold_twice() {
+    testkit::require!(virtual time);
+    testkit::require!(&["gunicorn", "/usr/lib/python3/dist-packages/flask", "pg_createcluster", "redis-server"]);
+    if !testkit::docker_available("a_recording_shows_the_last_item_sold_twice") {
+        return;
+    }
+    let _images = crate::applications::CHECKOUT_IMAGES.lock();
+    follow(&Bench::exclusive(), "docs/guides/recordings.md");
+}
+
 fn follow(bench: &Bench, page: &str) {
     let address = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port").to_string();
     let mut servers = Vec::new();

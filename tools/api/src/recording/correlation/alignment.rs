@@ -131,6 +131,12 @@ pub(crate) fn hidden_fields(html: &str) -> BTreeMap<String, Vec<String>> {
     all
 }
 
+/// The names of the inputs for passwords in a page.
+pub(crate) fn password_fields(html: &str) -> impl Iterator<Item = &str> {
+    let inputs = html.split("<input").skip(1).filter_map(|rest| rest.split('<').next());
+    inputs.filter(|tag| attribute(tag, "type") == Some("password")).filter_map(|tag| attribute(tag, "name"))
+}
+
 fn attribute<'a>(tag: &'a str, name: &str) -> Option<&'a str> {
     let mut starts = tag.match_indices(name).filter(|(index, _)| tag[..*index].ends_with(char::is_whitespace));
     let value = starts.find_map(|(index, _)| tag[index + name.len()..].strip_prefix('='))?;

@@ -1,0 +1,67 @@
+//! Tests `assize explore --har` on an application with SQLite. The guide's test has one with PostgreSQL.
+
+use std::process::Command;
+
+use crate::bench::{Bench, CommandOutput, read_json};
+
+const PLAN: &str = "
+testbed = 'loopback'
+system = { kind = 'command', nodes = 1, start = 'python3 -S tickets.py serve {ip} {port} {dir}' }";
+const PASSWORD: &str = "correct-horse-7";
+
+fn recorded() -> Bench {
+    let bench = Bench::new();
+    bench.write("plan.toml", PLAN);
+    bench.write("tickets.py", include_str!("har.py"));
+    bench
+        .assize(&["run", "plan.toml", "--record", "walk.har", "--", "python3", "tickets.py", "walk", "{addr}"])
+        .expect(0);
+    bench
+}
+
+fn explore(bench: &Bench, traits: &str, more: &[&str]) -> CommandOutput {
+    let traits = format!("--set=system.env.TRAIT={traits}");
+    let quick = ["--times=2", "--set=api.settle=1s", "--set=recovery.timeout=2s"];
+    bench.assize(&[&["explore", "plan.toml", "--har", "walk.har", &traits], &quick[..], more].concat())
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_double_click_is_found_also_without_cookies_and_is_a_regression_test() {
+    testkit::require!(virtual time);
+    let bench = recorded();
+    let mut har = read_json(&bench.path("walk.har"));
+    for entry in har["log"]["entries"].as_array_mut().unwrap() {
+        for side in ["request", "response"] {
+            entry[side]["cookies"].take();
+            entry[side]["headers"].as_array_mut().unwrap().retain(|it| !it["name"].to_string().contains("ookie"));
+        }
+    }
+    bench.write("walk.har", &har.to_string());
+    explore(&bench, "racy", &[]).expect(1).says(&[
+        "2 of 2 recorded writes replay",
+        "much slower",
+        "`POST /buy` twice at once",
+        "at once: \"2 sold\"",
+        "A then B: \"1 sold\"",
+    ]);
+    let saved = "runs/explore/latest/failures/1.toml";
+    bench.assize(&["run", saved]).expect(1);
+    bench.assize(&["run", saved, "--set=system.env.TRAIT=none"]).expect(0);
+    let with_password = Command::new("grep").args(["-rl", PASSWORD]).arg(bench.path("runs")).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&with_password.stdout), "");
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn what_cannot_be_replayed_is_refused_with_its_cause() {
+    testkit::require!(virtual time);
+    let bench = recorded();
+    let both_responses = ["recorded: 303 to /", "replayed: 200 Nobody has the password [redacted]"];
+    explore(&bench, "no-account", &[]).refuses(69, &[&both_responses[..], &["the recording began with"]].concat());
+    explore(&bench, "mails", &[]).refuses(69, &["step 3 POST /buy needs an outside host"]);
+    explore(&bench, "none", &["--real-time"]).refuses(69, &["real mail or payments"]);
+    bench.assize(&["explore", "http://127.0.0.1:1", "--har", "walk.har"]).refuses(64, &["real mail or payments"]);
+    bench.write("walk.har", "{\"log\": {\"entries\": [");
+    explore(&bench, "none", &[]).refuses(65, &["cut off"]);
+}
