@@ -53,7 +53,7 @@ pub struct ExploreOptions {
     command: Vec<String>,
     /// Replay a recording, and send its writes at once and with faults; can be repeated, also with an edited API
     /// file (`.toml`)
-    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["openapi", "spark"])]
+    #[arg(long, value_name = "FILE",  conflicts_with_all = ["openapi", "spark"])]
     har: Vec<String>,
     /// Learn and test an HTTP API: its OpenAPI file, the path at which it serves one, or an API file (`.toml`)
     #[arg(long, value_name = "FILE", conflicts_with = "spark")]

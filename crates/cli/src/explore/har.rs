@@ -1,5 +1,6 @@
 //! `assize explore --har`: makes a plan that replays a recording, from a Compose file or a plan's system.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use compose_system::ComposeSystem;
@@ -23,7 +24,9 @@ pub fn plan(target: &str, files: &[String]) -> CliResult<SearchPlan> {
     let (learnt, recordings): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| file.ends_with(".toml"));
     let origins: Result<Vec<String>, String> = recordings.iter().map(|file| explore::recorded_origin(file)).collect();
     let origins = origins.map_err(|why| Exit::BadData.error(why))?;
-    let origin = origins.first().ok_or_else(|| usage("an API file needs its recording: add `--har FILE.har`"))?;
+    if origins.is_empty() {
+        return Err(usage("an API file needs its recording: add `--har FILE.har`"));
+    }
     let mut set = Vec::from(["workload.kind", "client.kind"].map(|key| (key.to_string(), string("api"))));
     set.push(("api.har".into(), list(&recordings)));
     set.extend(learnt.iter().map(|file| ("api.file".into(), string(file))));
@@ -32,7 +35,14 @@ pub fn plan(target: &str, files: &[String]) -> CliResult<SearchPlan> {
         return Ok(SearchPlan { name, text, set });
     }
     let mut plan = SearchPlan { name: target.into(), text: openapi::for_compose(target)?, set };
-    plan.set.extend(other_endpoint(&plan, origin).map(|endpoint| ("system.endpoints".into(), list(&[endpoint]))));
+    let endpoints = BTreeSet::from_iter(origins.iter().map(|origin| other_endpoint(&plan, origin)));
+    if endpoints.len() > 1 {
+        return Err(usage(format!(
+            "the recordings go to different services ({}); search each apart",
+            origins.join(", ")
+        )));
+    }
+    plan.set.extend(endpoints.into_iter().flatten().map(|endpoint| ("system.endpoints".into(), list(&[endpoint]))));
     Ok(plan)
 }
 

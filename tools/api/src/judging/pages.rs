@@ -8,9 +8,12 @@ use serde_json::{Value, json};
 use super::answers::{ApiResponse, FAILURE_WORDS, admits_failure, lacks_result};
 use super::observation::Reading;
 use crate::recording::request::{bare_path, is_variable, without_origin};
+use crate::recording::second_user::renamed;
 
 /// These do not end a line. So a row of a table is one line.
 const INLINE_TAGS: [&str; 12] = ["a", "b", "code", "em", "i", "input", "label", "small", "span", "strong", "td", "th"];
+/// In an envelope, these take the place of the status.
+const CODE_FIELDS: [&str; 3] = ["code", "errno", "status"];
 /// A word this long with digits and letters is an id.
 const MIN_ID_BYTES: usize = 6;
 
@@ -65,6 +68,10 @@ pub(crate) fn reading(view: &str, response: &ApiResponse) -> Reading {
 
 /// A line without times of day and random ids.
 fn stable(line: &str) -> String {
+    // A footer may say how long the page took.
+    if has_word(line, &["ms", "seconds", "queries"]) {
+        return line_shape(line);
+    }
     let is_time = |word: &str| word.trim_matches(':').contains(':');
     let is_id = |word: &str| word.len() >= MIN_ID_BYTES && word.contains(char::is_alphabetic);
     let words =
@@ -78,24 +85,43 @@ pub(crate) fn has_same_outcome(response: &ApiResponse, usual: &ApiResponse) -> b
         (Some(one), Some(other)) => is_same_page(one, other),
         _ => true,
     };
-    let has_same_errors = usual.json.is_null() || has_errors(&response.json) == has_errors(&usual.json);
-    response.status == usual.status && has_same_target && has_same_errors && !lacks_result(response, &[usual])
+    let is_refusal =
+        |it: &ApiResponse| has_errors(&it.json) || (it.text.starts_with("<?xml") && it.text.contains("<fault>"));
+    let has_same_errors = usual.text.is_empty() || is_refusal(response) == is_refusal(usual);
+    let has_same_code = |name: &&str| {
+        let [code, usual] = [response, usual].map(|it| it.json[*name].as_i64());
+        code == usual || !matches!(usual, Some(0 | 1 | 200))
+    };
+    response.status == usual.status
+        && CODE_FIELDS.iter().all(has_same_code)
+        && has_same_target
+        && has_same_errors
+        && !lacks_result(response, &[usual])
 }
 
 fn is_same_page(one: &str, other: &str) -> bool {
     let [one, other] = [one, other].map(|url| Vec::from_iter(bare_path(without_origin(url)).split('/')));
-    // The name of the second user begins with that of the first.
-    let is_renamed = |one: &str, other: &str| !other.is_empty() && one.starts_with(other);
-    let agree = |(a, b): (&&str, &&str)| a == b || is_variable(a) || is_variable(b) || is_renamed(a, b);
+    // A random id may lack digits, but keeps its length.
+    let is_other_id =
+        |a: &str, b: &str| is_variable(a) && (is_variable(b) || (a.len() == b.len() && a.len() >= MIN_ID_BYTES));
+    let is_numbered = |a: &str, b: &str| !b.is_empty() && a.starts_with(b) && is_variable(a);
+    let agree = |(a, b): (&&str, &&str)| {
+        a == b || is_other_id(a, b) || is_other_id(b, a) || is_numbered(a, b) || *a == renamed(b)
+    };
     one.len() == other.len() && one.iter().zip(&other).all(agree)
 }
 
-fn has_errors(body: &Value) -> bool {
+pub(crate) fn has_errors(body: &Value) -> bool {
     let is_set =
         |value: &Value| ![json!(null), json!(false), json!(0), json!(""), json!([]), json!({})].contains(value);
     let is_error =
         |(name, value): (&String, &Value)| (has_word(name, FAILURE_WORDS) && is_set(value)) || has_errors(value);
-    body.as_object().is_some_and(|fields| admits_failure(body) || fields.iter().any(is_error))
+    match body {
+        Value::Object(fields) => admits_failure(body) || fields.iter().any(is_error),
+        // A batch of GraphQL or JSON-RPC.
+        Value::Array(items) => items.iter().any(|item| is_set(&item["errors"]) || is_set(&item["error"])),
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -110,6 +136,12 @@ mod tests {
     }
 
     #[test]
+    fn times_and_ids_in_a_line_do_not_count() {
+        assert_eq!(stable("Order a1b2c3d4 at 10:15, 2 items"), "Order … at … 2 items");
+        assert_eq!(["In 15 ms", "0.2 seconds", "12 queries"].map(stable), ["In # ms", "# seconds", "# queries"]);
+    }
+
+    #[test]
     fn refusals_with_a_good_status_have_another_outcome() {
         let response = |text: &str| match text.strip_prefix("to ") {
             Some(location) => ApiResponse::from_parts(302, format!("Location: {location}"), String::new()),
@@ -119,6 +151,13 @@ mod tests {
             ("to /orders/7", "to http://shop/orders/8?new", true),
             ("to /checkout/done", "to /checkout/address", false),
             ("to /", "to /login", false),
+            ("<?xml?><params>", "<?xml?><fault>", false),
+            ("to /orders/7", "to /orders/new", false),
+            ("to /pay", "to /pay-failed", false),
+            ("to /p/tea", "to /p/tea-2", true),
+            ("to /u/ann", "to /u/annb", true),
+            (r#"{"code":200,"msg":"ok"}"#, r#"{"code":500,"msg":"busy"}"#, false),
+            (r#"[{"data":1}]"#, r#"[{"errors":[1]}]"#, false),
             ("to /orders/7", "<p>Sold out", false),
             (r#"{"data":{"pay":{"id":1}}}"#, r#"{"data":{"pay":{"id":2}}}"#, true),
             (r#"{"data":{"pay":{"id":1}}}"#, r#"{"data":{"pay":null},"errors":[{}]}"#, false),

@@ -3,36 +3,53 @@
 //! A table has up to three views: its new, its changed and its deleted rows. A time is only set or
 //! unset. The generated key of a new row is left out, and a reference to it becomes `<new TABLE>`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use openapi::{is_id, words};
 use serde_json::Value;
 use stores::{Row, RowChange, Table};
 
 use super::observation::{Observation, Reading};
-use super::state::{looks_like_id, without_times};
+use super::state::{FieldId, looks_like_id, without_times};
 use crate::file::template::plain_text;
 use crate::recording::request::noun;
 
 /// The field that names a row which was there before.
 pub(crate) const KEY: &str = "(row)";
 pub(crate) const NEW: &str = "new ";
+const CHANGED: &str = "changed ";
 
 /// Frameworks join the words of a name, so these count anywhere in it.
-const BOOKKEEPING_PARTS: [&str; 6] = ["session", "cache", "token", "histor", "statistic", "analytic"];
-const BOOKKEEPING_WORDS: [&str; 7] = ["job", "queue", "outbox", "log", "logging", "audit", "stat"];
+const BOOKKEEPING_PARTS: [&str; 9] =
+    ["activit", "cookie", "queue", "session", "cache", "token", "histor", "statistic", "analytic"];
+const BOOKKEEPING_WORDS: [&str; 5] = ["job", "outbox", "logging", "audit", "stat"];
+/// These end like the name of a log.
+const NO_LOGS: [&str; 4] = ["backlog", "blog", "catalog", "dialog"];
 
 /// Whether a table is ignored by default.
 pub(crate) fn is_bookkeeping(table: &str) -> bool {
     let name = table.rsplit('.').next().unwrap_or_default();
     words(name).iter().any(|word| {
-        BOOKKEEPING_PARTS.iter().any(|it| word.contains(it)) || BOOKKEEPING_WORDS.contains(&word.trim_end_matches('s'))
+        let singular = word.trim_end_matches('s');
+        let is_log = singular.ends_with("log") && !NO_LOGS.iter().any(|it| singular.ends_with(it));
+        is_log || BOOKKEEPING_PARTS.iter().any(|it| word.contains(it)) || BOOKKEEPING_WORDS.contains(&singular)
     })
 }
 
 /// The table of a view like `new orders`.
 pub(crate) fn table_of(view: &str) -> &str {
     view.split_once(' ').map_or(view, |(_, table)| table)
+}
+
+/// A row in which only masked columns have changed is no changed row.
+pub(super) fn without_masked_updates(observation: &Observation, masks: &BTreeSet<String>) -> Observation {
+    let mut observation = observation.clone();
+    for Reading { view, found, .. } in observation.readings.iter_mut().filter(|it| it.view.starts_with(CHANGED)) {
+        let is_compared = |column: &String| column != KEY && !masks.contains(&FieldId::new(view, column).name());
+        found.retain(|row| row.as_object().is_some_and(|cells| cells.keys().any(is_compared)));
+    }
+    observation.readings.retain(|reading| !reading.found.is_empty());
+    observation
 }
 
 pub(crate) struct RowReader<'a> {
@@ -66,6 +83,18 @@ impl RowReader<'_> {
         Observation { readings, is_of_rows: true, ..Observation::default() }
     }
 
+    /// Like `posts.views`.
+    pub fn updated_columns(&self, changes: &[RowChange]) -> BTreeSet<String> {
+        let mut all = BTreeSet::new();
+        for change in changes.iter().filter(|change| self.is_compared(change)) {
+            if let (Some(before), Some(after)) = (&change.before, &change.after) {
+                let [before, after] = [before, after].map(|row| self.cells(&change.table, row, &NewKeys::new()));
+                all.extend(changed_cells(&before, after).keys().map(|column| format!("{}.{column}", change.table)));
+            }
+        }
+        all
+    }
+
     fn readings(&self, table: &str, changes: &[RowChange], new_keys: &NewKeys<'_>) -> Vec<Reading> {
         let cells = |row: &Row| self.cells(table, row, new_keys);
         let mut new = Vec::new();
@@ -86,13 +115,13 @@ impl RowReader<'_> {
             }
         }
         // Applications often delete the rows of a list, and insert them again.
-        deleted.retain(|row| new.iter().position(|it| it == row).map(|index| new.remove(index)).is_none());
+        let (new, deleted) = (without(&new, &deleted), without(&deleted, &new));
         let reading = |(kind, rows): (&str, Vec<Row>)| Reading {
             view: format!("{kind}{table}"),
             error: None,
             found: rows.into_iter().map(|row| super::observation::redacted("", &row.into())).collect(),
         };
-        let views = [(NEW, new), ("changed ", changed), ("deleted ", deleted)];
+        let views = [(NEW, new), (CHANGED, changed), ("deleted ", deleted)];
         views.into_iter().filter(|(_, rows)| !rows.is_empty()).map(reading).collect()
     }
 
@@ -105,6 +134,8 @@ impl RowReader<'_> {
             match parsed(value) {
                 _ if self.ignore.contains(&format!("{table}.{column}")) || is_version(&column) => {}
                 Value::Null => {}
+                // A form turns null into an empty text.
+                Value::String(text) if text.is_empty() => {}
                 Value::Object(fields) => {
                     let name = |name: String| if new_keys.contains_key(&name) { "<new>".into() } else { name };
                     open.extend(fields.into_iter().map(|(field, value)| (format!("{column}.{}", name(field)), value)));
@@ -158,9 +189,23 @@ impl RowReader<'_> {
     }
 }
 
+/// The difference of two multisets.
+fn without(rows: &[Row], others: &[Row]) -> Vec<Row> {
+    let mut counts: HashMap<&Row, usize> = HashMap::new();
+    others.iter().for_each(|row| *counts.entry(row).or_default() += 1);
+    let mut rest = Vec::new();
+    for row in rows {
+        match counts.get_mut(row) {
+            Some(count @ 1..) => *count -= 1,
+            _ => rest.push(row.clone()),
+        }
+    }
+    rest
+}
+
 fn changed_cells(before: &Row, mut after: Row) -> Row {
     for column in before.keys() {
-        after.entry(column).or_insert_with(|| "<null>".into());
+        after.entry(column).or_insert_with(|| "<empty>".into());
     }
     after.retain(|column, value| before.get(column) != Some(value));
     after

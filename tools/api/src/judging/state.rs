@@ -15,6 +15,7 @@ use serde_json::Value;
 use self::values::ValueReader;
 use super::answers::FAILURE_WORDS;
 use super::observation::{Observation, Reading};
+use super::rows::without_masked_updates;
 
 mod values;
 
@@ -137,7 +138,8 @@ impl ApiState {
     /// The fields that differ: by view, the outermost first, and last the combinations in rows.
     pub fn differences(&self, other: &ApiState, masks: &BTreeSet<String>) -> Vec<FieldId> {
         if self.observation.is_of_rows {
-            return self.table_differences(other, masks);
+            let [ours, theirs] = [self, other].map(|it| ApiState::from(without_masked_updates(&it.observation, masks)));
+            return ours.table_differences(&theirs, masks);
         }
         // An id that one of them cannot name may be that of the other's new object.
         let knows_all = !self.observation.may_have_more_objects && !other.observation.may_have_more_objects;

@@ -89,7 +89,7 @@ pub(crate) fn choose_faults(session: &mut ApiSession, mut calls: Vec<RequestCall
 }
 
 /// A lock or a circuit breaker may refuse a request for a while.
-pub(crate) fn retry_waits(session: &ApiSession) -> [Duration; 3] {
+fn retry_waits(session: &ApiSession) -> [Duration; 3] {
     let settle = session.settle_after_faults();
     [Duration::ZERO, settle / 10, settle * 9 / 10]
 }

@@ -15,7 +15,7 @@ use crate::file::template::plain_text;
 use crate::judging::evidence::{Evidence, StateEvidence};
 use crate::judging::model::Execution;
 use crate::judging::rows::{KEY, table_of};
-use crate::judging::state::{FieldId, STATUS};
+use crate::judging::state::{FieldId, STATUS, looks_like_id};
 use crate::recording::browsers::LiveRequest;
 use crate::session::ApiSession;
 
@@ -39,7 +39,11 @@ pub(crate) struct RecordedViolation {
 }
 
 impl RecordedViolation {
-    pub fn record(self, session: &mut ApiSession) {
+    pub fn record(mut self, session: &mut ApiSession) {
+        // The verdict does not need the bodies, and they may have tokens.
+        for run in self.evidence.serial.runs.iter_mut().chain([&mut self.evidence.trial]) {
+            run.responses.iter_mut().chain(&mut run.retry).for_each(|response| response.json = Value::Null);
+        }
         let page_lines = self.page_lines();
         let is_visible = !page_lines.is_empty();
         let mut lines =
@@ -110,6 +114,7 @@ impl RecordedViolation {
             return "B: the same request".into();
         }
         let mut fields = request.body_fields();
+        fields.retain(|(context, value)| context.is_id || !looks_like_id(value));
         // What the user has typed says most.
         fields.sort_by_key(|(context, _)| context.name.starts_with('_') || context.name == "query");
         fields.retain(|(context, value)| !context.is_secret() && !context.name.is_empty() && !value.is_empty());
@@ -220,13 +225,10 @@ fn rows_text(name: &str, rows: &[Value], wrong_columns: &BTreeSet<&str>) -> Vec<
 fn row_text(row: &Value, wrong_columns: &BTreeSet<&str>) -> String {
     let mut cells = Vec::from_iter(row.as_object().into_iter().flatten().filter(|(column, _)| *column != KEY));
     cells.sort_by_key(|(column, value)| {
-        let says_little =
-            matches!(value.as_str(), Some("" | "<time>" | "<secret>")) || value.is_boolean() || **value == 0;
+        let says_little = matches!(value.as_str(), Some("<time>" | "<secret>")) || value.is_boolean() || **value == 0;
         (!wrong_columns.iter().any(|it| it.contains(*column)), says_little, !openapi::is_id(column))
     });
-    let show = |(column, value): &(&String, &Value)| {
-        format!("{column} = {}", if *value == "" { "\"\"".into() } else { short(&plain_text(value)) })
-    };
+    let show = |(column, value): &(&String, &Value)| format!("{column} = {}", short(&plain_text(value)));
     let key = row[KEY].as_str().map(|key| format!("({}) ", short(key))).unwrap_or_default();
     let more = if cells.len() > MAX_COLUMNS { ", …" } else { "" };
     format!("{key}{}{more}", Vec::from_iter(cells.iter().take(MAX_COLUMNS).map(show)).join(", "))

@@ -37,14 +37,23 @@ impl ApiSuspect {
         } else if ours == theirs && self.is_double_click() == other.is_double_click() {
             self.operations.len() == 1 || !self.views.is_disjoint(&other.views)
         } else {
-            !ours.is_disjoint(&theirs) && self.views == other.views
+            // What one page writes on demand, others mostly do too.
+            let have_pages = self.pages() > 0 && other.pages() > 0;
+            let path = |endpoint: &str| endpoint.split(' ').nth(1).map(String::from);
+            // One handler often serves the forms of an object, while `/graphql` serves everything.
+            let is_alike = |one: &str, other: &str| one == other || (one.contains("/?") && path(one) == path(other));
+            let have_common_request = ours.iter().any(|one| theirs.iter().any(|other| is_alike(one, other)));
+            (have_pages || have_common_request) && self.views == other.views
         }
     }
 
     /// Lower ones get their fresh runs first. One with more wrong tables may explain the others.
     pub fn rank(&self) -> impl Ord + use<> {
-        let pages = self.operations.iter().filter(|name| is_page(name)).count();
-        (pages, Reverse(self.operations.len()), Reverse(self.views.len()))
+        (self.pages(), Reverse(self.operations.len()), Reverse(self.views.len()))
+    }
+
+    fn pages(&self) -> usize {
+        self.operations.iter().filter(|name| is_page(name)).count()
     }
 
     fn is_double_click(&self) -> bool {
@@ -69,6 +78,8 @@ mod tests {
         for (one, other, is_same) in [
             ("1 assign, 2 close: changed tasks", "1 assign, 3 pause: changed tasks", true),
             ("1 assign, 2 close: changed tasks", "7 close, 5 assign: changed tasks, new notes", true),
+            ("1 GET /a, 1 GET /a: new baskets", "2 GET /b, 2 GET /b: new baskets", true),
+            ("1 POST /t/? a, 1 POST /t/? a: new notes", "2 POST /t/? b, 2 POST /t/? b: new notes", true),
             ("1 like, 1 like: changed goods", "2 buy, 2 buy: changed goods", false),
             ("2 buy, 2 buy: new addresses", "2 buy, 2 buy by a second user: new addresses, new orders", false),
             ("2 buy, 2 buy: new orders", "2 buy: new orders", false),

@@ -112,7 +112,9 @@ pub(crate) fn ranked(file: &RecordingFile) -> Vec<RequestPair> {
 pub(crate) fn ranked_writes(file: &RecordingFile) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let is_first = |index: &usize| !is_page(&file.step(*index).name) && seen.insert(handler(file, *index));
-    let (first, others): (Vec<_>, Vec<_>) = file.writes().partition(is_first);
+    // A page promises no write, unless it is a link with a token.
+    let is_action = |index: &usize| !is_page(&file.step(*index).name) || !file.step(*index).needs.is_empty();
+    let (first, others): (Vec<_>, Vec<_>) = file.writes().filter(is_action).partition(is_first);
     first.into_iter().chain(others).map(|index| file.step(index).name.clone()).collect()
 }
 

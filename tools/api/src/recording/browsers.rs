@@ -80,6 +80,7 @@ impl Browsers {
             request.headers.push(("Authorization".into(), format!("Bearer {token}")));
             sources.insert(*source);
         }
+        request.header("authorization").into_iter().for_each(plan::secret::register_token);
         LiveRequest { name: step.name.clone(), request, sources }
     }
 
@@ -94,7 +95,12 @@ impl Browsers {
 
     /// Takes the tokens and ids from the response to the step with this index.
     pub fn learn(&mut self, index: usize, step: &RecordedStep, response: &ApiResponse) {
-        self.values.learn(index, &step.request.target, [&step.response, response]);
+        // The response to a sign-up or a login is about an account, whatever its path is.
+        self.values.learn(
+            index,
+            if step.has_password { "/users" } else { &step.request.target },
+            [&step.response, response],
+        );
         let user = self.users.entry(step.user).or_default();
         if step.response.text.is_empty() {
             let fields =

@@ -7,17 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
 use super::request::{MAX_NESTING, ValueContext, parts, percent_decoded};
+use super::second_user::names_account;
 use crate::file::template::plain_text;
 use crate::judging::answers::ApiResponse;
 
 pub(crate) mod alignment;
 
 const MIN_TOKEN_BYTES: usize = 8;
+const PERSON_NOUNS: [&str; 6] = ["assignee", "author", "customer", "member", "owner", "user"];
 
 #[derive(Clone, Default)]
 pub(crate) struct LiveValues {
@@ -67,6 +67,12 @@ impl LiveValues {
 
     pub fn get(&self, context: &ValueContext, recorded: &str) -> Option<&LiveValue> {
         let mut all = self.known.get(recorded)?.iter().rev();
+        if let Some(typed) = all.clone().find(|it| it.origin == ValueOrigin::Typed) {
+            // The account `user` is not meant by `/user/login`, nor by `role=user`.
+            let is_meant =
+                recorded.contains('@') || (context.is_id && context.name != "/") || names_account(&context.name);
+            return is_meant.then_some(typed);
+        }
         if is_token(recorded) {
             return all.next();
         }
@@ -77,12 +83,14 @@ impl LiveValues {
             let is_in_json = matches!(it.origin, ValueOrigin::Json | ValueOrigin::Listed);
             let has_name = it.context.name == context.name;
             let has_noun = it.context.noun == context.noun;
-            if it.origin == ValueOrigin::Typed || (has_name && (has_noun || it.origin == ValueOrigin::Named)) {
+            if has_name && (has_noun || it.origin == ValueOrigin::Named) {
                 Some(0)
             } else if it.origin != ValueOrigin::Text && has_noun && (it.context.is_id || context.is_id) {
                 Some(1)
             } else {
-                (is_in_json && context.is_id && it.context.is_id).then_some(2)
+                // The id of an account is seldom meant where another noun stands.
+                let is_other_kind = names_account(&it.context.noun) && !PERSON_NOUNS.contains(&context.noun.as_str());
+                (is_in_json && context.is_id && it.context.is_id && !is_other_kind).then_some(2)
             }
         };
         all.filter(|it| fit(it).is_some()).min_by_key(|it| fit(it))
@@ -156,10 +164,9 @@ impl ResponseComparison<'_> {
         if old == new || depth == 0 {
             return;
         }
-        if let [Some(old), Some(new)] = [old, new].map(decoded) {
-            self.add(context, [&old, &new], origin, depth - 1);
-        } else if old.contains('%') {
-            self.add(context, [&percent_decoded(old), new], origin, 0);
+        // Scripts decode a cookie before they send it.
+        if old.contains('%') {
+            self.add(context, [&percent_decoded(old), &percent_decoded(new)], origin, 0);
         }
         let [olds, news] = [old, new].map(|text| parts(context, text));
         if olds.len() == news.len() {
@@ -184,7 +191,8 @@ impl ResponseComparison<'_> {
         };
         if let Some(index) = known.iter().position(is_same) {
             let is_long_id = is_token(old) && value.context.is_id;
-            let may_change = value.origin >= ValueOrigin::Named && !is_long_id;
+            let is_reloaded = value.origin == ValueOrigin::Text && known[index].step == value.step && is_token(old);
+            let may_change = (value.origin >= ValueOrigin::Named || is_reloaded) && !is_long_id;
             if !may_change || known[index].origin == ValueOrigin::Typed || known[index].text == value.text {
                 return;
             }
@@ -200,14 +208,6 @@ fn may_be_generated(old: &str, value: &LiveValue) -> bool {
     let has_digit = |text: &str| text.contains(|it: char| it.is_ascii_digit());
     let is_named_so = value.origin != ValueOrigin::Text && (value.context.is_id || value.context.is_secret());
     is_named_so || [old, &value.text].into_iter().any(|text| has_digit(text) || !is_wordy(text))
-}
-
-/// Scripts decode a cookie before they send it, and take the key out of a global id of GraphQL.
-fn decoded(text: &str) -> Option<String> {
-    if text.contains('%') {
-        return Some(percent_decoded(text));
-    }
-    String::from_utf8(BASE64.decode(text).ok()?).ok().filter(|text| text.contains(':'))
 }
 
 /// The values of the headers and of the cookies, by their names.

@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use openapi::paths::singular;
 use openapi::{is_id, words};
 use percent_encoding::percent_decode_str;
@@ -41,7 +43,14 @@ pub(crate) struct ValuePart {
     /// Decoded.
     pub text: String,
     range: Range<usize>,
-    is_in_url: bool,
+    encoding: PartEncoding,
+}
+
+#[derive(Clone, Copy)]
+enum PartEncoding {
+    Plain,
+    Url,
+    Base64,
 }
 
 /// Returns the replacement of a value, if it has one.
@@ -184,7 +193,11 @@ fn edit_parts(text: &str, parts: Vec<ValuePart>, edit: ValueEdit<'_>) -> Option<
     for part in parts {
         if let Some(new) = edit(&part.context, &part.text).filter(|new| *new != part.text) {
             edited += &text[end..part.range.start];
-            edited += &if part.is_in_url { url_escaped(&new) } else { new };
+            edited += &match part.encoding {
+                PartEncoding::Plain => new,
+                PartEncoding::Url => url_escaped(&new),
+                PartEncoding::Base64 => BASE64.encode(new),
+            };
             end = part.range.end;
         }
     }
@@ -242,6 +255,14 @@ pub(crate) fn parts(context: &ValueContext, text: &str) -> Vec<ValuePart> {
     if text.contains(is_separator) {
         return text_parts(context, text);
     }
+    if let Some(decoded) = base64_decoded(text) {
+        return vec![ValuePart {
+            context: context.clone(),
+            text: decoded,
+            range: 0..text.len(),
+            encoding: PartEncoding::Base64,
+        }];
+    }
     if without_origin(text).starts_with('/') || text.contains('?') {
         return url_parts(text);
     }
@@ -249,7 +270,7 @@ pub(crate) fn parts(context: &ValueContext, text: &str) -> Vec<ValuePart> {
     let part = |(range, word): (Range<usize>, &str)| {
         // As in `7.json`.
         let context = if context.is_id { context.clone() } else { ValueContext::default() };
-        ValuePart { context, text: word.into(), range, is_in_url: false }
+        ValuePart { context, text: word.into(), range, encoding: PartEncoding::Plain }
     };
     words.filter(|(_, word)| *word != text).map(part).collect()
 }
@@ -267,7 +288,7 @@ fn text_parts(outer: &ValueContext, text: &str) -> Vec<ValuePart> {
         let name = if before[1] == ":" { Some(before[0]) } else { before[1].strip_suffix(':') };
         let name = name.filter(|name| !name.starts_with('$') && !word.starts_with('$'));
         let context = name.map(|name| outer.field(name)).unwrap_or_default();
-        all.push(ValuePart { context, text: word.into(), range, is_in_url: false });
+        all.push(ValuePart { context, text: word.into(), range, encoding: PartEncoding::Plain });
         before = [before[1], word];
     }
     all
@@ -283,7 +304,7 @@ fn url_parts(url: &str) -> Vec<ValuePart> {
     for (range, segment) in split(path, start, |it| it == '/').take(MAX_SEGMENTS) {
         let before = &url[start..range.start];
         let context = ValueContext { name: path_shape(before), is_id: true, ..ValueContext::of_target(before) };
-        all.push(ValuePart { context, text: percent_decoded(segment), range, is_in_url: true });
+        all.push(ValuePart { context, text: percent_decoded(segment), range, encoding: PartEncoding::Url });
     }
     if let Some(query) = target.get(path.len() + 1..) {
         all.extend(query_parts(&ValueContext::of_target(path), query, url.len() - query.len()));
@@ -296,7 +317,7 @@ fn query_parts(outer: &ValueContext, query: &str, start: usize) -> Vec<ValuePart
         context,
         text: percent_decoded(&text.replace('+', " ")),
         range,
-        is_in_url: true,
+        encoding: PartEncoding::Url,
     };
     let mut all = Vec::new();
     for (range, pair) in split(query, start, |it| it == '&' || it == '#') {
@@ -318,6 +339,19 @@ fn split(text: &str, mut start: usize, is_end: fn(char) -> bool) -> impl Iterato
         start += with_end.len();
         (!piece.is_empty()).then_some((range, piece))
     })
+}
+
+/// Credentials and the global ids of GraphQL are words with colons between them, in Base64.
+pub(crate) fn base64_decoded(text: &str) -> Option<String> {
+    String::from_utf8(BASE64.decode(text).ok()?)
+        .ok()
+        .filter(|text| text.contains(':') && !text.contains(char::is_control))
+}
+
+/// The first text after `start` in XML.
+pub(crate) fn xml_text_after<'a>(xml: &'a str, start: &str) -> Option<&'a str> {
+    let pieces = xml.split_once(start)?.1.split('<');
+    pieces.filter_map(|piece| piece.rsplit('>').next()).map(str::trim).find(|text| !text.is_empty())
 }
 
 pub(crate) fn percent_decoded(text: &str) -> String {

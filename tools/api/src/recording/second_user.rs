@@ -2,24 +2,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openapi::has_word;
-
 use super::source::{RecordedStep, Recording};
 use crate::file::recording::RecordingFile;
 
-const ACCOUNT_WORDS: &[&str] = &["account", "handle", "login", "name", "nick", "nickname", "user", "username"];
+const ACCOUNT_WORDS: &[&str] =
+    &["account", "handle", "identifier", "log", "login", "name", "nick", "nickname", "user", "username"];
 const MIN_NAME_BYTES: usize = 2;
+
+pub(super) fn names_account(field: &str) -> bool {
+    openapi::words(field).last().is_some_and(|word| ACCOUNT_WORDS.contains(&word.as_str()))
+}
 
 /// The names and values of the fields that may identify an account.
 pub(crate) fn account_fields(step: &RecordedStep) -> Vec<(String, String)> {
     let mut fields = step.request.values();
     fields.retain(|(context, value)| {
         let is_field = !context.name.is_empty() && !context.name.contains('/') && !context.is_secret();
-        let last_word = openapi::words(&context.name).pop().unwrap_or_default();
-        let is_name = has_word(&last_word, ACCOUNT_WORDS) && value.contains(char::is_alphabetic);
+        let is_name = names_account(&context.name) && value.contains(char::is_alphabetic);
         is_field && value.len() >= MIN_NAME_BYTES && (is_name || (value.contains('@') && !value.contains(' ')))
     });
     fields.into_iter().map(|(context, value)| (context.name, value)).collect()
+}
+
+/// Whether a step has a name and one password, as a login does. A password alone confirms another write.
+pub(crate) fn has_only_credentials(step: &RecordedStep) -> bool {
+    let passwords = || step.request.body_fields().iter().filter(|(context, _)| context.is_password()).count();
+    step.has_password && passwords() <= 1 && !account_fields(step).is_empty()
 }
 
 /// Each recorded value that the second user types otherwise, with the index of its sign-up.

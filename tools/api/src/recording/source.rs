@@ -10,7 +10,7 @@ use runner::TextFile;
 
 use self::users::UserTracker;
 use super::correlation::alignment::password_fields;
-use super::request::{RecordedRequest, path_shape};
+use super::request::{RecordedRequest, base64_decoded, path_shape, xml_text_after};
 use crate::judging::answers::ApiResponse;
 
 mod users;
@@ -128,13 +128,32 @@ fn scan_values(steps: &mut [RecordedStep]) -> BTreeSet<String> {
             }
             all.insert(value);
         }
+        wrapped_passwords(&step.request).for_each(|password| secrets.add(&password, REDACTED));
         all.extend(step.own_cookies.iter().map(|(_, value)| value.clone()));
     }
     plan::secret::register(secrets);
     all
 }
 
+/// Those in Basic authentication and in XML, which are no fields.
+fn wrapped_passwords(request: &RecordedRequest) -> impl Iterator<Item = String> {
+    let basic = request.header("authorization").and_then(|it| base64_decoded(it.strip_prefix("Basic ")?));
+    let basic = basic.and_then(|it| Some(it.split_once(':')?.1.to_string()));
+    let body = str::from_utf8(&request.body).unwrap_or_default();
+    let in_xml = ["assword>", "assword</name>"].into_iter().filter_map(|start| xml_text_after(body, start));
+    in_xml.map(String::from).chain(basic)
+}
+
 impl RecordedStep {
+    pub fn is_logout(&self) -> bool {
+        self.is_named_like(&["logout", "signout"])
+    }
+
+    pub fn is_named_like(&self, parts: &[&str]) -> bool {
+        let name = openapi::words(&self.name).concat();
+        parts.iter().any(|part| name.contains(part))
+    }
+
     /// Still without its number and its user, and with all its cookies.
     fn new(exchange: RecordedExchange) -> RecordedStep {
         let headers = replayed_headers(&exchange);
@@ -188,7 +207,8 @@ fn action_words(request: &RecordedRequest) -> String {
     let is_action = |name: &str| ACTION_FIELDS.contains(&name) || name.ends_with("_action") || name.ends_with("_route");
     let is_word =
         |text: &str| text.len() > 1 && text.chars().all(|it| it.is_ascii_alphabetic() || "_-./?".contains(it));
-    let mut words = Vec::new();
+    let rpc_method = xml_text_after(str::from_utf8(&request.body).unwrap_or_default(), "<methodName>");
+    let mut words = Vec::from_iter(rpc_method.map(String::from));
     for (context, value) in request.query_fields().into_iter().chain(request.body_fields()) {
         let shape = path_shape(&value);
         if is_action(&context.name) && (is_word(&shape) || shape.starts_with('/')) && !words.contains(&shape) {

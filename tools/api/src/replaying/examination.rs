@@ -20,6 +20,9 @@ use crate::sending::channel::Sent;
 /// A job that runs once a minute may repair what a race has left.
 const PERIODIC_JOB_WAIT: Duration = Duration::from_secs(60);
 
+/// Queues often deliver a lost task again after five minutes.
+const REDELIVERY_WAIT: Duration = Duration::from_secs(300);
+
 /// One trial, and the serial runs beside it.
 struct Examination {
     trial: Execution,
@@ -47,7 +50,7 @@ pub(super) async fn examine_if_new(
     if wrong.is_empty() || experiment.session.examined_bugs.iter().any(|known| known.explains(&first_sight)) {
         return Ok(false);
     }
-    let Some(violation) = examine(experiment, schedule, &model.masks).await? else { return Ok(true) };
+    let Some(violation) = examine(experiment, schedule, model).await? else { return Ok(true) };
     let again = violation.evidence.wrong_fields();
     if !again.iter().any(|field| wrong.contains(field)) {
         return Ok(true);
@@ -55,7 +58,11 @@ pub(super) async fn examine_if_new(
     let suspect = ApiSuspect::new(experiment.names(), &again);
     experiment.session.examined_bugs.push(suspect.clone());
     if experiment.replay.has_undone {
-        let trial = FirstTrial { schedule: schedule.clone(), tables: differing_tables(&violation.evidence) };
+        let trial = FirstTrial {
+            schedule: schedule.clone(),
+            tables: differing_tables(&violation.evidence),
+            masks: violation.evidence.serial.masks,
+        };
         experiment.session.record.suspects.push(ApiSuspect { trial: trial.to_json(), ..suspect });
     } else {
         violation.record(experiment.session);
@@ -77,7 +84,8 @@ pub(super) async fn examine_first(
     let replay = &mut *experiment.replay;
     let ignored = replay.file.ignore.len();
     replay.file.ignore.extend(replay.stores.tables().keys().filter(|table| !trial.tables.contains(*table)).cloned());
-    let violation = examine(experiment, &trial.schedule, &BTreeSet::new()).await;
+    let earlier = SerialModel { runs: Vec::new(), masks: trial.masks.clone() };
+    let violation = examine(experiment, &trial.schedule, &earlier).await;
     experiment.replay.file.ignore.truncate(ignored);
     violation
 }
@@ -85,7 +93,7 @@ pub(super) async fn examine_first(
 async fn examine(
     experiment: &mut StepExperiment<'_>,
     schedule: &TrialSchedule,
-    masks: &BTreeSet<String>,
+    earlier: &SerialModel,
 ) -> Sent<Option<RecordedViolation>> {
     let is_fresh = !experiment.replay.has_undone;
     let trial = experiment.send_trial(schedule, NewIds::Recorded).await?;
@@ -96,20 +104,25 @@ async fn examine(
     }
     let long_wait = match (is_fresh, schedule.is_race()) {
         (false, true) => None,
-        (true, false) => Some(experiment.session.settle_after_faults()),
+        (true, false) => Some(REDELIVERY_WAIT.min(experiment.session.recovery_timeout)),
         _ => Some(PERIODIC_JOB_WAIT.min(experiment.session.recovery_timeout)),
     };
-    let mut examination = Examination::begin(experiment, trial, masks, long_wait).await?;
+    let mut examination = Examination::begin(experiment, trial, &earlier.masks, long_wait).await?;
     if is_fresh && experiment.replay.file.undo {
         examination.pages = experiment.pages();
     }
     let trial_pages = Execution { state: experiment.read_pages(&examination.pages).await?, ..Execution::default() };
+    let again = experiment.read_pages(&examination.pages).await?;
+    examination.serial_pages.masks.extend(trial_pages.state.unstable_fields(&again));
     experiment.session.count_trial();
     let orders = match schedule {
         TrialSchedule::AtOnce(_) => examination.orders_of_race(experiment).await?,
         TrialSchedule::WithFault { .. } => examination.orders_after_fault(experiment).await?,
     };
     let Some(orders) = orders else { return Ok(None) };
+    if examination.wait == experiment.lag() {
+        examination.mask_drift(earlier);
+    }
     record_masks(experiment, &examination.serial);
     let Examination { trial, serial, serial_pages, waited: wait, .. } = examination;
     let [evidence, pages] = [(trial, serial), (trial_pages, serial_pages)].map(|(trial, mut serial)| {
@@ -179,10 +192,14 @@ impl Examination {
 
     /// `None` if the request was refused, and not sent again.
     async fn orders_after_fault(&mut self, experiment: &mut StepExperiment<'_>) -> Sent<Option<Vec<Order>>> {
-        let orders = faults::legal_orders(&self.trial);
+        let mut orders = faults::legal_orders(&self.trial);
         self.add_orders(experiment, &orders).await?;
         if !self.own_messages.is_empty() {
             self.add_orders(experiment, &[Order::new()]).await?;
+        }
+        // What is wrong is better told beside the whole effect than beside none.
+        if !self.is_legal(&orders) {
+            orders.retain(|order| !order.is_empty());
         }
         let is_refused = faults::is_refused(&self.serial, &self.trial) || !self.own_messages.is_empty();
         Ok((!is_refused || self.trial.retry.is_some()).then_some(orders))
@@ -220,6 +237,10 @@ impl Examination {
         run.state = experiment.observe(self.wait).await?;
         if ids == NewIds::Recorded && experiment.replay.file.undo {
             self.remove_messages_of(experiment, &run).await?;
+            // Once they are read as late as the trial's, so that a text like "2 minutes ago" is masked.
+            if self.serial_pages.runs.len() == 1 && !self.pages.is_empty() {
+                experiment.session.channel.sleep(self.waited - self.wait).await?;
+            }
             let state = experiment.read_pages(&self.pages).await?;
             self.serial_pages.add(Execution { state, order: order.clone(), ..Execution::default() });
         }
@@ -229,6 +250,14 @@ impl Examination {
     async fn remove_messages_of(&mut self, experiment: &mut StepExperiment<'_>, run: &Execution) -> Sent<()> {
         self.own_messages = &self.own_messages - &experiment.messages(run, &self.trial).await?;
         Ok(())
+    }
+
+    /// Masks what differs between equal runs before and after the trial, such as an age in seconds.
+    fn mask_drift(&mut self, earlier: &SerialModel) {
+        for before in &earlier.runs {
+            let after = self.serial.runs.iter().find(|run| run.order == before.order);
+            self.serial.masks.extend(after.into_iter().flat_map(|after| before.state.unstable_fields(&after.state)));
+        }
     }
 
     fn is_legal(&self, orders: &[Order]) -> bool {

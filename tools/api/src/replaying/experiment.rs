@@ -13,7 +13,7 @@ use crate::judging::model::{Execution, Order, SerialModel};
 use crate::judging::observation::Observation;
 use crate::judging::pages::{self, has_same_outcome};
 use crate::judging::state::ApiState;
-use crate::observing::atomicity::retry_waits;
+
 use crate::output::explanation::letter;
 use crate::recording::browsers::LiveRequest;
 use crate::recording::mismatch;
@@ -25,6 +25,8 @@ use crate::session::ApiSession;
 /// Some frameworks commit after they have answered.
 pub(super) const LINGER: Duration = Duration::from_millis(50);
 const MAX_PAGES: usize = 6;
+/// A lock or a circuit breaker may refuse a request for a while.
+const RETRY_WAITS: [Duration; 3] = [Duration::ZERO, Duration::from_secs(5), Duration::from_secs(60)];
 
 /// Which ids the new rows of an execution get.
 #[derive(Clone, Copy, PartialEq)]
@@ -122,7 +124,7 @@ impl<'a> StepExperiment<'a> {
         all.retain(|it| (has_own_browser && recording.steps[*it].user == user) || file.step(index).needs.contains(it));
         if index != position {
             let sources = Vec::from_iter(all.iter().chain([&index]).flat_map(|step| &file.step(*step).needs));
-            all.extend(sources.into_iter().filter(|source| self.replay.is_plain_read(**source)));
+            all.extend(sources.into_iter().filter(|it| **it != position && self.replay.is_plain_read(**it)));
         }
         all
     }
@@ -140,6 +142,9 @@ impl<'a> StepExperiment<'a> {
                     self.prepare().await?;
                 }
             }
+        }
+        if self.steps.iter().any(|id| self.replay.old_login(*id).is_some()) {
+            self.prepare().await?;
         }
         if self.reloads_pages {
             for id in BTreeSet::from_iter(&self.steps) {
@@ -159,6 +164,11 @@ impl<'a> StepExperiment<'a> {
         let mut run = self.reset(NewIds::Unused).await?;
         self.send_next(&mut run, index).await?;
         if !self.is_as_recorded(index, &run.responses[index]) {
+            if self.steps[index].is_second_user {
+                let step = &self.replay.recording.steps[self.steps[index].index];
+                let response = mismatch::describe(&run.responses[index], &step.response);
+                self.session.record.note(format!("the second user cannot repeat step {}: {response}", step.name));
+            }
             return Ok(None);
         }
         let changes = self.replay.changes(self.prepared.mark.as_ref()).await?;
@@ -213,6 +223,16 @@ impl<'a> StepExperiment<'a> {
         Ok(())
     }
 
+    /// Where pages are the state, a step that none of them shows would pass every trial.
+    pub async fn require_visible_effect(&mut self, model: &mut SerialModel) -> Sent<()> {
+        if self.replay.file.undo {
+            return Ok(());
+        }
+        self.extend(model, &[Order::new()], 1).await?;
+        let is_visible = model.states().any(|state| !model.differences(state, &[Order::new()]).is_empty());
+        if is_visible { Ok(()) } else { Err("no recorded page shows its effect".into()) }
+    }
+
     /// Its `fault` is set if that has hit its call.
     pub async fn send_trial(&mut self, schedule: &TrialSchedule, ids: NewIds) -> Sent<Execution> {
         let mut trial = self.reset(ids).await?;
@@ -243,7 +263,7 @@ impl<'a> StepExperiment<'a> {
     pub async fn retry(&mut self, trial: &mut Execution) -> Sent<()> {
         let id = self.steps[0];
         self.replay.store_cookies(id, &trial.responses[0]);
-        for (number, wait) in retry_waits(self.session).into_iter().enumerate() {
+        for (number, wait) in RETRY_WAITS.into_iter().enumerate() {
             self.session.channel.sleep(wait).await?;
             if number > 0 {
                 self.replay.reload_pages(id).await?;
@@ -335,6 +355,8 @@ impl<'a> StepExperiment<'a> {
             }
             if page.json.is_null() {
                 lines.extend(pages::lines(&page.text));
+            } else if pages::has_errors(&page.json) {
+                lines.push("errors".into());
             }
         }
         Ok(lines.iter().map(|line| pages::line_shape(line)).collect())

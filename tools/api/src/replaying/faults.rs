@@ -27,6 +27,7 @@ pub(super) async fn test(experiment: &mut StepExperiment<'_>) -> Sent<bool> {
     // Those of a poller seldom meet both runs.
     let common = seen[1].iter().filter(|call| seen[0].contains(call)).cloned().collect();
     let faults = choose_faults(experiment.session, common);
+    experiment.require_visible_effect(&mut model).await?;
     let mut examinations = 0;
     for fault in &faults {
         examinations += usize::from(try_fault(experiment, &mut model, fault).await?);
@@ -57,11 +58,23 @@ async fn try_fault(experiment: &mut StepExperiment<'_>, model: &mut SerialModel,
         trial = experiment.observed(trial).await?;
         experiment.extend(model, &legal_orders(&trial), 1).await?;
     }
-    examination::examine_if_new(experiment, &schedule(is_refused), model, &wrong_fields(model, trial)).await
+    let known = experiment.session.examined_bugs.len();
+    let wrong = wrong_fields(model, trial);
+    let is_examined = examination::examine_if_new(experiment, &schedule(is_refused), model, &wrong).await?;
+    // Its page may have refused it in words, although it has happened in part.
+    if is_examined && !is_refused && !has_no_effect && experiment.session.examined_bugs.len() == known {
+        examination::examine_if_new(experiment, &schedule(true), model, &wrong).await?;
+    }
+    Ok(is_examined)
 }
 
 fn wrong_fields(model: &SerialModel, trial: Execution) -> Vec<FieldId> {
-    StateEvidence { orders: legal_orders(&trial), trial, serial: model.clone(), effect: None }.wrong_fields()
+    let mut orders = legal_orders(&trial);
+    if model.differences(&trial.state, &orders).is_empty() {
+        return Vec::new();
+    }
+    orders.retain(|order| !order.is_empty());
+    StateEvidence { orders, trial, serial: model.clone(), effect: None }.wrong_fields()
 }
 
 /// The model begins with a run of the step alone.

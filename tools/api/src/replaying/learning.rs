@@ -16,6 +16,7 @@ use crate::proposing::recorded_pairs::{self, WriteFootprint};
 use crate::recording::mismatch::ReplayMismatch;
 use crate::recording::request::is_variable;
 use crate::recording::second_user;
+use crate::recording::source::RecordedStep;
 use crate::sending::calls;
 use crate::sending::channel::Sent;
 use crate::session::ApiSession;
@@ -43,8 +44,15 @@ pub(super) async fn learn(session: &mut ApiSession, replay: &mut Replay, keeps_i
     replay.forget_position();
     if !keeps_ignored {
         replay.file.ignore = ignored(replay, &idle_changes, &watched);
+        let counters = counters_of_pages(replay, &watched);
+        replay.file.ignore.extend(counters);
     }
-    replay.file.undo &= watched.iter().any(|step| changes_compared_rows(replay, step));
+    // A database that no write changes is not the state, unless the writes were refused.
+    let is_refused =
+        |index: usize| !replay.recording.steps[index].is_read && mismatch(replay, &watched, index).is_some();
+    let uses_rows =
+        watched.iter().enumerate().any(|(index, it)| changes_compared_rows(replay, it) || is_refused(index));
+    replay.file.undo &= replay.stores.has_rows() && uses_rows;
     assign_roles(replay, &watched);
     assign_partners(replay, &watched);
     for (index, step) in &mut replay.file.steps {
@@ -132,6 +140,18 @@ fn ignored(replay: &Replay, idle_changes: &[RowChange], watched: &[WatchedStep])
     Vec::from_iter(all)
 }
 
+/// The columns that many pages update, such as the views of a post or a user's time online.
+fn counters_of_pages(replay: &Replay, watched: &[WatchedStep]) -> Vec<String> {
+    const MIN_PAGES: usize = 4;
+    let reader = replay.row_reader();
+    let mut pages_by_column: BTreeMap<String, usize> = BTreeMap::new();
+    let is_page = |step: &RecordedStep| step.is_read && step.response.is_success();
+    for (step, _) in watched.iter().zip(&replay.recording.steps).filter(|(_, step)| is_page(step)) {
+        reader.updated_columns(&step.changes).into_iter().for_each(|it| *pages_by_column.entry(it).or_default() += 1);
+    }
+    pages_by_column.into_iter().filter(|(_, pages)| *pages >= MIN_PAGES).map(|(column, _)| column).collect()
+}
+
 fn changes_compared_rows(replay: &Replay, step: &WatchedStep) -> bool {
     !replay.row_reader().observation(&step.changes).readings.is_empty()
 }
@@ -158,19 +178,33 @@ fn mismatch<'a>(replay: &'a Replay, watched: &'a [WatchedStep], index: usize) ->
 fn assign_roles(replay: &mut Replay, watched: &[WatchedStep]) {
     let recording = replay.recording.clone();
     let mut logins = BTreeSet::new();
+    let mut logged_in = BTreeSet::new();
     for (index, (step, recorded)) in watched.iter().zip(&recording.steps).enumerate() {
         let renames = sign_up_fields(replay, step, index);
         let is_source = || replay.file.steps.values().any(|other| other.needs.contains(&index));
-        let is_login = recorded.has_password && renames.is_empty() && (step.outcome.has_new_cookies || is_source());
+        let may_log_in = second_user::has_only_credentials(recorded) && renames.is_empty();
+        let is_login = may_log_in && (step.outcome.has_new_cookies || is_source());
         let writes = if replay.file.undo { changes_compared_rows(replay, step) } else { !recorded.is_read };
         if !recorded.is_read && mismatch(replay, watched, index).is_some() {
             replay.file.step_mut(index).role = StepRole::Failing;
-        } else if writes && step.outcome.is_as_recorded && recorded.response.status < 400 && !is_login {
+        } else if writes
+            && step.outcome.is_as_recorded
+            && recorded.response.status < 400
+            && !is_login
+            && !recorded.is_logout()
+        {
             replay.file.step_mut(index).role = StepRole::Write;
         }
         replay.file.step_mut(index).renames = renames;
-        if recorded.has_password && (step.outcome.has_new_cookies || step.outcome.response.redirect().is_some()) {
+        // Who is logged in creates the account for somebody else.
+        let is_own_sign_up = !replay.file.step(index).renames.is_empty() && !logged_in.contains(&recorded.user);
+        if (may_log_in || is_own_sign_up)
+            && (step.outcome.has_new_cookies || step.outcome.response.redirect().is_some())
+        {
             logins.insert(index);
+            logged_in.insert(recorded.user);
+        } else if recorded.is_logout() {
+            logged_in.remove(&recorded.user);
         }
     }
     for index in second_user::repeated_steps(&recording, &replay.file, &logins) {
@@ -189,7 +223,7 @@ fn sign_up_fields(replay: &Replay, step: &WatchedStep, index: usize) -> Vec<Stri
         let inserts = step.changes.iter().filter(|it| it.before.is_none() && replay.row_reader().is_compared(it));
         let cells = Vec::from_iter(inserts.flat_map(|it| it.after.iter().flatten()).filter_map(|(_, it)| it.as_str()));
         fields.retain(|(_, value)| cells.iter().any(|cell| cell.eq_ignore_ascii_case(value)));
-    } else if !["regist", "signup", "join"].iter().any(|it| openapi::words(&recorded.name).concat().contains(it)) {
+    } else if !recorded.is_named_like(&["regist", "signup", "join"]) {
         fields.clear();
     }
     fields.into_iter().map(|(name, _)| name).collect()
@@ -205,7 +239,9 @@ fn assign_partners(replay: &mut Replay, watched: &[WatchedStep]) {
     for ((index, _), partners) in writes.iter().zip(recorded_pairs::partners(&writes)) {
         replay.file.step_mut(*index).partners = partners;
         let tables = BTreeSet::from_iter(watched[*index].changes.iter().map(|change| change.table.clone()));
-        replay.file.step_mut(*index).tables = Vec::from_iter(tables);
+        if !replay.recording.steps[*index].is_read {
+            replay.file.step_mut(*index).tables = Vec::from_iter(tables);
+        }
     }
     let written = BTreeSet::from_iter(watched.iter().flat_map(|step| &step.changes).map(|change| &change.table));
     for step in replay.file.steps.values_mut() {

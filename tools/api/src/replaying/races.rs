@@ -22,6 +22,7 @@ pub(super) async fn test(experiment: &mut StepExperiment<'_>) -> Sent<bool> {
         model.add(experiment.observed(run).await?);
     }
     experiment.extend(&mut model, &whole_orders(experiment), 1).await?;
+    experiment.require_visible_effect(&mut model).await?;
     let mut examinations = 0;
     let mut has_compared = false;
     for timing in timings::draw_for_transactions(experiment.session, &model, is_symmetric).await? {

@@ -218,21 +218,26 @@ impl Replay {
 
     pub fn is_plain_read(&self, index: usize) -> bool {
         let step = &self.recording.steps[index];
-        // A logout is often a link that redirects.
-        step.is_read && step.response.is_success() && self.file.step(index).role != StepRole::Write
+        let learnt = self.file.step(index);
+        // A link that does something mostly redirects, or has a token.
+        let is_action = learnt.role == StepRole::Write && !learnt.needs.is_empty();
+        step.is_read && step.response.is_success() && !is_action && !step.is_logout()
     }
 
     /// Logs in again if the token of a step is old.
     pub async fn renew_token(&mut self, id: StepId) -> Sent<()> {
-        for index in self.file.step(id.index).needs.clone() {
-            let login = StepId { index, ..id };
-            let is_old = self.users.logins.get(&login).is_some_and(|at| *at + MAX_TOKEN_AGE < self.channel.now());
-            let is_for_token = !self.recording.steps[index].response.json.is_null();
-            if is_old && is_for_token && self.file.step(index).role == StepRole::Setup {
-                self.send_once(login).await?;
-            }
+        if let Some(login) = self.old_login(id) {
+            self.send_once(login).await?;
         }
         Ok(())
+    }
+
+    pub fn old_login(&self, id: StepId) -> Option<StepId> {
+        self.file.step(id.index).needs.iter().map(|&index| StepId { index, ..id }).find(|login| {
+            let is_old = self.users.logins.get(login).is_some_and(|at| *at + MAX_TOKEN_AGE < self.channel.now());
+            let is_for_token = !self.recording.steps[login.index].response.json.is_null();
+            is_old && is_for_token && self.file.step(login.index).role == StepRole::Setup
+        })
     }
 
     /// Sends a step, and keeps what its response hands out.

@@ -21,6 +21,8 @@ pub(crate) struct FirstTrial {
     /// Only these are compared. A first request may also write what the process then remembers, such as a
     /// thumbnail, and the serial runs after it would not.
     pub tables: BTreeSet<String>,
+    /// No serial run comes before it that could show what changes with time.
+    pub masks: BTreeSet<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -36,6 +38,7 @@ struct StoredTrial {
     delay_us: u32,
     retries: bool,
     tables: BTreeSet<String>,
+    masks: BTreeSet<String>,
 }
 
 impl TrialSchedule {
@@ -55,7 +58,8 @@ impl TrialSchedule {
 impl FirstTrial {
     pub fn to_json(&self) -> String {
         let micros = |span: Duration| span.as_micros() as u32;
-        let mut stored = StoredTrial { tables: self.tables.clone(), ..StoredTrial::default() };
+        let mut stored =
+            StoredTrial { tables: self.tables.clone(), masks: self.masks.clone(), ..StoredTrial::default() };
         match &self.schedule {
             TrialSchedule::AtOnce(timing) => stored.starts_us = Some(timing.starts.map(micros)),
             TrialSchedule::WithFault { retries, .. } => stored.retries = *retries,
@@ -87,6 +91,6 @@ impl FirstTrial {
             }),
             None => TrialSchedule::WithFault { fault: fault?, retries: stored.retries },
         };
-        (stored.request < 2).then_some(FirstTrial { schedule, tables: stored.tables })
+        (stored.request < 2).then_some(FirstTrial { schedule, tables: stored.tables, masks: stored.masks })
     }
 }

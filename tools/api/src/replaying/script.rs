@@ -1,5 +1,7 @@
 //! What a run with a recording does in each of its stages.
 
+use std::collections::BTreeMap;
+
 use runner::{ScriptOutcome, ScriptStage};
 
 use super::experiment::{StepExperiment, state_before};
@@ -24,8 +26,18 @@ pub(crate) async fn run(mut session: ApiSession) {
             let replayed = replay_whole(session, &mut replay).await;
             note_failure(session, "the recording", replayed);
         }
-        for steps in tests {
-            test(session, &mut replay, &steps).await;
+        let mut failures = BTreeMap::new();
+        for steps in &tests {
+            if let Err(why) = test(session, &mut replay, steps).await {
+                failures.insert(steps, why.to_string());
+            }
+        }
+        // A run cannot pass with so little, and so neither can a regression test without its one pair.
+        if failures.len() * 2 > tests.len() {
+            session
+                .record
+                .never_worked
+                .extend(failures.into_iter().map(|(steps, why)| (replay.file.name(steps[0]), why)));
         }
     }
     session.enter(ScriptStage::Check).await;
@@ -108,25 +120,25 @@ async fn replay_whole(session: &mut ApiSession, replay: &mut Replay) -> Sent<()>
     Ok(())
 }
 
-async fn test(session: &mut ApiSession, replay: &mut Replay, steps: &[StepId]) {
+async fn test(session: &mut ApiSession, replay: &mut Replay, steps: &[StepId]) -> Sent<()> {
     let names = Vec::from_iter(steps.iter().map(|id| replay.file.name(*id)));
     if session.record.findings.iter().any(|finding| finding.operations == names) {
-        return;
+        return Ok(());
     }
     let trial = session.settings.trial.clone();
     let tested = run_experiment(session, replay, steps, trial.as_ref()).await;
     match &tested {
         Ok(true) if steps.len() == 2 => _ = session.record.pairs.insert(names.clone()),
         Ok(false) if steps.len() == 2 => _ = session.record.impossible_pairs.insert(names.clone()),
-        // A regression test cannot pass without its trial.
-        Err(why) if trial.is_some() => _ = session.record.never_worked.insert(names[0].clone(), why.to_string()),
         _ => {}
     }
+
     if matches!(tested, Ok(true)) {
         session.record.writes.extend(steps.iter().map(|id| replay.file.step(id.index).name.clone()));
     }
-    note_failure(session, &format!("step {}", names[0]), tested.map(drop));
+    note_failure(session, &format!("step {}", names[0]), tested.clone().map(drop));
     session.save_record();
+    tested.map(drop)
 }
 
 /// Returns whether there was anything to test.

@@ -1,5 +1,7 @@
 //! The suspects of a recording, and what their fresh runs have shown.
 
+use std::collections::BTreeSet;
+
 use api_workload::ApiSuspect;
 
 use crate::case::Case;
@@ -24,19 +26,28 @@ enum SuspectState {
 impl SuspectList {
     /// The one to confirm next.
     pub(crate) fn next(&self) -> Option<&ApiSuspect> {
-        let is_due = |suspect: &&ApiSuspect| {
-            let tries = self.count_like(suspect, &[SuspectState::Cleared, SuspectState::Undecided]);
-            tries < MAX_TRIES_PER_BUG
-                && self.count_like(suspect, &[SuspectState::Running, SuspectState::Confirmed]) == 0
-        };
-        let open = self.0.iter().filter(|(_, state)| *state == SuspectState::Open).map(|(suspect, _)| suspect);
-        open.filter(is_due).min_by_key(|suspect| suspect.rank())
+        let is_idle = |suspect: &&ApiSuspect| self.count_like(suspect, SuspectState::Running) == 0;
+        let due = self.unsettled().filter(|(_, state)| *state == SuspectState::Open).map(|(suspect, _)| suspect);
+        due.filter(is_idle).min_by_key(|suspect| suspect.rank())
     }
 
-    /// Those of which no fresh run has shown anything, by their steps.
+    /// Those that are neither confirmed nor cleared, by their steps.
     pub(crate) fn undecided(&self) -> Vec<String> {
-        let is_open = |it: &&ApiSuspect| self.count_like(it, &[SuspectState::Confirmed, SuspectState::Cleared]) == 0;
-        self.0.iter().map(|(suspect, _)| suspect).filter(is_open).map(|it| it.operations.join(" beside ")).collect()
+        Vec::from_iter(BTreeSet::from_iter(self.unsettled().map(|(suspect, _)| suspect.operations.join(" beside "))))
+    }
+
+    /// Gives those whose fresh run had no verdict another.
+    pub(crate) fn reopen(&mut self) {
+        let undecided = self.0.iter_mut().filter(|(_, state)| *state == SuspectState::Undecided);
+        undecided.for_each(|(_, state)| *state = SuspectState::Open);
+    }
+
+    fn unsettled(&self) -> impl Iterator<Item = &(ApiSuspect, SuspectState)> {
+        self.0.iter().filter(|(suspect, state)| {
+            let is_cleared =
+                *state == SuspectState::Cleared || self.count_like(suspect, SuspectState::Cleared) >= MAX_TRIES_PER_BUG;
+            !is_cleared && self.count_like(suspect, SuspectState::Confirmed) == 0
+        })
     }
 
     pub(crate) fn cleared(&self) -> usize {
@@ -65,8 +76,8 @@ impl SuspectList {
         self.0.iter_mut().filter(|(suspect, _)| case.is_for_suspect(suspect)).for_each(|(_, state)| *state = new);
     }
 
-    fn count_like(&self, suspect: &ApiSuspect, states: &[SuspectState]) -> usize {
-        self.0.iter().filter(|(other, state)| states.contains(state) && other.explains(suspect)).count()
+    fn count_like(&self, suspect: &ApiSuspect, wanted: SuspectState) -> usize {
+        self.0.iter().filter(|(other, state)| *state == wanted && other.explains(suspect)).count()
     }
 }
 
@@ -88,7 +99,7 @@ mod tests {
         for (outcome, findings, expected) in [
             (Outcome::Failed(Default::default()), 1, (1, 0)),
             (Outcome::Passed, 0, (2, 0)),
-            (Outcome::Error("killed".into()), 0, (2, 3)),
+            (Outcome::Error("killed".into()), 0, (3, 1)),
         ] {
             let mut list = SuspectList::default();
             let api_suspects = ["a", "b", "c"].map(suspect).into();

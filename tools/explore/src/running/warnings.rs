@@ -34,7 +34,8 @@ pub(super) fn collect(
     operations: impl FnOnce() -> Vec<Operation>,
 ) -> BTreeSet<String> {
     let mut warnings = BTreeSet::from_iter(results.findings.iter().filter_map(|it| of_finding(it, trial)));
-    if is_down(trial) {
+    // A recording has no steady load that could recover.
+    if is_down(trial) || plan.has_recording {
         return warnings;
     }
     let load_start = Time(record.load_start_ns.unwrap_or(0)).seconds();

@@ -77,6 +77,7 @@ impl SearchState {
             state.seen.extend(signatures(&trial));
             state.trials.push(trial);
         }
+        state.coverage.suspects.reopen();
         Ok(state)
     }
 

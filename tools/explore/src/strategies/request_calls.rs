@@ -58,7 +58,9 @@ impl Strategy for RequestCalls {
 
         let mut case = context.complete(Case::default(), SETTINGS, rng);
         case.takes_shortcuts = false;
-        case.set_load_ms(MAX_LOAD_MS);
+        if !plan.has_recording {
+            case.set_load_ms(MAX_LOAD_MS);
+        }
         case.set_broken_operations(&chosen);
         case.settings.insert("api.calls.faults".into(), Value::from(turn.kinds).to_string());
         case.settings.insert("api.calls.nodes".into(), Value::from(turn.nodes).to_string());

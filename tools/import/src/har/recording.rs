@@ -75,7 +75,7 @@ fn application_origin(entries: &[Entry], of_first_page: String) -> String {
     let is_own = |entry: &&Entry| entry.request.origin == of_first_page || is_of_application(entry, &of_first_page);
     let writes = entries.iter().filter(|entry| entry.request.method != "GET").filter(is_own);
     let written = by_frequency(writes.map(|entry| entry.request.origin.clone()));
-    if written.is_empty() || written.contains(&of_first_page) { of_first_page } else { written[0].clone() }
+    written.into_iter().next().unwrap_or(of_first_page)
 }
 
 fn normalized(origin: &str) -> String {

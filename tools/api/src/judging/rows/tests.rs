@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::judging::state::{ApiState, FieldId};
+use crate::judging::state::ApiState;
 
 /// Each side is a list of `[table, before, after]`.
 #[track_caller]
@@ -21,7 +21,7 @@ fn check(trial: Value, serial: Value, expected: &[&str]) {
     };
     let state =
         |json: Value| ApiState::from(reader.observation(&Vec::from_iter(json.as_array().unwrap().iter().map(change))));
-    let wrong = state(trial).differences(&state(serial), &BTreeSet::new());
+    let wrong = state(trial).differences(&state(serial), &BTreeSet::from(["changed goods: age".into()]));
     assert_eq!(Vec::from_iter(wrong.iter().map(FieldId::name)), expected);
 }
 
@@ -59,9 +59,19 @@ fn ignored_and_reinserted_rows_do_not_count() {
 }
 
 #[test]
+fn a_masked_or_empty_value_changes_no_row() {
+    check(json!([["goods", {"id": 1, "age": 1, "note": null}, {"id": 1, "age": 2, "note": ""}]]), json!([]), &[]);
+}
+
+#[test]
 fn bookkeeping_tables_are_known_by_their_names() {
-    let ignored = "web_sessions l10n_cache authtokens app_historicalcase statistics analytics_views failed_jobs \
-        mail_queue outbox admin_log logging audits site_stats";
+    let ignored = "auth_cookie activities web_sessions l10n_cache authtokens app_historicalcase statistics analytics_views failed_jobs \
+        mailqueue outbox adminlog logging audits site_stats";
     assert_eq!(ignored.split(' ').find(|table| !is_bookkeeping(table)), None);
-    assert_eq!("catalog blogs logins statuses states jobs.orders".split(' ').find(|table| is_bookkeeping(table)), None);
+    assert_eq!(
+        "backlog dialogs catalog blogs logins statuses states jobs.orders"
+            .split(' ')
+            .find(|table| is_bookkeeping(table)),
+        None
+    );
 }

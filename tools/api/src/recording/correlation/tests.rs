@@ -1,3 +1,6 @@
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+
 use super::*;
 use crate::file::template::FORM;
 use crate::recording::request::RecordedRequest;
@@ -89,6 +92,22 @@ fn lists_are_aligned_by_their_content() {
 fn the_key_in_a_global_id_is_replaced() {
     let [old, new] = ["Task:aaaa1111", "Task:cccc3333"].map(|id| format!(r#"{{"id":"{}"}}"#, BASE64.encode(id)));
     check(&[["/", &old, &new]], "/tasks/aaaa1111", "/tasks/cccc3333");
+}
+
+#[test]
+fn a_token_that_the_client_encodes_is_replaced() {
+    let [old, new] =
+        ["ann:3:aaaa1111", "ann:3:cccc3333"].map(|it| format!(r#"/x {{"as":"Session {}"}}"#, BASE64.encode(it)));
+    check(&[["/", "<string>aaaa1111</string>", "<string>cccc3333</string>"]], &old, &new);
+}
+
+#[test]
+fn the_id_of_an_account_is_not_that_of_a_product() {
+    check(
+        &[["/users", r#"{"id":1}"#, r#"{"id":2}"#]],
+        "/buy product_id=1&customer_id=1",
+        "/buy product_id=1&customer_id=2",
+    );
 }
 
 #[test]
