@@ -112,6 +112,11 @@ methods! {
     listen(&mut Self, usize, u16) -> io::Result<std::net::TcpListener>;
     network_id(&Self, usize) -> u64;
     wake_node(&mut Self, usize);
+    connect_inside(&mut Self, usize, u16) -> io::Result<std::net::TcpStream>;
+    take_outside_hosts(&mut Self) -> Vec<String>;
+    reset_nodes(&mut Self);
+    process_ids(&Self, usize) -> Vec<u32>;
+    process_ids_of(&Self, ProgramId) -> Vec<u32>;
     observe_events(&mut Self, crate::EventObserver);
     observe_nodes(&mut Self, crate::NodeObserver);
     observe_calls(&mut Self, crate::CallObserver);

@@ -170,9 +170,16 @@ impl ApiSettings {
         {
             source = ApiSource::Unusable(NOT_ISOLATED.into());
         }
+        let trial = read_trial(api);
+        let mut calls = CallSettings::from_plan(&api.section("calls"));
+        // A fix may move the call. Other faults than the saved one may be outside the failure model.
+        if let Some((_, fault)) = trial.as_ref().and_then(|trial| trial.schedule.fault()) {
+            calls.effects.retain(|effect| *effect == fault.effect);
+            calls.nodes = Some(vec![fault.target().into()]);
+        }
         Some(ApiSettings {
             recordings,
-            trial: read_trial(api),
+            trial,
             safety: if is_isolated && !is_attached { SafetyLevel::Disposable } else { SafetyLevel::Shared },
             is_attached,
             learns: api.get("learn").unwrap_or(false) || !matches!(source, ApiSource::File { .. }),
@@ -187,7 +194,7 @@ impl ApiSettings {
             rate: read_rate(api),
             is_remote,
             has_services: input.system?.nodes() > 1,
-            calls: CallSettings::from_plan(&api.section("calls")),
+            calls,
             restarts: api.get("restarts").unwrap_or_default(),
         })
     }

@@ -3,6 +3,7 @@
 use super::browsers::LiveRequest;
 use super::correlation::is_token;
 use super::request::{is_variable, path_shape, without_origin};
+use super::second_user::has_only_credentials;
 use super::source::Recording;
 use crate::judging::answers::ApiResponse;
 use crate::judging::pages;
@@ -56,7 +57,7 @@ impl ReplayMismatch<'_> {
         match live.status {
             0 | 500.. => "an error of the application: see its log. Migrations go into `fixture.setup`".into(),
             429 => "a rate limit. Switch it off for the test".into(),
-            _ if step.has_password => format!("the account is {OLD_DATA}"),
+            _ if has_only_credentials(step) => format!("the account is {OLD_DATA}"),
             _ if !stale.is_empty() && earlier.iter().any(|it| it.lacks_content && it.response.is_success()) => {
                 "it sends a token or an id, and the file lacks the bodies of responses. Save it with content".into()
             }

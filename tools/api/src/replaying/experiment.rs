@@ -107,7 +107,9 @@ impl<'a> StepExperiment<'a> {
                 self.replay.send(StepId::first(index)).await?;
             }
         }
-        self.replay.pause_before(self.steps[0].index).await?;
+        let slowest =
+            self.steps.iter().map(|id| id.index).max_by_key(|index| self.replay.recording.steps[*index].pause);
+        self.replay.pause_before(slowest.unwrap_or_default()).await?;
         self.prepared = Checkpoint::take(self.replay).await?;
         Ok(())
     }

@@ -20,7 +20,7 @@ use crate::sending::sandbox::Sandbox;
 use crate::session::ApiSession;
 
 /// Of the user's pause before a step. Some forms refuse what comes too quickly.
-const MAX_PAUSE: Duration = Duration::from_secs(3);
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// The trials take much virtual time, and access tokens often expire after five minutes.
 const MAX_TOKEN_AGE: Duration = Duration::from_secs(120);
 
@@ -213,7 +213,7 @@ impl Replay {
         for index in pages {
             self.send(StepId { index, ..id }).await?;
         }
-        Ok(())
+        self.pause_before(id.index).await
     }
 
     pub fn is_plain_read(&self, index: usize) -> bool {

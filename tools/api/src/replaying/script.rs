@@ -10,6 +10,7 @@ use super::schedule::FirstTrial;
 use super::{examination, faults, learning, races};
 use crate::file::LEARNT_FILE;
 use crate::file::recording::{RecordingFile, StepId};
+use crate::file::template::RequestTemplate;
 use crate::observing::restarts::RestartOutcome;
 use crate::recording::source::Recording;
 use crate::sending::channel::{Abort, Sent};
@@ -41,8 +42,20 @@ pub(crate) async fn run(mut session: ApiSession) {
         }
     }
     session.enter(ScriptStage::Check).await;
-    session.client.flush_results().await;
+    flush_results(session).await;
     session.enter(ScriptStage::CleanUp).await;
+}
+
+/// Results reach the history only with a response that is no server error.
+async fn flush_results(session: &mut ApiSession) {
+    for path in ["/robots.txt", "/"] {
+        if session.channel.has_unrecorded_results() {
+            let _ = session.client.send("read", &RequestTemplate::new("GET", path)).await;
+        }
+    }
+    if session.channel.has_unrecorded_results() && !session.record.findings.is_empty() {
+        session.channel.fail("a trial has left a wrong state, and the application no longer answers".into());
+    }
 }
 
 /// Returns the replay, and the steps of each test.

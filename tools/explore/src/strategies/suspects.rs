@@ -22,10 +22,7 @@ impl Strategy for Suspects {
         let suspect = context.coverage.suspects.next()?;
         let mut case = pairs::without_operations(context, rng);
         case.set_suspect(suspect);
-        if case.pairs().is_empty() {
-            // Further faults might be outside the failure model.
-            case.settings.insert("api.calls.faults".into(), "[]".into());
-        }
+
         Some(case)
     }
 }
