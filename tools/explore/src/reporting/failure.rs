@@ -104,7 +104,7 @@ pub(crate) fn save_all(
     // What users see comes first, and of that what needs no fault.
     if runner.plan.has_recording {
         let rank = |finding: &ApiFinding| (finding.is_only_in_rows, finding.operations.len() == 1);
-        groups.sort_by_key(|group| group.smallest.api_finding(&group.symptom).map(rank));
+        groups.sort_by_key(|group| (group.smallest.api_finding(&group.symptom).map(rank), group.smallest.number));
     }
     let mut failures = Vec::new();
     while !groups.is_empty() {
@@ -249,7 +249,13 @@ impl Failure {
             .or_else(|| results.failure_with_signature(&of_kind()?.signature().text));
         if let Some(finding) = finding {
             self.what_happened = results.what_happened(finding);
-            self.main_finding = Some(finding.clone());
+            let mut finding = finding.clone();
+            if self.is_of_recorded_steps()
+                && let Some(summary) = &mut finding.summary
+            {
+                summary.details.clone_from(&self.evidence);
+            }
+            self.main_finding = Some(finding);
         }
     }
 
@@ -258,7 +264,7 @@ impl Failure {
         let Some(summary) = self.main_finding.as_ref().and_then(|finding| finding.summary.as_ref()) else {
             return self.diagram_text();
         };
-        let mut lines = if self.is_of_recorded_steps() { &self.evidence } else { &summary.details }.clone();
+        let mut lines = summary.details.clone();
         lines.extend(summary.diagram.iter().flat_map(|diagram| diagram.to_text(DIAGRAM_WIDTH)));
         lines
     }
