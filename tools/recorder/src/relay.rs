@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use base::thread::{self, lock};
+use base::thread::lock;
 
 use crate::recording::Recording;
 use crate::tap::{HttpTap, TappedExchange};
@@ -33,14 +33,14 @@ impl Upstream {
 /// server is reached from the network namespace of the calling thread.
 pub fn forward(listener: TcpListener, upstream: Upstream, recording: Recording) {
     let relay = Arc::new(RecordingRelay { upstream, recording });
-    thread::spawn(move || {
+    base::thread::spawn(move || {
         loop {
             // Each connection holds one reference.
             if Arc::strong_count(&relay) <= MAX_CONNECTIONS
                 && let Ok((client, _)) = listener.accept()
             {
                 let relay = Arc::clone(&relay);
-                thread::spawn(move || relay.serve(&client));
+                base::thread::spawn(move || relay.serve(&client));
             } else {
                 std::thread::sleep(RETRY_INTERVAL);
             }
@@ -59,7 +59,7 @@ impl RecordingRelay {
         server.set_nodelay(true)?;
         client.set_nodelay(true)?;
         let tap = Mutex::new(HttpTap::default());
-        thread::scope(|scope| {
+        base::thread::scope(|scope| {
             scope.spawn(|| copy(client, &server, |bytes| self.record(&lock(&tap).client_sent(bytes, now_ms()))));
             copy(&server, client, |bytes| self.record(&lock(&tap).server_sent(bytes, now_ms())));
         });

@@ -59,8 +59,9 @@ impl<'a> ComparedWords<'a> {
         compared
     }
 
-    fn around(&self, index: usize, (before, after): (usize, usize)) -> &[&'a str] {
-        &self.common[index.saturating_sub(before)..self.common.len().min(index + after)]
+    fn around(&self, index: usize, (before, after): (usize, usize)) -> [&[&'a str]; 2] {
+        let (earlier, later) = self.common.split_at(index);
+        [&earlier[index.saturating_sub(before)..], &later[..after.min(later.len())]]
     }
 }
 

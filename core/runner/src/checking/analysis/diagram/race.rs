@@ -22,7 +22,8 @@ pub(super) fn calls_in_race(calls: &[CallRecord], candidates: &[usize], origins:
     let delayed = Vec::from_iter(of_services().filter(|index| is_delayed(&calls[*index]) && is_write(&calls[*index])));
     let [delayed] = delayed[..] else { return BTreeSet::new() };
     let write = &calls[delayed];
-    let has_same_subject = |index: &usize| calls[*index].name.split([' ', ',', ')']).any(|it| it == subject(&write.name));
+    let has_same_subject =
+        |index: &usize| calls[*index].name.split([' ', ',', ')']).any(|it| it == subject(&write.name));
     let is_earlier_read = |index: &usize| {
         let may_be_of_same_request = !origins[*index].requests.is_disjoint(&origins[delayed].requests);
         *index < delayed && calls[*index].kind == CallKind::Read && may_be_of_same_request
