@@ -19,6 +19,6 @@ mod store;
 mod stores;
 mod tables;
 
-pub use network::{LinkFuture, ServiceDescription, StoreConnection, StoreNetwork};
+pub use network::{ServiceDescription, StoreConnection, StoreFuture, StoreNetwork};
 pub use stores::{Mark, Stores};
 pub use tables::{Row, RowChange, Table};

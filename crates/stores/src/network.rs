@@ -10,19 +10,19 @@ use std::time::Duration;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The result of network I/O. It is polled without wakers.
-pub type LinkFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
+pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
 
 /// Opens connections to the services of a run.
 pub trait StoreNetwork: Send + Sync {
     /// Connects to a port of a service or node, from inside its own network. Fails if refused.
-    fn connect<'a>(&'a self, service: &'a str, port: u16) -> LinkFuture<'a, Box<dyn StoreConnection>>;
+    fn connect<'a>(&'a self, service: &'a str, port: u16) -> StoreFuture<'a, Box<dyn StoreConnection>>;
 }
 
 /// A TCP connection, which closes when it is dropped.
 pub trait StoreConnection: Send + Sync {
     /// Sends all bytes, which may be none, then waits for at least one byte. Fails if the peer
     /// closes, or after `timeout`.
-    fn exchange<'a>(&'a mut self, bytes: &'a [u8], timeout: Duration) -> LinkFuture<'a, Vec<u8>>;
+    fn exchange<'a>(&'a mut self, bytes: &'a [u8], timeout: Duration) -> StoreFuture<'a, Vec<u8>>;
 }
 
 /// A running service, which may be a store or know the login of one.

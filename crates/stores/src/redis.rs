@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use self::client::RedisClient;
 use crate::logins::StoreLogin;
-use crate::network::{LinkFuture, StoreEndpoint, StoreError, StoreResult};
+use crate::network::{StoreEndpoint, StoreError, StoreFuture, StoreResult};
 use crate::store::{FOREIGN_MARK, InspectedServer, Store, StoreMark, StoreProduct};
 
 pub(crate) const PRODUCT: StoreProduct = StoreProduct {
@@ -121,18 +121,18 @@ impl Store for RedisStore {
     }
 
     /// A first snapshot shows that scripts are allowed, and that the data is within the limits.
-    fn install(&mut self) -> LinkFuture<'_, ()> {
+    fn install(&mut self) -> StoreFuture<'_, ()> {
         Box::pin(async move { self.mark().await.map(drop) })
     }
 
-    fn mark(&mut self) -> LinkFuture<'_, StoreMark> {
+    fn mark(&mut self) -> StoreFuture<'_, StoreMark> {
         Box::pin(async move {
             self.latest = Arc::new(self.save().await?);
             Ok(self.latest.clone() as StoreMark)
         })
     }
 
-    fn restore<'a>(&'a mut self, mark: &'a StoreMark) -> LinkFuture<'a, ()> {
+    fn restore<'a>(&'a mut self, mark: &'a StoreMark) -> StoreFuture<'a, ()> {
         Box::pin(async move { Ok(self.restore_snapshot(mark.downcast_ref().ok_or(FOREIGN_MARK)?).await?) })
     }
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use crate::network::{LinkFuture, StoreError, StoreResult};
+use crate::network::{StoreError, StoreFuture, StoreResult};
 use crate::store::{FOREIGN_MARK, RowStore, Store, StoreMark};
 use crate::tables::{Row, RowChange, TableNames, TableSchema};
 
@@ -131,11 +131,11 @@ impl Store for SqlStore {
         self.journal.description()
     }
 
-    fn install(&mut self) -> LinkFuture<'_, ()> {
+    fn install(&mut self) -> StoreFuture<'_, ()> {
         Box::pin(async move { Ok(self.journal.install().await?) })
     }
 
-    fn mark(&mut self) -> LinkFuture<'_, StoreMark> {
+    fn mark(&mut self) -> StoreFuture<'_, StoreMark> {
         Box::pin(async move {
             self.read_journal().await?;
             let sequences = self.journal.sequences().await?;
@@ -143,7 +143,7 @@ impl Store for SqlStore {
         })
     }
 
-    fn restore<'a>(&'a mut self, mark: &'a StoreMark) -> LinkFuture<'a, ()> {
+    fn restore<'a>(&'a mut self, mark: &'a StoreMark) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let mark: &SqlMark = mark.downcast_ref().ok_or(FOREIGN_MARK)?;
             self.read_journal().await?;
@@ -167,7 +167,7 @@ impl RowStore for SqlStore {
         self.journal.tables()
     }
 
-    fn catch_up(&mut self) -> LinkFuture<'_, ()> {
+    fn catch_up(&mut self) -> StoreFuture<'_, ()> {
         Box::pin(async move { Ok(self.read_journal().await.map(drop)?) })
     }
 
@@ -177,7 +177,7 @@ impl RowStore for SqlStore {
         Ok(net_changes::row_changes(&writes, names))
     }
 
-    fn reset_sequences<'a>(&'a mut self, mark: &'a StoreMark) -> LinkFuture<'a, ()> {
+    fn reset_sequences<'a>(&'a mut self, mark: &'a StoreMark) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let mark: &SqlMark = mark.downcast_ref().ok_or(FOREIGN_MARK)?;
             self.read_journal().await?;

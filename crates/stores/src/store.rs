@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::logins::StoreLogin;
-use crate::network::{LinkFuture, StoreEndpoint};
+use crate::network::{StoreEndpoint, StoreFuture};
 use crate::tables::{RowChange, TableNames, TableSchema};
 
 /// How to recognise a kind of server and log in.
@@ -21,7 +21,7 @@ pub(crate) struct StoreProduct {
     /// Parts of the names of variables and URL schemes whose logins are tried first.
     pub keywords: &'static [&'static str],
     /// Logs in, and changes nothing.
-    pub inspect: for<'a> fn(&'a StoreEndpoint, &'a [StoreLogin]) -> LinkFuture<'a, InspectedServer>,
+    pub inspect: for<'a> fn(&'a StoreEndpoint, &'a [StoreLogin]) -> StoreFuture<'a, InspectedServer>,
 }
 
 /// What a server holds. A replica holds nothing.
@@ -43,11 +43,11 @@ pub(crate) trait Store: Send + Sync {
     fn description(&self) -> String;
 
     /// The first call that may change the server.
-    fn install(&mut self) -> LinkFuture<'_, ()>;
+    fn install(&mut self) -> StoreFuture<'_, ()>;
 
-    fn mark(&mut self) -> LinkFuture<'_, StoreMark>;
+    fn mark(&mut self) -> StoreFuture<'_, StoreMark>;
 
-    fn restore<'a>(&'a mut self, mark: &'a StoreMark) -> LinkFuture<'a, ()>;
+    fn restore<'a>(&'a mut self, mark: &'a StoreMark) -> StoreFuture<'a, ()>;
 
     fn as_rows(&mut self) -> Option<&mut dyn RowStore> {
         None
@@ -59,10 +59,10 @@ pub(crate) trait RowStore: Send + Sync {
     fn tables(&self) -> Vec<Arc<TableSchema>>;
 
     /// Fetches the writes that have been committed since the last call.
-    fn catch_up(&mut self) -> LinkFuture<'_, ()>;
+    fn catch_up(&mut self) -> StoreFuture<'_, ()>;
 
     /// The changes up to the last `catch_up`.
     fn changes(&self, since: &StoreMark, names: &TableNames) -> Result<Vec<RowChange>, String>;
 
-    fn reset_sequences<'a>(&'a mut self, mark: &'a StoreMark) -> LinkFuture<'a, ()>;
+    fn reset_sequences<'a>(&'a mut self, mark: &'a StoreMark) -> StoreFuture<'a, ()>;
 }

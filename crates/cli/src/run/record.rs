@@ -105,7 +105,10 @@ fn execute(plan: RunPlan, runs: &Path, stop: &Stop, recording: &Recording) -> Re
         _ => {}
     });
     recording.finish();
-    if let Some(folder) = run_folder.filter(|_| recording.counts().requests > 0) {
+    if recording.counts().requests == 0 {
+        return outcome;
+    }
+    if let Some(folder) = run_folder {
         if let Err(error) = std::fs::remove_dir_all(&folder) {
             eprintln!("warning: cannot remove {}; its logs may hold passwords", base::io_error::at(&folder, error));
         }

@@ -49,7 +49,7 @@ fn a_double_click_is_found_also_without_cookies_and_is_a_regression_test() {
     bench.assize(&["run", saved]).expect(1);
     bench.assize(&["run", saved, "--set=system.env.TRAIT=none"]).expect(0);
     let with_password = Command::new("grep").args(["-rl", PASSWORD]).arg(bench.path("runs")).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&with_password.stdout), "");
+    assert_eq!(with_password.status.code(), Some(1), "{with_password:?}");
 }
 
 #[test]

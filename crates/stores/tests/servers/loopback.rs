@@ -8,13 +8,13 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use serde_json::json;
-use stores::{LinkFuture, Mark, ServiceDescription, StoreConnection, StoreNetwork, Stores};
+use stores::{Mark, ServiceDescription, StoreConnection, StoreFuture, StoreNetwork, Stores};
 use testkit::KillOnDrop;
 
 struct Loopback;
 
 impl StoreNetwork for Loopback {
-    fn connect<'a>(&'a self, _: &'a str, port: u16) -> LinkFuture<'a, Box<dyn StoreConnection>> {
+    fn connect<'a>(&'a self, _: &'a str, port: u16) -> StoreFuture<'a, Box<dyn StoreConnection>> {
         Box::pin(async move {
             let stream = TcpStream::connect(("127.0.0.1", port)).map_err(|error| error.to_string())?;
             Ok(Box::new(BlockingConnection(stream)) as Box<dyn StoreConnection>)
@@ -25,7 +25,7 @@ impl StoreNetwork for Loopback {
 struct BlockingConnection(TcpStream);
 
 impl StoreConnection for BlockingConnection {
-    fn exchange<'a>(&'a mut self, bytes: &'a [u8], timeout: Duration) -> LinkFuture<'a, Vec<u8>> {
+    fn exchange<'a>(&'a mut self, bytes: &'a [u8], timeout: Duration) -> StoreFuture<'a, Vec<u8>> {
         Box::pin(async move {
             self.0.set_read_timeout(Some(timeout)).unwrap();
             let mut buffer = [0; 4096];

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use runner::{RunningService, ServiceSandbox};
-use stores::{LinkFuture, ServiceDescription, StoreConnection, StoreNetwork};
+use stores::{ServiceDescription, StoreConnection, StoreFuture, StoreNetwork};
 
 use super::channel::{IDLE_POLL, RequestChannel, Sent};
 use super::hook::ScriptHook;
@@ -59,7 +59,7 @@ impl Sandbox {
 }
 
 impl StoreNetwork for Sandbox {
-    fn connect<'a>(&'a self, service: &'a str, port: u16) -> LinkFuture<'a, Box<dyn StoreConnection>> {
+    fn connect<'a>(&'a self, service: &'a str, port: u16) -> StoreFuture<'a, Box<dyn StoreConnection>> {
         Box::pin(async move {
             let name = service.to_string();
             let stream =
@@ -78,7 +78,7 @@ struct ServiceConnection {
 }
 
 impl StoreConnection for ServiceConnection {
-    fn exchange<'a>(&'a mut self, bytes: &'a [u8], timeout: Duration) -> LinkFuture<'a, Vec<u8>> {
+    fn exchange<'a>(&'a mut self, bytes: &'a [u8], timeout: Duration) -> StoreFuture<'a, Vec<u8>> {
         Box::pin(async move { self.round_trip(bytes, timeout).await.map_err(|abort| abort.to_string()) })
     }
 }
