@@ -45,6 +45,11 @@ pub(crate) trait RowJournal: Send + Sync {
 
     fn sequences(&mut self) -> JournalFuture<'_, Sequences>;
 
+    /// For a product that skips some values after a crash.
+    fn flush_sequences(&mut self) -> JournalFuture<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     fn set_sequences<'a>(&'a mut self, sequences: &'a Sequences) -> JournalFuture<'a, ()>;
 }
 
@@ -175,6 +180,10 @@ impl RowStore for SqlStore {
         let since: &SqlMark = since.downcast_ref().ok_or(FOREIGN_MARK)?;
         let writes = net_changes::writes_between(&since.history, &self.history)?;
         Ok(net_changes::row_changes(&writes, names))
+    }
+
+    fn flush_sequences(&mut self) -> StoreFuture<'_, ()> {
+        Box::pin(async move { Ok(self.journal.flush_sequences().await?) })
     }
 
     fn reset_sequences<'a>(&'a mut self, mark: &'a StoreMark) -> StoreFuture<'a, ()> {

@@ -42,7 +42,7 @@ pub(crate) const FOREIGN_MARK: &str = "the mark is of another store";
 pub(crate) trait Store: Send + Sync {
     fn description(&self) -> String;
 
-    /// The first call that may change the server.
+    /// The first call that may change the server's data.
     fn install(&mut self) -> StoreFuture<'_, ()>;
 
     fn mark(&mut self) -> StoreFuture<'_, StoreMark>;
@@ -63,6 +63,9 @@ pub(crate) trait RowStore: Send + Sync {
 
     /// The changes up to the last `catch_up`.
     fn changes(&self, since: &StoreMark, names: &TableNames) -> Result<Vec<RowChange>, String>;
+
+    /// Makes the exact state of each sequence survive a crash.
+    fn flush_sequences(&mut self) -> StoreFuture<'_, ()>;
 
     fn reset_sequences<'a>(&'a mut self, mark: &'a StoreMark) -> StoreFuture<'a, ()>;
 }

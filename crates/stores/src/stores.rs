@@ -24,7 +24,26 @@ impl Stores {
     /// # Errors
     /// A store keeps its data outside its service's `own_folder`. No store has been changed then.
     pub async fn open(network: Box<dyn StoreNetwork>, services: &[ServiceDescription]) -> Result<Stores, String> {
-        let found = discover(network.into(), services).await?;
+        Stores::open_with_copy(network, services, async { Ok(()) }).await
+    }
+
+    /// Like [`Stores::open`], and awaits `copy_files` before it installs the journals. Stores that start from
+    /// that copy give new rows the same ids as these do.
+    ///
+    /// # Errors
+    /// Those of [`Stores::open`] and of `copy_files`.
+    pub async fn open_with_copy(
+        network: Box<dyn StoreNetwork>,
+        services: &[ServiceDescription],
+        copy_files: impl Future<Output = Result<(), String>>,
+    ) -> Result<Stores, String> {
+        let mut found = discover(network.into(), services).await?;
+        for store in &mut found.stores {
+            let Some(rows) = store.as_rows() else { continue };
+            let flushed = rows.flush_sequences().await;
+            found.problems.extend(flushed.err().map(|error| in_store(&**store, &error)));
+        }
+        copy_files.await?;
         let mut opened = Stores { stores: Vec::new(), problems: found.problems, names: TableNames::default() };
         for mut store in found.stores {
             match store.install().await {

@@ -313,7 +313,7 @@ const SECTION: Section = Section {
     fields: &[
         field("openapi", "text", "none", "an OpenAPI file, or else the path at which the application serves it"),
         field("har", "list of paths", "none", "the HAR files of [a recording](recordings.md), in place of `openapi`"),
-        field("trial", "text", "none", "with `har`: the trial that comes before any undo. A search fills this in"),
+        field("trial", "text", "none", "with `har`: the trial to confirm without any undo. A search fills this in"),
         field("base_path", "text", "none", "goes in front of the paths of `openapi` that do not begin with it"),
         field("file", "a file", "none", "an [API file](api.md#the-api-file), which replaces `openapi`"),
         field("text", "text", "none", "the text of an API file, as a saved failure has it; `file` replaces it"),

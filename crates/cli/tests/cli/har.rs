@@ -1,5 +1,7 @@
-//! Tests `assize explore --har` on an application with SQLite. The guide's test has one with PostgreSQL.
+//! Tests `assize explore --har` on an application with SQLite, and on one with PostgreSQL.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use crate::bench::{Bench, CommandOutput, read_json};
@@ -7,6 +9,21 @@ use crate::bench::{Bench, CommandOutput, read_json};
 const PLAN: &str = "
 testbed = 'loopback'
 system = { kind = 'command', nodes = 1, start = 'python3 -S tickets.py serve {ip} {port} {dir}' }";
+const POSTGRES_PLAN: &str = r#"
+testbed = 'loopback'
+[system]
+kind = 'command'
+nodes = 1
+user = 'postgres'
+path = ['/usr/lib/postgresql/*/bin']
+ports = { client = 8000, store = 5432 }
+setup = """initdb -D {dir}/pg -U postgres -A trust --no-locale --no-sync --wal-segsize=1
+    echo host all all samenet trust >> {dir}/pg/pg_hba.conf"""
+start.store = 'postgres -D {dir}/pg -h {ip} -p {port.store} -k "" -B 128 -c dynamic_shared_memory_type=mmap'
+start.app = """until pg_isready -q -h {ip} -p {port.store}; do sleep 1; done
+    exec /usr/bin/python3 invoices.py serve {ip} {port} {port.store}"""
+start_limit = '60s'
+"#;
 const PASSWORD: &str = "correct-horse-7";
 
 fn recorded() -> Bench {
@@ -50,6 +67,29 @@ fn a_double_click_is_found_also_without_cookies_and_is_a_regression_test() {
     bench.assize(&["run", saved, "--set=system.env.TRAIT=none"]).expect(0);
     let with_password = Command::new("grep").args(["-rl", PASSWORD]).arg(bench.path("runs")).output().unwrap();
     assert_eq!(with_password.status.code(), Some(1), "{with_password:?}");
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_finding_is_confirmed_without_undo_in_spite_of_random_keys() {
+    testkit::require!(virtual time);
+    testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);
+    let bench = Bench::outside_checkout();
+    std::fs::set_permissions(bench.path(""), Permissions::from_mode(0o755)).unwrap();
+    bench.write("plan.toml", POSTGRES_PLAN);
+    bench.write("invoices.py", include_str!("har_rows.py"));
+    let walk = ["/usr/bin/python3", "invoices.py", "walk", "{addr}"];
+    bench.assize(&[&["run", "plan.toml", "--record", "walk.har", "--"], &walk[..]].concat()).expect(0);
+    let quick = ["--times=6", "--jobs=1", "--until-invalid", "--set=api.settle=1s", "--set=recovery.timeout=2s"];
+    let search = ["explore", "plan.toml", "--har", "walk.har", "--set=system.env.TRAIT=racy"];
+    // The page also has a PIN, which differs after each start.
+    bench.assize(&[search, quick].concat()).expect(1).says(&[
+        "twice at once leaves wrong rows in `payments`",
+        "at once: \"2 paid\"\n",
+        "A then B: \"1 paid\"\n",
+    ]);
+    // After an undo, this correct application would take the invoice for paid, and write nothing.
+    bench.assize(&["run", "runs/explore/latest/failures/1.toml", "--set=system.env.TRAIT=remembers"]).expect(0);
 }
 
 #[test]

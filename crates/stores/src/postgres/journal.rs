@@ -220,6 +220,12 @@ impl RowJournal for PostgresJournal {
         })
     }
 
+    /// `nextval` logs 32 values ahead, while `setval` logs the exact one.
+    fn flush_sequences(&mut self) -> JournalFuture<'_, ()> {
+        let sql = format!("SET LOCAL synchronous_commit = local; SELECT setval(id, n) FROM ({LAST_VALUES}) s (id, n)");
+        Box::pin(async move { self.client.query(&sql).await.map(drop) })
+    }
+
     fn set_sequences<'a>(&'a mut self, sequences: &'a Sequences) -> JournalFuture<'a, ()> {
         let calls = sequences.iter().map(|(name, state)| format!("SELECT setval({}, {state})", literal(name)));
         let sql = joined(calls, ";");

@@ -66,7 +66,7 @@ impl StateEvidence {
     }
 
     /// A request that has failed and was sent again may leave further new rows.
-    fn is_leftover(&self, field: &FieldId) -> bool {
+    pub fn is_leftover(&self, field: &FieldId) -> bool {
         let state = &self.trial.state;
         if self.trial.retry.is_none() || !state.observation().is_of_rows || !field.view.starts_with(rows::NEW) {
             return false;

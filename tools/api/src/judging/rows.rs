@@ -14,6 +14,8 @@ use super::state::{FieldId, looks_like_id, without_times};
 use crate::file::template::plain_text;
 use crate::recording::request::noun;
 
+pub(crate) mod alignment;
+
 /// The field that names a row which was there before.
 pub(crate) const KEY: &str = "(row)";
 pub(crate) const NEW: &str = "new ";

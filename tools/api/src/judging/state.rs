@@ -202,7 +202,7 @@ impl ApiState {
         self.views.iter().find(|view| view.name == name)
     }
 
-    fn values(&self, id: &FieldId) -> Cow<'_, [String]> {
+    pub fn values(&self, id: &FieldId) -> Cow<'_, [String]> {
         let Some(view) = self.view_state(&id.view) else { return Cow::Borrowed(&[]) };
         match &id.rows {
             Some((list, columns)) => Cow::Owned(view.combinations(list, &Vec::from_iter(columns))),

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::experiment::{NewIds, StepExperiment};
+use super::experiment::{LINGER, NewIds, StepExperiment};
 use super::schedule::{FirstTrial, TrialSchedule};
-use super::{faults, races};
+use super::{faults, races, repeats};
 use crate::file::recording::StepId;
 use crate::judging::answers::ApiResponse;
 use crate::judging::evidence::StateEvidence;
@@ -31,8 +31,9 @@ struct Examination {
     waited: Duration,
     /// How long it went on changing, which is the time that each serial run gets.
     wait: Duration,
-    /// The recorded pages to read, and what they have shown after the serial runs.
+    /// The recorded pages to read, and what they have shown after the trial and after each serial run.
     pages: Vec<StepId>,
+    trial_pages: Execution,
     serial_pages: SerialModel,
     /// The lines that the users of the trial have seen, and those of no serial run.
     own_messages: BTreeSet<String>,
@@ -57,7 +58,7 @@ pub(super) async fn examine_if_new(
     }
     let suspect = ApiSuspect::new(experiment.names(), &again);
     experiment.session.examined_bugs.push(suspect.clone());
-    if experiment.replay.has_undone {
+    if experiment.undoes() {
         let trial = FirstTrial {
             schedule: schedule.clone(),
             tables: differing_tables(&violation.evidence),
@@ -76,7 +77,7 @@ fn differing_tables(StateEvidence { trial, serial, .. }: &StateEvidence) -> BTre
     fields.map(|field| table_of(&field.view).into()).collect()
 }
 
-/// `None` if the trial leaves a legal state.
+/// Undoes nothing. `None` if the trial leaves a legal state.
 pub(super) async fn examine_first(
     experiment: &mut StepExperiment<'_>,
     trial: &FirstTrial,
@@ -85,7 +86,9 @@ pub(super) async fn examine_first(
     let ignored = replay.file.ignore.len();
     replay.file.ignore.extend(replay.stores.tables().keys().filter(|table| !trial.tables.contains(*table)).cloned());
     let earlier = SerialModel { runs: Vec::new(), masks: trial.masks.clone() };
+    experiment.forbid_undo().await;
     let violation = examine(experiment, &trial.schedule, &earlier).await;
+    experiment.allow_undo();
     experiment.replay.file.ignore.truncate(ignored);
     violation
 }
@@ -95,7 +98,7 @@ async fn examine(
     schedule: &TrialSchedule,
     earlier: &SerialModel,
 ) -> Sent<Option<RecordedViolation>> {
-    let is_fresh = !experiment.replay.has_undone;
+    let is_fresh = !experiment.undoes();
     let trial = experiment.send_trial(schedule, NewIds::Recorded).await?;
     let requests = experiment.requests.clone();
     let is_served = !trial.responses.iter().any(ApiResponse::is_inconclusive);
@@ -108,12 +111,9 @@ async fn examine(
         _ => Some(PERIODIC_JOB_WAIT.min(experiment.session.recovery_timeout)),
     };
     let mut examination = Examination::begin(experiment, trial, &earlier.masks, long_wait).await?;
-    if is_fresh && experiment.replay.file.undo {
-        examination.pages = experiment.pages();
+    if experiment.is_undo_forbidden() {
+        examination.read_trial_pages(experiment).await?;
     }
-    let trial_pages = Execution { state: experiment.read_pages(&examination.pages).await?, ..Execution::default() };
-    let again = experiment.read_pages(&examination.pages).await?;
-    examination.serial_pages.masks.extend(trial_pages.state.unstable_fields(&again));
     experiment.session.count_trial();
     let orders = match schedule {
         TrialSchedule::AtOnce(_) => examination.orders_of_race(experiment).await?,
@@ -124,7 +124,9 @@ async fn examine(
         examination.mask_drift(earlier);
     }
     record_masks(experiment, &examination.serial);
-    let Examination { trial, serial, serial_pages, waited: wait, .. } = examination;
+    let noise = repeats::unsteady_fields(&evidence(&examination.trial_pages, &examination.serial_pages));
+    examination.serial_pages.masks.extend(noise);
+    let Examination { trial, serial, trial_pages, serial_pages, waited: wait, .. } = examination;
     let [evidence, pages] = [(trial, serial), (trial_pages, serial_pages)].map(|(trial, mut serial)| {
         serial.runs.retain(|run| orders.contains(&run.order));
         StateEvidence { trial, orders: orders.clone(), serial, effect: None }
@@ -172,9 +174,18 @@ impl Examination {
             wait,
             waited,
             pages: Vec::new(),
+            trial_pages: Execution::default(),
             serial_pages: SerialModel::default(),
             own_messages,
         })
+    }
+
+    async fn read_trial_pages(&mut self, experiment: &mut StepExperiment<'_>) -> Sent<()> {
+        self.pages = experiment.pages();
+        self.trial_pages.state = experiment.read_pages(&self.pages).await?;
+        let again = experiment.read_pages(&self.pages).await?;
+        self.serial_pages.masks.extend(self.trial_pages.state.unstable_fields(&again));
+        Ok(())
     }
 
     async fn orders_of_race(&mut self, experiment: &mut StepExperiment<'_>) -> Sent<Option<Vec<Order>>> {
@@ -186,7 +197,11 @@ impl Examination {
         }
         // A message that no state explains may be a refusal.
         let with_refusals = races::legal_orders(experiment, [true; 2]);
-        self.add_orders(experiment, &with_refusals).await?;
+        for order in with_refusals.chunks(1) {
+            if !self.own_messages.is_empty() {
+                self.add_orders(experiment, order).await?;
+            }
+        }
         Ok((self.own_messages.is_empty() || !self.is_legal(&with_refusals)).then_some(orders))
     }
 
@@ -194,7 +209,7 @@ impl Examination {
     async fn orders_after_fault(&mut self, experiment: &mut StepExperiment<'_>) -> Sent<Option<Vec<Order>>> {
         let mut orders = faults::legal_orders(&self.trial);
         self.add_orders(experiment, &orders).await?;
-        if !self.own_messages.is_empty() {
+        if !self.own_messages.is_empty() && !self.is_legal(&orders) {
             self.add_orders(experiment, &[Order::new()]).await?;
         }
         // What is wrong is better told beside the whole effect than beside none.
@@ -206,21 +221,59 @@ impl Examination {
     }
 
     async fn add_orders(&mut self, experiment: &mut StepExperiment<'_>, orders: &[Order]) -> Sent<()> {
-        for order in orders {
-            if self.serial.runs.iter().any(|run| run.order == *order) {
-                continue;
-            }
+        if experiment.is_undo_forbidden() {
+            return self.add_fewest_runs(experiment, orders).await;
+        }
+        for order in &self.missing(orders) {
             let first = self.run(experiment, order, Duration::ZERO, NewIds::Recorded).await?;
             self.serial.add(first);
             let second = self.run(experiment, order, Duration::ZERO, NewIds::Unused).await?;
             self.serial.add(second);
-            if order.len() > 1 || !self.pages.is_empty() {
+            if order.len() > 1 {
                 // What a worker does between the two is another legal state, and no noise.
-                let slow = self.run(experiment, order, self.wait.max(SLOW_PAUSE), NewIds::Recorded).await?;
+                let slow = self.run(experiment, order, self.slow_pause(), NewIds::Recorded).await?;
                 self.serial.runs.push(slow);
             }
         }
         Ok(())
+    }
+
+    /// Each run costs a start. The suspect has been compared with repeated and slow runs already.
+    async fn add_fewest_runs(&mut self, experiment: &mut StepExperiment<'_>, orders: &[Order]) -> Sent<()> {
+        let missing = self.missing(orders);
+        let has_workers = self.wait > LINGER;
+        let slow = missing.iter().filter(|order| has_workers && order.len() > 1);
+        let mut planned = Vec::from_iter(missing.iter().map(|order| (order, Duration::ZERO)));
+        planned.extend(slow.map(|order| (order, self.slow_pause())));
+        let first_index = self.serial.runs.len();
+        for &(order, pause) in &planned {
+            if self.is_legal(orders) {
+                return Ok(());
+            }
+            let run = self.run(experiment, order, pause, NewIds::Recorded).await?;
+            self.serial.runs.push(run);
+        }
+        for (index, (order, pause)) in (first_index..).zip(planned) {
+            if !self.is_legal(orders) && self.is_in_doubt(index) {
+                let again = self.run(experiment, order, pause, NewIds::Recorded).await?;
+                self.serial.masks.extend(self.serial.runs[index].state.unstable_fields(&again.state));
+                self.serial.runs.push(again);
+            }
+        }
+        Ok(())
+    }
+
+    fn missing(&self, orders: &[Order]) -> Vec<Order> {
+        orders.iter().filter(|order| self.serial.runs.iter().all(|run| run.order != **order)).cloned().collect()
+    }
+
+    fn slow_pause(&self) -> Duration {
+        self.wait.max(SLOW_PAUSE)
+    }
+
+    fn is_in_doubt(&self, index: usize) -> bool {
+        repeats::is_in_doubt(&evidence(&self.trial, &self.serial), index)
+            || repeats::is_in_doubt(&evidence(&self.trial_pages, &self.serial_pages), index)
     }
 
     async fn run(
@@ -237,10 +290,10 @@ impl Examination {
         run.state = experiment.observe(self.wait).await?;
         if ids == NewIds::Recorded && experiment.replay.file.undo {
             self.remove_messages_of(experiment, &run).await?;
-            // Once they are read as late as the trial's, so that a text like "2 minutes ago" is masked.
-            if self.serial_pages.runs.len() == 1 && !self.pages.is_empty() {
-                experiment.session.channel.sleep(self.waited - self.wait).await?;
-            }
+        }
+        if experiment.is_undo_forbidden() {
+            // They are read as late as the trial's, because of texts like "2 minutes ago".
+            experiment.session.channel.sleep(self.waited - self.wait).await?;
             let state = experiment.read_pages(&self.pages).await?;
             self.serial_pages.add(Execution { state, order: order.clone(), ..Execution::default() });
         }
@@ -261,8 +314,13 @@ impl Examination {
     }
 
     fn is_legal(&self, orders: &[Order]) -> bool {
-        self.serial.differences(&self.trial.state, orders).is_empty()
+        let has_run = self.serial.runs.iter().any(|run| orders.contains(&run.order));
+        has_run && self.serial.differences(&self.trial.state, orders).is_empty()
     }
+}
+
+fn evidence(trial: &Execution, serial: &SerialModel) -> StateEvidence {
+    StateEvidence { trial: trial.clone(), orders: Vec::new(), serial: serial.clone(), effect: None }
 }
 
 fn earlier_steps(experiment: &StepExperiment<'_>) -> Vec<String> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use stores::Mark;
+use stores::{Mark, RowChange};
 
 use super::replay::{Replay, ReplayUsers};
 use super::schedule::TrialSchedule;
@@ -12,6 +12,7 @@ use crate::judging::answers::ApiResponse;
 use crate::judging::model::{Execution, Order, SerialModel};
 use crate::judging::observation::Observation;
 use crate::judging::pages::{self, has_same_outcome};
+use crate::judging::rows::alignment::RowAlignment;
 use crate::judging::state::ApiState;
 
 use crate::output::explanation::letter;
@@ -49,6 +50,15 @@ pub(super) struct StepExperiment<'a> {
     is_used: bool,
     /// Whether each execution loads its forms anew, because their tokens work only once.
     reloads_pages: bool,
+    /// Set while each execution starts the system anew, although its rows could be undone.
+    new_starts: Option<NewStarts>,
+}
+
+struct NewStarts {
+    /// What the earlier steps have written before the first execution.
+    first_rows: Vec<RowChange>,
+    /// Of the latest start with the first.
+    alignment: RowAlignment,
 }
 
 #[derive(Clone)]
@@ -81,6 +91,7 @@ impl<'a> StepExperiment<'a> {
             before,
             is_used: false,
             reloads_pages: false,
+            new_starts: None,
         };
         experiment.prepare().await?;
         Ok(experiment)
@@ -93,6 +104,27 @@ impl<'a> StepExperiment<'a> {
             None => self.replay.forget_position(),
         }
         Ok(())
+    }
+
+    /// Call it before the first execution.
+    pub async fn forbid_undo(&mut self) {
+        if self.replay.file.undo {
+            let first_rows = self.replay.changes_since_start().await;
+            self.new_starts = Some(NewStarts { first_rows, alignment: RowAlignment::default() });
+        }
+    }
+
+    pub fn allow_undo(&mut self) {
+        self.new_starts = None;
+    }
+
+    pub fn is_undo_forbidden(&self) -> bool {
+        self.new_starts.is_some()
+    }
+
+    /// Whether the executions undo rows. Their results can only be suspects.
+    pub fn undoes(&self) -> bool {
+        self.replay.file.undo && !self.is_undo_forbidden()
     }
 
     pub fn names(&self) -> Vec<String> {
@@ -135,14 +167,10 @@ impl<'a> StepExperiment<'a> {
     async fn reset(&mut self, ids: NewIds) -> Sent<Execution> {
         if std::mem::replace(&mut self.is_used, true) {
             self.replay.users = self.prepared.users.clone();
-            match (&self.prepared.mark, ids) {
+            match (self.prepared.mark.as_ref().filter(|_| self.undoes()), ids) {
                 (Some(mark), NewIds::Unused) => self.replay.undo_rows(mark).await?,
                 (Some(mark), NewIds::Recorded) => self.replay.undo(mark).await?,
-                (None, _) => {
-                    self.replay.forget_position();
-                    self.replay.go_to(state_before(&self.steps)).await?;
-                    self.prepare().await?;
-                }
+                (None, _) => self.start_anew().await?,
             }
         }
         if self.steps.iter().any(|id| self.replay.old_login(*id).is_some()) {
@@ -155,6 +183,18 @@ impl<'a> StepExperiment<'a> {
         }
         self.requests = self.steps.iter().map(|id| self.replay.fill(*id)).collect();
         Ok(Execution { responses: vec![ApiResponse::default(); self.steps.len()], ..Execution::default() })
+    }
+
+    async fn start_anew(&mut self) -> Sent<()> {
+        self.replay.forget_position();
+        self.replay.go_to(state_before(&self.steps)).await?;
+        self.before = Checkpoint::take(self.replay).await?;
+        self.prepare().await?;
+        if let Some(starts) = &mut self.new_starts {
+            let rows = self.replay.changes_since_start().await;
+            starts.alignment = RowAlignment::new(&self.replay.row_reader(), &starts.first_rows, &rows);
+        }
+        Ok(())
     }
 
     pub fn is_as_recorded(&self, index: usize, response: &ApiResponse) -> bool {
@@ -294,8 +334,12 @@ impl<'a> StepExperiment<'a> {
         if !self.replay.file.undo {
             return self.read_pages(&self.pages()).await;
         }
-        let changes = self.replay.changes(self.prepared.mark.as_ref()).await?;
-        Ok(self.replay.row_reader().observation(&changes).into())
+        let mut changes = self.replay.changes(self.prepared.mark.as_ref()).await?;
+        let reader = self.replay.row_reader();
+        if let Some(starts) = &self.new_starts {
+            starts.alignment.apply(&reader, &mut changes);
+        }
+        Ok(reader.observation(&changes).into())
     }
 
     /// The recorded pages that read most of the compared tables, and of those the nearest.

@@ -30,7 +30,7 @@ pub(super) struct Replay {
     pub stores: Stores,
     pub sandbox: Sandbox,
     /// Whether rows were undone since the system has started.
-    pub has_undone: bool,
+    has_undone: bool,
     pub users: ReplayUsers,
     /// The index of the next step; `None` if only a new start gives a known state.
     position: Option<usize>,
@@ -60,7 +60,9 @@ pub(super) struct StepOutcome {
 impl Replay {
     pub async fn open(session: &ApiSession, recording: Recording, file: RecordingFile) -> Sent<Replay> {
         let sandbox = Sandbox::new(session.settings.hook.clone(), session.channel.clone());
-        let stores = Stores::open(Box::new(sandbox.clone()), &sandbox.services().await?).await?;
+        let services = sandbox.running_services().await?;
+        let save_data = async { sandbox.save_data().await.map_err(|why| why.to_string()) };
+        let stores = Stores::open_with_copy(Box::new(sandbox.clone()), &services, save_data).await?;
         let mut replay = Replay {
             users: ReplayUsers { first: Browsers::new(&recording), second: None, logins: BTreeMap::new() },
             recording: Arc::new(recording),
@@ -86,6 +88,11 @@ impl Replay {
     pub async fn changes(&mut self, since: Option<&Mark>) -> Sent<Vec<RowChange>> {
         let Some(mark) = since else { return Ok(Vec::new()) };
         Ok(self.stores.changes(mark).await?)
+    }
+
+    /// What the steps so far have written. Empty if one of them has altered a table.
+    pub async fn changes_since_start(&mut self) -> Vec<RowChange> {
+        self.changes(self.start.clone().as_ref()).await.unwrap_or_default()
     }
 
     /// New rows go on getting new ids.

@@ -14,14 +14,14 @@ pub(crate) enum TrialSchedule {
     WithFault { fault: AimedFault, retries: bool },
 }
 
-/// The trial that a fresh run sends before any undo.
+/// The trial that a fresh run examines without any undo.
 #[derive(Clone)]
 pub(crate) struct FirstTrial {
     pub schedule: TrialSchedule,
-    /// Only these are compared. A first request may also write what the process then remembers, such as a
-    /// thumbnail, and the serial runs after it would not.
+    /// Only these are compared, because the masks say nothing of what a process writes only once, such as
+    /// a thumbnail.
     pub tables: BTreeSet<String>,
-    /// No serial run comes before it that could show what changes with time.
+    /// Those of the suspect, whose many serial runs have shown what depends on new ids or on the time.
     pub masks: BTreeSet<String>,
 }
 

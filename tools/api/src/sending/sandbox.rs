@@ -26,7 +26,16 @@ impl Sandbox {
 
     /// Call it before the first request: the first call also saves the data for [`Self::start_anew`].
     pub async fn services(&self) -> Sent<Vec<ServiceDescription>> {
-        self.run(|sandbox| sandbox.prepare_resets()).await??;
+        self.save_data().await?;
+        self.running_services().await
+    }
+
+    /// Saves the data for [`Self::start_anew`]. Later calls do nothing.
+    pub async fn save_data(&self) -> Sent<()> {
+        Ok(self.run(|sandbox| sandbox.prepare_resets()).await??)
+    }
+
+    pub async fn running_services(&self) -> Sent<Vec<ServiceDescription>> {
         Ok(self.run(|sandbox| sandbox.services()).await?.into_iter().map(describe).collect())
     }
 

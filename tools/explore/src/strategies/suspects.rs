@@ -1,4 +1,4 @@
-//! For a recording: sends the trial of a suspect as the first of a fresh run, before any undo.
+//! For a recording: sends the trial of a suspect in a fresh run, without any undo.
 
 use base::Rng;
 

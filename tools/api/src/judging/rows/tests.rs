@@ -6,6 +6,12 @@ use crate::judging::state::ApiState;
 /// Each side is a list of `[table, before, after]`.
 #[track_caller]
 fn check(trial: Value, serial: Value, expected: &[&str]) {
+    check_starts([json!([]), trial], [json!([]), serial], expected);
+}
+
+/// Each side has the rows of the earlier steps, and then those to compare.
+#[track_caller]
+fn check_starts(trial: [Value; 2], serial: [Value; 2], expected: &[&str]) {
     let mut tables: BTreeMap<String, Table> = BTreeMap::new();
     for name in ["orders", "lines", "goods", "sessions"] {
         tables.entry(name.into()).or_default().key = vec!["id".into()];
@@ -19,8 +25,11 @@ fn check(trial: Value, serial: Value, expected: &[&str]) {
         change.after = json[2].as_object().cloned();
         change
     };
-    let state =
-        |json: Value| ApiState::from(reader.observation(&Vec::from_iter(json.as_array().unwrap().iter().map(change))));
+    let changes = |json: Value| Vec::from_iter(json.as_array().unwrap().iter().map(change));
+    let [first, trial] = trial.map(changes);
+    let [later, mut serial] = serial.map(changes);
+    alignment::RowAlignment::new(&reader, &first, &later).apply(&reader, &mut serial);
+    let state = |changes: Vec<RowChange>| ApiState::from(reader.observation(&changes));
     let wrong = state(trial).differences(&state(serial), &BTreeSet::from(["changed goods: age".into()]));
     assert_eq!(Vec::from_iter(wrong.iter().map(FieldId::name)), expected);
 }
@@ -30,6 +39,34 @@ fn new_ids_and_times_do_not_count() {
     let order = |id, at| json!([["orders", null, {"id": id, "at": at}], ["lines", null, {"id": id, "owner": id, "order_id": id}]]);
     check(order(5, "2030-01-01T10:00:00Z"), order(6, "2030-01-01 10:00:07.5+00"), &[]);
     check(json!([["goods", {"id": 1, "at": 1_900_000_000}, {"id": 1, "at": 1_900_000_009}]]), json!([]), &[]);
+}
+
+#[test]
+fn the_rows_of_earlier_steps_are_known_by_their_content_after_a_new_start() {
+    let pay = |orders: [(Value, &str); 2], paid: usize| {
+        let id = &orders[paid].0;
+        let earlier = orders.iter().map(|(id, item)| json!(["orders", null, {"id": id, "item": item}])).collect();
+        [earlier, json!([["orders", {"id": id}, {"id": id, "paid": 1}], ["lines", null, {"id": 1, "owner": id}]])]
+    };
+    let random = ["a1", "b2", "c3", "d4"].map(|it| json!(it.repeat(16)));
+    for [a, b, c, d] in [random, [1, 2, 1, 2].map(Value::from), [2, 3, 1, 2].map(Value::from)] {
+        let trial = pay([(a, "tea"), (b, "pot")], 0);
+        let later = [(c, "pot"), (d, "tea")];
+        check_starts(trial.clone(), pay(later.clone(), 1), &[]);
+        check_starts(trial, pay(later, 0), &["changed orders: (row)", "new lines: owner"]);
+    }
+}
+
+#[test]
+fn a_random_code_of_an_earlier_step_is_known_anywhere_but_a_word_is_not_replaced() {
+    let quote = |code: &str| {
+        let line = json!({"id": 1, "text": format!("for {code}"), "meta": {code: [code]}});
+        [json!([["orders", null, {"id": 1, "code": code}]]), json!([["lines", null, line]])]
+    };
+    check_starts(quote("x7Kq20pZ"), quote("9fLw3Trb"), &[]);
+    let wrong = ["text", "meta.finished", "meta.finished[]", "meta.rejected", "meta.rejected[]"];
+    let wrong = wrong.map(|column| format!("new lines: {column}"));
+    check_starts(quote("finished"), quote("rejected"), &wrong.each_ref().map(String::as_str));
 }
 
 #[test]
