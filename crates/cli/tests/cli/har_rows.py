@@ -3,6 +3,7 @@
 import os
 import sys
 import threading
+import time
 from contextlib import nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -33,6 +34,7 @@ def sql(statement, *values):
 def pay(invoice):
     if invoice in known_as_paid or sql("SELECT 1 FROM payments WHERE invoice = %s", invoice):
         return
+    time.sleep(0.02)
     sql("INSERT INTO payments SELECT gen_random_uuid(), * FROM invoices WHERE id = %s", invoice)
     if TRAIT == "remembers":
         known_as_paid.add(invoice)

@@ -292,12 +292,21 @@ impl Examination {
             self.remove_messages_of(experiment, &run).await?;
         }
         if experiment.is_undo_forbidden() {
-            // They are read as late as the trial's, because of texts like "2 minutes ago".
-            experiment.session.channel.sleep(self.waited - self.wait).await?;
-            let state = experiment.read_pages(&self.pages).await?;
-            self.serial_pages.add(Execution { state, order: order.clone(), ..Execution::default() });
+            self.read_serial_pages(experiment, order).await?;
         }
         Ok(run)
+    }
+
+    async fn read_serial_pages(&mut self, experiment: &mut StepExperiment<'_>, order: &Order) -> Sent<()> {
+        let state = experiment.read_pages(&self.pages).await?;
+        let differs = !state.differences(&self.trial_pages.state, &self.serial_pages.masks).is_empty();
+        // Once they are also read as late as the trial's, so that a text like "2 minutes ago" is masked.
+        if differs && self.serial_pages.runs.is_empty() {
+            experiment.session.channel.sleep(self.waited - self.wait).await?;
+            self.serial_pages.masks.extend(state.unstable_fields(&experiment.read_pages(&self.pages).await?));
+        }
+        self.serial_pages.add(Execution { state, order: order.clone(), ..Execution::default() });
+        Ok(())
     }
 
     async fn remove_messages_of(&mut self, experiment: &mut StepExperiment<'_>, run: &Execution) -> Sent<()> {
