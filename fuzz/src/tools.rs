@@ -15,9 +15,30 @@ mod over;
 
 /// An OpenAPI or Swagger file, from which a workload is drafted.
 pub const OPENAPI: Target = (
-    |bytes| with_text(bytes, |text| (openapi::draft_workload(text, None), openapi::describe(text))),
-    || files("tools/openapi/testdata", ".yaml"),
+    |bytes| with_text(bytes, openapi_files),
+    || {
+        let split = "openapi: 3.0.3\npaths: {/a: {$ref: '../a.yaml#/b'}}
+components: {securitySchemes: {o: {flows: {password: {tokenUrl: t, scopes: {s: s}}}}}}
+---\nb: {post: {$ref: c.json}, get: {$ref: 'file:///d'}}\n---\nparameters: [$ref: 'api/main.yaml#/paths/~1a/get']";
+        [texts(&[split]), files("tools/openapi/testdata", ".yaml")].concat()
+    },
 );
+
+/// The texts after each `---` are the files that the first one refers to.
+fn openapi_files(text: &str) {
+    let mut parts = text.split("\n---\n");
+    let main = parts.next().unwrap_or_default();
+    let Ok(mut bundle) = openapi::FileBundle::from_served_file("/api/main.yaml", main) else { return };
+    while let Some(file) = bundle.next_file() {
+        assert!(file.local_path().is_none(), "a served file names a local one");
+        if bundle.add(parts.next().map(String::from).ok_or_else(String::new)).is_err() {
+            return;
+        }
+    }
+    drop(bundle.notes());
+    let text = bundle.into_text();
+    drop((openapi::draft_workload(&text, None), openapi::describe(&text)));
+}
 
 /// The file of the workload `api`, and the placeholders in its requests.
 pub const API_FILE: Target = (

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use openapi::WorkloadDraft;
+use openapi::{FileBundle, ReferredFile, WorkloadDraft};
 
 use crate::exit::{CliResult, Exit, usage};
 
@@ -11,7 +11,7 @@ use crate::exit::{CliResult, Exit, usage};
 const REPLACED_SECTIONS: [&str; 3] = ["client", "workload", "objectives"];
 
 /// Several times the size of the largest common files, such as GitHub's and Stripe's.
-const MAX_FILE_BYTES: u64 = 64 << 20;
+const MAX_FILE_BYTES: u64 = FileBundle::MAX_BYTES as u64;
 
 /// The options of `new` that describe an API.
 #[derive(Args, Debug)]
@@ -36,9 +36,32 @@ impl OpenApiOptions {
             .map_err(|error| Exit::NoInput.error(format!("`{name}` cannot be read: {error}")))?;
         check_size(file, bytes.len() as u64)?;
         let text = crate::input::decode(file, bytes).map_err(|error| error.to_string());
-        let workload = text.and_then(|text| openapi::draft_workload(&text, self.resource.as_deref()));
+        let workload = text.and_then(|text| openapi::draft_workload(&bundled(file, &text)?, self.resource.as_deref()));
         workload.map(Some).map_err(|reason| Exit::BadData.error(format!("`{name}` gives no workload: {reason}")))
     }
+}
+
+/// Joins the file with those that it refers to, and warns of each that cannot be read.
+fn bundled(file: &Path, text: &str) -> Result<String, String> {
+    let path = std::path::absolute(file).map_err(|error| error.to_string())?;
+    let mut bundle = FileBundle::from_local_file(&path, text)?;
+    while let Some(referred) = bundle.next_file() {
+        bundle.add(read_referred(referred))?;
+    }
+    for note in bundle.notes() {
+        eprintln!("warning: {note}");
+    }
+    Ok(bundle.into_text())
+}
+
+fn read_referred(file: &ReferredFile) -> Result<String, String> {
+    let path = file.local_path().ok_or("it is no local file")?;
+    // Opening a pipe would block.
+    if path.exists() && !path.is_file() {
+        return Err("it is no regular file".into());
+    }
+    let bytes = crate::input::read_start(&path, MAX_FILE_BYTES);
+    bytes.and_then(|bytes| crate::input::decode(&path, bytes)).map_err(|error| error.to_string())
 }
 
 fn check_size(file: &Path, bytes: u64) -> CliResult<()> {

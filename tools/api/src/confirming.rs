@@ -1,6 +1,7 @@
 //! Confirms proposals by trying them: a description only suggests requests, and the running application
 //! decides which of them work.
 //!
+//! - `source`: reads the OpenAPI file, and the files that it refers to.
 //! - `login`: finds out how credentials become a session.
 //! - `fixed_parents`: fills in the id of a parent that nobody can create.
 //! - `resources`: finds what can be created, and the paths of what was created.
@@ -14,6 +15,7 @@ mod guard;
 mod login;
 mod operations;
 mod resources;
+pub(crate) mod source;
 mod versions;
 
 use std::collections::BTreeSet;
@@ -21,44 +23,11 @@ use std::collections::BTreeSet;
 use self::guard::ExistingObjects;
 pub(crate) use self::operations::{NO_CHANGE, try_variants};
 use crate::file::LEARNT_FILE;
-use crate::file::template::RequestTemplate;
 use crate::proposing::paths::{self, PathMap};
 use crate::proposing::safety::SafetyPolicy;
 use crate::proposing::{self, creations};
 use crate::sending::channel::{Sent, attempt};
-use crate::sending::client::ApiClient;
 use crate::session::ApiSession;
-
-pub(crate) async fn fetch_openapi(client: &mut ApiClient, path: &str) -> Sent<String> {
-    let request = RequestTemplate::new("GET", &path.replace(char::is_whitespace, "%20"));
-    let mut response = client.send_plain("read the OpenAPI file", &request, &request).await?;
-    if response.is_malformed {
-        return Err(format!(
-            "`GET {path}` got no HTTP response, or more than the 64 MiB that an OpenAPI file may have"
-        )
-        .into());
-    }
-    // Only the file says where a token goes, so these are the usual places.
-    for header in ["", "X-API-Key: {token}", "Authorization: Token {token}"] {
-        if matches!(response.status, 0 | 401 | 403) {
-            client.login.header = header.into();
-            response = client.send("read the OpenAPI file", &request).await?;
-        }
-    }
-    client.login.header.clear();
-    client.account("").log_out();
-    if matches!(response.status, 401 | 403) {
-        return Err(format!(
-            "there is no file `{path}`, and {}; give its login in `api.headers`, or save it first",
-            response.failure(&request)
-        )
-        .into());
-    }
-    if !response.is_success() {
-        return Err(format!("there is no file `{path}`, and {}", response.failure(&request)).into());
-    }
-    Ok(response.text)
-}
 
 pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<()> {
     let mut description = openapi::describe(text).map_err(|why| format!("`api.openapi` is no OpenAPI file: {why}"))?;

@@ -48,7 +48,7 @@ pub(crate) struct SuccessField {
 pub(crate) struct LoginMethod {
     pub sign_up: Option<RequestTemplate>,
     pub log_in: Option<RequestTemplate>,
-    /// The field of the login's response that has the token.
+    /// The field of the login's response that has the token; `.` for its body, or `header NAME`.
     pub token: String,
     /// A header line with `{token}` or `{basic}`.
     pub header: String,
@@ -56,6 +56,20 @@ pub(crate) struct LoginMethod {
     pub query: String,
     /// The main user's name, if the plan does not give it.
     pub name: String,
+    /// A read that offers a CSRF token. It is sent before and after the login.
+    pub csrf: Option<RequestTemplate>,
+    /// The headers for that token, beside the usual ones.
+    pub csrf_headers: Vec<String>,
+    /// A read of the logged-in user's record.
+    pub own_user: Option<RequestTemplate>,
+    /// The field with the user's id, in the response to `own_user`, or else to the sign-up or the login.
+    pub id: String,
+}
+
+impl LoginMethod {
+    pub const BASIC: &str = "Authorization: Basic {basic}";
+    /// The start of a `token` that names a header.
+    pub const IN_HEADER: &str = "header ";
 }
 
 /// A kind of object that can be created.

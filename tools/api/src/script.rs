@@ -64,9 +64,12 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
     match session.settings.source.clone() {
         ApiSource::Unusable(why) => return Err(why.into()),
         ApiSource::Recording => unreachable!("a recording has its own script"),
-        ApiSource::OpenApi(text) => confirming::from_openapi(session, &text).await?,
+        ApiSource::OpenApi { name, text } => {
+            let text = confirming::source::read_openapi(session, &name, &text).await?;
+            confirming::from_openapi(session, &text).await?;
+        }
         ApiSource::Served(path) => {
-            let text = confirming::fetch_openapi(&mut session.client, &path).await?;
+            let text = confirming::source::fetch_openapi(session, &path).await?;
             confirming::from_openapi(session, &text).await?;
         }
         ApiSource::File { name, text } => {
@@ -90,7 +93,8 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
         session.record.add_learnt(&session.api);
     }
     if session.api.usable_resources().next().is_none() {
-        return Err(confirming::why_nothing_works(session).into());
+        let notes = String::from_iter(session.record.notes.iter().map(|note| format!("\nnote: {note}")));
+        return Err((confirming::why_nothing_works(session) + &notes).into());
     }
     let find = |name: &String| session.api.operation(name).ok_or(format!("the API has no operation `{name}`"));
     let find_pair = |names: &Vec<String>| match names.len() {

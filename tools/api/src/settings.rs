@@ -13,6 +13,7 @@ use crate::file::{ApiFile, PLAN_PLACEHOLDERS};
 use crate::proposing::pairs::{self, RequestPair};
 use crate::proposing::recorded_pairs;
 use crate::proposing::safety::SafetyLevel;
+use crate::proposing::server::TestedServer;
 use crate::replaying::schedule::FirstTrial;
 use crate::sending::calls::CallEffect;
 use crate::sending::hook::ScriptHook;
@@ -63,6 +64,7 @@ pub struct ApiSettings {
     pub(crate) recordings: Vec<String>,
     pub(crate) trial: Option<FirstTrial>,
     pub(crate) base_path: String,
+    pub(crate) server: TestedServer,
     pub(crate) learns: bool,
     pub(crate) pairs: Vec<Vec<String>>,
     pub(crate) calls: CallSettings,
@@ -121,7 +123,10 @@ pub(crate) enum ApiSource {
         name: String,
         text: String,
     },
-    OpenApi(String),
+    OpenApi {
+        name: String,
+        text: String,
+    },
     /// The path at which the application serves its OpenAPI file.
     Served(String),
     /// Only `api.har`.
@@ -184,6 +189,7 @@ impl ApiSettings {
             is_attached,
             learns: api.get("learn").unwrap_or(false) || !matches!(source, ApiSource::File { .. }),
             source,
+            server: TestedServer::from_plan(&input.root, input.system?.info()),
             base_path: api.get("base_path").unwrap_or_default(),
             pairs: api.unexpanded().get("pairs").unwrap_or_default(),
             users: others.chain([(String::new(), read_credentials(api))]).collect(),
@@ -249,7 +255,7 @@ impl ApiSettings {
             }
             ApiSource::File { name, text } => Ok(pairs::ranked(&ApiFile::parse(name, text)?)),
             ApiSource::Unusable(why) => Err(why.clone()),
-            ApiSource::OpenApi(_) | ApiSource::Served(_) | ApiSource::Recording => Ok(Vec::new()),
+            ApiSource::OpenApi { .. } | ApiSource::Served(_) | ApiSource::Recording => Ok(Vec::new()),
         }
     }
 }
@@ -266,7 +272,7 @@ fn read_source(api: &Table<'_>) -> ApiSource {
             ApiSource::File { name: "api.text".into(), text: PLAN_PLACEHOLDERS.iter().fold(text, unescape) }
         }
         (None, None, Some(name)) => match content("openapi") {
-            Ok(text) => ApiSource::OpenApi(text.into()),
+            Ok(text) => ApiSource::OpenApi { name, text: text.into() },
             Err(_) if name.starts_with('/') => ApiSource::Served(name),
             Err(why) => ApiSource::Unusable(format!("{why}; a path that the application serves begins with `/`")),
         },

@@ -1,4 +1,4 @@
-//! An OpenAPI file as a tree. Only references within the file are followed.
+//! An OpenAPI file as a tree. Only references within the file are followed; `bundle` makes all so.
 
 use std::cell::Cell;
 
@@ -19,14 +19,7 @@ pub(crate) struct ApiDocument {
 
 impl ApiDocument {
     pub fn parse(text: &str) -> Result<ApiDocument, String> {
-        let text = text.trim_start_matches('\u{feff}');
-        let root: Value = match serde_json::from_str(text) {
-            Ok(root) => root,
-            Err(error) if text.trim_start().starts_with('{') => {
-                crate::yaml::parse(text).map_err(|_| error.to_string())?
-            }
-            Err(_) => crate::yaml::parse(text)?,
-        };
+        let root = parse_tree(text)?;
         let has_version = |key: &str, major: char| plain_text(&root[key]).starts_with(major);
         if !has_version("openapi", '3') && !has_version("swagger", '2') {
             return Err("it has neither `openapi: 3.x` nor `swagger: 2.0`".into());
@@ -40,7 +33,23 @@ impl ApiDocument {
             self.met_external_reference.set(true);
             return None;
         };
-        self.root.pointer(&percent_decode_str(pointer).decode_utf8_lossy())
+        let pointer = percent_decode_str(pointer).decode_utf8_lossy();
+        self.root.pointer(&pointer).or_else(|| self.behind_reference(&pointer))
+    }
+
+    /// For a pointer that leads through a reference, as with `schemas: {$ref: schemas.yaml}`.
+    fn behind_reference(&self, pointer: &str) -> Option<&Value> {
+        pointer.match_indices('/').take(MAX_REFERENCE_CHAIN).find_map(|(index, _)| {
+            let (outer, inner) = pointer.split_at(index);
+            let moved = self.root.pointer(outer)?["$ref"].as_str()?.strip_prefix('#')?;
+            self.root.pointer(moved)?.pointer(inner)
+        })
+    }
+
+    /// By their names.
+    pub fn security_schemes(&self) -> &Value {
+        let components = self.resolve(&self.root["components"]);
+        self.resolve(self.root.get("securityDefinitions").unwrap_or(&components["securitySchemes"]))
     }
 
     /// The end of a chain of references. It still has a `$ref` if that cannot be followed.
@@ -56,6 +65,16 @@ impl ApiDocument {
 
     pub fn is_exhausted(&self) -> bool {
         self.steps.get() > MAX_STEPS
+    }
+}
+
+/// Reads JSON or YAML.
+pub(crate) fn parse_tree(text: &str) -> Result<Value, String> {
+    let text = text.trim_start_matches('\u{feff}');
+    match serde_json::from_str(text) {
+        Ok(root) => Ok(root),
+        Err(error) if text.trim_start().starts_with('{') => crate::yaml::parse(text).map_err(|_| error.to_string()),
+        Err(_) => crate::yaml::parse(text),
     }
 }
 

@@ -6,6 +6,7 @@ use crate::document::{ApiDocument, fields, items, text};
 use crate::operation::{ApiOperation, FORM, RequestField, is_json};
 use crate::scalar;
 use crate::schema::Schema;
+use crate::token_flows::{self, TokenFlow};
 
 /// These two bound the body of a cyclic or huge schema.
 const MAX_DEPTH: usize = 4;
@@ -23,6 +24,8 @@ pub struct ApiDescription {
     pub keys: Vec<(String, String)>,
     /// Whether it takes HTTP Basic authentication.
     pub has_basic_login: bool,
+    /// Its logins by OAuth2.
+    pub token_flows: Vec<TokenFlow>,
 }
 
 /// One method on one path.
@@ -82,10 +85,11 @@ pub fn describe(file: &str) -> Result<ApiDescription, String> {
     if document.is_exhausted() {
         return Err("its references expand to too many fields".into());
     }
-    let mut description = ApiDescription { endpoints, keys: Vec::new(), has_basic_login: false };
-    let root = &document.root;
-    for (_, scheme) in fields(root.get("securityDefinitions").unwrap_or(&root["components"]["securitySchemes"])) {
+    let mut description =
+        ApiDescription { endpoints, keys: Vec::new(), has_basic_login: false, token_flows: Vec::new() };
+    for (_, scheme) in fields(document.security_schemes()) {
         let scheme = document.resolve(scheme);
+        description.token_flows.extend(token_flows::from_scheme(scheme));
         if scheme["type"] == "apiKey" {
             description.keys.push((text(&scheme["in"]).into(), text(&scheme["name"]).into()));
         }

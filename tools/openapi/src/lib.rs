@@ -1,8 +1,9 @@
 //! Reads an OpenAPI 3 or Swagger 2 file, and drafts a workload. Pure: it opens no file and no URL.
 //!
+//! - `bundle`: joins the files of a description that `$ref` splits.
 //! - `document`, `yaml`: the file as a tree, and its references.
 //! - `operation`, `schema`: views of that tree that hide the differences between the versions.
-//! - `endpoints`: all requests as data, for the workload `api`.
+//! - `endpoints`, `token_flows`: all requests as data, for the workload `api`.
 //! - `creations`, [`paths`]: which writes may create an object, and where it can be read.
 //! - `resource`: makes the requests of each such proposal, and chooses the best for a draft.
 //! - `lookup`: how to find a created resource again, by its id or in a list.
@@ -13,6 +14,7 @@
 
 #![forbid(unsafe_code)]
 
+mod bundle;
 mod creations;
 mod document;
 mod endpoints;
@@ -27,12 +29,15 @@ mod sample;
 mod scalar;
 mod schema;
 mod sections;
+mod token_flows;
 mod yaml;
 
+pub use bundle::{FileBundle, ReferredFile};
 pub use creations::{ProposedCreation, ProposedItem, RouteMap};
 pub use endpoints::{ApiDescription, Endpoint, InputField, describe};
 pub use names::{free_text_rank, has_word, is_id, words};
 pub use sections::{WorkloadDraft, draft_workload};
+pub use token_flows::TokenFlow;
 
 #[cfg(test)]
 mod tests;

@@ -23,8 +23,7 @@ impl ApiLogin {
     /// The first of the logins that the operation accepts.
     pub fn from_operation(operation: &ApiOperation<'_>) -> ApiLogin {
         let mut login = ApiLogin::default();
-        let root = &operation.document.root;
-        let schemes = root.get("securityDefinitions").unwrap_or(&root["components"]["securitySchemes"]);
+        let schemes = operation.document.security_schemes();
         let choices = items(operation.inherited("security"));
         let is_optional = choices.iter().any(|choice| fields(choice).next().is_none());
         for (name, _) in choices.first().filter(|_| !is_optional).into_iter().flat_map(fields) {

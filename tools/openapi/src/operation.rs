@@ -32,10 +32,10 @@ impl<'d> ApiOperation<'d> {
     pub fn all(document: &'d ApiDocument, method: &'static str) -> Vec<Self> {
         let on_path = |(path, item): (&'d str, &'d Value)| {
             let path_item = document.resolve(item);
-            let node = path_item.get(method.to_lowercase())?;
+            let node = document.resolve(path_item.get(method.to_lowercase())?);
             path.starts_with('/').then_some(ApiOperation { document, method, path, node, path_item })
         };
-        fields(&document.root["paths"]).filter_map(on_path).collect()
+        fields(document.resolve(&document.root["paths"])).filter_map(on_path).collect()
     }
 
     pub fn title(&self) -> String {

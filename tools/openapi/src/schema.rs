@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::Value;
 
+use crate::bundle::schema_name;
 use crate::document::{ApiDocument, fields, items, text};
 
 const MAX_PARTS: usize = 32;
@@ -90,10 +91,9 @@ impl<'d> Schema<'d> {
     pub fn discriminator(&self) -> Option<(&'d str, Value)> {
         let discriminator = self.get("discriminator");
         let name = discriminator.as_str().or(discriminator["propertyName"].as_str())?;
-        let short_name = |reference: &'d str| reference.rsplit('/').next().unwrap_or(reference);
         let choice = [self.get("oneOf"), self.get("anyOf")].into_iter().find_map(|choices| choices[0]["$ref"].as_str());
-        let taken = choice.or(self.get("$ref").as_str()).map(short_name);
-        if let Some((value, _)) = fields(&discriminator["mapping"]).find(|(_, it)| Some(short_name(text(it))) == taken)
+        let taken = choice.or(self.get("$ref").as_str()).map(schema_name);
+        if let Some((value, _)) = fields(&discriminator["mapping"]).find(|(_, it)| Some(schema_name(text(it))) == taken)
         {
             return Some((name, value.into()));
         }

@@ -13,6 +13,7 @@ mod api_bank;
 mod api_calls;
 mod api_commands;
 mod api_commits;
+mod api_logins;
 mod api_search;
 mod applications;
 mod audit;

@@ -8,7 +8,7 @@ use super::{ApiFile, ApiOperation, ApiResource, LoginMethod, SuccessField};
 
 pub(super) const FORMAT: u64 = 1;
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
-const BUILT_IN: [&str; 7] = ["unique", "uuid", "word", "login", "email", "password", ETAG];
+const BUILT_IN: [&str; 8] = ["unique", "uuid", "word", "login", "email", "password", "basic", ETAG];
 
 impl ApiFile {
     pub fn parse(name: &str, text: &str) -> Result<ApiFile, String> {
@@ -33,9 +33,12 @@ impl ApiFile {
     }
 
     fn read_login(&self, table: &Table<'_>) -> LoginMethod {
-        let [sign_up, log_in] = ["sign_up", "log_in"].map(|key| self.read_request(table, key));
-        let [token, header, query, name] = ["token", "header", "query", "name"].map(|key| text_of(table, key));
-        LoginMethod { sign_up, log_in, token, header, query, name }
+        let [sign_up, log_in, csrf, own_user] =
+            ["sign_up", "log_in", "csrf", "own_user"].map(|key| self.read_request(table, key));
+        let [token, header, query, name, id] =
+            ["token", "header", "query", "name", "id"].map(|key| text_of(table, key));
+        let csrf_headers = table.get("csrf_headers").unwrap_or_default();
+        LoginMethod { sign_up, log_in, token, header, query, name, csrf, csrf_headers, own_user, id }
     }
 
     fn read_resource(&mut self, table: &Table<'_>) {

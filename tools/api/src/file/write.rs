@@ -21,6 +21,10 @@ impl ApiFile {
         out.text("header", &self.login.header);
         out.text("query", &self.login.query);
         out.text("name", &self.login.name);
+        out.request("csrf", self.login.csrf.as_ref());
+        out.list("csrf_headers", &self.login.csrf_headers);
+        out.request("own_user", self.login.own_user.as_ref());
+        out.text("id", &self.login.id);
         if let Some(success) = &self.success {
             out.heading("[success]");
             out.text("field", &success.field);

@@ -1,130 +1,94 @@
-//! Proposes how to log in: the requests that take credentials, and where a token goes.
+//! Proposes how to log in. This file has the reads that help to find it out.
+//!
+//! - `requests`: the sign-ups and logins, listed or not.
+//! - `tokens`: where a response has its token, and where a request takes it.
+//! - `csrf`: the same for CSRF tokens.
+//! - `answers`: what a response says about a login, and about its user.
+
+pub(crate) mod answers;
+pub(crate) mod csrf;
+pub(crate) mod requests;
+pub(crate) mod tokens;
 
 use openapi::paths::{parameters, shape};
-use openapi::{ApiDescription, Endpoint, InputField, has_word, words};
-use serde_json::{Map, Value};
+use openapi::{ApiDescription, Endpoint, has_word, words};
 
-use super::bodies::{BodyMaker, Fullness};
+use super::bodies::BodyMaker;
 use super::paths::PathMap;
-use super::safety::{self, SafetyPolicy};
-use crate::file::template::{RequestTemplate, plain_text, scalar_fields, url_escaped};
-use crate::file::{ApiFile, LoginMethod};
+use super::safety::SafetyPolicy;
+use crate::file::ApiFile;
+use crate::file::template::RequestTemplate;
 
-pub(crate) const LOGIN_ENDS: [&str; 11] =
-    ["login", "signin", "token", "tokens", "accesstoken", "session", "sessions", "auth", "authenticate", "pair", "jwt"];
-pub(crate) const SIGN_UP_ENDS: [&str; 8] =
-    ["register", "signup", "registration", "users", "user", "accounts", "account", "open"];
-const OWN_USER_ENDS: [&str; 6] = ["me", "self", "user", "whoami", "profile", "current"];
+const OWN_USER_ENDS: [&str; 10] =
+    ["me", "self", "myself", "user", "whoami", "profile", "current", "currentuser", "userinfo", "account"];
+const CSRF_PATHS: [&str; 4] = ["/csrf", "/csrf/", "/csrf-token", "/auth/csrf"];
 const MAX_PROBES: usize = 12;
 
 /// A few reads that probably need a login.
 pub(crate) fn probes(description: &ApiDescription) -> Vec<RequestTemplate> {
     let map = PathMap::new(&description.endpoints, SafetyPolicy::default());
-    let api = ApiFile::default();
-    let maker = BodyMaker::new(&api, &map);
     let is_collection = |path: &str| {
         ["POST", "PUT"].iter().any(|method| map.find(method, path).is_some_and(|it| map.policy.objection(it).is_none()))
     };
-    let is_probe = |it: &&Endpoint| {
-        it.method == "GET"
-            && parameters(&it.path).is_empty()
-            && (is_about_own_user(&it.path) || is_collection(&it.path))
+    reads(description, |path| is_about_own_user(path) || is_collection(path))
+}
+
+/// For an API without such reads: other lists, and reads of objects that do not exist.
+pub(crate) fn further_probes(description: &ApiDescription) -> Vec<RequestTemplate> {
+    let is_deletable = |path: &str| description.endpoints.iter().any(|it| it.method == "DELETE" && it.path == path);
+    let missing_object = |read: &Endpoint| {
+        let (collection, _) = read.path.split_once('{').filter(|_| parameters(&read.path).len() == 1)?;
+        let (_, rest) = read.path.split_once('}')?;
+        is_deletable(&read.path).then(|| RequestTemplate::new("GET", &format!("{collection}0{rest}")))
     };
-    let mut reads = Vec::from_iter(description.endpoints.iter().filter(is_probe));
+    let objects = description.endpoints.iter().filter(|it| it.method == "GET").filter_map(missing_object);
+    let lists = reads(description, |path| last_word(path) == "list");
+    lists.into_iter().take(2).chain(objects.take(2)).collect()
+}
+
+pub(crate) fn own_user_reads(description: &ApiDescription) -> Vec<RequestTemplate> {
+    reads(description, is_about_own_user)
+}
+
+pub(crate) fn listed_csrf_read(description: &ApiDescription) -> Option<RequestTemplate> {
+    reads(description, csrf::is_mentioned).into_iter().next()
+}
+
+/// The paths that may offer the CSRF token for a login.
+pub(crate) fn csrf_paths(description: &ApiDescription, login: &RequestTemplate) -> Vec<String> {
+    let mut paths = vec!["/sanctum/csrf-cookie".into()];
+    for prefix in prefixes(description) {
+        paths.extend(CSRF_PATHS.map(|path| format!("{prefix}{path}")));
+    }
+    paths.extend([login.bare_path(), "/login", "/"].map(String::from));
+    paths
+}
+
+fn reads(description: &ApiDescription, is_wanted: impl Fn(&str) -> bool) -> Vec<RequestTemplate> {
+    let map = PathMap::new(&description.endpoints, SafetyPolicy::default());
+    let api = ApiFile::default();
+    let maker = BodyMaker::new(&api, &map);
+    let is_read = |it: &&Endpoint| it.method == "GET" && parameters(&it.path).is_empty() && is_wanted(&it.path);
+    let mut reads = Vec::from_iter(description.endpoints.iter().filter(is_read));
     reads.sort_by_key(|read| (!is_about_own_user(&read.path), has_word(&read.path, &["admin"]), read.path.len()));
     reads.into_iter().take(MAX_PROBES).flat_map(|read| maker.request(read, &[], None)).collect()
 }
 
-/// The ways to send a token, the likeliest first.
-pub(crate) fn token_methods(description: &ApiDescription, base: &LoginMethod) -> Vec<LoginMethod> {
-    let with_header = |header: String| LoginMethod { header, ..base.clone() };
-    let parameters = description
-        .endpoints
-        .iter()
-        .flat_map(|it| &it.parameters)
-        .filter(|(place, it)| it.is_required && ["header", "cookie"].contains(place));
-    let declared = description.keys.iter().map(|(place, name)| (place.as_str(), name));
-    let undeclared =
-        parameters.filter(|(_, it)| plan::secret::is_secret_name(&it.name)).map(|(place, it)| (*place, &it.name));
-    let keys = std::collections::BTreeSet::from_iter(declared.chain(undeclared));
-    let mut methods = Vec::new();
-    for (place, name) in &keys {
-        methods.push(match *place {
-            "query" => LoginMethod { query: name.to_string(), ..base.clone() },
-            "cookie" => with_header(format!("Cookie: {}={{token}}", url_escaped(name))),
-            _ => with_header(format!("{}: {{token}}", url_escaped(name))),
-        });
-    }
-    let usual = ["Bearer ", "Token ", ""].map(|prefix| with_header(format!("Authorization: {prefix}{{token}}")));
-    let has_one_own_key = keys.len() == 1 && !keys.iter().any(|(_, name)| name.eq_ignore_ascii_case("authorization"));
-    let position = usize::from(has_one_own_key);
-    methods.splice(position..position, usual);
-    methods
-}
-
-/// The requests with a password whose paths end so. The user's name may have to be an address.
-pub(crate) fn credential_requests(description: &ApiDescription, ends: &[&str]) -> Vec<RequestTemplate> {
-    let map = PathMap::new(&description.endpoints, SafetyPolicy::UNRESTRICTED.clone());
-    let api = ApiFile::default();
-    let maker = BodyMaker::new(&api, &map);
-    let mut requests = Vec::new();
-    for end in ends {
-        let is_candidate =
-            |it: &&Endpoint| it.method == "POST" && parameters(&it.path).is_empty() && last_word(&it.path) == *end;
-        for endpoint in description.endpoints.iter().filter(is_candidate).filter(|it| !safety::changes_existing(it)) {
-            for name in ["{login}", "{email}"] {
-                let body = endpoint.body.as_ref().and_then(|(_, body)| credentials(&maker, body, name));
-                requests
-                    .extend(maker.request(endpoint, &[], body.as_ref()).ok().filter(|request| request.has("password")));
-            }
-        }
-    }
-    requests.dedup();
-    requests
-}
-
-fn credentials(maker: &BodyMaker<'_>, field: &InputField, name: &str) -> Option<Value> {
-    let is_text = matches!(field.kind.as_str(), "string" | "") && field.choices.is_empty();
-    let joined = words(&field.name).concat();
-    match joined.as_str() {
-        _ if field.kind == "object" => {
-            let fields = field.children.iter().filter_map(|it| Some((it.name.clone(), credentials(maker, it, name)?)));
-            Some(Map::from_iter(fields)).filter(|fields| !fields.is_empty()).map(Value::from)
-        }
-        "granttype" => Some("password".into()),
-        _ if is_text && (joined.contains("passw") || joined == "pass") => Some("{password}".into()),
-        "email" | "emailaddress" if is_text => Some("{email}".into()),
-        "username" | "user" | "login" | "name" | "identity" | "identifier" | "usernameoremail" if is_text => {
-            Some(name.into())
-        }
-        _ if field.is_required => maker.value(field, Fullness::Required).ok(),
-        _ => None,
-    }
-}
-
-/// The field with the token, and its value.
-pub(crate) fn token_in(response: &Value) -> Option<(String, String)> {
-    const NAMES: [&str; 10] =
-        ["accesstoken", "token", "access", "jwt", "authtoken", "idtoken", "sessiontoken", "apikey", "key", "bearer"];
-    if let Some(token) = response.as_str() {
-        return Some((".".into(), token.into()));
-    }
-    text_field(response, &NAMES)
-}
-
-pub(crate) fn own_name(response: &Value) -> Option<String> {
-    text_field(response, &["login", "username", "name"]).map(|(_, name)| name)
-}
-
-fn text_field(response: &Value, names: &[&str]) -> Option<(String, String)> {
-    let fields = scalar_fields(response);
-    let named = |name: &&str| {
-        fields.iter().find(|(path, value)| value.is_string() && last_word(&path.replace('.', "/")) == *name)
+/// `/api/v1`, `/api` and the root, if most paths begin so.
+fn prefixes(description: &ApiDescription) -> Vec<&str> {
+    let mut paths = Vec::from_iter(description.endpoints.iter().map(|it| it.path.as_str()));
+    paths.sort_unstable();
+    // What most paths begin with, the median begins with too.
+    let median = paths.get(paths.len() / 2).copied().unwrap_or("/");
+    let is_common = |prefix: &&str| {
+        let is_collection = paths.iter().any(|path| path.trim_end_matches('/') == *prefix);
+        let below = paths.iter().filter(|path| path.starts_with(prefix)).count();
+        prefix.is_empty() || (below * 2 > paths.len() && !is_collection && !prefix.contains('{'))
     };
-    names.iter().find_map(named).map(|(path, value)| (path.clone(), plain_text(value)))
+    median.rmatch_indices('/').map(|(end, _)| &median[..end]).filter(is_common).collect()
 }
 
-pub(crate) fn is_about_own_user(path: &str) -> bool {
+fn is_about_own_user(path: &str) -> bool {
     OWN_USER_ENDS.contains(&last_word(path).as_str())
 }
 
@@ -132,3 +96,22 @@ pub(crate) fn is_about_own_user(path: &str) -> bool {
 fn last_word(path: &str) -> String {
     words(shape(path).last().unwrap_or_default()).concat()
 }
+
+/// `accesstoken` for `data.access_token`.
+fn field_word(field: &str) -> String {
+    words(field.rsplit('.').next().unwrap_or_default()).concat()
+}
+
+/// Keeps the first of equal items.
+fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut kept = Vec::new();
+    for item in items {
+        if !kept.contains(&item) {
+            kept.push(item);
+        }
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests;

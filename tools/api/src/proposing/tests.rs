@@ -192,7 +192,10 @@ fn the_level_decides_on_risky_writes() {
 
 #[test]
 fn a_token_is_found_in_a_response() {
-    let field = |response: Value| login::token_in(&response).map(|(field, _)| field);
+    let field = |response: Value| {
+        let response = crate::judging::answers::ApiResponse::from_parts(200, String::new(), response.to_string());
+        login::tokens::named_sources(&response).into_iter().next()
+    };
     assert_eq!(field(json!({ "refresh": "a", "access": "b" })).as_deref(), Some("access"));
     assert_eq!(field(json!({ "data": { "accessToken": "a" } })).as_deref(), Some("data.accessToken"));
     assert_eq!(field(json!("a")).as_deref(), Some("."));
@@ -202,7 +205,8 @@ fn a_token_is_found_in_a_response() {
 #[test]
 fn proposing_and_judging_cannot_send() {
     let source = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let files = ["proposing", "judging", "judging/state"].map(|folder| std::fs::read_dir(source.join(folder)).unwrap());
+    let files = ["proposing", "proposing/login", "judging", "judging/state"]
+        .map(|folder| std::fs::read_dir(source.join(folder)).unwrap());
     for file in files.into_iter().flatten().map(|entry| entry.unwrap().path()).filter(|path| path.is_file()) {
         let text = std::fs::read_to_string(&file).unwrap();
         for module in ["sending", "session", "observing", "confirming"] {

@@ -4,14 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::{Seed, Time};
+use serde_json::Value;
 use sut::InitOutput;
 
-use super::account::ApiAccount;
+use super::account::{AccountBodies, ApiAccount, has_header_like};
 use super::channel::{OutgoingRequest, RequestChannel, Sent};
 use super::{objects, token_command};
-use crate::file::template::{RequestTemplate, field_at, plain_text};
+use crate::file::template::{RequestTemplate, field_at};
 use crate::file::{LoginMethod, SuccessField};
 use crate::judging::answers::ApiResponse;
+use crate::proposing::login::answers::login_page;
+use crate::proposing::login::csrf;
+use crate::proposing::login::tokens::token_at;
 use crate::settings::{ApiSettings, Credentials};
 
 /// Requests a second to a server that runs already: on loopback, and elsewhere.
@@ -71,20 +75,26 @@ impl ApiClient {
 
     /// Sends a request without placeholders.
     pub async fn send(&mut self, name: &str, request: &RequestTemplate) -> Sent<ApiResponse> {
-        let mut may_log_in = self.login.log_in.is_some() || self.settings.token_command.is_some();
+        let mut may_log_in =
+            self.login.log_in.is_some() || self.login.csrf.is_some() || self.settings.token_command.is_some();
         let may_repeat = request.method != "POST" && !self.is_under_faults;
         let mut attempts = 0;
         loop {
             attempts += 1;
             let response = self.send_at_once(&[(name, request, Duration::ZERO)]).await?.remove(0);
             let is_failed_read = request.method == "GET" && (response.meaning == 0 || response.meaning >= 500);
+            // Some applications answer so to a session that has expired.
+            let may_have_expired =
+                response.meaning == 403 || csrf::is_refusal(&response) || login_page(&response).is_some();
             match response.meaning {
                 401 if std::mem::take(&mut may_log_in) => self.account(&request.user).log_out(),
-                // Some applications answer so to a token that has expired.
-                403 if self.channel.now() >= self.trusts_403_until && std::mem::take(&mut may_log_in) => {
+                _ if may_have_expired
+                    && self.channel.now() >= self.trusts_403_until
+                    && std::mem::take(&mut may_log_in) =>
+                {
                     self.account(&request.user).log_out()
                 }
-                403 if attempts > 1 => {
+                _ if may_have_expired && attempts > 1 => {
                     self.trusts_403_until = self.channel.now() + MIN_SESSION;
                     return Ok(response);
                 }
@@ -139,6 +149,32 @@ impl ApiClient {
             self.log_in_with_password(user).await?;
         }
         self.account(user).is_logged_in = true;
+        let completed = self.complete_session(user).await;
+        self.account(user).is_logged_in = completed.is_ok();
+        completed
+    }
+
+    async fn complete_session(&mut self, user: &str) -> Sent<()> {
+        // A login often replaces the CSRF token.
+        self.fetch_csrf_token(user).await?;
+        if let Some(read) = self.login.own_user.clone()
+            && self.account(user).bodies.own_user.is_null()
+        {
+            let response = self.send_credentials("read the own user", user, &read).await?;
+            if response.is_success() {
+                self.account(user).bodies.own_user = response.json;
+            } else if response.meaning == 0 || response.meaning >= 500 {
+                return Err(response.failure(&read));
+            }
+        }
+        Ok(())
+    }
+
+    /// A refusal is no error: the read may need the login that follows.
+    pub async fn fetch_csrf_token(&mut self, user: &str) -> Sent<()> {
+        if let Some(read) = self.login.csrf.clone() {
+            self.send_credentials("fetch a CSRF token", user, &read).await?;
+        }
         Ok(())
     }
 
@@ -148,11 +184,13 @@ impl ApiClient {
         if let Some(sign_up) = method.sign_up
             && self.account(user).is_made_up
         {
+            self.fetch_csrf_token(user).await?;
             // This fails if the account exists. A fault may have lost it, though.
             response = Some(self.sign_up(user, &sign_up).await?);
         }
         if let Some(log_in) = &method.log_in {
-            let answer = self.send_credentials("log in", user, log_in).await?;
+            self.fetch_csrf_token(user).await?;
+            let answer = self.send_login(user, log_in).await?;
             if !(200..400).contains(&answer.meaning) {
                 return Err(answer.failure(log_in));
             }
@@ -161,27 +199,47 @@ impl ApiClient {
         if !method.token.is_empty()
             && let Some(response) = response
         {
-            let token =
-                if method.token == "." { Some(&response.json) } else { field_at(&response.json, &method.token) };
+            let token = token_at(&response, &method.token);
             let token = token.ok_or_else(|| format!("the response to the login has no `{}`", method.token))?;
-            self.account(user).set_token(&plain_text(token));
+            self.account(user).set_token(&token);
         }
         Ok(())
     }
 
     pub async fn sign_up(&mut self, user: &str, template: &RequestTemplate) -> Sent<ApiResponse> {
         let response = self.send_credentials("sign up", user, template).await?;
+        let name = self.account(user).given.user.clone();
+        let mut body = Err(());
         if response.is_success() {
-            let name = self.account(user).given.user.clone();
-            self.signed_up.insert(name);
+            self.signed_up.insert(name.clone());
+            body = Ok(response.json.clone());
+        }
+        // On a server that outlives the run, only the first run of a search can sign up.
+        if self.settings.is_attached && user.is_empty() {
+            body = sut::memo::try_remember(("API sign-up", name), || body);
+        }
+        if let Ok(sign_up) = body {
+            self.account(user).bodies = AccountBodies { sign_up, ..AccountBodies::default() };
         }
         Ok(response)
     }
 
-    pub async fn send_credentials(&mut self, name: &str, user: &str, template: &RequestTemplate) -> Sent<ApiResponse> {
+    pub async fn send_login(&mut self, user: &str, template: &RequestTemplate) -> Sent<ApiResponse> {
+        let response = self.send_credentials("log in", user, template).await?;
+        if response.is_success() {
+            self.account(user).bodies.log_in = response.json.clone();
+        }
+        Ok(response)
+    }
+
+    async fn send_credentials(&mut self, name: &str, user: &str, template: &RequestTemplate) -> Sent<ApiResponse> {
         let account = self.account(user);
         let request = RequestTemplate { user: user.into(), ..template.fill(&|name| account.lookup(name))? };
-        self.send_plain(name, &request, template).await
+        // The cookies of the response go to the user of the recorded request.
+        let recorded = RequestTemplate { user: user.into(), ..template.clone() };
+        let response = self.send_plain(name, &request, &recorded).await?;
+        self.account(user).update_csrf_token(csrf::in_body(request.bare_path(), &response));
+        Ok(response)
     }
 
     pub fn account(&mut self, user: &str) -> &mut ApiAccount {
@@ -213,6 +271,12 @@ impl ApiClient {
             .filter(|name| !name.is_empty())
     }
 
+    /// The id of a user who has logged in, if `login.id` says where it is.
+    pub fn own_id(&self, user: &str) -> Option<Value> {
+        let record = self.accounts.get(user)?.record(&self.login.id)?;
+        field_at(record, self.login.id.rsplit('.').next()?).cloned()
+    }
+
     /// Results reach the history with the next response.
     pub async fn flush_results(&mut self) {
         if self.channel.has_unrecorded_results() {
@@ -242,7 +306,8 @@ impl ApiClient {
             }
         }
         let (login, now) = (self.login.clone(), self.channel.now());
-        self.account(&recorded.user).authorize(&mut request, &login, now);
+        let origin = self.settings.server.origin();
+        self.account(&recorded.user).authorize(&mut request, &login, origin.as_deref(), now);
         OutgoingRequest {
             name: name.into(),
             request,
@@ -278,11 +343,6 @@ impl ApiClient {
             None => f64::INFINITY,
         }
     }
-}
-
-fn has_header_like(lines: &[String], line: &str) -> bool {
-    let name = |line: &str| line.split(':').next().unwrap_or_default().to_ascii_lowercase();
-    lines.iter().any(|other| name(other) == name(line))
 }
 
 fn retry_after(response: &ApiResponse, attempts: u32) -> Duration {
