@@ -23,7 +23,7 @@ use std::time::{Duration, SystemTime};
 use base::{Fingerprint, NodeId};
 use compose_system::{ComposeProject, ComposeService, ComposeSystem};
 use images::{Image, ImageCache};
-use runner::{Event, Journal, RunPlan, SdkMount};
+use runner::{Event, Journal, RunPlan, SdkMount, Stop};
 use serde_json::Value;
 use sut::{Layout, NodeAddress, RunError};
 use tracer::{ContainerMount, World};
@@ -45,6 +45,7 @@ mod disk;
 mod engine;
 mod files;
 mod host_paths;
+mod image_progress;
 mod limits;
 mod name_files;
 mod networks;
@@ -87,17 +88,19 @@ pub(crate) struct ProjectImages {
 impl ProjectImages {
     /// `None` unless the plan's system is a Compose project. Call it before any world is made: the
     /// engine's clients need our real user and network.
-    pub fn load(plan: &RunPlan, emit: &mut dyn FnMut(&Event)) -> Result<Option<ProjectImages>, RunError> {
+    pub fn load(plan: &RunPlan, stop: &Stop, emit: &mut dyn FnMut(&Event)) -> Result<Option<ProjectImages>, RunError> {
         if ComposeSystem::from_deployment(&*plan.system.deployment).is_none() {
             return Ok(None);
         }
         let (system, project) = compose_of(plan)?;
         limits::check(project, plan)?;
-        let cache = ImageCache::open()?;
-        let images = engine::load_images(project, &system.image_archives, &cache, emit)?;
+        let mut cache = ImageCache::open()?;
+        let flag = stop.clone();
+        cache.stop_when(move || flag.is_set());
+        let images = engine::load_images(project, &system.image_archives, &cache, stop, emit)?;
         let mut of_upgrades = BTreeMap::new();
         for name in plan.faults.iter().filter_map(upgrades::new_image) {
-            let image = engine::load_upgrade(project, &name, &system.image_archives, &cache, emit)?;
+            let image = engine::load_upgrade(project, &name, &system.image_archives, &cache, stop, emit)?;
             of_upgrades.insert(name, image);
         }
         Ok(Some(ProjectImages { images, of_upgrades, _cache: cache }))

@@ -244,7 +244,11 @@ impl Backend for VirtualSettings {
         supported_ports(plan)?;
         require_available(plan, false)?;
         let mut stopwatch = Stopwatch::default();
-        let images = ProjectImages::load(plan, emit)?.map(Rc::new);
+        let images = match ProjectImages::load(plan, stop, emit) {
+            // The run has no folder yet. It gets one, and ends at once as interrupted.
+            Err(_) if stop.is_set() => return Ok(None),
+            images => images?.map(Rc::new),
+        };
         let project = images.as_ref().map(|images| images.fingerprint(plan)).transpose()?;
         let first_start = VirtualSettings { date: self.date, ..VirtualSettings::default() };
         first_start.prepared.borrow_mut().images.clone_from(&images);
@@ -387,7 +391,7 @@ fn run(
     let PreparedRun { mut images, cost } = settings.prepared.take();
     stopwatch.cost = cost;
     if images.is_none() {
-        images = ProjectImages::load(plan, &mut |event| drop(journal.emit(event.clone())))?.map(Rc::new);
+        images = ProjectImages::load(plan, stop, &mut |event| drop(journal.emit(event.clone())))?.map(Rc::new);
     }
     stopwatch.charge(CostPart::Preparation);
     let project = images

@@ -120,11 +120,7 @@ pub fn command(options: ExploreOptions) -> CliResult {
     // Two runs of a command would share the files of the project.
     search.jobs = options.jobs.map_or(if has_command { 1 } else { usize::MAX }, usize::from);
     search.spark_command = options.spark.as_deref().map(crate::python::explore).transpose()?;
-    let mut view = SearchView::new(if options.har.is_empty() {
-        "learning the API"
-    } else {
-        "starting the system, and replaying the recording"
-    });
+    let mut view = SearchView::new();
     let summary = search.run(&stop, &mut |event| {
         if !options.json {
             view.show(&event);

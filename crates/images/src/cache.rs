@@ -3,13 +3,15 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
+use std::panic::RefUnwindSafe;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::archive::{ArchivedImage, ImageArchive};
-use crate::layers::UnpackedFiles;
+use crate::layers::{StopCheck, UnpackedFiles};
 use crate::{invalid, sha256};
 
 const DESCRIPTION: &str = "image.json";
@@ -33,6 +35,7 @@ pub struct Image {
 pub struct ImageCache {
     folder: PathBuf,
     lock: File,
+    must_stop: Option<StopCheck>,
 }
 
 impl ImageCache {
@@ -60,7 +63,12 @@ impl ImageCache {
             .map_err(|error| base::io_error::at(folder, error))?;
         let lock = File::open(folder)?;
         lock.lock_shared()?;
-        Ok(ImageCache { folder: folder.canonicalize()?, lock })
+        Ok(ImageCache { folder: folder.canonicalize()?, lock, must_stop: None })
+    }
+
+    /// Makes unpacking fail as soon as this returns true.
+    pub fn stop_when(&mut self, must_stop: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static) {
+        self.must_stop = Some(Arc::new(must_stop));
     }
 
     /// The image of this name in an archive, if it has one. `on_unpack` is called before it is unpacked.
@@ -77,7 +85,7 @@ impl ImageCache {
         let (digest, _) = archive.config(image)?;
         let unpack = |folder: &Path| {
             on_unpack();
-            unpack_into(folder, &digest, archive, image)
+            self.unpack_into(folder, &digest, archive, image)
         };
         self.load(&digest, unpack).map(Some)
     }
@@ -90,7 +98,12 @@ impl ImageCache {
         self.load(id, |folder| {
             let file = folder.join("saved.tar");
             let archive = save(&file).and_then(|()| ImageArchive::open(&file))?;
-            unpack_into(folder, id, &archive, archive.images.first().ok_or(invalid("the engine has saved no image"))?)?;
+            self.unpack_into(
+                folder,
+                id,
+                &archive,
+                archive.images.first().ok_or(invalid("the engine has saved no image"))?,
+            )?;
             fs::remove_file(file)
         })
     }
@@ -139,7 +152,7 @@ impl ImageCache {
     fn load_first(&self, archive: &ImageArchive) -> io::Result<Image> {
         let image = archive.images.first().ok_or(invalid("the engine has saved no image"))?;
         let (digest, _) = archive.config(image)?;
-        self.load(&digest, |folder| unpack_into(folder, &digest, archive, image))
+        self.load(&digest, |folder| self.unpack_into(folder, &digest, archive, image))
     }
 
     fn load(&self, digest: &str, unpack: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Image> {
@@ -155,6 +168,27 @@ impl ImageCache {
         read_image(&folder)
     }
 
+    fn unpack_into(
+        &self,
+        folder: &Path,
+        digest: &str,
+        archive: &ImageArchive,
+        image: &ArchivedImage,
+    ) -> io::Result<()> {
+        let (root, (_, config)) = (folder.join("root"), archive.config(image)?);
+        fs::set_permissions(&root, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+        let mut files = UnpackedFiles::new(&root);
+        files.must_stop.clone_from(&self.must_stop);
+        archive.unpack(image, &config, &mut files)?;
+        // JSON has no other paths.
+        let owners = files.owners.into_iter().filter(|(path, _)| path.to_str().is_some()).collect();
+        fs::write(
+            folder.join("new.json"),
+            serde_json::to_vec(&Image { digest: digest.into(), root, config, owners })?,
+        )?;
+        fs::rename(folder.join("new.json"), folder.join(DESCRIPTION))
+    }
+
     fn path_of(&self, digest: &str) -> PathBuf {
         self.folder.join(digest.replace(|c: char| !c.is_ascii_alphanumeric(), "-"))
     }
@@ -163,15 +197,4 @@ impl ImageCache {
 fn read_image(folder: &Path) -> io::Result<Image> {
     let image: Image = serde_json::from_slice(&fs::read(folder.join(DESCRIPTION))?)?;
     Ok(Image { root: folder.join("root"), ..image })
-}
-
-fn unpack_into(folder: &Path, digest: &str, archive: &ImageArchive, image: &ArchivedImage) -> io::Result<()> {
-    let (root, (_, config)) = (folder.join("root"), archive.config(image)?);
-    fs::set_permissions(&root, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
-    let mut files = UnpackedFiles::new(&root);
-    archive.unpack(image, &config, &mut files)?;
-    // JSON has no other paths.
-    let owners = files.owners.into_iter().filter(|(path, _)| path.to_str().is_some()).collect();
-    fs::write(folder.join("new.json"), serde_json::to_vec(&Image { digest: digest.into(), root, config, owners })?)?;
-    fs::rename(folder.join("new.json"), folder.join(DESCRIPTION))
 }

@@ -9,7 +9,9 @@ use std::fs::{self, File, Permissions};
 use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
+use std::panic::RefUnwindSafe;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tar::EntryType;
@@ -29,12 +31,15 @@ const OPAQUE: &[u8] = b".wh..opq";
 
 /// The folder into which an image is unpacked.
 pub struct UnpackedFiles {
+    pub(crate) must_stop: Option<StopCheck>,
     root: PathBuf,
     /// The user and group of each path that does not belong to root, relative to the folder.
     pub(crate) owners: BTreeMap<PathBuf, [u32; 2]>,
     bytes: u64,
     entries: u64,
 }
+
+pub(crate) type StopCheck = Arc<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>;
 
 /// Reads at most as many bytes as were last granted.
 struct Limited<'a, R>(R, &'a std::cell::Cell<u64>);
@@ -50,7 +55,7 @@ impl<R: Read> Read for Limited<'_, R> {
 impl UnpackedFiles {
     /// Begins with this empty folder.
     pub fn new(root: &Path) -> UnpackedFiles {
-        UnpackedFiles { root: root.into(), owners: BTreeMap::new(), bytes: 0, entries: 0 }
+        UnpackedFiles { must_stop: None, root: root.into(), owners: BTreeMap::new(), bytes: 0, entries: 0 }
     }
 
     /// Applies an uncompressed layer.
@@ -60,6 +65,9 @@ impl UnpackedFiles {
     pub fn apply(&mut self, layer: impl Read) -> io::Result<()> {
         let (granted, mut added) = (std::cell::Cell::new(MAX_HEADER_BYTES), BTreeSet::new());
         for entry in tar::Archive::new(Limited(layer, &granted)).entries()? {
+            if self.must_stop.as_ref().is_some_and(|must_stop| must_stop()) {
+                return Err(io::ErrorKind::Interrupted.into());
+            }
             let mut entry = entry?;
             (self.bytes, self.entries) = (self.bytes.saturating_add(entry.size()), self.entries + 1);
             if self.bytes > MAX_BYTES || self.entries > MAX_ENTRIES {

@@ -205,20 +205,35 @@ pub fn run_in_child_with(
     runs: &Path,
     must_stop: &mut dyn FnMut() -> Option<StopReason>,
 ) -> Result<ChildRun, RunError> {
+    follow_child(variables, plan, options, runs, must_stop, &mut |_| {})
+}
+
+/// As [`run_in_child_with`]. `on_event` gets the run's events while it goes on.
+///
+/// # Errors
+/// If the process cannot be started.
+pub fn follow_child(
+    variables: &[(String, String)],
+    plan: &OsStr,
+    options: &[String],
+    runs: &Path,
+    must_stop: &mut dyn FnMut() -> Option<StopReason>,
+    on_event: &mut dyn FnMut(&Event),
+) -> Result<ChildRun, RunError> {
     let mut command = Command::new(std::env::current_exe()?);
     command.envs(variables.iter().cloned());
     command.envs(plan::secret::hidden_credentials());
     command.arg("run").arg(plan).args(options).args(["--json", "--runs"]).arg(runs);
-    let output = SupervisedChild::output(&mut command, must_stop)?;
-    let error = String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("error: ").to_string();
-    let mut child = ChildRun { folder: None, is_finished: false, error };
-    for line in output.stdout.split(|byte| *byte == b'\n') {
-        match serde_json::from_slice(line) {
-            Ok(Event::Started { folder, .. }) => child.folder = Some(folder.into()),
-            Ok(Event::Finished { folder, .. }) => (child.folder, child.is_finished) = (Some(folder.into()), true),
-            _ => {}
+    let mut child = ChildRun { folder: None, is_finished: false, error: String::new() };
+    let output = SupervisedChild::follow(&mut command, &[], must_stop, &mut |line| {
+        let Ok(event) = serde_json::from_slice::<Event>(line) else { return };
+        on_event(&event);
+        child.is_finished |= matches!(event, Event::Finished { .. });
+        if let Event::Started { folder, .. } | Event::Finished { folder, .. } = event {
+            child.folder = Some(folder.into());
         }
-    }
+    })?;
+    child.error = String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("error: ").to_string();
     Ok(child)
 }
 

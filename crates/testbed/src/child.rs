@@ -7,7 +7,8 @@
 //!   child, and the next run or `assize clean` cleans up; or it sends SIGTERM, if the parent chose so.
 
 use std::fs::File;
-use std::io::{self, Read, Seek};
+use std::io::{self, Seek, Write};
+use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -31,6 +32,8 @@ pub enum StopReason {
     Interrupted,
     /// It has timed out, or its result is no longer needed. It may hang, and other work waits.
     Cancelled,
+    /// It is a tool with nothing to tear down, and may not pass a signal on. So its whole group gets it.
+    Aborted,
 }
 
 impl StopReason {
@@ -45,6 +48,7 @@ impl StopReason {
             // The default timeout of a plan's teardown.
             StopReason::Interrupted => Duration::from_secs(600),
             StopReason::Cancelled => Duration::from_secs(15),
+            StopReason::Aborted => Duration::from_secs(2),
         }
     }
 }
@@ -63,7 +67,7 @@ impl SupervisedChild {
     /// # Errors
     /// If it cannot be started. The error names the program.
     pub fn spawn(command: &mut Command) -> io::Result<SupervisedChild> {
-        Self::spawn_with(command, Signal::KILL)
+        Self::spawn_tied(tie(command, Signal::KILL))
     }
 
     /// Like [`spawn`](Self::spawn), but the child gets SIGTERM when its parent is killed, so it
@@ -72,11 +76,11 @@ impl SupervisedChild {
     /// # Errors
     /// As [`spawn`](Self::spawn).
     pub fn spawn_graceful(command: &mut Command) -> io::Result<SupervisedChild> {
-        Self::spawn_with(command, Signal::TERM)
+        Self::spawn_tied(tie(command, Signal::TERM))
     }
 
-    fn spawn_with(command: &mut Command, on_parent_death: Signal) -> io::Result<SupervisedChild> {
-        let child = tie(command, on_parent_death).spawn();
+    fn spawn_tied(command: &mut Command) -> io::Result<SupervisedChild> {
+        let child = command.spawn();
         let child = child.map_err(|error| base::io_error::at(command.get_program().as_ref(), error))?;
         Ok(SupervisedChild { child, kill_at: None })
     }
@@ -86,22 +90,41 @@ impl SupervisedChild {
     /// # Errors
     /// If it cannot be started.
     pub fn output(command: &mut Command, must_stop: &mut dyn FnMut() -> Option<StopReason>) -> io::Result<Output> {
-        // A pipe would block the child when it is full.
-        let buffer = || memfd_create("output", MemfdFlags::CLOEXEC).map(File::from);
-        let (stdout, stderr) = (buffer()?, buffer()?);
-        let status = Self::spawn(command.stdout(stdout.try_clone()?).stderr(stderr.try_clone()?))?.wait(must_stop)?;
-        let read = |mut file: File| {
-            let mut bytes = Vec::new();
-            file.rewind().and_then(|()| file.read_to_end(&mut bytes)).map(|_| bytes)
-        };
-        Ok(Output { status, stdout: read(stdout)?, stderr: read(stderr)? })
+        Self::follow(command, &[], must_stop, &mut |_| {})
+    }
+
+    /// As [`output`](Self::output), with this standard input. `on_line` gets each line as soon as it is printed.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub fn follow(
+        command: &mut Command,
+        input: &[u8],
+        must_stop: &mut dyn FnMut() -> Option<StopReason>,
+        on_line: &mut dyn FnMut(&[u8]),
+    ) -> io::Result<Output> {
+        let mut stdout = CapturedStream::new()?;
+        let mut stderr = CapturedStream::new()?;
+        tie(command, Signal::KILL).stdout(stdout.file.try_clone()?).stderr(stderr.file.try_clone()?);
+        if !input.is_empty() {
+            command.stdin(memory_file(input)?);
+        }
+        let mut read = || stdout.read_new(on_line).and_then(|()| stderr.read_new(on_line));
+        let status = Self::spawn_tied(command)?.wait(&mut || {
+            // The last read reports a lasting error.
+            let _ = read();
+            must_stop()
+        })?;
+        read()?;
+        Ok(Output { status, stdout: stdout.bytes, stderr: stderr.bytes })
     }
 
     /// Tells the child to stop. A later call can only shorten its grace period.
     pub fn stop(&mut self, reason: StopReason) {
         // The id of a child that has been waited for may belong to another process.
         if self.kill_at.is_none() && matches!(self.child.try_wait(), Ok(None)) {
-            let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+            let send = if reason == StopReason::Aborted { kill_process_group } else { kill_process };
+            let _ = send(Pid::from_child(&self.child), Signal::TERM);
         }
         let kill_at = Instant::now() + reason.grace_period();
         self.kill_at = Some(self.kill_at.map_or(kill_at, |earlier| earlier.min(kill_at)));
@@ -143,6 +166,39 @@ impl Drop for SupervisedChild {
     }
 }
 
+/// What a child prints. A pipe would block it when it is full.
+struct CapturedStream {
+    file: File,
+    bytes: Vec<u8>,
+    /// Where the first line begins that was not passed on yet.
+    line_start: usize,
+}
+
+impl CapturedStream {
+    fn new() -> io::Result<CapturedStream> {
+        Ok(CapturedStream { file: memory_file(&[])?, bytes: Vec::new(), line_start: 0 })
+    }
+
+    fn read_new(&mut self, on_line: &mut dyn FnMut(&[u8])) -> io::Result<()> {
+        let known = self.bytes.len();
+        let mut new = vec![0; (self.file.metadata()?.len() as usize).saturating_sub(known)];
+        self.file.read_exact_at(&mut new, known as u64)?;
+        self.bytes.extend(new);
+        for end in (known..self.bytes.len()).filter(|index| self.bytes[*index] == b'\n') {
+            on_line(&self.bytes[self.line_start..end]);
+            self.line_start = end + 1;
+        }
+        Ok(())
+    }
+}
+
+fn memory_file(content: &[u8]) -> io::Result<File> {
+    let mut file = File::from(memfd_create("stream", MemfdFlags::CLOEXEC)?);
+    file.write_all(content)?;
+    file.rewind()?;
+    Ok(file)
+}
+
 /// Starts a process in a group of its own. It dies with the calling thread, also after `kill -9`.
 ///
 /// # Errors
@@ -178,6 +234,18 @@ mod tests {
             std::thread::sleep(POLL_INTERVAL);
         }
         child
+    }
+
+    #[test]
+    fn lines_arrive_while_the_child_runs() {
+        let has_line = std::cell::Cell::new(false);
+        let must_stop = &mut || StopReason::from_flags(false, has_line.get());
+        let mut command = Command::new("sh");
+        command.args(["-c", "cat; exec sleep 60"]);
+        let output =
+            SupervisedChild::follow(&mut command, b"one\ntw", must_stop, &mut |it| has_line.set(it == b"one")).unwrap();
+        assert_eq!(output.status.signal(), Some(libc::SIGTERM));
+        assert_eq!(output.stdout, b"one\ntw");
     }
 
     #[test]

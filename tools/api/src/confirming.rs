@@ -8,12 +8,14 @@
 //! - `answers`: finds out what a refusal and a missing object look like.
 //! - `operations` keeps the updates and actions that change a read; `versions` adds their preconditions.
 //! - `guard`: stops at a write that has changed what was there.
+//! - `progress`: saves and tests what is learnt so far.
 
 pub(crate) mod answers;
 mod fixed_parents;
 mod guard;
 mod login;
 mod operations;
+pub(crate) mod progress;
 mod resources;
 pub(crate) mod source;
 mod versions;
@@ -49,15 +51,20 @@ pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<(
     map.policy.existing = existing.pages();
 
     let mut used = BTreeSet::new();
-    resources::learn(session, &mut map, &existing, &mut used).await?;
+    if resources::learn(session, &mut map, &existing, &mut used).await?.is_break() {
+        return Ok(());
+    }
     resources::learn_profiles(session, &map, &mut used).await?;
-    for endpoint in writes.into_iter().filter(|endpoint| !used.contains(&paths::title(endpoint))) {
+    for (index, endpoint) in writes.iter().filter(|endpoint| !used.contains(&paths::title(endpoint))).enumerate() {
         match proposing::operations::for_endpoint(&session.api, &map, endpoint) {
             Ok(proposed) => {
                 let known = session.api.operations.len();
                 operations::learn(session, proposed).await?;
                 let forget = |session: &mut ApiSession| session.api.operations.truncate(known);
                 stop_at_harm(session, &existing, &paths::title(endpoint), forget).await?;
+                if progress::step_done(session, used.len() + index + 1, writes.len()).await?.is_break() {
+                    return Ok(());
+                }
             }
             Err(why) => session.api.skipped.push((paths::title(endpoint), why)),
         }

@@ -37,6 +37,7 @@ mod settings;
 mod trial;
 
 pub use observing::restarts::RestartOutcome;
+pub use output::learning::LearningRecord;
 pub use output::record::{ApiFinding, ApiRecord, CallHit};
 pub use output::suspect::ApiSuspect;
 pub use proposing::pairs::RequestPair;

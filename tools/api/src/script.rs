@@ -2,9 +2,11 @@
 
 use runner::{ScriptInput, ScriptStage, WorkloadScript};
 
-use crate::file::{ApiFile, ApiOperation, LEARNT_FILE};
+use crate::file::{ApiFile, ApiOperation};
 use crate::observing::durability::{self, Acknowledged};
 use crate::observing::{atomicity, experiment, lists, races, restarts};
+use crate::output::logs::NodeLogs;
+use crate::proposing::pairs;
 use crate::sending::channel::{Abort, RequestChannel, Sent};
 use crate::sending::generator::ApiGenerator;
 use crate::session::ApiSession;
@@ -25,13 +27,13 @@ pub(crate) fn start(mut settings: ApiSettings, input: &ScriptInput<'_>) -> Box<d
     if session.settings.has_recording() {
         return Box::new(ApiGenerator::new(channel, replaying::script::run(session)));
     }
-    Box::new(ApiGenerator::new(channel, run(session)))
+    Box::new(ApiGenerator::new(channel, run(session, NodeLogs::new(input))))
 }
 
-async fn run(mut session: ApiSession) {
+async fn run(mut session: ApiSession, logs: NodeLogs) {
     let session = &mut session;
     let named = prepare(session).await.unwrap_or_else(|why| {
-        session.channel.fail(why.to_string());
+        fail(session, why.to_string(), &logs);
         NamedOperations::default()
     });
     session.enter(ScriptStage::Load).await;
@@ -57,6 +59,22 @@ async fn run(mut session: ApiSession) {
     session.enter(ScriptStage::CleanUp).await;
     session.remove_objects().await;
     session.save_record();
+}
+
+/// Ends a run that could not be prepared, unless an interrupt is the cause.
+fn fail(session: &mut ApiSession, mut why: String, logs: &NodeLogs) {
+    if session.channel.check_stage().is_err() {
+        return;
+    }
+    // Learning may have stopped at harm, so no search must go on with its earlier steps.
+    if session.record.learning.is_unfinished {
+        session.record.learnt = None;
+    }
+    let is_application_in_doubt = session.channel.requests() > 0 && !session.record.has_working_resources();
+    if is_application_in_doubt && !session.settings.is_attached {
+        why += &logs.quote();
+    }
+    session.channel.fail(why);
 }
 
 /// Reads or learns the API, and logs in.
@@ -89,8 +107,9 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
         }
     }
     if session.settings.learns {
-        session.write(LEARNT_FILE, &session.api.to_toml());
-        session.record.add_learnt(&session.api);
+        session.channel.check_stage()?;
+        session.record.learning.is_unfinished = session.record.learning.is_cut_short;
+        confirming::progress::save(session);
     }
     if session.api.usable_resources().next().is_none() {
         let notes = String::from_iter(session.record.notes.iter().map(|note| format!("\nnote: {note}")));
@@ -128,8 +147,8 @@ async fn test_calls(session: &mut ApiSession, operation: &ApiOperation) {
     session.save_record();
 }
 
-async fn test_pair(session: &mut ApiSession, pair: &[ApiOperation]) {
-    let names = Vec::from_iter(pair.iter().map(|operation| operation.name.clone()));
+pub(crate) async fn test_pair(session: &mut ApiSession, pair: &[ApiOperation]) {
+    let names = pairs::names(pair);
     if session.record.findings.iter().any(|finding| finding.operations == names) {
         return;
     }
@@ -137,7 +156,8 @@ async fn test_pair(session: &mut ApiSession, pair: &[ApiOperation]) {
         [alone] => lists::test(session, alone).await,
         _ => races::test(session, pair).await,
     };
-    match tested {
+    // An interrupt makes requests fail.
+    match tested.or_else(|why| session.channel.check_stage().and(Err(why))) {
         Ok(()) => {
             session.record.add_tested(pair);
             session.record.pairs.insert(names);

@@ -48,7 +48,7 @@ pub const EXTENSION: Extension = {
     extension.script = Some(|settings, input| Some(script::start(settings.get::<ApiSettings>()?.clone(), input)));
     extension.hook = Some(|input| {
         let settings = input.settings.get::<ApiSettings>()?;
-        let may_aim = settings.has_services && settings.names_operations();
+        let may_aim = settings.has_services && (settings.names_operations() || settings.tests_while_learning);
         let needs_hook = may_aim || !settings.restarts.is_empty() || settings.token_command.is_some();
         (needs_hook || settings.has_recording()).then(|| settings.hook.start())
     });
@@ -66,6 +66,7 @@ pub struct ApiSettings {
     pub(crate) base_path: String,
     pub(crate) server: TestedServer,
     pub(crate) learns: bool,
+    pub(crate) tests_while_learning: bool,
     pub(crate) pairs: Vec<Vec<String>>,
     pub(crate) calls: CallSettings,
     pub(crate) restarts: Vec<String>,
@@ -188,6 +189,7 @@ impl ApiSettings {
             safety: if is_isolated && !is_attached { SafetyLevel::Disposable } else { SafetyLevel::Shared },
             is_attached,
             learns: api.get("learn").unwrap_or(false) || !matches!(source, ApiSource::File { .. }),
+            tests_while_learning: api.get("early_pairs").unwrap_or(false),
             source,
             server: TestedServer::from_plan(&input.root, input.system?.info()),
             base_path: api.get("base_path").unwrap_or_default(),
@@ -346,6 +348,12 @@ const SECTION: Section = Section {
             "list of texts",
             "none",
             "nodes that are killed once, to see [which writes survive](search.md#killing-the-application). A search fills this in",
+        ),
+        field(
+            "early_pairs",
+            "`true` or `false`",
+            "`false`",
+            "tests [the first pairs](api.md#the-order-of-a-search) between the steps of learning. A search fills this in",
         ),
         field("settle", "a duration", "\"10s\"", "how long a wrong state must remain"),
         field("rate", "a rate", "none", "the most requests a second, in place of [the usual limits](api.md#limits)"),

@@ -14,8 +14,10 @@ pub struct SearchProgress {
     pub seconds: f64,
     /// Until the end of its phase, which is searching or minimising.
     pub seconds_left: f64,
-    /// Whether it is still learning an API, for which there is no time limit.
+    /// Whether it is still learning an API.
     pub is_learning: bool,
+    /// What its first run is doing, such as building an image; `None` after that run.
+    pub first_run_phase: Option<String>,
     /// How far minimising has come, in words; `None` before that.
     pub minimizing: Option<String>,
     /// Its runs over time.

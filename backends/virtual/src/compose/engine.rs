@@ -2,17 +2,19 @@
 //! or pulls it.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use compose_system::{ComposeProject, exclude_runs_from_build};
 use images::{ARCHITECTURE, Image, ImageArchive, ImageCache, ImageMatch};
-use runner::Event;
+use runner::{Event, Stop};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sut::RunError;
 use testbed::command_output;
+
+use super::image_progress::ImageProgress;
 
 /// A build must not move the user's tags. The engine keeps these, so that the next run gets the same image.
 const BUILT_PREFIX: &str = "assize-built-";
@@ -24,6 +26,7 @@ pub(super) fn load_images(
     project: &ComposeProject,
     archives: &[String],
     cache: &ImageCache,
+    stop: &Stop,
     emit: &mut dyn FnMut(&Event),
 ) -> Result<BTreeMap<String, Image>, RunError> {
     let archives = open_archives(archives)?;
@@ -36,11 +39,9 @@ pub(super) fn load_images(
             [&service.spec].into_iter().chain(same_image).map(|spec| &spec["build"]).find(|build| build.is_object());
         let key = (image.to_string(), build.map(Value::to_string));
         if !loaded.contains_key(&key) {
-            let announce = &mut |what: &str| emit(&Event::Note { text: format!("{what} the image of `{name}`") });
-            let image = load(project, image.as_str(), build, &archives, cache, announce);
-            let image = image
-                .map_err(|error| RunError::Unavailable(format!("the image of `{name}` cannot be had: {error}")))?;
-            loaded.insert(key.clone(), image);
+            let mut progress = ImageProgress { image: format!("the image of `{name}`"), stop, emit };
+            let image = load(project, image.as_str(), build, &archives, cache, &mut progress);
+            loaded.insert(key.clone(), progress.finish(image)?);
         }
         images.insert(name.clone(), loaded[&key].clone());
     }
@@ -53,11 +54,12 @@ pub(super) fn load_upgrade(
     name: &str,
     archives: &[String],
     cache: &ImageCache,
+    stop: &Stop,
     emit: &mut dyn FnMut(&Event),
 ) -> Result<Image, RunError> {
-    let announce = &mut |what: &str| emit(&Event::Note { text: format!("{what} the image `{name}`") });
-    load(project, Some(name), None, &open_archives(archives)?, cache, announce)
-        .map_err(|error| RunError::Unavailable(format!("the image `{name}` of the upgrade cannot be had: {error}")))
+    let mut progress = ImageProgress { image: format!("the image `{name}` of the upgrade"), stop, emit };
+    let image = load(project, Some(name), None, &open_archives(archives)?, cache, &mut progress);
+    progress.finish(image)
 }
 
 fn open_archives(paths: &[String]) -> Result<Vec<ImageArchive>, RunError> {
@@ -74,14 +76,14 @@ fn load(
     build: Option<&Value>,
     archives: &[ImageArchive],
     cache: &ImageCache,
-    announce: &mut dyn FnMut(&str),
+    progress: &mut ImageProgress<'_>,
 ) -> io::Result<Image> {
     if let Some(name) = name
         && let Some((quality, archive)) = best_archive(archives, name)
-        && let Some(image) = cache.load_from_archive(archive, name, &mut || announce("unpacking"))?
+        && let Some(image) = cache.load_from_archive(archive, name, &mut || progress.begin("unpacking"))?
     {
         if quality == ImageMatch::WithoutDigest {
-            announce("the archive keeps no digests, so only the name and tag have chosen");
+            progress.note("the archive keeps no digests, so only the name and tag have chosen");
         }
         return Ok(image);
     }
@@ -91,10 +93,9 @@ fn load(
         )));
     }
     let question = ("image", name, build.map(Value::to_string));
-    let image = sut::memo::try_remember(question, || find_in_engine(project, name, build, cache, announce))?;
+    let image = sut::memo::try_remember(question, || find_in_engine(project, name, build, cache, progress))?;
     cache.load_by_key(&image.content, |file| {
-        announce("unpacking");
-        docker(&["save", "--output", &file.to_string_lossy(), &image.id]).map(drop)
+        docker_step("unpacking", &["save", "--output", &file.to_string_lossy(), &image.id], progress)
     })
 }
 
@@ -125,16 +126,16 @@ fn find_in_engine(
     name: Option<&str>,
     build: Option<&Value>,
     cache: &ImageCache,
-    announce: &mut dyn FnMut(&str),
+    progress: &mut ImageProgress<'_>,
 ) -> io::Result<EngineImage> {
     let name = match build {
-        Some(build) => build_image(project, build, cache, announce)?,
+        Some(build) => build_image(project, build, cache, progress)?,
         None => name.unwrap_or_default().to_string(),
     };
     let inspect = || EngineImage::inspect(&name);
     inspect().or_else(|_| {
-        announce("pulling");
-        docker(&["pull", "--quiet", "--", &name]).and_then(|_| inspect())
+        docker_step("pulling", &["pull", "--", &name], progress)?;
+        inspect()
     })
 }
 
@@ -143,7 +144,7 @@ fn build_image(
     project: &ComposeProject,
     build: &Value,
     cache: &ImageCache,
-    announce: &mut dyn FnMut(&str),
+    progress: &mut ImageProgress<'_>,
 ) -> io::Result<String> {
     let (mut build, source) = (build.clone(), &project.source);
     build
@@ -153,19 +154,19 @@ fn build_image(
     let name = format!("{BUILT_PREFIX}{:016x}", base::Fingerprint::of(&build.to_string()));
     // Two first builds at once would give two different images.
     let lock = std::fs::File::open(source.folder())?;
-    lock.lock()?;
+    progress.lock(&lock)?;
     let copy = cache.scratch_path(&format!("{name} {}", source.folder().display()));
     let _ = std::fs::remove_dir_all(&copy);
     match exclude_runs_from_build(&mut build, &copy) {
-        Ok(()) => announce("building"),
-        Err(note) => announce(&format!("{note}; building")),
+        Ok(()) => progress.begin("building"),
+        Err(note) => progress.begin(&format!("{note}; building")),
     }
-    let result = run_build(project, &build, &name);
+    let result = run_build(project, &build, &name, progress);
     let _ = std::fs::remove_dir_all(&copy);
     result.map(|()| name)
 }
 
-fn run_build(project: &ComposeProject, build: &Value, name: &str) -> io::Result<()> {
+fn run_build(project: &ComposeProject, build: &Value, name: &str, progress: &mut ImageProgress<'_>) -> io::Result<()> {
     let source = &project.source;
     let mut file = json!({ "services": { "image": { "build": build, "image": name } } });
     project.resources("secrets").for_each(|(secret, definition)| file["secrets"][secret] = definition.clone());
@@ -176,14 +177,14 @@ fn run_build(project: &ComposeProject, build: &Value, name: &str) -> io::Result<
         .args(["--project-name", BUILD_PROJECT, "--file", "-", "--project-directory"])
         .arg(source.folder())
         .arg("build");
-    let mut child =
-        command.envs(&source.env).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    // If Compose stops reading, its output says why.
-    let _ = child.stdin.take().map(|mut input| input.write_all(file.to_string().replace('$', "$$").as_bytes()));
-    let output = child.wait_with_output()?;
-    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let last = Vec::from_iter(printed.lines().skip(printed.lines().count().saturating_sub(12))).join("\n  | ");
-    if output.status.success() { Ok(()) } else { Err(io::Error::other(format!("its build fails:\n  | {last}"))) }
+    let built = progress.run("building", command.envs(&source.env), &file.to_string().replace('$', "$$"));
+    built.map_err(|output| io::Error::other(format!("its build fails:{output}")))
+}
+
+fn docker_step(step: &str, arguments: &[&str], progress: &mut ImageProgress<'_>) -> io::Result<()> {
+    progress.begin(step);
+    let result = progress.run(step, Command::new("docker").args(arguments), "");
+    result.map_err(|output| io::Error::other(format!("`docker` says:{output}")))
 }
 
 fn docker(arguments: &[&str]) -> io::Result<String> {

@@ -14,13 +14,11 @@ pub struct SearchView {
     start: Instant,
     line: StatusLine,
     is_minimizing: bool,
-    /// What it does before its first run.
-    preparation: &'static str,
 }
 
 impl SearchView {
-    pub fn new(preparation: &'static str) -> SearchView {
-        SearchView { start: Instant::now(), line: StatusLine::new(), is_minimizing: false, preparation }
+    pub fn new() -> SearchView {
+        SearchView { start: Instant::now(), line: StatusLine::new(), is_minimizing: false }
     }
 
     pub fn show(&mut self, event: &ExploreEvent<'_>) {
@@ -30,7 +28,10 @@ impl SearchView {
                 let kinds = if kinds.is_empty() { "no faults".into() } else { kinds.join(", ") };
                 self.print(&format!("searching from seed {seed} with {kinds}\nin {}", short_path(folder)));
             }
-            ExploreEvent::Learning => self.line.show(|| format!("{clock}  {}", self.preparation)),
+            ExploreEvent::Preparing(activity) => self.line.show(|| format!("{clock}  {}", printable(activity))),
+            ExploreEvent::SeenWhileLearning(bug) => {
+                self.print(&format!("{clock}  seen while learning: {}; a fresh run will repeat it", printable(bug)));
+            }
             ExploreEvent::Replayed(lines) => lines.iter().for_each(|line| self.print(&printable(line))),
             ExploreEvent::Progress(summary) => self.line.show(|| format!("{clock}  {}", status(summary))),
             ExploreEvent::Saved(failure) => {
@@ -64,6 +65,9 @@ fn status(summary: &ExploreSummary) -> String {
     let mut text = progress.describe();
     if progress.minimizing.is_some() {
         return text;
+    }
+    if let Some(phase) = &progress.first_run_phase {
+        return format!("{text}; first run: {}", printable(phase));
     }
     let noun = if *runs == 1 { "run" } else { "runs" };
     text += &format!(": {runs} {noun}, {passed} passed, {failed} failed");

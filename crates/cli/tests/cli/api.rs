@@ -123,7 +123,8 @@ fn the_file_of_the_reference_needs_no_openapi() {
 fn a_login_that_does_not_work_is_named_and_not_stored() {
     testkit::require!(virtual time);
     let bench = Bench::new();
-    run(&bench, "none", &["api.user=ann", "api.password=weird-word"]).refuses(69, &["`POST /login` got 401"]);
+    run(&bench, "none", &["api.user=ann", "api.password=weird-word"])
+        .refuses(69, &["`POST /login` got 401", "nodes/n1/log"]);
     let found = Command::new("grep").args(["-r", "weird-word"]).arg(bench.path("runs")).output().unwrap();
     assert_eq!(found.status.code(), Some(1), "{found:?}");
     run(&bench, "none", &["api.token_command=echo no such user; exit 3"]).refuses(69, &["ends with 3: no such user"]);

@@ -7,11 +7,12 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use base::thread::lock;
+use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
 use testkit::KillOnDrop;
 use testkit::http::{HttpRequest, Server, Then};
 
-use crate::bench::{Bench, CommandOutput, with_settings};
+use crate::bench::{Bench, CommandOutput, read_json, with_settings};
 use crate::site::Served;
 
 const OPENAPI: &str = r#"
@@ -191,6 +192,36 @@ fn the_site_is_there_before_the_first_search_and_lists_it_while_it_learns() {
     drop(search);
     lock(&api.state).holds_updates = false;
     testkit::eventually("it no longer runs", || site.get("/searches.html").contains("unfinished"));
+}
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn a_bug_that_is_seen_while_learning_needs_a_fresh_run() {
+    let api = CardsApi::start();
+    let search = ["explore", &api.url(), "--openapi", "openapi.yaml", "--set", "api.settle=200ms", "--times", "1"];
+    api.bench.assize(&search).expect(2).says(&["seen only while learning: an update of the card"]);
+    api.bench.assize(&[&search[..], &["--resume", "runs/explore/latest"]].concat()).expect(1);
+    api.bench.assize(&["run", "runs/explore/latest/failures/1.toml"]).expect(1);
+}
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn an_interrupt_keeps_what_is_learnt_and_a_resumed_search_learns_the_rest() {
+    let api = CardsApi::start();
+    let slowly = ["--set", "api.rate=20/s", "--minimize-for", "0s"];
+    lock(&api.state).is_fixed = true;
+    let mut search = api.start_search(&slowly);
+    let folder = api.bench.path("runs/explore/latest");
+    testkit::eventually("a step is saved", || folder.join("runs/latest/api.toml").exists());
+    rustix::process::kill_process(Pid::from_child(&search.0), Signal::INT).unwrap();
+    assert_eq!(search.0.wait().unwrap().code(), Some(130));
+    assert!(std::fs::read_to_string(folder.join("api.toml")).unwrap().contains("POST /cards"));
+    assert_eq!(read_json(&folder.join("api.json"))["learning"]["is_unfinished"], true);
+    assert!(lock(&api.state).cards.is_empty());
+
+    let mut resumed = api.start_search(&[&slowly[..], &["--times", "1", "--resume", "runs/explore/latest"]].concat());
+    assert_eq!(resumed.0.wait().unwrap().code(), Some(0));
+    assert_eq!(read_json(&folder.join("api.json"))["learning"]["is_unfinished"], false);
 }
 
 #[test]

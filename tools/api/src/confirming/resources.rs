@@ -4,13 +4,14 @@
 //! that was made up for the object, for both objects, which have different parents.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
 use openapi::is_id;
 use openapi::paths::{noun, shape};
 use serde_json::Value;
 
 use super::guard::ExistingObjects;
-use super::{answers, operations, stop_at_harm};
+use super::{answers, operations, progress, stop_at_harm};
 use crate::file::template::{RequestTemplate, field_at, placeholders, scalar_fields};
 use crate::file::{ApiOperation, ApiResource};
 use crate::judging::lists::entries;
@@ -36,7 +37,7 @@ pub(super) async fn learn(
     map: &mut PathMap<'_>,
     existing: &ExistingObjects,
     used: &mut BTreeSet<String>,
-) -> Sent<()> {
+) -> Sent<ControlFlow<()>> {
     let mut waiting = creations::all(map);
     let mut failed: Vec<(Creation<'_>, Vec<RequestTemplate>, ApiResource)> = Vec::new();
     // A creation can be tried once its parents are known, and again if a new resource gives it new bodies.
@@ -75,6 +76,9 @@ pub(super) async fn learn(
         }
         let forget = |session: &mut ApiSession| session.api.resources.truncate(known);
         stop_at_harm(session, existing, &title(creation.endpoint), forget).await?;
+        if progress::step_done(session, used.len(), session.api.writes as usize).await?.is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
     }
     for (creation, _, resource) in failed {
         // Below an object, it may still work as an action.
@@ -86,7 +90,7 @@ pub(super) async fn learn(
             session.api.resources.push(resource);
         }
     }
-    Ok(())
+    Ok(ControlFlow::Continue(()))
 }
 
 /// An API without any `DELETE` is tested all the same, until the limit of objects that are left.

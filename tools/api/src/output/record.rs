@@ -6,6 +6,7 @@ use report::{Check, Review, Verdict};
 use runner::folder::Folder;
 use serde::{Deserialize, Serialize};
 
+use super::learning::LearningRecord;
 use super::replay_summary::ReplaySummary;
 use super::suspect::ApiSuspect;
 use crate::file::template::RequestTemplate;
@@ -39,6 +40,9 @@ pub struct ApiRecord {
     /// Set if the run had `api.restarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<RestartOutcome>,
+    /// How far learning has come.
+    #[serde(skip_serializing_if = "LearningRecord::is_empty")]
+    pub learning: LearningRecord,
     /// For each operation, the faults that have hit one of its calls.
     pub(crate) call_faults: BTreeMap<String, BTreeSet<String>>,
     pub(crate) learnt: Option<LearntCounts>,
@@ -99,6 +103,20 @@ pub(crate) struct LearntCounts {
     writes: usize,
 }
 
+impl LearntCounts {
+    fn line(&self) -> Option<String> {
+        let counts = [
+            ("resources", self.resources),
+            ("operations", self.operations),
+            ("dropped", self.dropped),
+            ("skipped", self.skipped),
+        ];
+        let shown = counts.iter().filter(|(_, count)| *count > 0);
+        let parts = Vec::from_iter(shown.map(|(name, count)| format!("{name} {count}")));
+        (!parts.is_empty()).then(|| format!("learnt: {}", parts.join(", ")))
+    }
+}
+
 impl ApiRecord {
     /// Its file in the folder of a run or a search.
     pub const FILE: &str = "api.json";
@@ -110,7 +128,13 @@ impl ApiRecord {
 
     /// Adds all but the findings, suspects and hits of another run.
     pub fn merge(&mut self, other: &ApiRecord) {
-        self.learnt = self.learnt.take().or(other.learnt.clone());
+        let finding = self.learning.finding.take();
+        if other.has_learnt_as_much_as(self) {
+            self.learnt.clone_from(&other.learnt);
+            self.learning.clone_from(&other.learning);
+            self.restart = None;
+        }
+        self.learning.finding = finding.or(other.learning.finding.clone());
         self.restart = self.restart.take().or(other.restart.clone());
         self.replay = self.replay.take().or(other.replay.clone());
         self.has_recording |= other.has_recording;
@@ -128,19 +152,29 @@ impl ApiRecord {
         self.left_behind.extend(other.left_behind.iter().cloned());
     }
 
-    /// A few lines for a summary.
+    /// Whether its API file can replace that of an earlier run.
+    pub fn has_learnt_as_much_as(&self, earlier: &ApiRecord) -> bool {
+        let extent =
+            |it: &ApiRecord| (it.has_working_resources(), !it.learning.is_unfinished, it.learning.writes_tried);
+        self.has_working_resources() && extent(self) >= extent(earlier)
+    }
+
+    /// How much of the API was tested. These lines stand right beside the verdict.
+    pub fn reach_lines(&self) -> Vec<String> {
+        let Some(LearntCounts { writes, .. }) = self.learnt else { return Vec::new() };
+        let mut lines = vec![format!("tested {} of the file's {writes} writes", self.writes.len().min(writes))];
+        lines.extend(self.learning.line());
+        lines
+    }
+
+    /// The other lines for a summary.
     pub fn lines(&self) -> Vec<String> {
         const MAX_NOTES: usize = 5;
         let mut lines = self.replay_lines();
         if self.trials > 0 {
             lines.push(format!("compared {} trials of {} writes with serial runs", self.trials, self.writes.len()));
         }
-        if let Some(LearntCounts { resources, operations, dropped, skipped, writes }) = self.learnt {
-            lines.push(format!(
-                "learnt: resources {resources}, operations {operations}, dropped {dropped}, skipped {skipped}"
-            ));
-            lines.push(format!("tested {} of the file's {writes} writes", self.writes.len().min(writes)));
-        }
+        lines.extend(self.learnt.as_ref().and_then(LearntCounts::line));
         let crashing =
             self.server_errors.iter().filter_map(|(write, status)| Some(format!("`{write}` {}", (*status)?)));
         lines.extend(shortened(&crashing.collect(), 5).map(|writes| format!("always got a server error: {writes}")));
@@ -255,7 +289,7 @@ fn shortened(all: &BTreeSet<String>, count: usize) -> Option<String> {
 pub(crate) fn review(folder: &Folder) -> Review {
     let mut review = Review::default();
     let Some(record) = folder.read_json::<ApiRecord>(ApiRecord::FILE) else { return review };
-    review.notes = record.lines();
+    review.notes = [record.reach_lines(), record.lines()].concat();
     review.checks.extend(record.suspects.first().map(|suspect| Check {
         model: ApiRecord::SUSPECTS_CHECK.into(),
         verdict: Verdict::Unknown,

@@ -1,9 +1,11 @@
 //! Chooses the operations to send at once, and orders them by how likely they are to show a bug.
+//!
+//! First come the [`basic`] pairs of every resource, then its `links`, and then all others by their rank.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::file::OperationKind::{Action, Create, Delete, Read, Update};
-use crate::file::template::ETAG;
+use crate::file::template::{ETAG, placeholders};
 use crate::file::{ApiFile, ApiOperation};
 
 /// Each further pair of the same two endpoints comes this many ranks later.
@@ -18,6 +20,8 @@ pub struct RequestPair {
     pub operations: Vec<String>,
     /// The pairs of one group run the same handlers, so they probably show the same bug.
     pub group: String,
+    /// Whether it should be tested before any pair is repeated, and before any fault.
+    pub is_urgent: bool,
 }
 
 /// An operation, and the resources of which it needs an object.
@@ -27,6 +31,83 @@ struct Candidate<'a> {
 }
 
 pub(crate) fn ranked(api: &ApiFile) -> Vec<RequestPair> {
+    let urgent = |pair: [ApiOperation; 2]| RequestPair {
+        operations: names(&pair),
+        group: group_of(api, &pair.each_ref()),
+        is_urgent: true,
+    };
+    let mut all = Vec::from_iter(basic(api).into_iter().chain(links(api)).map(urgent));
+    all.extend(by_rank(api));
+    let mut seen = BTreeSet::new();
+    all.retain(|pair| seen.insert((pair.operations.len(), BTreeSet::from_iter(pair.operations.clone()))));
+    all
+}
+
+pub(crate) fn names(pair: &[ApiOperation]) -> Vec<String> {
+    pair.iter().map(|operation| operation.name.clone()).collect()
+}
+
+/// For each resource: two updates at once, and an update beside its deletion. They show most bugs.
+pub(crate) fn basic(api: &ApiFile) -> Vec<[ApiOperation; 2]> {
+    let operations = Vec::from_iter(api.usable_operations());
+    let mut resources = Vec::from_iter(api.usable_resources().map(|resource| &resource.name));
+    resources
+        .sort_by_cached_key(|name| std::cmp::Reverse(operations.iter().filter(|it| it.resource == **name).count()));
+    let mut pairs = Vec::new();
+    for resource in resources {
+        let mut updates = Vec::from_iter(operations.iter().filter(|it| it.kind == Update && it.resource == *resource));
+        // The plainest are the least likely to be refused.
+        updates.sort_by_cached_key(|it| (api.is_conditional(it), api.is_rename(it), api.needs(&it.request).len()));
+        let Some((&first, others)) = updates.split_first() else { continue };
+        let partners = others.iter().copied().filter(|other| other.request.has(ETAG) == first.request.has(ETAG));
+        let second = partners.min_by_key(|other| share_a_field(first, other)).unwrap_or(first);
+        pairs.push([first.clone(), second.clone()]);
+        pairs.extend(deletion(&operations, resource).map(|deletion| [first.clone(), deletion.clone()]));
+    }
+    pairs
+}
+
+/// A write that links to an object, beside the deletion of that object. One for each two endpoints.
+fn links(api: &ApiFile) -> Vec<[ApiOperation; 2]> {
+    let operations = Vec::from_iter(api.usable_operations());
+    let mut groups = BTreeSet::new();
+    let mut pairs = Vec::new();
+    for kind in [Update, Action, Create] {
+        for write in operations.iter().filter(|operation| operation.kind == kind) {
+            for deletion in linked_resources(api, write).into_iter().filter_map(|name| deletion(&operations, name)) {
+                if groups.insert((write.request.endpoint(), &deletion.name)) {
+                    pairs.push([write.clone(), deletion.clone()]);
+                }
+            }
+        }
+    }
+    pairs
+}
+
+/// The resources that a write names beside its own object and the parents of that.
+fn linked_resources<'a>(api: &'a ApiFile, write: &ApiOperation) -> Vec<&'a str> {
+    let needed = api.needs(&write.request);
+    let is_parent = |name: &str| needed.iter().any(|child| api.needs_resource(&child.create, name));
+    let is_in_path = |name: &str| placeholders(write.request.bare_path()).any(|it| it.split('.').next() == Some(name));
+    let mut linked = Vec::from_iter(needed.iter().map(|it| it.name.as_str()).filter(|name| !is_parent(name)));
+    match write.kind {
+        Create => linked.retain(|name| !is_in_path(name)),
+        // Either of its objects may keep the link.
+        Action if linked.len() > 1 => {}
+        _ => linked.retain(|name| *name != write.resource),
+    }
+    linked
+}
+
+fn deletion<'a>(operations: &'a [ApiOperation], resource: &str) -> Option<&'a ApiOperation> {
+    operations.iter().find(|operation| operation.kind == Delete && operation.resource == resource)
+}
+
+fn share_a_field(one: &ApiOperation, other: &ApiOperation) -> bool {
+    one.changes.iter().any(|field| other.changes.contains(field))
+}
+
+fn by_rank(api: &ApiFile) -> Vec<RequestPair> {
     let mut operations = Vec::from_iter(api.usable_operations());
     operations.sort_by_key(|operation| operation.kind);
     let needs =
@@ -53,7 +134,7 @@ pub(crate) fn ranked(api: &ApiFile) -> Vec<RequestPair> {
             let richness = candidates.iter().filter(|it| it.needs.contains(pair[0].resource.as_str())).count();
             let operations = pair.iter().map(|operation| operation.name.clone()).collect();
             let order = (rank + RANKS_PER_REPEAT * repeat, std::cmp::Reverse(richness));
-            ranked.push((order, RequestPair { operations, group: group.clone() }));
+            ranked.push((order, RequestPair { operations, group: group.clone(), is_urgent: false }));
         }
     }
     ranked.sort_by_key(|(order, _)| *order);
@@ -113,7 +194,7 @@ fn rank_twice(Candidate { operation, needs }: &Candidate<'_>) -> Option<usize> {
 fn rank(first: &Candidate<'_>, second: &Candidate<'_>) -> Option<usize> {
     let (one, other) = (first.operation, second.operation);
     let is_same_resource = one.resource == other.resource;
-    let share_a_field = one.changes.iter().any(|field| other.changes.contains(field));
+    let share_a_field = share_a_field(one, other);
     let uses_other = first.needs.contains(other.resource.as_str());
     let is_direct = uses_other && first.needs.len() <= second.needs.len() + 1 && one.kind != Delete;
     if one.request.has(ETAG) != other.request.has(ETAG) && other.kind == Update {
@@ -171,6 +252,28 @@ mod tests {
         assert_eq!(names[0], "like, like");
         assert!(names.contains(&"like, delete post".into()) && names.contains(&"like, read post".into()), "{names:?}");
         assert!(!names.iter().any(|pair| pair.contains("hide") || (pair.contains("tag") && pair.contains("post"))));
+    }
+
+    #[test]
+    fn every_resource_gets_its_basic_pairs_and_then_its_links() {
+        let updates = r#"
+            [[operation]]
+            name = "pin"
+            resource = "tag"
+            request = "PATCH /tags/{tag.id}"
+            body = '{"pinned": ["{post.id}"]}'
+            [[operation]]
+            name = "paint"
+            request = "PATCH /tags/{tag.id}"
+            [[operation]]
+            name = "edit"
+            request = "PATCH /posts/{post.id}"
+        "#;
+        let pairs = ranked(&ApiFile::parse("api.toml", &format!("{FILE}{updates}")).unwrap());
+        let urgent = pairs.iter().take_while(|pair| pair.is_urgent);
+        let names = Vec::from_iter(urgent.map(|pair| pair.operations.join(", ")));
+        assert_eq!(names, ["edit, edit", "edit, delete post", "paint, pin", "pin, delete post"]);
+        assert!(pairs.iter().all(|pair| pair.operations != ["pin", "paint"]));
     }
 
     #[test]

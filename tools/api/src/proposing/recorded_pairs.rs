@@ -102,7 +102,7 @@ pub(crate) fn ranked(file: &RecordingFile) -> Vec<RequestPair> {
         let rank = if other.is_second_user { 0 } else { rank + *count * RANKS_PER_REPEAT };
         let rank = rank + if operations.iter().any(|name| is_page(name)) { RANKS_OF_PAGE } else { 0 };
         *count += 1;
-        pairs.push((rank, RequestPair { operations, group }));
+        pairs.push((rank, RequestPair { operations, group, is_urgent: false }));
     }
     pairs.sort_by_key(|(rank, _)| *rank);
     pairs.into_iter().map(|(_, pair)| pair).collect()

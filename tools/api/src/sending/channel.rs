@@ -99,6 +99,7 @@ pub(super) struct ChannelState {
     /// While set, the script goes on although the run has left its stage.
     pub must_finish: bool,
     pub pending: Vec<PendingRequest>,
+    pub requests: u64,
     pub sleeps_until: Time,
     /// The results that the history does not have yet.
     pub compared: u32,
@@ -123,6 +124,11 @@ impl RequestChannel {
 
     pub fn now(&self) -> Time {
         self.state().now
+    }
+
+    /// How many requests have been sent.
+    pub fn requests(&self) -> u64 {
+        self.state().requests
     }
 
     /// Sends one request or two at once, no earlier than `start`.
@@ -187,7 +193,7 @@ impl RequestChannel {
         self.state().outcome = outcome;
     }
 
-    fn check_stage(&self) -> Sent<()> {
+    pub fn check_stage(&self) -> Sent<()> {
         if self.state().is_stage_over() { Err(Abort::StageOver) } else { Ok(()) }
     }
 

@@ -20,12 +20,11 @@ pub(crate) struct ApiGenerator {
     channel: RequestChannel,
     /// `None` once it has returned.
     script: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
-    sent: i64,
 }
 
 impl ApiGenerator {
     pub fn new(channel: RequestChannel, script: impl Future<Output = ()> + Send + 'static) -> ApiGenerator {
-        ApiGenerator { channel, script: Some(Box::pin(script)), sent: 0 }
+        ApiGenerator { channel, script: Some(Box::pin(script)) }
     }
 
     /// Runs the script until it waits again.
@@ -75,10 +74,11 @@ impl Generator for ApiGenerator {
     }
 
     fn invocation(&mut self, _index: u64, process: u32) -> Invocation {
-        self.sent += 1;
         let mut state = self.channel.state();
+        state.requests += 1;
+        let number = state.requests as i64;
         let pending = open_request(&mut state.pending, Some(process)).expect("`prepare` has given it a request");
-        invocation(&pending.outgoing, self.sent)
+        invocation(&pending.outgoing, number)
     }
 
     fn complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, now: Time) {

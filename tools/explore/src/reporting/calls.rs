@@ -29,6 +29,8 @@ pub(crate) struct CallSummary {
     hidden_links: BTreeMap<TlsContent, BTreeSet<String>>,
     #[serde(skip)]
     is_cut_short: bool,
+    #[serde(skip)]
+    omits_zeros: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -46,7 +48,8 @@ struct TestedCall {
 
 impl CallSummary {
     pub(crate) fn new(plan: &BasePlan, coverage: &Coverage) -> CallSummary {
-        let mut summary = CallSummary { is_cut_short: coverage.calls.is_full(), ..CallSummary::default() };
+        let mut summary =
+            CallSummary { is_cut_short: coverage.calls.is_full(), omits_zeros: plan.has_api, ..CallSummary::default() };
         let names = RoleNames::from_plan(plan);
         for profile in coverage.calls.targets(plan, &coverage.services) {
             let call = profile.call.clone();
@@ -74,7 +77,12 @@ impl CallSummary {
         for (title, calls) in self.by_origin() {
             let tried = calls.iter().filter(|call| call.faults.values().any(|hits| *hits > 0)).count();
             let complete = calls.iter().filter(|call| call.faults.values().all(|hits| *hits > 0)).count();
-            lines.push(format!("{title} tried: {tried} of {}, and {complete} in every way", calls.len()));
+            let share = format!("{title} tried: {tried} of {}", calls.len());
+            if complete > 0 || !self.omits_zeros {
+                lines.push(format!("{share}, and {complete} in every way"));
+            } else if tried > 0 {
+                lines.push(share);
+            }
         }
         if self.is_cut_short && !self.calls.is_empty() {
             lines.push(format!("only the first {MAX_CALLS} different calls are counted and tried"));

@@ -34,7 +34,7 @@ pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial]) -> String {
 fn header(summary: &ExploreSummary) -> Markup {
     let facts = [summary.name.as_str(), &format!("assize {}", summary.version)];
     let headline = summary.headline();
-    let lead = html::paragraph("lead", &headline);
+    let lead = html::paragraph("lead", &headline) + html::list("", lines(&summary.reach));
     let failures: Markup = summary.failures.iter().map(failure).collect();
     let content = markup!("<div id=\"failures\">{}</div>\n", failures) + figures(summary);
     match summary.exit_code() {

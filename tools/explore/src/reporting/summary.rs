@@ -112,6 +112,14 @@ pub struct ExploreSummary {
     /// What the workload `api` has tested, a line each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     api: Vec<String>,
+    /// The first of those lines, which say how much of the API that was.
+    #[serde(skip)]
+    pub(crate) reach: Vec<String>,
+    /// The bug that a pair has shown while learning, unless a trial has shown it too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unrepeated_finding: Option<String>,
+    #[serde(skip)]
+    has_api: bool,
     /// The steps of a recording that have left wrong rows after an undo, and have had no fresh run with a verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     open_suspects: Vec<String>,
@@ -130,6 +138,13 @@ fn faults_by_kind(plan: &BasePlan, trials: &[Trial]) -> BTreeMap<String, usize> 
     let drawn = trials.iter().flat_map(|trial| trial.case.effective_faults()).map(|fault| fault.kind.to_string());
     let of_workload = trials.iter().flat_map(|trial| &trial.api_hits).map(|hit| hit.kind.clone());
     plan.kinds.iter().map(|kind| (kind.to_string(), 0)).chain(tally(drawn.chain(of_workload))).collect()
+}
+
+fn unrepeated_finding(plan: &BasePlan, folder: &Path, trials: &[Trial]) -> Option<String> {
+    let (run, finding) = plan.learning.finding.as_ref()?;
+    let mut later = trials.iter().filter(|trial| trial.has_verdict()).flat_map(|trial| &trial.api_findings);
+    let is_repeated = later.any(|it| it.location == finding.location || it.operations == finding.operations);
+    (!is_repeated).then(|| format!("{}; see {}/runs/{run}", finding.location, short_path(folder)))
 }
 
 impl ExploreSummary {
@@ -193,6 +208,9 @@ impl ExploreSummary {
                 .filter(|it| (it.dropped_size.is_some() || !it.excused.is_empty()) && it.symptoms().next().is_none())
                 .count(),
             api: Vec::new(),
+            reach: Vec::new(),
+            unrepeated_finding: unrepeated_finding(plan, folder, trials),
+            has_api: plan.has_api,
             open_suspects: coverage.suspects.undecided(),
             cleared_suspects: coverage.suspects.cleared(),
             has_recording: plan.has_recording,
@@ -205,11 +223,15 @@ impl ExploreSummary {
     pub(crate) fn add_api(&mut self, runner: &TrialRunner<'_>) {
         if runner.plan.has_api {
             let record = base::thread::lock(&runner.api_record);
-            self.api = record.lines();
+            self.reach = record.reach_lines();
+            self.api = [record.reach_lines(), record.lines()].concat();
             self.has_trials = record.trials > 0;
             let impossible = record.impossible_pairs.difference(&record.pairs).count();
             let pairs = runner.plan.api_pairs.len().saturating_sub(impossible);
-            self.api.push(format!("tested {} of {pairs} pairs", record.pairs.len()));
+            match record.pairs.len().min(pairs) {
+                0 => self.api.push("no pair was tested".into()),
+                tested => self.api.push(format!("tested {tested} of {pairs} pairs")),
+            }
             self.api.extend(runner.plan.application_kills.reason.clone());
             let purpose = if self.has_recording { "to change what is ignored" } else { "for more operations" };
             self.api.push(format!("{purpose}, edit {}/{}", self.folder, ApiRecord::API_FILE));
@@ -237,7 +259,7 @@ impl ExploreSummary {
         match self.failed {
             _ if self.tests.contradiction(self.passed, self.failed).is_some() => 2,
             0 if self.progress.is_some() || !self.stop_reasons.is_empty() || self.failovers.is_missing() => 2,
-            0 if !self.open_suspects.is_empty() => 2,
+            0 if !self.open_suspects.is_empty() || self.unrepeated_finding.is_some() => 2,
             // Its races need no fault.
             0 if self.has_recording => {
                 if self.have_most_passed() && self.has_trials {
@@ -280,6 +302,8 @@ impl ExploreSummary {
             1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
             _ if !self.stop_reasons.is_empty() => "undecided: the plan has no verdict even without faults".into(),
             _ if self.progress.is_some() => format!("{runs} so far"),
+            _ if self.unrepeated_finding.is_some() => "undecided: a failure while learning was not repeated".into(),
+            _ if self.runs == 0 && self.has_api => "undecided: the search has ended before its first run".into(),
             _ if !self.open_suspects.is_empty() => {
                 format!("undecided: {} without a fresh run", counted(self.open_suspects.len(), "suspect"))
             }
@@ -292,8 +316,9 @@ impl ExploreSummary {
 
     /// What was tested and what was not, a line each.
     pub fn details(&self) -> Vec<String> {
-        let (faults, minutes) = (counted(self.faults, "fault"), self.run_seconds / 60.0);
         let mut lines = self.stop_reasons.clone();
+        lines.extend(self.unrepeated_finding.iter().map(|finding| format!("seen only while learning: {finding}")));
+        lines.extend(self.reach.iter().cloned());
         lines.extend(self.plan_warnings.iter().map(|warning| format!("warning: {warning}")));
         for (warning, runs) in &self.warnings {
             lines.push(format!("warning in {}: {warning}{}", counted(*runs, "run"), self.example(warning)));
@@ -302,9 +327,8 @@ impl ExploreSummary {
         if self.tests.is_alone {
             return lines.into_iter().chain(self.undecided_lines()).collect();
         }
-        lines.extend(self.api.iter().cloned());
-        lines.push(format!("{faults} with an effect, in {minutes:.1} minutes of runs"));
-        lines.extend(listed("by kind", self.faults_by_kind.iter().map(|(kind, count)| format!("{kind} {count}"))));
+        lines.extend(self.api.iter().skip(self.reach.len()).cloned());
+        lines.extend(self.fault_lines());
         if self.has_recording {
             return lines
                 .into_iter()
@@ -322,22 +346,9 @@ impl ExploreSummary {
         lines.extend(self.failed_actions.iter().map(|error| format!("an action is hardly tested: {error}")));
         lines.extend(self.excused_lines());
         lines.extend(listed("runs", self.runs_by_strategy.iter().map(|(strategy, runs)| format!("{strategy} {runs}"))));
-        if self.reached > 0 {
-            let trend = match self.runs_since_new {
-                0 => "the last run reached new ones".to_string(),
-                1 => "nothing new in the last run".to_string(),
-                runs => format!("nothing new in the last {runs} runs"),
-            };
-            lines.push(format!("{} distinct events and assertions reached; {trend}", self.reached));
+        if !self.has_api {
+            lines.extend(self.coverage_lines());
         }
-        let share = |(name, (part, all)): (&String, &(usize, usize))| format!("{name} {part} of {all}");
-        lines.extend(listed("crash points tried", self.crash_points.iter().map(share)));
-        if let (fired, aimed @ 1..) = self.aimed_runs {
-            lines.push(format!("{} aimed at a crash point, and {fired} had the fault there", counted(aimed, "run")));
-        }
-        let mut modules = Vec::from_iter(&self.functions);
-        modules.sort_by_key(|(_, (reached, _))| std::cmp::Reverse(*reached));
-        lines.extend(listed("functions reached", modules.into_iter().take(MAX_LISTED_MODULES).map(share)));
         for size in &self.dropped_value_sizes {
             lines.push(format!(
                 "`workload.value_size` of {size} is dropped: even without faults, no such value came back whole"
@@ -354,6 +365,41 @@ impl ExploreSummary {
             lines.extend(listed("system calls", percentages(calls)));
         }
         lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
+        lines
+    }
+
+    /// Most bugs of an API need no fault, so its summary has no counts of zero.
+    fn fault_lines(&self) -> Vec<String> {
+        let is_shown = |count: usize| count > 0 || !self.has_api;
+        let mut lines = Vec::new();
+        if is_shown(self.faults) {
+            let minutes = self.run_seconds / 60.0;
+            lines.push(format!("{} with an effect, in {minutes:.1} minutes of runs", counted(self.faults, "fault")));
+        }
+        let kinds = self.faults_by_kind.iter().filter(|(_, count)| is_shown(**count));
+        lines.extend(listed("by kind", kinds.map(|(kind, count)| format!("{kind} {count}"))));
+        lines
+    }
+
+    /// The events, crash points and functions that runs have reached.
+    fn coverage_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.reached > 0 {
+            let trend = match self.runs_since_new {
+                0 => "the last run reached new ones".to_string(),
+                1 => "nothing new in the last run".to_string(),
+                runs => format!("nothing new in the last {runs} runs"),
+            };
+            lines.push(format!("{} distinct events and assertions reached; {trend}", self.reached));
+        }
+        let share = |(name, (part, all)): (&String, &(usize, usize))| format!("{name} {part} of {all}");
+        lines.extend(listed("crash points tried", self.crash_points.iter().map(share)));
+        if let (fired, aimed @ 1..) = self.aimed_runs {
+            lines.push(format!("{} aimed at a crash point, and {fired} had the fault there", counted(aimed, "run")));
+        }
+        let mut modules = Vec::from_iter(&self.functions);
+        modules.sort_by_key(|(_, (reached, _))| std::cmp::Reverse(*reached));
+        lines.extend(listed("functions reached", modules.into_iter().take(MAX_LISTED_MODULES).map(share)));
         lines
     }
 
@@ -449,6 +495,19 @@ mod tests {
     use super::*;
     use crate::case::Case;
     use crate::testing::services;
+
+    #[test]
+    fn a_failure_while_learning_is_undecided_until_a_trial_has_it() {
+        let mut plan = services("explore.faults = []");
+        plan.learning.finding = Some(Default::default());
+        let passed = Trial::new(Case::default(), Outcome::Passed);
+        let known = Trial { api_findings: vec![Default::default()], outcome: Outcome::Excused, ..passed.clone() };
+        let exit_code = |trials: &[Trial]| {
+            ExploreSummary::new(&plan, Path::new("."), trials, &Coverage::default(), &[]).exit_code()
+        };
+        let trials = [passed.clone(), passed, known];
+        assert_eq!([exit_code(&trials[..2]), exit_code(&trials)], [2, 0]);
+    }
 
     #[test]
     fn reasons_are_counted_without_their_numbers_and_shown_with_them() {

@@ -1,8 +1,8 @@
 //! Why a run without faults does not pass, in its own words, and whether any run can have a verdict.
 
 use report::{Finding, FindingCategory, FindingKind, RunResults};
+use run::RunError;
 use run::record::RunRecord;
-use run::{Folder, RunError};
 use virtual_backend::REAL_TIME_HINT;
 
 use crate::case::Case;
@@ -33,7 +33,7 @@ pub(crate) fn explain(runner: &TrialRunner<'_>, trial: &Trial) -> Vec<String> {
             lines.extend(finding.evidence.iter().map(ToString::to_string));
         }
     }
-    let record: RunRecord = folder(runner, trial).and_then(|run| run.read_json("run.json")).unwrap_or_default();
+    let record: RunRecord = runner.folder(trial).and_then(|run| run.read_json("run.json")).unwrap_or_default();
     let notes = if results.notes.is_empty() { record.notes } else { results.notes };
     // In virtual time, the first note only describes the testbed.
     let notes = notes.into_iter().skip(usize::from(runner.plan.is_traced));
@@ -81,9 +81,5 @@ fn is_undecided(finding: &Finding) -> bool {
 }
 
 fn results(runner: &TrialRunner<'_>, trial: &Trial) -> RunResults {
-    folder(runner, trial).and_then(|run| run.read_json("results.json")).unwrap_or_default()
-}
-
-fn folder(runner: &TrialRunner<'_>, trial: &Trial) -> Option<Folder> {
-    Folder::open(&runner.runs.join(trial.run.as_ref()?)).ok()
+    runner.folder(trial).and_then(|run| run.read_json("results.json")).unwrap_or_default()
 }

@@ -1,15 +1,17 @@
 //! For the workload `api`: one run learns the API, and all others read what it has learnt.
+//! That run saves after each step, so the search can go on however early it ends.
 
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use api_workload::ApiRecord;
+use base::thread::lock;
 use run::RunError;
+use run_index::IndexedSearch;
 
 use crate::case::Case;
 use crate::running::{TrialRunner, diagnosis};
-use crate::search::ExploreEvent;
 use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
 
@@ -20,59 +22,77 @@ const MAX_LOAD_MS: u64 = 3_600_000;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Leaves the API file and the record of that run in the folder of the search, unless it has them.
-/// A saved failure brings its API file, and needs no such run.
+/// A saved failure brings its API file, and needs no such run. `watch` is called several times a second.
 pub(crate) fn learn(
     runner: &TrialRunner<'_>,
     folder: &Path,
     seed: u64,
-    emit: &mut dyn FnMut(ExploreEvent<'_>),
+    watch: &mut dyn FnMut(),
 ) -> Result<(), RunError> {
-    if folder.join(ApiRecord::API_FILE).exists() {
+    let file = folder.join(ApiRecord::API_FILE);
+    let earlier = stored_record(folder);
+    if file.exists() && !must_learn_again(runner.plan, folder, &earlier) {
         return Ok(());
     }
     if let Some(text) = &runner.plan.known_api {
-        return Ok(plan::secret::write_file(&folder.join(ApiRecord::API_FILE), text)?);
+        return Ok(plan::secret::write_file(&file, text)?);
     }
-    let case = learning_case(runner.plan, seed);
     let trial = base::thread::scope(|scope| {
-        let run = scope.spawn(|| run_case(runner, case));
+        let run = scope.spawn(|| run_case(runner, learning_case(runner.plan, seed)));
         while !run.is_finished() {
-            emit(ExploreEvent::Learning);
+            watch();
             std::thread::sleep(PROGRESS_INTERVAL);
         }
         run.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })?;
-    let record = base::thread::lock(&runner.api_record).clone();
-    plan::secret::write_file(
-        &folder.join(ApiRecord::FILE),
-        serde_json::to_string(&record).map_err(std::io::Error::from)?,
-    )?;
-    let run = runner.runs.join(trial.as_ref().and_then(|trial| trial.run.clone()).unwrap_or_default());
-    let has_learnt = record.has_working_resources();
-    if !has_learnt {
-        record.left_behind().iter().for_each(|line| emit(ExploreEvent::Warning(line)));
+    store_record(runner, &trial, folder)?;
+    let run = runner.runs.join(trial.run.clone().unwrap_or_default());
+    let record = stored_record(&run);
+    if !record.has_working_resources() {
+        return Err(why_not_learnt(runner, &trial, &run, folder));
     }
-    match trial {
-        None => Err(RunError::Interrupted { folder: folder.display().to_string() }),
-        // The application has started, so the run's notes would only distract.
-        Some(Trial { outcome: Outcome::Error(why), .. }) if !has_learnt && run.join(ApiRecord::FILE).exists() => {
-            Err(RunError::Unavailable(if runner.plan.has_recording {
-                why
-            } else {
-                format!("the API was not learnt: {why}")
-            }))
-        }
-        Some(trial) if !has_learnt => Err(diagnosis::start_error(runner, &trial)),
-        Some(_) => Ok(fs::copy(run.join(ApiRecord::API_FILE), folder.join(ApiRecord::API_FILE)).map(drop)?),
+    if !file.exists() || record.has_learnt_as_much_as(&earlier) {
+        fs::copy(run.join(ApiRecord::API_FILE), file)?;
+    }
+    Ok(())
+}
+
+/// Whether the search was interrupted while it learnt. Once it has trials, they depend on its API file.
+fn must_learn_again(plan: &BasePlan, folder: &Path, record: &ApiRecord) -> bool {
+    let has_trials = fs::metadata(folder.join(IndexedSearch::TRIALS_FILE)).is_ok_and(|file| file.len() > 0);
+    let lacks_restart = plan.tries_restart() && record.restart.is_none();
+    !has_trials && (record.learning.is_unfinished || lacks_restart)
+}
+
+fn store_record(runner: &TrialRunner<'_>, trial: &Trial, folder: &Path) -> std::io::Result<()> {
+    let mut record = lock(&runner.api_record);
+    // One of its pairs may have caused a crash, so the search must not take them for tested.
+    if trial.symptoms().count() > trial.api_findings.len() {
+        record.learning.pairs.clear();
+    }
+    plan::secret::write_file(&folder.join(ApiRecord::FILE), serde_json::to_string(&*record)?)
+}
+
+fn why_not_learnt(runner: &TrialRunner<'_>, trial: &Trial, run: &Path, folder: &Path) -> RunError {
+    // The run's notes would then only distract.
+    let has_started = run.join(ApiRecord::FILE).exists();
+    match &trial.outcome {
+        _ if runner.stop.is_set() => RunError::Interrupted { folder: folder.display().to_string() },
+        Outcome::Error(why) if has_started && runner.plan.has_recording => RunError::Unavailable(why.clone()),
+        Outcome::Error(why) if has_started => RunError::Unavailable(format!("the API was not learnt: {why}")),
+        _ => diagnosis::start_error(runner, trial),
     }
 }
 
 /// Not every system starts from saved disks.
-fn run_case(runner: &TrialRunner<'_>, case: Case) -> Result<Option<Trial>, RunError> {
-    let trial = runner.run(case.clone(), 0, &|| false)?;
-    let has_started = base::thread::lock(&runner.api_record).has_recording;
-    if trial.is_some() && case.uses_saved_start && !has_started {
-        return runner.run(Case { uses_saved_start: false, ..case }, 0, &|| false);
+fn run_case(runner: &TrialRunner<'_>, case: Case) -> Result<Trial, RunError> {
+    let mut trial = runner.run_unread(case.clone(), 0, &|| false)?;
+    let has_started = lock(&runner.api_record).has_recording;
+    if case.uses_saved_start && !has_started && !runner.stop.is_set() {
+        trial = runner.run_unread(Case { uses_saved_start: false, ..case }, 0, &|| false)?;
+    }
+    if !runner.stop.is_set() {
+        runner.read_outcome(&mut trial);
     }
     Ok(trial)
 }
@@ -81,19 +101,22 @@ fn learning_case(plan: &BasePlan, seed: u64) -> Case {
     let mut case = Case { seed, ..Case::default() };
     case.settings.insert("api.learn".into(), "true".into());
     case.set_recover_ms(0);
-    let restarts = plan.nodes_to_restart();
+    if !plan.has_recording {
+        case.settings.insert("api.early_pairs".into(), "true".into());
+        case.settings.extend(plan.is_traced.then(|| ("virtual.threads".into(), "drawn".into())));
+    }
     // The first start of an application may run all its migrations.
     case.uses_saved_start = plan.has_recording && plan.has_containers && plan.saved_start_obstacle.is_none();
-    if restarts.is_empty() || plan.has_recording {
-        case.set_load_ms(LOAD_MS);
-    } else {
+    if plan.tries_restart() {
         case.set_load_ms(MAX_LOAD_MS);
-        case.settings.insert("api.restarts".into(), plan::toml_text::list(restarts));
+        case.settings.insert("api.restarts".into(), plan::toml_text::list(plan.nodes_to_restart()));
+    } else {
+        case.set_load_ms(LOAD_MS);
     }
     case
 }
 
-/// What the earlier parts of the search have recorded.
+/// The record in the folder of a search or a run.
 pub(crate) fn stored_record(folder: &Path) -> ApiRecord {
     fs::read(folder.join(ApiRecord::FILE))
         .ok()

@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 
 use api_workload::ApiRecord;
 use report::FindingKind;
-use run::{Folder, RunError, Stop};
+use run::{Event, Folder, RunError, Stop};
 use serde::Deserialize;
 use sut::memo::SearchMemo;
 use testbed::child::StopReason;
@@ -55,6 +55,23 @@ pub(crate) struct RunExit {
     pub seconds: f64,
 }
 
+/// What the latest run has said of itself. That is of use while only one goes on.
+#[derive(Clone, Default)]
+pub(crate) struct RunStatus {
+    pub folder: Option<Folder>,
+    pub phase: Option<String>,
+}
+
+impl RunStatus {
+    fn update(&mut self, event: &Event) {
+        match event {
+            Event::Started { folder, .. } => self.folder = Folder::open(Path::new(folder)).ok(),
+            Event::Phase { phase, .. } => self.phase = Some(phase.clone()),
+            _ => {}
+        }
+    }
+}
+
 pub(crate) struct TrialRunner<'a> {
     pub plan: &'a BasePlan,
     /// Where the run folders go.
@@ -71,6 +88,7 @@ pub(crate) struct TrialRunner<'a> {
     pub memo: SearchMemo,
     /// Of all runs, also those that were interrupted: they may have left objects behind.
     pub api_record: Mutex<ApiRecord>,
+    pub status: Mutex<RunStatus>,
 }
 
 impl TrialRunner<'_> {
@@ -106,8 +124,11 @@ impl TrialRunner<'_> {
         fs::write(&file, plan)?;
         let start = Instant::now();
         let mut must_stop = || StopReason::from_flags(self.stop.is_set(), is_cancelled() || start.elapsed() > budget);
+        *base::thread::lock(&self.status) = RunStatus::default();
+        let mut on_event = |event: &Event| base::thread::lock(&self.status).update(event);
+        let variables = [self.memo.variable()];
         let child =
-            run::search::run_in_child_with(&[self.memo.variable()], file.as_os_str(), &[], &self.runs, &mut must_stop)?;
+            run::search::follow_child(&variables, file.as_os_str(), &[], &self.runs, &mut must_stop, &mut on_event)?;
         fs::remove_file(file)?;
         Ok(RunExit { folder: child.folder, error: child.error, seconds: start.elapsed().as_secs_f64() })
     }
@@ -119,6 +140,17 @@ impl TrialRunner<'_> {
         worker: usize,
         is_obsolete: &dyn Fn() -> bool,
     ) -> Result<Option<Trial>, RunError> {
+        let mut trial = self.run_unread(case, worker, is_obsolete)?;
+        if self.stop.is_set() || is_obsolete() {
+            self.remove_run(&mut trial);
+            return Ok(None);
+        }
+        self.read_outcome(&mut trial);
+        Ok(Some(trial))
+    }
+
+    /// Also keeps the folder of an interrupted run. The outcome is an error until it is read.
+    fn run_unread(&self, case: Case, worker: usize, is_obsolete: &dyn Fn() -> bool) -> Result<Trial, RunError> {
         let (plan, budget) = (self.plan.render(&case)?, self.time_budget(&case));
         let RunExit { folder, error, seconds } = match &self.spark {
             Some(spark) => spark.run(&plan, budget, &|| self.stop.is_set() || is_obsolete())?,
@@ -140,12 +172,17 @@ impl TrialRunner<'_> {
             trial.api_hits = record.hits;
             trial.api_suspects = record.suspects;
         }
-        if self.stop.is_set() || is_obsolete() {
-            self.remove_run(&mut trial);
-            return Ok(None);
+        Ok(trial)
+    }
+
+    fn read_outcome(&self, trial: &mut Trial) {
+        if let Some(folder) = self.folder(trial) {
+            read_run(trial, self.plan, &folder);
         }
-        folder.into_iter().for_each(|folder| read_run(&mut trial, self.plan, &folder));
-        Ok(Some(trial))
+    }
+
+    fn folder(&self, trial: &Trial) -> Option<Folder> {
+        Folder::open(&self.runs.join(trial.run.as_ref()?)).ok()
     }
 
     /// As [`run`](Self::run). Drawn latencies and sizes alone can make operations time out, so a

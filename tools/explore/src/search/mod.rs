@@ -5,8 +5,9 @@
 //! `repeats.json`; `runs/`; `report.html`; and `summary.json`, or `progress.json` until it has ended.
 //!
 //! The `workers` share one `state`. Its `scheduler` asks the strategies for cases, by their `shares`.
-//! Meanwhile `watch` reports the progress.
+//! Meanwhile `watch` reports the progress. Before that, `learning_watch` follows the run that learns an API.
 
+mod learning_watch;
 mod scheduler;
 mod shares;
 mod state;
@@ -30,8 +31,9 @@ use crate::reporting::files;
 use crate::reporting::summary::ExploreSummary;
 use crate::running::spark::SparkExecutors;
 use crate::running::{TrialRunner, learning};
+use crate::search::learning_watch::LearningWatch;
 use crate::search::state::SearchState;
-use crate::search::watch::{LearningWatch, News, SearchWatch};
+use crate::search::watch::{News, SearchWatch};
 use crate::search::workers::Workers;
 use crate::space::BasePlan;
 
@@ -109,6 +111,10 @@ pub enum ExploreEvent<'a> {
     Saved(&'a Failure),
     /// What the first replay of a recording has shown, a line each.
     Replayed(&'a [String]),
+    /// Follows `Learning`, with what that run is doing, in words.
+    Preparing(&'a str),
+    /// A pair has shown this bug while the API is being learnt. `Found` follows once a run has repeated it.
+    SeenWhileLearning(&'a str),
 }
 
 impl<'a> Exploration<'a> {
@@ -149,7 +155,18 @@ impl<'a> Exploration<'a> {
         let cores = spark.as_ref().map_or(cores, |spark| vec![0; spark.cores]);
         let (timeout, first_run) = (self.run_timeout, OnceLock::new());
         let api_record = learning::stored_record(&folder).into();
-        let runner = TrialRunner { plan: &plan, runs, timeout, stop, cores, spark, first_run, memo, api_record };
+        let runner = TrialRunner {
+            plan: &plan,
+            runs,
+            timeout,
+            stop,
+            cores,
+            spark,
+            first_run,
+            memo,
+            api_record,
+            status: Mutex::default(),
+        };
         let learnt = plan.has_api.then(|| self.learn_api(&runner, &folder, emit)).transpose()?;
         let plan = learnt.as_ref().unwrap_or(&plan);
         let runner = TrialRunner { plan, ..runner };
@@ -171,7 +188,9 @@ impl<'a> Exploration<'a> {
             let _ = runner.first_run.set(stored.work_at_full_rate(plan));
             first_seed = stored.case.seed;
         }
-        announce(plan, folder, first_seed.wrapping_add(first), emit);
+        if !runner.stop.is_set() {
+            announce(plan, folder, first_seed.wrapping_add(first), emit);
+        }
 
         let state = &Mutex::new(state);
         let mut watch = SearchWatch::new(runner, state, folder, self.max_runs, emit);
@@ -202,13 +221,11 @@ impl<'a> Exploration<'a> {
         if runner.plan.is_attached {
             emit(ExploreEvent::Warning(RUNNING_SERVER_WARNING));
         }
-        let mut watch = LearningWatch::new(runner, folder);
-        learning::learn(runner, folder, self.source.seed.unwrap_or(1), &mut |event| {
-            if matches!(event, ExploreEvent::Learning) {
-                watch.write_progress();
-            }
-            emit(event);
-        })?;
+        let mut watch = LearningWatch::new(self, runner, folder);
+        if let Err(error) = learning::learn(runner, folder, self.source.seed.unwrap_or(1), &mut || watch.poll(emit)) {
+            lock(&runner.api_record).left_behind().iter().for_each(|line| emit(ExploreEvent::Warning(line)));
+            return Err(error);
+        }
         emit(ExploreEvent::Replayed(&lock(&runner.api_record).replay_lines()));
         let file = std::path::absolute(folder.join(ApiRecord::API_FILE))?;
         runner.plan.with_learnt_api(&file, &lock(&runner.api_record))

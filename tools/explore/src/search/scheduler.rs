@@ -46,11 +46,12 @@ impl Scheduler {
 
     fn draw_once(&self, context: &mut DrawContext<'_>, attempt: u64) -> Case {
         let rng = &mut Seed(context.seed).derive("case").nth(attempt).rng();
-        let in_turn = if attempt < MAX_DRAWS / 2 {
+        let mut in_turn = if attempt < MAX_DRAWS / 2 {
             self.shares.in_turn(context.plan, context.coverage.drawn_cases)
         } else {
             vec![StrategyId::default()]
         };
+        in_turn.sort_by_cached_key(|strategy| !self.strategies[strategy].is_urgent(context));
         let draw_with = |strategy| Some(Case { strategy, ..self.strategies[&strategy].draw(context, rng)? });
         let mut case = in_turn.into_iter().find_map(draw_with).expect("the default strategy always has a case");
         context.plan.set_settle_time(&mut case);

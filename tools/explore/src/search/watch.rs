@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use base::thread::lock;
 use run_index::SearchProgress;
 
-use crate::coverage::Coverage;
 use crate::minimize::ShrinkProgress;
 use crate::reporting::failure::{self, Failure};
 use crate::reporting::files;
@@ -21,7 +20,7 @@ use crate::trial::Trial;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The site reloads its pages as often.
-const WRITE_INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What the user should hear of at once.
 pub(super) enum News {
@@ -150,40 +149,13 @@ impl<'a> SearchWatch<'a> {
             progress.minimizing = Some(describe(shrinking));
             return;
         }
+        progress.first_run_phase = lock(&self.runner.status).phase.clone().filter(|_| summary.runs == 0);
         progress.add_sample(summary.runs, summary.failed);
         let done = (summary.runs - self.earlier_runs) as u64;
         if done > 0 {
             let for_other_runs = progress.seconds / done as f64 * self.max_runs.saturating_sub(done) as f64;
             progress.seconds_left = progress.seconds_left.min(for_other_runs);
         }
-    }
-}
-
-/// Shows the search on the site before its first trial, while a run learns the API.
-pub(super) struct LearningWatch<'a> {
-    runner: &'a TrialRunner<'a>,
-    folder: &'a Path,
-    start: Instant,
-    next_write: Instant,
-}
-
-impl<'a> LearningWatch<'a> {
-    pub(super) fn new(runner: &'a TrialRunner<'a>, folder: &'a Path) -> LearningWatch<'a> {
-        LearningWatch { runner, folder, start: Instant::now(), next_write: Instant::now() }
-    }
-
-    pub(super) fn write_progress(&mut self) {
-        if Instant::now() < self.next_write {
-            return;
-        }
-        self.next_write = Instant::now() + WRITE_INTERVAL;
-        let mut progress = SearchProgress::default();
-        progress.is_learning = true;
-        progress.seconds = self.start.elapsed().as_secs_f64();
-        let mut summary = ExploreSummary::new(self.runner.plan, self.folder, &[], &Coverage::default(), &[]);
-        summary.mark_unfinished(progress);
-        // The search itself reports a full disk.
-        let _ = files::write_progress(&summary, &[], self.runner, self.folder);
     }
 }
 

@@ -107,7 +107,9 @@ impl Workers<'_> {
         // A suspect needs no minimising, so its fresh run may have that time.
         let overtime = if state.has_open_suspect() { self.options.minimize_time } else { Duration::ZERO };
         let beyond_deadline = (Instant::now() + state.mean_run_time()).checked_duration_since(self.deadline);
-        let is_late = job.seed > self.first && beyond_deadline.is_some_and(|span| span >= overtime);
+        let repeats_finding = job.seed == 1 && self.runner.plan.pair_to_repeat().is_some();
+        let is_optional = job.seed > self.first && !repeats_finding;
+        let is_late = is_optional && beyond_deadline.is_some_and(|span| span >= overtime);
         let fills_server = lock(&self.runner.api_record).has_left_too_many();
         self.runner.stop.is_set() || fills_server || is_late || !state.stop_reasons.is_empty()
     }

@@ -11,6 +11,7 @@ use crate::space::BasePlan;
 use crate::space::role_names::RoleNames;
 
 const MAX_NAMED_WRITES: usize = 3;
+const UNTRIED: &str = "no run has shown that its objects survive a restart";
 
 /// What follows from that restart.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +34,11 @@ impl BasePlan {
         if may_restart && !self.has_chosen_targets && !self.is_attached { &self.endpoints } else { &[] }
     }
 
+    /// Whether there is such a run, and it has a node to restart.
+    pub(crate) fn tries_restart(&self) -> bool {
+        self.known_api.is_none() && !self.has_recording && !self.nodes_to_restart().is_empty()
+    }
+
     /// The nodes that may be killed at any time, or at the calls of a write.
     pub(crate) fn nodes_to_kill(&self, write: Option<&str>) -> Vec<String> {
         let ApplicationKills { nodes, writes, .. } = &self.application_kills;
@@ -51,10 +57,12 @@ impl ApplicationKills {
             ApplicationKills::default()
         } else if plan.spares_an_endpoint() {
             ApplicationKills::for_spared(plan, outcome)
+        } else if outcome.is_none() && plan.tries_restart() {
+            ApplicationKills::sparing_target(plan, UNTRIED)
         } else {
             // An application that keeps some objects is meant to keep all.
             let in_memory = outcome.filter(|outcome| outcome.error.is_none() && !outcome.keeps_objects);
-            in_memory.map(|outcome| ApplicationKills::for_target_in_memory(plan, outcome)).unwrap_or_default()
+            in_memory.map(|outcome| ApplicationKills::sparing_target(plan, &loss(outcome))).unwrap_or_default()
         }
     }
 
@@ -64,7 +72,7 @@ impl ApplicationKills {
             reason: Some(format!("{name} is not killed: {why}")),
             ..ApplicationKills::default()
         };
-        let Some(outcome) = outcome else { return not_killed("no run has shown that its objects survive a restart") };
+        let Some(outcome) = outcome else { return not_killed(UNTRIED) };
         if let Some(error) = &outcome.error {
             return not_killed(&format!("a restart was tried, and {error}"));
         }
@@ -83,7 +91,7 @@ impl ApplicationKills {
         }
     }
 
-    fn for_target_in_memory(plan: &BasePlan, outcome: &RestartOutcome) -> ApplicationKills {
+    fn sparing_target(plan: &BasePlan, why: &str) -> ApplicationKills {
         let others = Vec::from_iter(plan.targets.iter().filter(|node| !plan.endpoints.contains(node)));
         let setting = if others.is_empty() {
             let kinds = Vec::from_iter(plan.kinds.iter().filter(|kind| !kind.restarts).map(|kind| kind.name));
@@ -93,7 +101,7 @@ impl ApplicationKills {
         };
         ApplicationKills {
             settings: vec![setting],
-            reason: Some(format!("{} is not killed: {}", application_name(plan), loss(outcome))),
+            reason: Some(format!("{} is not killed: {why}", application_name(plan))),
             ..ApplicationKills::default()
         }
     }
@@ -159,6 +167,11 @@ mod tests {
         assert_eq!(settings(&["n1", "n2"], &[]), r#"explore.nodes=["n2"]"#);
         assert_eq!(settings(&["n1"], &[]), r#"explore.faults=["pause"]"#);
         assert_eq!(settings(&["n1", "n2"], &["note"]), "");
+    }
+
+    #[test]
+    fn a_target_is_spared_if_learning_has_ended_before_the_restart() {
+        assert_eq!(ApplicationKills::new(&plan(&["n1"]), None).settings[0].1, r#"["pause"]"#);
     }
 
     #[test]

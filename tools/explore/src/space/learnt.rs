@@ -40,10 +40,19 @@ impl BasePlan {
         let mut plan = BasePlan::read(&PlanSource { name: &self.file, text: &self.text, set: &set, seed: None }, true)?;
         plan.saved_case.clone_from(&self.saved_case);
         plan.application_kills = kills;
+        plan.learning = record.learning.clone();
+        // A search from a saved failure begins around that.
+        plan.api_pairs.iter_mut().for_each(|pair| pair.is_urgent &= self.saved_case.is_none());
         if let Some(saved) = saved {
             plan.prefer_operations_of(saved);
         }
         Ok(plan)
+    }
+
+    /// The pair that has shown a bug while learning. Only a run without learning gives a small saved failure.
+    pub(crate) fn pair_to_repeat(&self) -> Option<&Vec<String>> {
+        let (_, finding) = self.learning.finding.as_ref()?;
+        finding.operations.iter().all(|name| self.api_writes.contains(name)).then_some(&finding.operations)
     }
 
     /// A wrong fix may leave the bug to another partner of the same operation, or to another fault.

@@ -35,7 +35,7 @@ use crate::space::restarts::PlannedRestarts;
 use crate::test_hold::TestHold;
 
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 13] = [
+const REPLACED_SETTINGS: [&str; 14] = [
     "faults.at",
     "faults.random",
     "faults.only",
@@ -43,6 +43,7 @@ const REPLACED_SETTINGS: [&str; 13] = [
     "phases.until",
     "check.stop",
     "api.pairs",
+    "api.early_pairs",
     "api.calls",
     "api.restarts",
     "api.trial",
@@ -70,6 +71,8 @@ pub(crate) struct BasePlan {
     pub starts_anew: bool,
     /// The text of its API file, if the plan says that nothing is to be learnt.
     pub known_api: Option<String>,
+    /// What the run that has learnt the API has tested and found.
+    pub learning: api_workload::LearningRecord,
     pub application_kills: ApplicationKills,
     /// Whether the system runs already.
     pub is_attached: bool,

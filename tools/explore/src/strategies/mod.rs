@@ -58,6 +58,11 @@ pub(crate) trait Strategy: Send {
     /// The next case; `None` if there is nothing to try. The search drops a case that is no valid plan.
     fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case>;
 
+    /// Whether its next case goes before those of all others. They catch up on their shares later.
+    fn is_urgent(&self, _context: &DrawContext<'_>) -> bool {
+        false
+    }
+
     /// Notes one of its cases that is going to run. A resumed search calls this for each stored one.
     fn count_draw(&mut self, _case: &Case) {}
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_workload::RequestPair;
 use base::Rng;
 
 use crate::case::Case;
@@ -29,6 +30,8 @@ const PAIRS_WITHOUT_BOOT: usize = 4;
 /// The pair at index i is tried again when the search reaches index (i + OFFSET) * FACTOR - OFFSET.
 const RETRY_OFFSET: usize = 30;
 const RETRY_FACTOR: usize = 4;
+/// For a pair that has shown a bug while learning. Each has other timings, and a finding ends them.
+const REPEAT_TRIES: usize = 15;
 /// The load ends with its last pair.
 const MAX_LOAD_MS: u64 = 600_000;
 const SETTINGS: SettingsPolicy = SettingsPolicy { variation: Variation::Never, needs_overlapping_requests: true };
@@ -40,22 +43,10 @@ struct Pairs {
 
 impl Strategy for Pairs {
     fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case> {
-        let all = &context.plan.api_pairs;
-        let failed = all.iter().filter(|pair| context.coverage.failed_pairs.contains(&pair.operations));
-        let failed_groups = BTreeSet::from_iter(failed.map(|pair| &pair.group));
-        let mut open = Vec::from_iter(all.iter().enumerate().filter(|(_, pair)| !failed_groups.contains(&pair.group)));
-        if open.is_empty() && context.plan.has_recording {
-            open.extend(all.iter().enumerate());
-        }
-        open.sort_by_key(|(index, pair)| {
-            let tries = self.tries.get(&pair.operations).copied().unwrap_or(0);
-            // A recording has few timings for each pair, so a second try seldom shows more.
-            let round = if context.plan.has_recording { tries } else { 0 };
-            (round, (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1)))
-        });
-        // A short first run brings the first findings sooner.
-        let count = if self.tries.is_empty() { PAIRS_PER_BOOT } else { usize::MAX }.min(pairs_per_run(context.plan));
-        let chosen = Vec::from_iter(open.into_iter().take(count).map(|(_, pair)| pair.operations.clone()));
+        let chosen = match self.pair_to_repeat(context.plan) {
+            Some(pair) => vec![pair.clone(); REPEAT_TRIES],
+            None => self.next_pairs(context),
+        };
         if chosen.is_empty() {
             return None;
         }
@@ -64,13 +55,59 @@ impl Strategy for Pairs {
         Some(case)
     }
 
+    fn is_urgent(&self, context: &DrawContext<'_>) -> bool {
+        let plan = context.plan;
+        self.pair_to_repeat(plan).is_some() || open_pairs(context).iter().any(|(_, pair)| self.is_due(pair, plan))
+    }
+
     fn count_draw(&mut self, case: &Case) {
-        case.pairs().into_iter().for_each(|pair| *self.tries.entry(pair).or_default() += 1);
+        BTreeSet::from_iter(case.pairs()).into_iter().for_each(|pair| *self.tries.entry(pair).or_default() += 1);
     }
 
     fn has_yield(&self, _novelty: &Novelty) -> bool {
         true
     }
+}
+
+impl Pairs {
+    fn pair_to_repeat<'a>(&self, plan: &'a BasePlan) -> Option<&'a Vec<String>> {
+        plan.pair_to_repeat().filter(|pair| !self.tries.contains_key(*pair))
+    }
+
+    fn next_pairs(&self, context: &DrawContext<'_>) -> Vec<Vec<String>> {
+        let plan = context.plan;
+        let mut open = open_pairs(context);
+        open.sort_by_cached_key(|(index, pair)| {
+            let tries = self.tries_of(pair, plan);
+            // A recording has few timings for each pair, so a second try seldom shows more.
+            let round = if plan.has_recording { tries } else { 0 };
+            (!self.is_due(pair, plan), round, (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1)))
+        });
+        // A short first run brings the first findings sooner.
+        let count = if self.tries.is_empty() { PAIRS_PER_BOOT } else { usize::MAX }.min(pairs_per_run(plan));
+        open.into_iter().take(count).map(|(_, pair)| pair.operations.clone()).collect()
+    }
+
+    fn is_due(&self, pair: &RequestPair, plan: &BasePlan) -> bool {
+        pair.is_urgent && self.tries_of(pair, plan) == 0
+    }
+
+    fn tries_of(&self, pair: &RequestPair, plan: &BasePlan) -> usize {
+        let while_learning = usize::from(plan.learning.pairs.contains(&pair.operations));
+        while_learning + self.tries.get(&pair.operations).copied().unwrap_or(0)
+    }
+}
+
+/// The pairs whose group has shown no bug, each with its index.
+fn open_pairs<'a>(context: &'a DrawContext<'_>) -> Vec<(usize, &'a RequestPair)> {
+    let all = &context.plan.api_pairs;
+    let failed = all.iter().filter(|pair| context.coverage.failed_pairs.contains(&pair.operations));
+    let failed_groups = BTreeSet::from_iter(failed.map(|pair| &pair.group));
+    let mut open = Vec::from_iter(all.iter().enumerate().filter(|(_, pair)| !failed_groups.contains(&pair.group)));
+    if open.is_empty() && context.plan.has_recording {
+        open.extend(all.iter().enumerate());
+    }
+    open
 }
 
 fn pairs_per_run(plan: &BasePlan) -> usize {
@@ -100,11 +137,36 @@ pub(super) fn without_operations(context: &DrawContext<'_>, rng: &mut Rng) -> Ca
 
 #[cfg(test)]
 mod tests {
-    use api_workload::RequestPair;
     use base::Seed;
 
     use super::*;
     use crate::coverage::Coverage;
+
+    #[test]
+    fn a_finding_of_learning_comes_first_and_then_each_urgent_pair_once() {
+        let mut plan = crate::testing::services("");
+        for number in 0..202 {
+            let mut pair = RequestPair::default();
+            pair.operations = vec![number.to_string()];
+            pair.is_urgent = true;
+            plan.api_pairs.push(pair);
+        }
+        let mut finding = api_workload::ApiFinding::default();
+        finding.operations = vec!["1".into()];
+        plan.api_writes.push("1".into());
+        plan.learning.finding = Some(("run".into(), finding));
+        plan.learning.pairs.insert(vec!["0".into()]);
+        let coverage = &mut Coverage::default();
+        let mut context = DrawContext { plan: &plan, coverage, seed: 1, rounds: 1, is_resumed: false };
+        let mut strategy = Pairs::default();
+        let mut drawn = Vec::new();
+        while strategy.is_urgent(&context) {
+            let case = strategy.draw(&mut context, &mut Seed(1).rng()).unwrap();
+            strategy.count_draw(&case);
+            drawn.extend(case.pairs().concat());
+        }
+        assert_eq!(drawn, Vec::from_iter([1; REPEAT_TRIES].into_iter().chain(2..202).map(|it| it.to_string())));
+    }
 
     #[test]
     fn untried_pairs_come_first_and_a_group_ends_with_its_first_finding() {
