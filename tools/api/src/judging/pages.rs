@@ -87,7 +87,10 @@ pub(crate) fn has_same_outcome(response: &ApiResponse, usual: &ApiResponse) -> b
     };
     let is_refusal =
         |it: &ApiResponse| has_errors(&it.json) || (it.text.starts_with("<?xml") && it.text.contains("<fault>"));
-    let has_same_errors = usual.text.is_empty() || is_refusal(response) == is_refusal(usual);
+    // The usual answer may itself sound like a failure, as that of a cancellation does.
+    let lists_errors = |it: &ApiResponse| it.json["errors"].get(0).is_some();
+    let signs = |it: &ApiResponse| [is_refusal(it), lists_errors(it)];
+    let has_same_errors = usual.text.is_empty() || signs(response) == signs(usual);
     let has_same_code = |name: &&str| {
         let [code, usual] = [response, usual].map(|it| it.json[*name].as_i64());
         code == usual || !matches!(usual, Some(0 | 1 | 200))
@@ -127,6 +130,13 @@ pub(crate) fn has_errors(body: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failed_cancellation_is_unlike_one_that_has_worked() {
+        let bodies = [r#"{"data":{"cancel":{"status":"CANCELED"}}}"#, r#"{"data":{"cancel":null},"errors":["lost"]}"#];
+        let [worked, failed] = bodies.map(|body| ApiResponse::from_parts(200, String::new(), body.into()));
+        assert!(has_same_outcome(&worked, &worked) && !has_same_outcome(&failed, &worked));
+    }
 
     #[test]
     fn a_page_is_its_visible_lines() {
