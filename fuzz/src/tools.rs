@@ -62,6 +62,18 @@ fn api_file(text: &str) {
 pub const RECORDING: Target =
     (|bytes| with_text(bytes, api_workload::replay_offline), || files("tools/import/testdata", ".har"));
 
+/// A server's answer to a request that it has refused.
+pub const REFUSAL: Target = (
+    |bytes| with_text(bytes, api_workload::read_refusal),
+    || {
+        texts(&[
+            r#"{"detail": [{"loc": ["body", "name"], "msg": "Input should be 'a' or 'b'"}]}"#,
+            r#"{"errors": {"owner": ["is too short (minimum is 20 characters)"]}}"#,
+            "missing field `name`; kind must be one of [a b]",
+        ])
+    },
+);
+
 /// The output of `docker compose config`, from which a plan is drafted.
 pub const COMPOSE: Target = (
     |bytes| with_text(bytes, compose_system::draft_from_config),

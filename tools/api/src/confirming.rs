@@ -3,103 +3,177 @@
 //!
 //! - `source`: reads the OpenAPI file, and the files that it refers to.
 //! - `login`: finds out how credentials become a session.
-//! - `fixed_parents`: fills in the id of a parent that nobody can create.
-//! - `resources`: finds what can be created, and the paths of what was created.
+//! - `fixed_parents`: finds the parents that the run does not create.
+//! - `creations` finds what can be created, `lookups` where that is read, and `resources` how it is deleted.
 //! - `answers`: finds out what a refusal and a missing object look like.
-//! - `operations` keeps the updates and actions that change a read; `versions` adds their preconditions.
+//! - `operations` keeps the updates and actions that have `effects`; `versions` adds their preconditions.
+//! - `links`: which resource a field refers to, if its name does not say it.
 //! - `guard`: stops at a write that has changed what was there.
 //! - `progress`: saves and tests what is learnt so far.
+//! - `outcomes`: what has become of each write.
 
 pub(crate) mod answers;
+mod creations;
+mod effects;
 mod fixed_parents;
 mod guard;
+mod links;
 mod login;
+mod lookups;
 mod operations;
+mod outcomes;
 pub(crate) mod progress;
 mod resources;
 pub(crate) mod source;
 mod versions;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use openapi::Endpoint;
+use openapi::paths::ends_in_parameter;
+
+pub(crate) use self::effects::verified;
 use self::guard::ExistingObjects;
-pub(crate) use self::operations::{NO_CHANGE, try_variants};
-use crate::file::LEARNT_FILE;
-use crate::proposing::paths::{self, PathMap};
+use self::outcomes::{WriteOutcome, WriteOutcomes};
+use crate::file::{ApiFile, ApiResource, LEARNT_FILE};
+use crate::proposing;
+use crate::proposing::drafts::RequestDraft;
+use crate::proposing::paths::{PathMap, title};
 use crate::proposing::safety::SafetyPolicy;
-use crate::proposing::{self, creations};
 use crate::sending::channel::{Sent, attempt};
 use crate::session::ApiSession;
 
+/// What is known about an OpenAPI file while it is learnt, beside the API file.
+struct Learner<'e> {
+    map: PathMap<'e>,
+    existing: ExistingObjects,
+    outcomes: WriteOutcomes,
+    /// The titles of the writes that get no further operations.
+    settled: BTreeSet<String>,
+    /// The operations that have had their turns.
+    proposed: BTreeSet<String>,
+    /// The endpoint of each operation, by its name.
+    sources: BTreeMap<String, &'e Endpoint>,
+    /// The creation of each resource in the map.
+    creations: Vec<(String, RequestDraft<'e>)>,
+    /// Whether the time for learning is over.
+    is_stopped: bool,
+}
+
 pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<()> {
     let mut description = openapi::describe(text).map_err(|why| format!("`api.openapi` is no OpenAPI file: {why}"))?;
-    let base_path = &session.settings.base_path;
-    for endpoint in description.endpoints.iter_mut().filter(|endpoint| !endpoint.path.starts_with(base_path)) {
-        endpoint.path.insert_str(0, base_path);
-    }
+    proposing::spellings::normalize(&mut description.endpoints, &session.settings.base_path);
     let notes = login::learn(&mut session.client, &description).await?;
     notes.into_iter().for_each(|note| session.record.note(note));
     session.api.login = session.client.login.clone();
-    fixed_parents::fill_in(&mut session.client, &mut description.endpoints).await?;
-    let writes = Vec::from_iter(description.endpoints.iter().filter(|endpoint| endpoint.method != "GET"));
-    session.api.writes = writes.len() as u64;
-
-    let (level, is_attached) = (session.settings.safety, session.settings.is_attached);
-    let mut map = PathMap::new(&description.endpoints, SafetyPolicy { level, is_attached, existing: Vec::new() });
-    let lists = if map.policy.is_disposable() { Vec::new() } else { creations::existing_lists(&map) };
-    let existing = ExistingObjects::read(&mut session.client, lists).await?;
-    map.policy.existing = existing.pages();
-
-    let mut used = BTreeSet::new();
-    if resources::learn(session, &mut map, &existing, &mut used).await?.is_break() {
-        return Ok(());
+    let learner = &mut Learner::new(session, &description.endpoints).await?;
+    let fallbacks = fixed_parents::learn(session, &mut learner.map).await?;
+    creations::learn(session, learner, fallbacks).await?;
+    if !learner.is_stopped {
+        resources::learn_profiles(session, learner).await?;
     }
-    resources::learn_profiles(session, &map, &mut used).await?;
-    for (index, endpoint) in writes.iter().filter(|endpoint| !used.contains(&paths::title(endpoint))).enumerate() {
-        match proposing::operations::for_endpoint(&session.api, &map, endpoint) {
-            Ok(proposed) => {
-                let known = session.api.operations.len();
-                operations::learn(session, proposed).await?;
-                let forget = |session: &mut ApiSession| session.api.operations.truncate(known);
-                stop_at_harm(session, &existing, &paths::title(endpoint), forget).await?;
-                if progress::step_done(session, used.len() + index + 1, writes.len()).await?.is_break() {
-                    return Ok(());
-                }
-            }
-            Err(why) => session.api.skipped.push((paths::title(endpoint), why)),
+    operations::learn_links(session, learner).await?;
+    for write in description.endpoints.iter().filter(|endpoint| endpoint.method != "GET") {
+        if !learner.is_stopped && operations::learn_write(session, learner, write).await? {
+            learner.end_step(session).await?;
         }
     }
-    let confirmed = session.api.operations.clone();
-    operations::learn(session, proposing::operations::linked_creations(&session.api, &map)).await?;
-    operations::retry_with_preconditions(session).await?;
-    operations::learn(session, proposing::operations::reversed(&session.api)).await?;
-    versions::add_conditional_updates(session, &map).await?;
-    session.remove_objects().await;
-    let forget = |session: &mut ApiSession| session.api.operations = confirmed;
-    stop_at_harm(session, &existing, "a write with a link or a precondition", forget).await?;
-    session.api.remove_unused_copies();
+    if !learner.is_stopped {
+        add_variants(session, learner).await?;
+    }
+    learner.report(session);
+    session.api.remove_unused_objects();
     Ok(())
 }
 
-/// Ends the run if an object that was there has changed. `forget` takes the write out of the API file.
-async fn stop_at_harm(
-    session: &mut ApiSession,
-    existing: &ExistingObjects,
-    write: &str,
-    forget: impl FnOnce(&mut ApiSession),
-) -> Sent<()> {
-    let Some(change) = existing.first_change(&mut session.client).await? else { return Ok(()) };
-    forget(session);
-    session.api.skipped.push((write.into(), format!("afterwards {change}")));
-    session.api.remove_unused_copies();
-    session.write(LEARNT_FILE, &session.api.to_toml());
-    let file = runner::folder::short_path(&session.folder.file(LEARNT_FILE));
-    Err(format!(
-        "stopped, because data that was there has changed: after `{write}`, {change}\n\
-         Unless somebody else has changed it meanwhile, that write did. {file} has what was learnt before it; \
-         you can give it to `--openapi`"
-    )
-    .into())
+/// Tries known operations after others, in the other direction, and with versions.
+async fn add_variants(session: &mut ApiSession, learner: &mut Learner<'_>) -> Sent<()> {
+    let confirmed = session.api.operations.clone();
+    operations::retry_with_preconditions(session, learner).await?;
+    for reversed in proposing::operations::reversed(&session.api) {
+        let reversed = verified(session, reversed).await?;
+        session.api.add_operation(reversed);
+    }
+    versions::add_conditional_updates(session, learner).await?;
+    session.remove_objects().await;
+    learner.stop_at_harm(session, "a write with a precondition", |api| api.operations = confirmed).await
+}
+
+impl<'e> Learner<'e> {
+    async fn new(session: &mut ApiSession, endpoints: &'e [Endpoint]) -> Sent<Learner<'e>> {
+        let (level, is_attached) = (session.settings.safety, session.settings.is_attached);
+        let mut map = PathMap::new(endpoints, SafetyPolicy { level, is_attached, existing: Vec::new() });
+        let lists = if map.policy.is_disposable() { Vec::new() } else { proposing::creations::existing_lists(&map) };
+        let existing = ExistingObjects::read(&mut session.client, lists).await?;
+        map.policy.existing = existing.pages();
+        Ok(Learner {
+            map,
+            existing,
+            outcomes: WriteOutcomes::new(endpoints),
+            settled: BTreeSet::new(),
+            proposed: BTreeSet::new(),
+            sources: BTreeMap::new(),
+            creations: Vec::new(),
+            is_stopped: false,
+        })
+    }
+
+    /// Notes the endpoints that a new resource uses.
+    fn count_resource(&mut self, resource: &ApiResource, creation: &Endpoint) {
+        self.outcomes.set(creation, WriteOutcome::Learnt);
+        // A write to a name also updates.
+        if !ends_in_parameter(&creation.path) {
+            self.settled.insert(title(creation));
+        }
+        let reads =
+            resource.read.iter().chain(&resource.list).filter_map(|it| self.map.find(&it.method, it.bare_path()));
+        let deletion = resource.delete.as_ref().and(self.sources.get(&format!("delete {}", resource.name)));
+        for (endpoint, outcome) in
+            reads.map(|it| (it, WriteOutcome::Read)).chain(deletion.map(|it| (*it, WriteOutcome::Learnt)))
+        {
+            self.outcomes.set(endpoint, outcome);
+            self.settled.insert(title(endpoint));
+        }
+    }
+
+    /// Keeps only the first resources of the API file.
+    fn forget(&mut self, session: &mut ApiSession, kept: usize) {
+        session.api.resources.truncate(kept);
+        self.map.resources.retain(|placed| session.api.resource(&placed.name).is_some());
+        self.creations.retain(|(name, _)| session.api.resource(name).is_some());
+    }
+
+    /// Call it when the run's objects are removed.
+    async fn end_step(&mut self, session: &mut ApiSession) -> Sent<()> {
+        self.report(session);
+        self.is_stopped =
+            progress::step_done(session, self.outcomes.count_tried(), self.outcomes.count()).await?.is_break();
+        Ok(())
+    }
+
+    fn report(&self, session: &mut ApiSession) {
+        session.api.writes = self.outcomes.count() as u64;
+        session.api.skipped = self.outcomes.skipped();
+        session.record.reach = Some(self.outcomes.reach());
+    }
+
+    /// Ends the run if an object that was there has changed. `forget` takes the write out of the API file.
+    async fn stop_at_harm(&self, session: &mut ApiSession, write: &str, forget: impl FnOnce(&mut ApiFile)) -> Sent<()> {
+        let Some(change) = self.existing.first_change(&mut session.client).await? else { return Ok(()) };
+        forget(&mut session.api);
+        self.report(session);
+        session.api.skipped.retain(|(other, _)| other != write);
+        session.api.skipped.push((write.into(), format!("afterwards {change}")));
+        session.api.remove_unused_objects();
+        session.write(LEARNT_FILE, &session.api.to_toml());
+        let file = runner::folder::short_path(&session.folder.file(LEARNT_FILE));
+        Err(format!(
+            "stopped, because data that was there has changed: after `{write}`, {change}\n\
+             Unless somebody else has changed it meanwhile, that write did. {file} has what was learnt before it; \
+             you can give it to `--openapi`"
+        )
+        .into())
+    }
 }
 
 /// Tries each resource of an API file, and the operations that are not known to change anything.
@@ -112,7 +186,7 @@ pub(crate) async fn from_file(session: &mut ApiSession) -> Sent<()> {
     for index in 0..session.api.operations.len() {
         let operation = session.api.operations[index].clone();
         if session.is_trial || operation.dropped.is_some() || operation.changes.is_empty() {
-            session.api.operations[index] = try_variants(session, vec![operation], &mut None).await?;
+            session.api.operations[index] = verified(session, operation).await?;
             session.remove_objects().await;
         }
     }

@@ -9,8 +9,10 @@ pub(crate) mod recording;
 pub(crate) mod template;
 mod write;
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
-use template::{ETAG, RequestTemplate, field_at, placeholders};
+use template::{ETAG, EXISTING, LISTED, RequestTemplate, field_at, placeholders};
 
 /// A plan fills in placeholders like `{secret.NAME}`, but in an API file they name a resource. So
 /// `api.text` has them as `{\secret.NAME}`.
@@ -26,11 +28,24 @@ pub(crate) struct ApiFile {
     pub login: LoginMethod,
     /// The field that tells a success from a refusal, if both have the status 200.
     pub success: Option<SuccessField>,
+    /// By their names in `{existing_NAME}`.
+    pub existing: BTreeMap<String, ExistingParent>,
     /// Invariant: a resource comes after those that its `create` names.
     pub resources: Vec<ApiResource>,
     pub operations: Vec<ApiOperation>,
     /// The writes that are never sent, each with the reason.
     pub skipped: Vec<(String, String)>,
+}
+
+/// An object that the run does not create, and how to get its id.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum ExistingParent {
+    Given(String),
+    /// A field of the first entry. Its value may differ between two starts of the system.
+    Listed {
+        list: RequestTemplate,
+        field: String,
+    },
 }
 
 /// The field of a body that tells a success from a refusal, such as `code` in `{code, msg, data}`.
@@ -85,6 +100,10 @@ pub(crate) struct ApiResource {
     pub recreate: Option<RequestTemplate>,
     /// Further reads that belong to its state.
     pub reads: Vec<RequestTemplate>,
+    /// The tables whose rows belong to its state.
+    pub tables: Vec<String>,
+    /// The field by which requests name an object; empty if that is the last one in its path.
+    pub key: String,
     /// The outline of the response to `read` for an object that does not exist; empty if it is not known.
     pub missing: String,
     /// The resource of which this is a second object. It then has no operations of its own.
@@ -106,6 +125,8 @@ pub(crate) struct ApiOperation {
     pub before: Vec<String>,
     /// Further reads that show its effect.
     pub reads: Vec<RequestTemplate>,
+    /// The tables whose rows show its effect.
+    pub tables: Vec<String>,
     /// The fields that it changes when it is sent alone.
     pub changes: Vec<String>,
     /// Why it did not work.
@@ -122,6 +143,17 @@ pub(crate) enum OperationKind {
     Action,
     Delete,
     Read,
+}
+
+impl OperationKind {
+    /// As in the file.
+    pub const NAMES: [(&str, OperationKind); 5] = [
+        ("create", OperationKind::Create),
+        ("update", OperationKind::Update),
+        ("action", OperationKind::Action),
+        ("delete", OperationKind::Delete),
+        ("read", OperationKind::Read),
+    ];
 }
 
 impl ApiFile {
@@ -144,17 +176,24 @@ impl ApiFile {
         self.resource(name).is_none() && !PLAN_PLACEHOLDERS.contains(&format!("{name}.").as_str())
     }
 
-    pub fn copy_of(&self, name: &str) -> Option<&ApiResource> {
-        self.resources.iter().find(|resource| resource.copy_of.as_deref() == Some(name))
-    }
-
     /// For the second object of a resource, that resource; else the name itself.
     pub fn original_name<'a>(&'a self, name: &'a str) -> &'a str {
         self.resource(name).and_then(|resource| resource.copy_of.as_deref()).unwrap_or(name)
     }
 
-    /// Leaves out the second objects that no request names.
-    pub fn remove_unused_copies(&mut self) {
+    /// Returns its name, which gets a number if another operation has it.
+    pub fn add_operation(&mut self, operation: ApiOperation) -> String {
+        let numbered = (2..).map(|number| format!("{} {number}", operation.name));
+        let mut names = [operation.name.clone()].into_iter().chain(numbered);
+        let name = names.find(|name| self.operation(name).is_none()).expect("there are enough numbers");
+        self.operations.push(ApiOperation { name: name.clone(), ..operation });
+        name
+    }
+
+    /// Leaves out the second objects and the existing parents that no request names.
+    pub fn remove_unused_objects(&mut self) {
+        let text = self.to_toml();
+        self.existing.retain(|name, _| text.contains(&format!("{{{EXISTING}{name}}}")));
         let requests = self.resources.iter().map(|it| &it.create).chain(self.operations.iter().map(|it| &it.request));
         let named = Vec::from_iter(requests.flat_map(|request| self.needs(request)).map(|it| it.name.clone()));
         self.resources.retain(|resource| resource.copy_of.is_none() || named.contains(&resource.name));
@@ -233,10 +272,19 @@ impl ApiResource {
         self.read.as_ref().or(self.delete.as_ref())
     }
 
-    /// The field by which the path of an object names it.
+    /// The field by which requests name an object.
     pub fn key_field(&self) -> Option<&str> {
+        if !self.key.is_empty() {
+            return Some(&self.key);
+        }
         let Some(item) = self.item() else { return Some("id") };
-        placeholders(&item.path).filter_map(|name| name.strip_prefix(&self.name)?.strip_prefix('.')).last()
+        let names = placeholders(&item.body).chain(placeholders(&item.path));
+        names.filter_map(|name| name.strip_prefix(&self.name)?.strip_prefix('.')).last()
+    }
+
+    /// Whether its creation returns no key, so that a new object must be looked for in its list.
+    pub fn has_listed_key(&self) -> bool {
+        self.key_field().is_some_and(|key| key.split('.').any(|part| part == LISTED))
     }
 
     /// Whether an operation sets that field to its `{unique}`, so that the object gets another path.
@@ -247,7 +295,9 @@ impl ApiResource {
             None => return false,
         };
         let body = serde_json::from_str(&operation.request.body).unwrap_or_default();
-        operation.kind == OperationKind::Update && field_at(&body, field).is_some_and(|value| value == "{unique}")
+        // The response to a creation may have an envelope.
+        let value = field_at(&body, field).or_else(|| field_at(&body, field.rsplit('.').next()?));
+        operation.kind == OperationKind::Update && value.is_some_and(|value| value == "{unique}")
     }
 
     pub fn kind_of(&self, request: &RequestTemplate) -> OperationKind {

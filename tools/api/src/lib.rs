@@ -41,6 +41,7 @@ pub use output::learning::LearningRecord;
 pub use output::record::{ApiFinding, ApiRecord, CallHit};
 pub use output::suspect::ApiSuspect;
 pub use proposing::pairs::RequestPair;
+pub use proposing::refusals::read_refusal;
 pub use recording::fuzzing::replay_offline;
 pub use recording::source::recorded_origin;
 pub use sending::driver::DRIVER;

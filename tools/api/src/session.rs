@@ -11,6 +11,7 @@ use runner::{HookContext, ScriptInput, ScriptStage};
 
 use crate::file::ApiFile;
 use crate::judging::model::SerialModel;
+use crate::observing::rows::RowJournal;
 use crate::output::record::ApiRecord;
 use crate::output::suspect::ApiSuspect;
 use crate::sending::channel::{RequestChannel, Sent};
@@ -25,6 +26,7 @@ pub(crate) struct ApiSession {
     pub client: ApiClient,
     pub api: ApiFile,
     pub objects: CreatedObjects,
+    pub rows: RowJournal,
     pub record: ApiRecord,
     pub rng: Rng,
     pub recovery_timeout: Duration,
@@ -56,6 +58,7 @@ impl ApiSession {
             settings,
             api: ApiFile::default(),
             objects: CreatedObjects::new(random("objects")),
+            rows: RowJournal::default(),
             record: ApiRecord::default(),
             rng: input.seed.derive("api").rng(),
             recovery_timeout: input.recovery_timeout,

@@ -50,7 +50,7 @@ pub const EXTENSION: Extension = {
         let settings = input.settings.get::<ApiSettings>()?;
         let may_aim = settings.has_services && (settings.names_operations() || settings.tests_while_learning);
         let needs_hook = may_aim || !settings.restarts.is_empty() || settings.token_command.is_some();
-        (needs_hook || settings.has_recording()).then(|| settings.hook.start())
+        (needs_hook || settings.has_recording() || settings.is_virtual).then(|| settings.hook.start())
     });
     extension.review = Some(|_, folder| Ok(output::record::review(folder)));
     extension
@@ -65,6 +65,8 @@ pub struct ApiSettings {
     pub(crate) trial: Option<FirstTrial>,
     pub(crate) base_path: String,
     pub(crate) server: TestedServer,
+    /// Of the parents that the API cannot create, by the names of their parameters.
+    pub(crate) ids: BTreeMap<String, String>,
     pub(crate) learns: bool,
     pub(crate) tests_while_learning: bool,
     pub(crate) pairs: Vec<Vec<String>>,
@@ -85,6 +87,8 @@ pub struct ApiSettings {
     pub(crate) is_remote: bool,
     /// Whether the system has several nodes, which may call each other.
     has_services: bool,
+    /// There a hook can reach the database.
+    is_virtual: bool,
 }
 
 /// The table `api.calls`.
@@ -172,8 +176,8 @@ impl ApiSettings {
         let is_isolated =
             input.root.get::<String>("testbed").is_some_and(|it| ISOLATED_TESTBEDS.contains(&it.as_str()));
         let recordings = read_recordings(api);
-        if !recordings.is_empty() && (is_attached || input.root.get::<String>("testbed").as_deref() != Some("virtual"))
-        {
+        let is_virtual = !is_attached && input.root.get::<String>("testbed").as_deref() == Some("virtual");
+        if !recordings.is_empty() && !is_virtual {
             source = ApiSource::Unusable(NOT_ISOLATED.into());
         }
         let trial = read_trial(api);
@@ -201,6 +205,8 @@ impl ApiSettings {
             settle: api.or_declared(SECTION.fields, "settle"),
             rate: read_rate(api),
             is_remote,
+            is_virtual,
+            ids: read_ids(&api.section("ids")),
             has_services: input.system?.nodes() > 1,
             calls,
             restarts: api.get("restarts").unwrap_or_default(),
@@ -286,6 +292,10 @@ fn read_source(api: &Table<'_>) -> ApiSource {
     }
 }
 
+fn read_ids(table: &Table<'_>) -> BTreeMap<String, String> {
+    table.keys().into_iter().filter_map(|name| Some((name.to_string(), table.get::<plan::Scalar>(name)?.0))).collect()
+}
+
 fn read_recordings(api: &Table<'_>) -> Vec<String> {
     api.get("har").unwrap_or_default()
 }
@@ -336,6 +346,12 @@ const SECTION: Section = Section {
         field("token", "text", "none", "a token or key, in place of a password"),
         field("token_command", "text", "none", "a shell command whose last line is a token; it runs again after a 401"),
         field("users", "a table", "none", "further logins by name, each with `user` and `password`, or `token`"),
+        field(
+            "ids",
+            "a table",
+            "none",
+            "the ids of [parents that the API cannot create](api.md#parents), like `{ dag_id = \"nightly\" }`",
+        ),
         field("headers", "list of texts", "none", "header lines for every request"),
         field(
             "pairs",

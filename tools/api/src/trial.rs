@@ -2,8 +2,9 @@
 
 use runner::ScriptOutcome;
 
-use crate::confirming::{NO_CHANGE, try_variants};
+use crate::confirming::verified;
 use crate::file::{ApiFile, ApiOperation, OperationKind};
+use crate::proposing::obstacles::NO_CHANGE;
 use crate::sending::channel::Sent;
 use crate::session::ApiSession;
 use crate::settings::ApiSource;
@@ -46,7 +47,7 @@ async fn try_reads_and_deletions(session: &mut ApiSession) -> Sent<Vec<Operation
     let untried = Vec::from_iter(session.api.usable_operations().filter(is_untried));
     let mut failures = Vec::new();
     for operation in untried {
-        let ApiOperation { name, dropped, .. } = try_variants(session, vec![operation], &mut None).await?;
+        let ApiOperation { name, dropped, .. } = verified(session, operation).await?;
         failures.extend(dropped.filter(|why| why != NO_CHANGE).map(|why| (name, why)));
     }
     session.remove_objects().await;

@@ -1,5 +1,6 @@
 //! The requests of a file as plain data, each field with values that may fit it.
 
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use crate::document::{ApiDocument, fields, items, text};
@@ -34,7 +35,8 @@ pub struct ApiDescription {
 pub struct Endpoint {
     /// In upper case.
     pub method: &'static str,
-    /// With the path of the file's first server, and never with its host.
+    /// With the path of the file's first server, and never with its host. It begins with a parameter if
+    /// the file's does.
     pub path: String,
     /// Its one-line summary, and its id.
     pub summary: String,
@@ -46,6 +48,26 @@ pub struct Endpoint {
     pub parameters: Vec<(&'static str, InputField)>,
     /// The media type and the fields.
     pub body: Option<(String, InputField)>,
+    /// The name of its response's schema; empty if that has none.
+    pub response_schema: String,
+    /// The same for the entries of the first list in its response.
+    pub entry_schema: String,
+    /// The names by which a link may refer to it: its id, and its place in the file.
+    pub link_names: [String; 2],
+    /// Where the values of its response go.
+    pub links: Vec<ResponseLink>,
+}
+
+/// One parameter of a Link Object.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct ResponseLink {
+    /// One of the `link_names` of another endpoint.
+    pub target: String,
+    /// The name of that endpoint's parameter.
+    pub parameter: String,
+    /// The field of the response, like `data.id`.
+    pub field: String,
 }
 
 /// A parameter, a body, or a part of a body.
@@ -60,6 +82,10 @@ pub struct InputField {
     pub kind: String,
     /// The declared format, or the one that the name suggests.
     pub format: String,
+    /// Its regular expression; empty if it has none.
+    pub pattern: String,
+    /// Whether it may be null.
+    pub is_nullable: bool,
     /// Whether it is a number with a declared minimum or maximum.
     pub has_bounds: bool,
     /// The first values of its `enum`, or that of its `const` or discriminator.
@@ -80,7 +106,8 @@ pub struct InputField {
 /// Why it is no such file.
 pub fn describe(file: &str) -> Result<ApiDescription, String> {
     let document = ApiDocument::parse(file)?;
-    let operations = ["GET", "POST", "PUT", "PATCH", "DELETE"].map(|method| ApiOperation::all(&document, method));
+    let operations =
+        ["GET", "POST", "PUT", "PATCH", "DELETE"].map(|method| ApiOperation::all_with_hrefs(&document, method));
     let endpoints = operations.iter().flatten().take_while(|_| !document.is_exhausted()).map(endpoint).collect();
     if document.is_exhausted() {
         return Err("its references expand to too many fields".into());
@@ -108,15 +135,40 @@ fn endpoint(operation: &ApiOperation<'_>) -> Endpoint {
             parameters.push((location, reader.read(&parameter, example, 1)));
         }
     }
+    let base_path = if operation.path.starts_with('/') { operation.base_path() } else { String::new() };
+    let response = operation.response();
+    let escaped_path = operation.path.replace('~', "~0").replace('/', "~1");
+    let pointer = format!("#/paths/{escaped_path}/{}", operation.method.to_lowercase());
     Endpoint {
         method: operation.method,
-        path: operation.base_path() + operation.path,
+        path: base_path + operation.path,
         summary: format!("{} {}", text(&operation.node["summary"]), text(&operation.node["operationId"])),
         answers_created: operation.success_statuses().contains(&201),
         has_callbacks: fields(&operation.node["callbacks"]).next().is_some(),
         parameters,
         body: reader.body(operation),
+        response_schema: response.name().into(),
+        entry_schema: entry_schema(response).into(),
+        link_names: [text(&operation.node["operationId"]).into(), pointer],
+        links: operation.links().into_iter().flat_map(link_parameters).take(MAX_FIELDS).collect(),
     }
+}
+
+fn entry_schema(response: Schema<'_>) -> &str {
+    let properties = response.properties().into_iter().map(|(_, schema)| schema);
+    let list = [response].into_iter().chain(properties).find(|schema| schema.kind() == "array");
+    list.map_or("", |list| list.element().name())
+}
+
+fn link_parameters(link: &Value) -> impl Iterator<Item = ResponseLink> {
+    fields(&link["parameters"]).filter_map(|(name, expression)| {
+        let target = link["operationId"].as_str().or(link["operationRef"].as_str())?;
+        Some(ResponseLink {
+            target: percent_decode_str(target).decode_utf8_lossy().into(),
+            parameter: name.trim_start_matches("path.").trim_start_matches("query.").into(),
+            field: text(expression).strip_prefix("$response.body#/")?.replace('/', "."),
+        })
+    })
 }
 
 struct FieldReader {
@@ -145,6 +197,8 @@ impl FieldReader {
             is_required: *is_required,
             kind: schema.kind().into(),
             format: scalar::format_of(name, schema).into(),
+            pattern: text(schema.get("pattern")).into(),
+            is_nullable: schema.is_nullable(),
             has_bounds: BOUNDS.iter().any(|bound| schema.get(bound).is_number()),
             choices: choices.filter(|value| scalar::is_small(value)).take(MAX_CHOICES).cloned().collect(),
             ..InputField::default()

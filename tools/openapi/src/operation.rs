@@ -30,10 +30,15 @@ pub(crate) struct RequestField<'d> {
 
 impl<'d> ApiOperation<'d> {
     pub fn all(document: &'d ApiDocument, method: &'static str) -> Vec<Self> {
+        Self::all_with_hrefs(document, method).into_iter().filter(|it| it.path.starts_with('/')).collect()
+    }
+
+    /// Against the standard, some files begin a path with a parameter that is a path itself.
+    pub fn all_with_hrefs(document: &'d ApiDocument, method: &'static str) -> Vec<Self> {
         let on_path = |(path, item): (&'d str, &'d Value)| {
             let path_item = document.resolve(item);
             let node = document.resolve(path_item.get(method.to_lowercase())?);
-            path.starts_with('/').then_some(ApiOperation { document, method, path, node, path_item })
+            path.starts_with(['/', '{']).then_some(ApiOperation { document, method, path, node, path_item })
         };
         fields(document.resolve(&document.root["paths"])).filter_map(on_path).collect()
     }
@@ -131,6 +136,12 @@ impl<'d> ApiOperation<'d> {
             None => self.content(response).map(|(_, schema)| schema),
         };
         self.successes().into_iter().find_map(schema_of).unwrap_or_else(|| Schema::new(self.document, &Value::Null))
+    }
+
+    /// The Link Objects of its successful responses.
+    pub fn links(&self) -> Vec<&'d Value> {
+        let links = self.successes().into_iter().flat_map(|response| fields(&response["links"]));
+        links.map(|(_, link)| self.document.resolve(link)).collect()
     }
 
     pub fn response_headers(&self) -> Vec<&'d str> {

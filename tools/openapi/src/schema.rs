@@ -78,6 +78,16 @@ impl<'d> Schema<'d> {
         }
     }
 
+    /// The last part of its `$ref`; empty without one.
+    pub fn name(&self) -> &'d str {
+        text(self.get("$ref")).rsplit('/').next().unwrap_or_default()
+    }
+
+    pub fn is_nullable(&self) -> bool {
+        let choices = items(self.get("oneOf")).iter().chain(items(self.get("anyOf"))).map(|choice| &choice["type"]);
+        self.get("nullable") == true || choices.chain(items(self.get("type"))).any(|kind| kind == "null")
+    }
+
     pub fn is_scalar(&self) -> bool {
         matches!(self.kind(), "string" | "integer" | "number" | "boolean")
     }

@@ -43,6 +43,32 @@ fn each_mistake_shows_in_its_pair_and_repeats() {
     bench.assize(&["replay", "runs/latest"]).expect(1).says(&["it did the same as the run"]);
 }
 
+/// Each collection is created under one name and read under another.
+#[test]
+fn the_forum_has_the_same_findings_with_nonsense_for_names() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    let renames = [
+        ("/comments/", "/wugs/"),
+        ("/comments", "/daxes"),
+        ("/posts/", "/blips/"),
+        ("/posts", "/zorks"),
+        ("post_id", "fep"),
+    ];
+    for file in ["forum.py", "openapi.yaml"] {
+        let text = std::fs::read_to_string(example(file)).unwrap();
+        bench.write(file, &renames.iter().fold(text, |text, (name, nonsense)| text.replace(name, nonsense)));
+    }
+    let start = "system.start=python3 -S forum.py {ip} {port} {dir}";
+    for (mistake, pair, finding) in MISTAKES {
+        let pairs = format!("api.pairs=[['create dax', 'delete zork'], {}]", [pair; 3].join(", "));
+        run(&bench, mistake, &[start, &pairs.replace("post", "zork"), "phases.load=10m"]).expect(1);
+        let anomalies = &bench.results()["anomalies"];
+        let title = anomalies[0]["title"].as_str().unwrap();
+        assert!(title.contains(&finding.replace("post", "zork")) && anomalies[1].is_null(), "{anomalies}");
+    }
+}
+
 #[test]
 fn locks_caches_jobs_and_reused_ids_raise_no_alarm() {
     testkit::require!(virtual time);

@@ -9,7 +9,7 @@ use crate::bench::{Bench, CommandOutput, read_json};
 const PLAN: &str = "
 testbed = 'loopback'
 system = { kind = 'command', nodes = 1, start = 'python3 -S tickets.py serve {ip} {port} {dir}' }";
-const POSTGRES_PLAN: &str = r#"
+pub const POSTGRES_PLAN: &str = r#"
 testbed = 'loopback'
 [system]
 kind = 'command'

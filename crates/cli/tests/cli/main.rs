@@ -15,6 +15,7 @@ mod api_commands;
 mod api_commits;
 mod api_logins;
 mod api_search;
+mod api_styles;
 mod applications;
 mod audit;
 mod audit_proofs;

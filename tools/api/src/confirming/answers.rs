@@ -11,12 +11,13 @@ use crate::sending::objects::{self, ApiObject};
 use crate::session::ApiSession;
 
 /// Fits a signed 32-bit column, and is beyond the rows of a test server.
-const UNUSED_NUMBER: u64 = 2_000_000_011;
+pub(super) const UNUSED_NUMBER: u64 = 2_000_000_011;
 
 /// Reads an object and one that does not exist. Sets the resource's `missing`, and the file's `success`.
 pub(super) async fn learn(session: &mut ApiSession, index: usize, (set, object): &(SetId, ApiObject)) -> Sent<()> {
     let resource = session.api.resources[index].clone();
-    let (Some(read), Some(absent)) = (&resource.read, absent_like(&resource, object)) else { return Ok(()) };
+    let absent = resource.key_field().and_then(|key| absent_like(object, key));
+    let (Some(read), Some(absent)) = (&resource.read, absent) else { return Ok(()) };
     let mut responses = Vec::new();
     for object in [object, &absent] {
         let request = objects::fill_for(session, *set, Some(object), read)?;
@@ -61,8 +62,7 @@ fn is_told_apart(found: &ApiResponse, missing: &ApiResponse) -> bool {
 }
 
 /// The same object with a key of the same form that no object has.
-fn absent_like(resource: &ApiResource, object: &ApiObject) -> Option<ApiObject> {
-    let key = resource.key_field()?;
+pub(super) fn absent_like(object: &ApiObject, key: &str) -> Option<ApiObject> {
     let unused = match field_at(&object.fields, key)? {
         Value::Number(_) => UNUSED_NUMBER.into(),
         other => unused_like(&plain_text(other)).into(),

@@ -1,190 +1,212 @@
-//! Tries each operation alone on fresh objects, and keeps it if it succeeds and changes a read.
+//! Learns the updates and actions of a write: tries the forms of each, and keeps the first that has an effect.
 
-use super::versions::IF_MATCH;
-use crate::file::template::ETAG;
+use openapi::Endpoint;
+
+use super::effects::{self, Effect, UnchangedObjects};
+use super::outcomes::WriteOutcome;
+use super::{Learner, links};
 use crate::file::{ApiOperation, OperationKind};
-use crate::judging::model::SetId;
-use crate::judging::state::{ApiState, FOUND, FieldId};
-use crate::observing::views;
-use crate::proposing::operations::{ProposedOperations, Variants, preconditions};
+use crate::proposing::bindings;
+use crate::proposing::obstacles::Obstacle;
+use crate::proposing::operations::{self, ProposedOperation};
+use crate::proposing::paths::title;
+use crate::proposing::repairs::{RequestAttempts, sendable};
+use crate::proposing::topics::PathVerb;
 use crate::sending::channel::{Sent, attempt};
-use crate::sending::objects::{self, ACCEPTED_WAIT, PRECONDITION_REQUIRED};
+use crate::sending::objects::is_below_object;
 use crate::session::ApiSession;
 
 /// More fields of one update run the same code.
 const MAX_UPDATES_PER_ENDPOINT: usize = 8;
-const MAX_CHANGES: usize = 8;
-pub(crate) const NO_CHANGE: &str = "it succeeds, but changes no read";
+/// A write that refuses its first fields so often refuses the others too.
+const MAX_REFUSED_FIELDS: usize = 4;
 
-/// Objects that no operation has changed yet, so that the next one can use them.
-pub(crate) struct UnchangedObjects {
-    set: SetId,
-    state: ApiState,
-    /// The names of their views and preconditions.
-    key: Vec<String>,
-}
+/// An operation that was sent, and why it does not work.
+type TriedOperation = (ApiOperation, Option<Obstacle>);
 
-/// Adds the operations of one endpoint to the API file.
-pub(super) async fn learn(session: &mut ApiSession, proposed: ProposedOperations) -> Sent<()> {
-    let mut unchanged = None;
-    let mut updates = 0;
-    for variants in proposed.operations {
-        let mut operation = try_variants(session, variants, &mut unchanged).await?;
-        if proposed.may_be_global && operation.dropped.is_none() {
-            unchanged = None;
-            operation.dropped = attempt(spare_other_objects(session, &operation).await)?.err();
-        }
-        updates += usize::from(operation.kind == OperationKind::Update && operation.dropped.is_none());
-        let mut names =
-            [operation.name.clone()].into_iter().chain((2..).map(|number| format!("{} {number}", operation.name)));
-        operation.name = names.find(|name| session.api.operation(name).is_none()).expect("there are enough numbers");
-        session.api.operations.push(operation);
-        if updates == MAX_UPDATES_PER_ENDPOINT {
-            break;
-        }
+/// Those of a new resource come at once, so that a search can begin with them.
+pub(super) async fn learn_updates(session: &mut ApiSession, learner: &mut Learner<'_>, resource: &str) -> Sent<()> {
+    let map = &learner.map;
+    let is_update = |it: &&Endpoint| {
+        let may_update = it.method != "GET" && map.verb(it) != Some(PathVerb::Delete);
+        let mut places = map.resources.iter().filter(|placed| placed.name == resource);
+        let has_topic = places.any(|own| {
+            [own.create, own.address.endpoint].iter().any(|own| map.topic(own).words == map.topic(it).words)
+        });
+        may_update && has_topic && operations::is_on_object(map, it, &bindings::bind(&session.api, map, it))
+    };
+    for endpoint in Vec::from_iter(map.endpoints.iter().filter(is_update)) {
+        learn_write(session, learner, endpoint).await?;
     }
-    session.remove_objects().await;
     Ok(())
 }
 
-/// Fails if the operation changes the objects of another trial, whose checks would then go wrong.
-async fn spare_other_objects(session: &mut ApiSession, operation: &ApiOperation) -> Sent<()> {
-    let operations = std::slice::from_ref(operation);
-    let views = views::for_operations(&session.api, operations);
-    let bystanders = objects::prepare(session, operations).await?;
-    let set = objects::prepare(session, operations).await?;
-    let before = views::observe(session, bystanders, &views).await?;
-    let filled = objects::fill(session, set, operation, 0).await?;
-    objects::send(session, set, operation, &filled).await?.success(&operation.request)?;
-    let after = views::observe(session, bystanders, &views).await?;
-    match after.differences(&before, &session.new_model().masks).first() {
-        Some(field) => Err(format!("it also changes objects that it does not name: `{}`", field.name()).into()),
-        None => Ok(()),
+/// Returns whether it has sent anything. A write may get a second turn, when more resources are known.
+pub(super) async fn learn_write<'e>(
+    session: &mut ApiSession,
+    learner: &mut Learner<'e>,
+    endpoint: &'e Endpoint,
+) -> Sent<bool> {
+    if learner.settled.contains(&title(endpoint)) {
+        return Ok(false);
+    }
+    match operations::for_endpoint(&session.api, &learner.map, endpoint) {
+        Ok(proposed) => learn(session, learner, endpoint, proposed).await,
+        Err(why) => {
+            learner.outcomes.set(endpoint, WriteOutcome::Skipped(why));
+            Ok(false)
+        }
     }
 }
 
-/// The first variant that works, or else the most promising one with why it was dropped.
-pub(crate) async fn try_variants(
+/// Adds the operations of one endpoint to the API file. Returns whether it has sent anything.
+pub(super) async fn learn<'e>(
     session: &mut ApiSession,
-    variants: Variants,
-    unchanged: &mut Option<UnchangedObjects>,
-) -> Sent<ApiOperation> {
-    let mut dropped = None;
-    let mut has_succeeded = false;
-    let mut always_crashes = true;
-    for mut variant in variants {
-        let mut result = attempt(try_alone(session, &variant, unchanged).await)?;
-        if session.client.last_status == PRECONDITION_REQUIRED && !variant.request.has(ETAG) {
-            variant.request.headers.push(IF_MATCH.into());
-            result = attempt(try_alone(session, &variant, unchanged).await)?;
-        }
-        always_crashes &= result.is_err() && session.client.last_status >= 500;
-        match result {
-            Ok(changes) if !changes.is_empty() => {
-                session.record.set_server_error(&variant.request, None);
-                return Ok(ApiOperation { changes, dropped: None, ..variant });
-            }
-            Ok(_) if !std::mem::replace(&mut has_succeeded, true) => {
-                dropped = Some(ApiOperation { dropped: Some(NO_CHANGE.into()), ..variant })
-            }
-            Ok(_) => {}
-            Err(why) => _ = dropped.get_or_insert(ApiOperation { dropped: Some(why), ..variant }),
+    learner: &mut Learner<'e>,
+    endpoint: &'e Endpoint,
+    mut proposed: Vec<ProposedOperation<'e>>,
+) -> Sent<bool> {
+    // A second turn has only the fields that have got new values.
+    proposed.retain(|ProposedOperation { kind, field, drafts, .. }| {
+        let value = drafts[0].changed.as_ref().and_then(|place| drafts[0].get(place));
+        learner.proposed.insert(format!("{} {kind:?} {field} {value:?}", title(endpoint)))
+    });
+    let known = session.api.operations.len();
+    let mut unchanged = None;
+    let mut working = 0;
+    let mut refused = 0;
+    for proposal in proposed {
+        let Some((operation, obstacle)) = try_forms(session, learner, &proposal, &mut unchanged).await? else {
+            continue;
+        };
+        working += usize::from(obstacle.is_none());
+        refused += usize::from(matches!(obstacle, Some(Obstacle::Refused(_))));
+        let dropped = obstacle.as_ref().map(Obstacle::to_string);
+        let obstacle = if learner.map.is_read(endpoint) { obstacle.and(Some(Obstacle::ReadByPost)) } else { obstacle };
+        learner.outcomes.set(endpoint, obstacle.map_or(WriteOutcome::Learnt, WriteOutcome::Dropped));
+        let name = session.api.add_operation(ApiOperation { dropped, ..operation });
+        learner.sources.insert(name, endpoint);
+        if working == MAX_UPDATES_PER_ENDPOINT || (working == 0 && refused == MAX_REFUSED_FIELDS) {
+            break;
         }
     }
-    let dropped = dropped.ok_or("no request could be made")?;
-    session.record.set_server_error(&dropped.request, always_crashes.then_some(session.client.last_status));
-    Ok(dropped)
+    if session.api.operations.len() == known {
+        return Ok(false);
+    }
+    session.remove_objects().await;
+    learner.stop_at_harm(session, &title(endpoint), |api| api.operations.truncate(known)).await?;
+    Ok(true)
 }
 
-/// The names of the fields that it changes.
-async fn try_alone(
+/// The first form that works, or else the most promising one. `None` if none may be sent.
+async fn try_forms<'e>(
     session: &mut ApiSession,
-    operation: &ApiOperation,
+    learner: &mut Learner<'e>,
+    proposal: &ProposedOperation<'e>,
     unchanged: &mut Option<UnchangedObjects>,
-) -> Sent<Vec<String>> {
-    if operation.request.method == "DELETE"
-        && operation.request.path.ends_with("{login}")
-        && operation.before.is_empty()
-    {
-        return Err("it may lock the user out of the object, so it is sent only with a `before`".into());
-    }
-    let operations = std::slice::from_ref(operation);
-    let views = views::for_operations(&session.api, operations);
-    let list = session.api.resource(&operation.resource).filter(|it| it.read.is_some()).and_then(|it| it.list.as_ref());
-    let list_views =
-        Vec::from_iter(views.iter().filter(|view| Some(&view.request) == list).map(|view| view.name.clone()));
-    let key = Vec::from_iter(views.iter().map(|view| &view.name).chain(&operation.before).cloned());
-    let before = match unchanged.take().filter(|objects| objects.key == key) {
-        Some(objects) => objects,
-        None => {
-            session.remove_objects().await;
-            let set = objects::prepare(session, operations).await?;
-            UnchangedObjects { set, state: views::observe(session, set, &views).await?, key }
+) -> Sent<Option<TriedOperation>> {
+    let endpoint = proposal.drafts[0].endpoint;
+    let mut attempts = RequestAttempts::new(proposal.drafts.clone());
+    let mut failed: Option<TriedOperation> = None;
+    let mut accepted = Vec::new();
+    while let Some((mut draft, request)) = attempts.next(&session.api, &learner.map) {
+        let mut operation = proposal.with_request(&session.api, &learner.map, &draft, request);
+        let mut effect = effects::try_alone(session, &mut operation, unchanged).await?;
+        if matches!(effect, Effect::Changed) && proposal.kind == OperationKind::Action {
+            *unchanged = None;
+            let before = draft.render(&learner.map).ok();
+            links::correct(session, &mut learner.map, &operation, &mut draft).await?;
+            if let Some(request) = sendable(&learner.map, &draft).ok().filter(|it| Some(it) != before.as_ref()) {
+                operation = proposal.with_request(&session.api, &learner.map, &draft, request);
+                effect = effects::try_alone(session, &mut operation, unchanged).await?;
+            }
         }
+        match effect {
+            Effect::Changed => return checked(session, proposal, operation, unchanged).await.map(Some),
+            Effect::Unseen => accepted.push(operation),
+            Effect::Refused(refusal) => {
+                attempts.note_refusal(&session.api, &learner.map, &draft, &refusal);
+                failed.get_or_insert((operation, Some(Obstacle::Refused(refusal.description))));
+            }
+            Effect::Failed(why) => _ = failed.get_or_insert((operation, Some(Obstacle::Refused(why)))),
+        }
+    }
+    // The longest body has the best chance.
+    if let Some(mut operation) = accepted.into_iter().max_by_key(|it| it.request.body.len()) {
+        if !learner.outcomes.is_learnt(endpoint) {
+            *unchanged = None;
+            let reads = operations::further_reads(&session.api, &learner.map, endpoint, &operation);
+            if effects::find_hidden_effect(session, &mut operation, reads).await? {
+                return checked(session, proposal, operation, unchanged).await.map(Some);
+            }
+        }
+        return Ok(Some((operation, Some(Obstacle::NoEffect))));
+    }
+    if let (None, Some(why)) = (&failed, attempts.obstacle) {
+        let why = if learner.map.is_read(endpoint) { Obstacle::ReadByPost } else { why };
+        learner.outcomes.set(endpoint, WriteOutcome::Skipped(why));
+    }
+    Ok(failed)
+}
+
+async fn checked(
+    session: &mut ApiSession,
+    proposal: &ProposedOperation<'_>,
+    operation: ApiOperation,
+    unchanged: &mut Option<UnchangedObjects>,
+) -> Sent<TriedOperation> {
+    if !proposal.may_be_global {
+        return Ok((operation, None));
+    }
+    *unchanged = None;
+    let obstacle = match attempt(effects::spares_other_objects(session, &operation).await)? {
+        Ok(true) => None,
+        Ok(false) => Some(Obstacle::Unsafe("it also changes objects that it does not name")),
+        Err(why) => Some(Obstacle::Refused(why)),
     };
-    let filled = objects::fill(session, before.set, operation, 0).await?;
-    let response = objects::send(session, before.set, operation, &filled).await?;
-    if !response.is_success() && response.status != 303 {
-        *unchanged = (!response.is_uncertain).then_some(before);
-        return Err(response.describe().into());
-    }
-    if response.status == 202 {
-        session.channel.sleep(ACCEPTED_WAIT).await?;
-    }
-    let after = views::observe(session, before.set, &views).await?;
-    let is_renamed = after.has_status(&format!("new {}", operation.resource), FOUND);
-    if operation.kind == OperationKind::Update
-        && !is_renamed
-        && after.view(&operation.resource).is_some()
-        && !after.has_status(&operation.resource, FOUND)
-    {
-        objects::follow_move(session, before.set, &operation.resource, &response);
-        if views::observe(session, before.set, &views).await? == after {
-            let tag = session.objects.tag(before.set);
-            session
-                .objects
-                .leave_behind(format!("perhaps the {} `{tag}…`, after `{}`", operation.resource, operation.name));
-        }
-        return Err("afterwards the object cannot be read at its path".into());
-    }
-    let differences = after.differences(&before.state, &session.new_model().masks);
-    // The list only repeats the object, unless a cache hides the change there.
-    let (in_list, others): (Vec<_>, Vec<_>) = differences.into_iter().partition(|id| list_views.contains(&id.view));
-    let changes = outermost(if others.is_empty() { &in_list } else { &others });
-    if changes.is_empty() && operation.kind == OperationKind::Update {
-        *unchanged = Some(before);
-    }
-    Ok(changes)
+    Ok((operation, obstacle))
 }
 
-/// A new nested object changes dozens of fields, of which two are enough.
-fn outermost(changes: &[FieldId]) -> Vec<String> {
-    let top = |id: &FieldId| (id.view.clone(), id.field.split(['.', '[']).next().map(String::from));
-    let mut kept: Vec<&FieldId> = Vec::new();
-    for change in changes {
-        if kept.iter().filter(|other| top(other) == top(change)).count() < 2 {
-            kept.push(change);
+/// Once all resources are known, adds the creations and updates that link one to another.
+pub(super) async fn learn_links(session: &mut ApiSession, learner: &mut Learner<'_>) -> Sent<()> {
+    for (resource, draft) in learner.creations.clone() {
+        let Some(creation) = session.api.operation(&format!("create {resource}")) else { continue };
+        if learner.is_stopped {
+            break;
         }
+        links::learn_optional(session, &mut learner.map, &creation, &draft).await?;
+        session.remove_objects().await;
+        let proposed = operations::linked_creations(&session.api, &learner.map, &resource, &draft);
+        learn(session, learner, draft.endpoint, proposed).await?;
+        learn_updates(session, learner, &resource).await?;
+        learner.end_step(session).await?;
     }
-    kept.into_iter().take(MAX_CHANGES).map(FieldId::name).collect()
+    Ok(())
 }
 
 /// An action that undoes another, or comes after it, works only once the other has.
-pub(super) async fn retry_with_preconditions(session: &mut ApiSession) -> Sent<()> {
-    let is_dropped_action =
-        |operation: &&ApiOperation| operation.kind == OperationKind::Action && operation.dropped.is_some();
+pub(super) async fn retry_with_preconditions(session: &mut ApiSession, learner: &mut Learner<'_>) -> Sent<()> {
+    let is_dropped_action = |it: &&ApiOperation| it.kind == OperationKind::Action && it.dropped.is_some();
     for dropped in Vec::from_iter(session.api.operations.iter().filter(is_dropped_action).cloned()) {
-        let variants = Vec::from_iter(preconditions(&session.api, &dropped).into_iter().map(|first| ApiOperation {
-            before: vec![first.name.clone()],
-            reads: if dropped.reads.is_empty() { first.reads.clone() } else { dropped.reads.clone() },
-            ..dropped.clone()
-        }));
-        if let Ok(operation) = attempt(try_variants(session, variants, &mut None).await)?
-            && operation.dropped.is_none()
-        {
+        for first in Vec::from_iter(operations::preconditions(&session.api, &dropped).into_iter().cloned()) {
+            let reads = if dropped.reads.is_empty() { first.reads } else { dropped.reads.clone() };
+            let variant = ApiOperation { before: vec![first.name], reads, tables: first.tables, ..dropped.clone() };
+            let operation = effects::verified(session, variant).await?;
+            let may_be_global = learner.map.policy.is_disposable() && !is_below_object(&operation.request);
+            if operation.dropped.is_some()
+                || (may_be_global && attempt(effects::spares_other_objects(session, &operation).await)? != Ok(true))
+            {
+                continue;
+            }
+            learner
+                .sources
+                .get(&operation.name)
+                .into_iter()
+                .for_each(|it| learner.outcomes.set(it, WriteOutcome::Learnt));
             // It must come after its precondition in the file.
             session.api.operations.retain(|other| other.name != operation.name);
             session.api.operations.push(operation);
+            break;
         }
     }
     Ok(())

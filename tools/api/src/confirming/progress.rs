@@ -32,7 +32,7 @@ pub(super) async fn step_done(session: &mut ApiSession, writes_tried: usize, wri
 pub(crate) fn save(session: &mut ApiSession) {
     let mut api = session.api.clone();
     if session.record.learning.is_unfinished {
-        api.remove_unused_copies();
+        api.remove_unused_objects();
     }
     session.write(LEARNT_FILE, &api.to_toml());
     session.record.add_learnt(&api);

@@ -1,12 +1,14 @@
 //! Finds the updates that take a version: an `ETag`, or any field whose stale value is refused.
 
+use std::collections::BTreeSet;
+
 use openapi::Endpoint;
 
+use super::Learner;
 use crate::file::template::{ETAG, RequestTemplate, field_at, scalar_fields};
 use crate::file::{ApiOperation, OperationKind};
 use crate::judging::answers::lacks_result;
 use crate::proposing::operations::with_read_value;
-use crate::proposing::paths::PathMap;
 use crate::sending::channel::{Sent, attempt};
 use crate::sending::objects;
 use crate::session::ApiSession;
@@ -14,14 +16,18 @@ use crate::session::ApiSession;
 pub(super) const IF_MATCH: &str = "If-Match: {etag}";
 
 /// Adds two updates of each endpoint again, with each kind of version that it takes.
-pub(super) async fn add_conditional_updates(session: &mut ApiSession, map: &PathMap<'_>) -> Sent<()> {
+pub(super) async fn add_conditional_updates(session: &mut ApiSession, learner: &Learner<'_>) -> Sent<()> {
     let is_plain_update = |it: &&ApiOperation| {
         it.kind == OperationKind::Update && it.dropped.is_none() && !it.request.has(ETAG) && !session.api.is_rename(it)
     };
     let updates = Vec::from_iter(session.api.operations.iter().filter(is_plain_update).cloned());
+    let mut seen = BTreeSet::new();
     for of_endpoint in updates.chunk_by(|one, other| one.request.endpoint() == other.request.endpoint()) {
         let updates = &of_endpoint[..of_endpoint.len().min(2)];
-        let Some(endpoint) = map.find(&updates[0].request.method, updates[0].request.bare_path()) else { continue };
+        let Some(endpoint) = learner.sources.get(&updates[0].name) else { continue };
+        if !seen.insert(updates[0].request.endpoint()) {
+            continue;
+        }
         let with_etag = |update: &ApiOperation| {
             let headers = [&update.request.headers[..], &[IF_MATCH.into()]].concat();
             Some(RequestTemplate { headers, ..update.request.clone() })

@@ -3,12 +3,12 @@
 use plan::{Document, Table};
 use serde_json::Value;
 
-use super::template::{ETAG, RequestTemplate};
-use super::{ApiFile, ApiOperation, ApiResource, LoginMethod, SuccessField};
+use super::template::{ETAG, EXISTING, LOGIN_ID, RequestTemplate};
+use super::{ApiFile, ApiOperation, ApiResource, ExistingParent, LoginMethod, OperationKind, SuccessField};
 
 pub(super) const FORMAT: u64 = 1;
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
-const BUILT_IN: [&str; 8] = ["unique", "uuid", "word", "login", "email", "password", "basic", ETAG];
+const BUILT_IN: [&str; 9] = ["unique", "uuid", "word", "login", LOGIN_ID, "email", "password", "basic", ETAG];
 
 impl ApiFile {
     pub fn parse(name: &str, text: &str) -> Result<ApiFile, String> {
@@ -20,6 +20,10 @@ impl ApiFile {
         let mut api = ApiFile { writes: root.get("writes").unwrap_or(0), ..ApiFile::default() };
         api.login = api.read_login(&root.section("login"));
         api.success = read_success(&root.section("success"));
+        let existing = root.section("existing");
+        for name in existing.keys() {
+            api.read_existing(name, &existing.section(name));
+        }
         for table in root.tables("resource") {
             api.read_resource(&table);
         }
@@ -41,6 +45,14 @@ impl ApiFile {
         LoginMethod { sign_up, log_in, token, header, query, name, csrf, csrf_headers, own_user, id }
     }
 
+    fn read_existing(&mut self, name: &str, table: &Table<'_>) {
+        let parent = match self.read_request(table, "list") {
+            Some(list) => ExistingParent::Listed { list, field: table.need("field").unwrap_or_default() },
+            None => ExistingParent::Given(table.unexpanded().need("id").unwrap_or_default()),
+        };
+        self.existing.insert(name.into(), parent);
+    }
+
     fn read_resource(&mut self, table: &Table<'_>) {
         let name: String = table.need("name").unwrap_or_default();
         if self.resource(&name).is_some() {
@@ -58,7 +70,8 @@ impl ApiFile {
         self.resources.push(ApiResource { name: name.clone(), ..ApiResource::default() });
         let [read, list, delete, recreate] =
             ["read", "list", "delete", "recreate"].map(|key| self.read_request(table, key));
-        if read.is_none() && list.is_none() {
+        let tables: Vec<String> = table.get("tables").unwrap_or_default();
+        if read.is_none() && list.is_none() && tables.is_empty() {
             table.error(
                 "read",
                 "a resource needs `read` or `list`",
@@ -76,6 +89,8 @@ impl ApiFile {
             delete,
             recreate,
             reads: self.read_reads(table),
+            tables,
+            key: text_of(table, "key"),
             missing: text_of(table, "missing"),
             copy_of,
             masks: table.get("masks").unwrap_or_default(),
@@ -106,6 +121,8 @@ impl ApiFile {
         };
         self.operations.push(ApiOperation {
             before,
+            kind: table.choice("kind", &OperationKind::NAMES).unwrap_or(resource.kind_of(&request)),
+            tables: table.get("tables").unwrap_or_default(),
             reads: self.read_reads(table),
             changes: table.get("changes").unwrap_or_default(),
             dropped: table.unexpanded().get("dropped"),
@@ -146,7 +163,10 @@ impl ApiFile {
         }
         let is_known = |placeholder: &&str| match placeholder.split_once('.') {
             Some((name, _)) => name == "login" || self.resource(name).is_some(),
-            None => BUILT_IN.contains(placeholder),
+            None => match placeholder.strip_prefix(EXISTING) {
+                Some(name) => self.existing.contains_key(name),
+                None => BUILT_IN.contains(placeholder),
+            },
         };
         if let Some(unknown) = request.placeholders().find(|placeholder| !is_known(placeholder)) {
             let help = format!(

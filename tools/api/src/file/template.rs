@@ -8,6 +8,13 @@ use serde_json::Value;
 
 pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
 pub(crate) const ETAG: &str = "etag";
+pub(crate) const LOGIN_ID: &str = "login_id";
+/// The start of the placeholder for a parent that the run has not created.
+pub(crate) const EXISTING: &str = "existing_";
+/// An object's entry in its list, as in `{note.listed.id}`.
+pub(crate) const LISTED: &str = "listed";
+/// As in `{note.last_segment.name}`, which is `17` for `notes/17`.
+pub(crate) const LAST_SEGMENT: &str = "last_segment";
 const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// Returns the value of a placeholder, given without its braces.
@@ -118,6 +125,23 @@ fn find_placeholders(text: &str) -> impl Iterator<Item = Placeholder<'_>> {
 /// The value at a path like `owner.login`.
 pub(crate) fn field_at<'v>(value: &'v Value, path: &str) -> Option<&'v Value> {
     path.split('.').try_fold(value, |value, key| value.get(key).or_else(|| value.get(key.parse::<usize>().ok()?)))
+}
+
+/// `name` for `last_segment.name`.
+pub(crate) fn whole_field(field: &str) -> &str {
+    field.strip_prefix(LAST_SEGMENT).and_then(|rest| rest.strip_prefix('.')).unwrap_or(field)
+}
+
+/// The same object with only the last segments of its paths and URLs; `None` if it has none.
+pub(crate) fn last_segments(value: &Value) -> Option<Value> {
+    match value {
+        Value::String(text) => Some(text.trim_end_matches('/').rsplit_once('/')?.1.into()),
+        Value::Object(fields) => {
+            let inner = fields.iter().filter_map(|(name, value)| Some((name.clone(), last_segments(value)?)));
+            Some(serde_json::Map::from_iter(inner)).filter(|fields| !fields.is_empty()).map(Value::from)
+        }
+        _ => None,
+    }
 }
 
 /// The texts and numbers of an object and of the objects in it, by paths like `owner.login`.

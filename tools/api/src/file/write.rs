@@ -2,9 +2,9 @@
 
 use plan::toml_text::{key, list, readable_string};
 
-use super::ApiFile;
 use super::read::FORMAT;
 use super::template::RequestTemplate;
+use super::{ApiFile, ExistingParent, OperationKind};
 
 const HEAD: &str = "\
 # What assize has learnt about this API. Edit it, commit it, and give it to `assize explore --openapi`.
@@ -31,6 +31,19 @@ impl ApiFile {
             out.text("value", &success.value.to_string());
             out.text("missing", &success.missing.to_string());
         }
+        // A list may need a given id.
+        let mut parents = Vec::from_iter(&self.existing);
+        parents.sort_by_key(|(_, parent)| matches!(parent, ExistingParent::Listed { .. }));
+        for (name, parent) in parents {
+            out.heading(&format!("[existing.{}]", key(name)));
+            match parent {
+                ExistingParent::Given(id) => out.text("id", id),
+                ExistingParent::Listed { list, field } => {
+                    out.request("list", Some(list));
+                    out.text("field", field);
+                }
+            }
+        }
         for resource in &self.resources {
             out.heading("[[resource]]");
             out.text("name", &resource.name);
@@ -41,6 +54,8 @@ impl ApiFile {
             out.request("delete", resource.delete.as_ref());
             out.request("recreate", resource.recreate.as_ref());
             out.reads(&resource.reads);
+            out.list("tables", &resource.tables);
+            out.text("key", &resource.key);
             out.text("missing", &resource.missing);
             out.list("masks", &resource.masks);
             out.text("dropped", resource.dropped.as_deref().unwrap_or_default());
@@ -49,9 +64,14 @@ impl ApiFile {
             out.heading("[[operation]]");
             out.text("name", &operation.name);
             out.text("resource", &operation.resource);
+            if self.resource(&operation.resource).is_some_and(|it| it.kind_of(&operation.request) != operation.kind) {
+                let names = OperationKind::NAMES.iter().filter(|(_, kind)| *kind == operation.kind);
+                names.for_each(|(name, _)| out.text("kind", name));
+            }
             out.request_settings("", &operation.request);
             out.list("before", &operation.before);
             out.reads(&operation.reads);
+            out.list("tables", &operation.tables);
             out.list("changes", &operation.changes);
             out.text("dropped", operation.dropped.as_deref().unwrap_or_default());
         }

@@ -36,14 +36,14 @@ pub(crate) struct Acknowledged {
 impl Acknowledged {
     /// Without executions, [`check`] only shows that the operation still works.
     pub fn new(api: &ApiFile, operation: &ApiOperation) -> Acknowledged {
-        let experiment = Experiment::new(api, std::slice::from_ref(operation));
+        let experiment = Experiment::without_rows(api, operation);
         Acknowledged { experiment, executions: Vec::new(), has_only_failed: false }
     }
 }
 
 /// Sends operations until the load is over.
 pub(crate) async fn send_load(session: &mut ApiSession) -> Vec<Acknowledged> {
-    let mut operations = Vec::from_iter(session.api.usable_operations());
+    let mut operations = Vec::from_iter(session.api.usable_operations().filter(|it| it.tables.is_empty()));
     session.rng.shuffle(&mut operations);
     let mut all = Vec::new();
     for (kind, count) in OPERATIONS_PER_RUN {

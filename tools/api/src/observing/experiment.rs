@@ -33,9 +33,16 @@ impl Experiment {
         }
     }
 
+    /// For faults that the journal of the database may not survive.
+    pub fn without_rows(api: &ApiFile, operation: &ApiOperation) -> Experiment {
+        let mut experiment = Experiment::new(api, std::slice::from_ref(operation));
+        experiment.views.retain(|view| view.table.is_none());
+        experiment
+    }
+
     /// All requests are filled before any is sent, so that all have the same `{etag}`.
     pub async fn prepare(&self, session: &mut ApiSession) -> Sent<(Execution, Vec<FilledRequest>)> {
-        let set = objects::prepare(session, &self.operations).await?;
+        let set = views::prepare(session, &self.operations, &self.views).await?;
         session.channel.sleep(self.task_wait).await?;
         let mut requests = Vec::new();
         for (operation, variant) in self.operations.iter().zip(&self.variants) {
@@ -123,7 +130,9 @@ impl Experiment {
 
 /// Sends an operation alone, and records if it fails. A comparison of failures shows nothing.
 pub(crate) async fn require_success(session: &mut ApiSession, operation: &ApiOperation) -> Sent<()> {
-    let alone = Experiment { views: Vec::new(), ..Experiment::new(&session.api, std::slice::from_ref(operation)) };
+    let mut alone = Experiment::new(&session.api, std::slice::from_ref(operation));
+    // Neither does one whose rows cannot be seen.
+    alone.views.retain(|view| view.table.is_some());
     let execution = alone.run_in_turn(session, &vec![0]).await;
     let result = attempt(execution.and_then(|mut run| run.responses.remove(0).success(&operation.request)))?;
     if let Err(why) = &result {

@@ -82,7 +82,7 @@ async fn send_writes(session: &mut ApiSession, operations: &[ApiOperation]) -> S
         if writes.iter().any(|write| write.operation().request.endpoint() == operation.request.endpoint()) {
             continue;
         }
-        let experiment = Experiment::new(&session.api, std::slice::from_ref(operation));
+        let experiment = Experiment::without_rows(&session.api, operation);
         if let Ok(execution) = attempt(experiment.run_in_turn(session, &vec![0]).await)?
             && execution.responses[0].is_success()
         {

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::file::template::{RequestTemplate, field_at, plain_text};
+use super::rows;
+use crate::file::template::{LISTED, RequestTemplate, field_at, plain_text, whole_field};
 use crate::file::{ApiFile, ApiOperation, ApiResource, OperationKind};
 use crate::judging::answers::ApiResponse;
 use crate::judging::lists::entries;
@@ -23,16 +24,27 @@ pub(crate) struct StateView {
     pub of_results: bool,
     /// Whether the response is a list, of which only their entries count.
     pub is_entry: bool,
+    /// With it, the view has no request, and shows the trial's rows in this table.
+    pub table: Option<String>,
 }
 
 impl StateView {
-    fn plain(request: &RequestTemplate) -> StateView {
+    pub fn rows(table: &str) -> StateView {
+        StateView {
+            name: format!("row of {table}"),
+            table: Some(table.into()),
+            ..StateView::plain(&RequestTemplate::default())
+        }
+    }
+
+    pub fn plain(request: &RequestTemplate) -> StateView {
         StateView {
             name: request.endpoint(),
             request: request.clone(),
             resource: String::new(),
             of_results: false,
             is_entry: false,
+            table: None,
         }
     }
 
@@ -76,16 +88,34 @@ pub(crate) fn for_operations(api: &ApiFile, operations: &[ApiOperation]) -> Vec<
             _ => {}
         }
         views.extend(operation.reads.iter().map(StateView::plain));
+        views.extend(resource.tables.iter().chain(&operation.tables).map(|table| StateView::rows(table)));
     }
     let mut names = std::collections::BTreeSet::new();
     views.retain(|view| names.insert(view.name.clone()));
     views
 }
 
+/// Creates the objects of a trial that will be observed with these views.
+pub(crate) async fn prepare(session: &mut ApiSession, operations: &[ApiOperation], views: &[StateView]) -> Sent<SetId> {
+    let needed = Vec::from_iter(views.iter().filter_map(|view| view.table.as_ref()));
+    if !needed.is_empty() {
+        rows::require(session, &needed).await?;
+    }
+    objects::prepare(session, operations).await
+}
+
 pub(crate) async fn observe(session: &mut ApiSession, set: SetId, views: &[StateView]) -> Sent<ApiState> {
+    objects::find_listed_keys(session, set).await?;
     let mut observation = session.objects.observation(&session.api, set);
+    let has_rows = views.iter().any(|view| view.table.is_some());
+    let mut rows = if has_rows { rows::of_trial(session, &observation).await? } else { Default::default() };
     for view in views {
-        let reading = read_view(session, set, view, &mut observation).await?;
+        let reading = match &view.table {
+            Some(table) => {
+                Some(Reading { view: view.name.clone(), error: None, found: rows.remove(table).unwrap_or_default() })
+            }
+            None => read_view(session, set, view, &mut observation).await?,
+        };
         observation.readings.extend(reading);
     }
     Ok(observation.into())
@@ -120,8 +150,13 @@ async fn read_view(
     let targets = if is_one_read { vec![None] } else { own.iter().map(Some).collect() };
     let of_item = session.api.resource(&view.resource).filter(|it| it.read.as_ref() == Some(&view.request));
     let missing = of_item.map(|resource| resource.missing.clone()).unwrap_or_default();
+    let has_listed_key = of_item.is_some_and(ApiResource::has_listed_key);
+    objects::find_existing(session, &view.request).await?;
     let mut found = Vec::new();
     for object in targets {
+        if has_listed_key && object.is_some_and(|object| object.fields.get(LISTED).is_none()) {
+            continue;
+        }
         let request = objects::fill_for(session, set, object, &view.request)?;
         let response = session.client.send(&format!("read {}", view.resource), &request).await?;
         if response.is_inconclusive() {
@@ -158,7 +193,7 @@ fn own_entries(
     let entries = entries(&response.json)?;
     let key = session.api.resource(&view.resource).and_then(ApiResource::key_field);
     let has_key = |entry: &Value, object: &ApiObject| {
-        let key = key?;
+        let key = whole_field(key?);
         let listed = field_at(entry, key).or_else(|| field_at(entry, key.split_once('.')?.1))?;
         Some(plain_text(listed) == plain_text(field_at(&object.fields, key)?))
     };

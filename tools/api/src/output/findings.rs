@@ -8,12 +8,14 @@ use report::AnomalyType;
 use super::explanation::{self, Explanation};
 use super::record::{ApiFinding, ApiRecord};
 use super::reproducer::{self, Symptom};
+use crate::file::template::{EXISTING, LOGIN_ID};
 use crate::file::{ApiFile, ApiOperation, OperationKind};
 use crate::judging::evidence::{Evidence, ListEvidence, PreconditionEvidence};
-use crate::judging::model::Execution;
+use crate::judging::model::{Execution, SetId};
 use crate::judging::state::{FOUND, FieldId, MISSING, STATUS};
 use crate::observing::experiment::Experiment;
 use crate::observing::serial::Violation;
+use crate::sending::objects;
 use crate::session::ApiSession;
 
 const WITH_FAULT: &str = "with the fault";
@@ -47,7 +49,7 @@ pub(crate) fn race(session: &mut ApiSession, experiment: &Experiment, violation:
     let bug = name_race(&session.api, experiment, &decisive[0], &trial);
     let explanation = explanation::of_state(experiment, &violation, "at once");
     let can_compare = decisive.iter().all(|field| reproducer::can_compare(field, &violation.evidence));
-    let script = can_compare.then(|| script(session, experiment, &bug, &Symptom::Fields(&decisive)));
+    let script = if can_compare { script(session, experiment, &bug, &Symptom::Fields(&decisive)) } else { None };
     let evidence = Evidence::State(violation.evidence);
     record(session, experiment, Counterexample { bug, trial, explanation, script, evidence });
 }
@@ -56,7 +58,7 @@ pub(crate) fn ignored_precondition(session: &mut ApiSession, experiment: &Experi
     let location = format!("two writes to one {} pass the same precondition", experiment.operations[0].resource);
     let bug = NamedBug { kind: AnomalyType::IgnoredPrecondition, location };
     let explanation = explanation::of_statuses(experiment, &evidence);
-    let script = Some(script(session, experiment, &bug, &Symptom::Statuses));
+    let script = script(session, experiment, &bug, &Symptom::Statuses);
     let trial = evidence.trial.clone();
     let evidence = Evidence::Precondition(evidence);
     record(session, experiment, Counterexample { bug, trial, explanation, script, evidence });
@@ -76,7 +78,7 @@ pub(crate) fn list_mismatch(session: &mut ApiSession, experiment: &Experiment, t
     };
     let bug = NamedBug { kind: AnomalyType::ListMismatch, location };
     let explanation = explanation::of_list(experiment, trial, heading, &fields);
-    let script = (!is_creation).then(|| script(session, experiment, &bug, &Symptom::Mismatch(&fields)));
+    let script = if is_creation { None } else { script(session, experiment, &bug, &Symptom::Mismatch(&fields)) };
     let evidence = Evidence::List(list);
     record(session, experiment, Counterexample { bug, trial: trial.clone(), explanation, script, evidence });
 }
@@ -146,9 +148,13 @@ fn name_race(api: &ApiFile, experiment: &Experiment, wrong: &FieldId, race: &Exe
     NamedBug { kind: AnomalyType::RequestRace, location }
 }
 
-fn script(session: &ApiSession, experiment: &Experiment, bug: &NamedBug, symptom: &Symptom<'_>) -> String {
+fn script(session: &ApiSession, experiment: &Experiment, bug: &NamedBug, symptom: &Symptom<'_>) -> Option<String> {
     let login = session.client.user_name("").unwrap_or_default();
-    reproducer::script(&session.api, login, experiment, &bug.location, symptom)
+    let names = session.api.existing.keys().map(|name| format!("{EXISTING}{name}")).chain([LOGIN_ID.into()]);
+    let with_value = |name: String| Some((name.clone(), objects::lookup(session, SetId::default(), None, &name)?));
+    let ids = names.filter_map(with_value).collect();
+    reproducer::can_send(&session.api, experiment)
+        .then(|| reproducer::script(&session.api, login, &ids, experiment, &bug.location, symptom))
 }
 
 fn is_known(record: &ApiRecord, bug: &NamedBug) -> bool {

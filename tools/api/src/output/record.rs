@@ -7,6 +7,7 @@ use runner::folder::Folder;
 use serde::{Deserialize, Serialize};
 
 use super::learning::LearningRecord;
+use super::reach::ApiReach;
 use super::replay_summary::ReplaySummary;
 use super::suspect::ApiSuspect;
 use crate::file::template::RequestTemplate;
@@ -46,6 +47,8 @@ pub struct ApiRecord {
     /// For each operation, the faults that have hit one of its calls.
     pub(crate) call_faults: BTreeMap<String, BTreeSet<String>>,
     pub(crate) learnt: Option<LearntCounts>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reach: Option<ApiReach>,
     /// The method and path of each write that was tested.
     pub(crate) writes: BTreeSet<String>,
     /// The names of the operations that have succeeded in a trial of this run.
@@ -131,6 +134,7 @@ impl ApiRecord {
         let finding = self.learning.finding.take();
         if other.has_learnt_as_much_as(self) {
             self.learnt.clone_from(&other.learnt);
+            self.reach.clone_from(&other.reach);
             self.learning.clone_from(&other.learning);
             self.restart = None;
         }
@@ -162,8 +166,13 @@ impl ApiRecord {
     /// How much of the API was tested. These lines stand right beside the verdict.
     pub fn reach_lines(&self) -> Vec<String> {
         let Some(LearntCounts { writes, .. }) = self.learnt else { return Vec::new() };
-        let mut lines = vec![format!("tested {} of the file's {writes} writes", self.writes.len().min(writes))];
+        // One endpoint may have been sent with several placeholders.
+        let shapes = BTreeSet::from_iter(self.writes.iter().map(|write| Vec::from_iter(openapi::paths::shape(write))));
+        let tested = shapes.len().min(writes);
+        let mut lines =
+            vec![format!("tested {tested} of the file's {writes} writes ({} %)", tested * 100 / writes.max(1))];
         lines.extend(self.learning.line());
+        lines.extend(self.reach.iter().flat_map(|reach| reach.lines(tested)));
         lines
     }
 

@@ -50,6 +50,7 @@ class Read(NamedTuple):
 # The finding.
 TITLE = ""
 LOGIN = ""
+IDS: dict[str, Any] = {}
 SETUP: list[Step] = []
 REQUESTS: list[Step] = []
 AFTER: list[Step] = []
@@ -87,7 +88,7 @@ class Trial:
 
     def __init__(self) -> None:
         self.tag = "az" + "".join(random.choices(string.ascii_lowercase, k=8))
-        self.values: dict[str, Any] = {"login": LOGIN, "word": self.tag}
+        self.values: dict[str, Any] = IDS | {"login": LOGIN, "word": self.tag}
         self.created: list[Any] = []
         for step in SETUP:
             status, body = self.send(step)
@@ -96,7 +97,7 @@ class Trial:
         self.created.clear()
 
     def send(self, step: Step) -> tuple[int, Any]:
-        is_read = step.request.startswith("GET")
+        is_read = step.request.startswith("GET") or any(step == it.step for it in READS)
         status, body = self.exchange(step, 0)
         if is_read and status >= 500:
             status, body = self.exchange(step, 0.1)
@@ -112,10 +113,10 @@ class Trial:
         own = {"unique": self.tag + step.suffix, "uuid": str(uuid.uuid5(uuid.NAMESPACE_URL, self.tag + step.suffix))}
 
         def value(name: str) -> Any:
-            found = select(self.values | own, name)
+            found = select(self.values | own, name.replace(".last_segment.", "."))
             if not found:
                 raise CannotTest(f"no response had the {{{name}}} that {step.request} needs")
-            return found[0]
+            return found[0].rstrip("/").split("/")[-1] if ".last_segment." in name else found[0]
 
         def fill(text: str) -> str:
             text = re.sub(r'"\{([\w.@$-]+)\}"', lambda it: json.dumps(value(it[1])), text)
@@ -137,6 +138,8 @@ class Trial:
             sent = json.loads(fill(step.body)) if step.body.startswith("{") else None
             location = response.getheader("Location", "").rstrip("/").split("/")[-1]
             fields = own | {"sent": sent, "location": location} | (body if isinstance(body, dict) else {"body": body})
+            if isinstance(body, list) and len(body) == 1 and isinstance(body[0], dict):
+                fields |= body[0]
             self.values.setdefault(step.creates, fields)
             self.created += [] if fields in self.created else [fields]
         return response.status, body

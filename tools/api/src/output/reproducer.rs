@@ -9,6 +9,7 @@ use crate::file::{ApiFile, ApiOperation, OperationKind};
 use crate::judging::evidence::StateEvidence;
 use crate::judging::state::{ApiState, FieldId};
 use crate::observing::experiment::Experiment;
+use crate::observing::views::StateView;
 use crate::sending::objects;
 
 const TEMPLATE: &str = include_str!("reproduce.py");
@@ -33,9 +34,19 @@ pub(super) fn can_compare(field: &FieldId, evidence: &StateEvidence) -> bool {
     field.rows.is_none() && !is_reference
 }
 
+/// The script sees no rows, looks up no key in a list, and knows a read beside a write by its `GET`.
+pub(super) fn can_send(api: &ApiFile, experiment: &Experiment) -> bool {
+    let is_plain =
+        |view: &StateView| view.table.is_none() && !api.resource(&view.resource).is_some_and(|it| it.has_listed_key());
+    let reads_by_post = |it: &ApiOperation| it.kind == OperationKind::Read && it.request.method != "GET";
+    experiment.views.iter().all(is_plain) && !experiment.operations.iter().any(reads_by_post)
+}
+
+/// `ids` has those of the objects that the script does not create.
 pub(super) fn script(
     api: &ApiFile,
     login: &str,
+    ids: &Value,
     experiment: &Experiment,
     title: &str,
     symptom: &Symptom<'_>,
@@ -76,6 +87,7 @@ pub(super) fn script(
         ("READS", fields.iter().filter_map(read).collect()),
     ];
     let mut finding = format!("TITLE = {}\nLOGIN = {}\n", literal(title), literal(login));
+    finding += &format!("IDS = json.loads({})\n", literal(&ids.to_string()));
     for (name, items) in lists {
         let lines = String::from_iter(items.iter().map(|item| format!("\n    {item},")));
         finding += &format!("{name} = [{lines}{}]\n", if items.is_empty() { "" } else { "\n" });

@@ -4,13 +4,14 @@ use openapi::paths::singular;
 use openapi::{Endpoint, InputField, free_text_rank, has_word, is_id, words};
 use serde_json::{Map, Value, json};
 
-use super::paths::{self, PathMap, PlacedResource, USER_WORDS, referred_noun};
+use super::drafts::{RequestDraft, element};
+use super::obstacles::Obstacle;
+use super::paths::{PathMap, USER_WORDS};
 use super::safety::{self, SafetyPolicy};
 use crate::file::ApiFile;
-use crate::file::template::{FORM, RequestTemplate, plain_text, url_escaped, url_escaped_template};
+use crate::file::template::{RequestTemplate, plain_text, url_escaped, url_escaped_template};
 use crate::judging::state::is_supply_name;
 
-const PAGE_SIZES: [&str; 6] = ["limit", "perpage", "pagesize", "size", "maxresults", "itemsperpage"];
 const NAME_WORDS: [&str; 10] =
     ["name", "title", "username", "slug", "key", "email", "text", "body", "message", "description"];
 /// Whole numbers that count or measure something, beside the supplies.
@@ -43,14 +44,16 @@ pub(crate) struct BodyMaker<'a> {
     pub near: Option<&'a str>,
     /// Whether the request creates an object, whose own id may be made up.
     pub creates: bool,
-    /// The resource for references whose names do not say what they refer to, such as `ids` or `payer`.
-    pub guessed_target: Option<&'a PlacedResource<'a>>,
     pub policy: &'a SafetyPolicy,
 }
 
 impl<'a> BodyMaker<'a> {
     pub fn new(api: &'a ApiFile, map: &'a PathMap<'a>) -> BodyMaker<'a> {
-        BodyMaker { api, map, near: None, creates: false, guessed_target: None, policy: &map.policy }
+        BodyMaker { api, map, near: None, creates: false, policy: &map.policy }
+    }
+
+    pub fn for_draft(api: &'a ApiFile, map: &'a PathMap<'a>, draft: &'a RequestDraft<'_>) -> BodyMaker<'a> {
+        BodyMaker { near: draft.near.as_deref(), creates: draft.creates, ..BodyMaker::new(api, map) }
     }
 
     /// The request with its required parameters, and `values` for those of its path.
@@ -59,71 +62,49 @@ impl<'a> BodyMaker<'a> {
         endpoint: &Endpoint,
         values: &[String],
         body: Option<&Value>,
-    ) -> Result<RequestTemplate, String> {
-        let mut request = RequestTemplate::new(endpoint.method, &paths::filled(&endpoint.path, values));
+    ) -> Result<RequestTemplate, Obstacle> {
+        RequestDraft { body: body.cloned(), ..self.draft(endpoint, values, Fullness::Required) }.render(self.map)
+    }
+
+    /// One for each fullness.
+    pub fn drafts<'e>(&self, endpoint: &'e Endpoint, values: &[String]) -> Vec<RequestDraft<'e>> {
+        let mut drafts = Vec::from(FULLNESSES.map(|fullness| self.draft(endpoint, values, fullness)));
+        drafts.dedup_by(|one, other| one.body == other.body);
+        drafts
+    }
+
+    pub fn draft<'e>(&self, endpoint: &'e Endpoint, values: &[String], fullness: Fullness) -> RequestDraft<'e> {
+        let mut draft = RequestDraft::new(endpoint, values);
+        draft.near = self.near.map(String::from);
+        draft.creates = self.creates;
+        if endpoint.method != "GET" {
+            draft.body = endpoint.body.as_ref().map(|(_, body)| self.value(body, fullness));
+        }
+        let policy = if endpoint.method == "GET" { SafetyPolicy::UNRESTRICTED } else { self.policy };
         let is_sent = |field: &InputField| field.is_required || has_word(&field.name, &["idempotency"]);
         for (place, field) in endpoint.parameters.iter().filter(|(place, it)| is_sent(it) && *place != "path") {
             let name = url_escaped(&field.name);
-            if name.eq_ignore_ascii_case("if-match") {
-                request.headers.push("If-Match: {etag}".into());
-            } else if !plan::secret::is_secret_name(&name)
-                && !["accept", "content-type"].contains(&&*name.to_lowercase())
-            {
-                let policy = if endpoint.method == "GET" { SafetyPolicy::UNRESTRICTED } else { self.policy };
-                let value = plain_text(&BodyMaker { policy, ..*self }.parameter_value(place, field)?);
-                match *place {
-                    "query" => add_query(&mut request, &name, &url_escaped_template(&value)),
-                    "cookie" => request.headers.push(format!("Cookie: {name}={}", url_escaped_template(&value))),
-                    _ => request.headers.push(format!("{name}: {value}")),
+            match (*place, name.to_lowercase().as_str()) {
+                (_, "if-match") => draft.headers.push("If-Match: {etag}".into()),
+                (_, "accept" | "content-type") => {}
+                _ if plan::secret::is_secret_name(&name) => {}
+                ("query", _) => {
+                    let value = BodyMaker { policy, ..*self }.value(field, Fullness::Required);
+                    draft.query.insert(field.name.clone(), value);
                 }
-            }
-        }
-        if let (Some(body), Some((media_type, _))) = (body, &endpoint.body) {
-            let mut body = body.clone();
-            self.add_second_objects(&mut body, "", &request.path, &mut Vec::new());
-            set_body(&mut request, media_type, &body)?;
-        }
-        Ok(request)
-    }
-
-    /// Makes `to_account` another object than `from_account`, or than the account in the path.
-    fn add_second_objects(&self, value: &mut Value, name: &str, path: &str, named: &mut Vec<String>) {
-        match value {
-            Value::Object(fields) => {
-                fields.iter_mut().for_each(|(name, it)| self.add_second_objects(it, name, path, named))
-            }
-            Value::Array(items) => items.iter_mut().for_each(|it| self.add_second_objects(it, name, path, named)),
-            Value::String(text) => {
-                let is_named = |it: &&PlacedResource<'_>| it.reference_placeholders().contains(text);
-                let Some(resource) = self.map.resources.iter().find(is_named) else { return };
-                let repeats_path = referred_noun(name) == resource.noun || text.ends_with(&format!(".{name}}}"));
-                let is_in_path = path.contains(&format!("{{{}.", resource.name));
-                let is_second = if is_in_path { !repeats_path } else { named.contains(&resource.name) };
-                named.push(resource.name.clone());
-                if let Some(copy) = self.api.copy_of(&resource.name).filter(|_| is_second) {
-                    *text = text.replacen(&resource.name, &copy.name, 1);
+                ("cookie", _) => {
+                    let line = |value: String| format!("Cookie: {name}={}", url_escaped_template(&value));
+                    draft.headers.extend(self.header_value(field).map(line));
                 }
-            }
-            _ => {}
-        }
-    }
-
-    /// The different requests with each fullness, or why there is none.
-    pub fn requests(&self, endpoint: &Endpoint, values: &[String]) -> Result<Vec<RequestTemplate>, String> {
-        let mut requests = Vec::new();
-        for fullness in FULLNESSES {
-            let body = endpoint.body.as_ref().map(|(_, body)| self.value(body, fullness)).transpose()?;
-            let request = self.request(endpoint, values, body.as_ref())?;
-            if !requests.contains(&request) {
-                requests.push(request);
+                _ => draft.headers.extend(self.header_value(field).map(|value| format!("{name}: {value}"))),
             }
         }
-        Ok(requests)
+        draft
     }
 
-    fn parameter_value(&self, place: &str, field: &InputField) -> Result<Value, String> {
-        if place == "query" {
-            return self.value(field, Fullness::Required);
+    fn header_value(&self, field: &InputField) -> Option<String> {
+        if let Some(parent) = self.map.referred_parent(&field.name) {
+            return Some(parent.id.clone());
         }
         let is_for_one_request = has_word(&field.name, &["idempotency", "request", "correlation", "nonce"]);
         let unique = field.unique_text.clone().map(Value::from);
@@ -134,50 +115,43 @@ impl<'a> BodyMaker<'a> {
         let constant =
             if field.choices.is_empty() && field.example.is_none() { fixed_uuid.or(constant) } else { constant };
         let value = if is_for_one_request { unique.or(constant) } else { constant };
-        value.ok_or_else(|| format!("no value fits its `{}`", field.name))
+        value.as_ref().map(plain_text)
     }
 
-    pub fn value(&self, field: &InputField, fullness: Fullness) -> Result<Value, String> {
+    /// Null if nothing fits.
+    pub fn value(&self, field: &InputField, fullness: Fullness) -> Value {
         match field.kind.as_str() {
             "object" => self.object(field, fullness),
             "" if field.name.is_empty() => self.object(field, fullness),
-            "array" => match field.children.first().filter(|it| self.fills_list(it, fullness)) {
-                Some(element) => {
-                    let value = self.value(element, fullness).ok();
-                    // A batch of one would be an ordinary request.
-                    let is_batch = self.guessed_target.is_some() && is_own_id(element);
-                    Ok(value.iter().cycle().take(if is_batch { 2 } else { 1 }).cloned().collect())
-                }
-                None => Ok(json!([])),
-            },
+            "array" => {
+                let elements = field.children.iter().filter(|it| it.is_required || fullness != Fullness::Required);
+                elements.map(|element| self.value(element, fullness)).filter(is_complete).collect()
+            }
             _ => {
                 let values = self.values(field);
                 let takes_other = fullness == Fullness::OtherValues && (field.example.is_some() || !is_name(field));
-                let value = values.get(usize::from(takes_other)).or(values.first());
-                value.cloned().ok_or_else(|| format!("no created object or made-up value fits its `{}`", field.name))
+                values.get(usize::from(takes_other)).or(values.first()).cloned().unwrap_or_default()
             }
         }
     }
 
-    fn fills_list(&self, element: &InputField, fullness: Fullness) -> bool {
-        element.is_required || fullness != Fullness::Required || (self.guessed_target.is_some() && !self.creates)
-    }
-
-    fn object(&self, object: &InputField, fullness: Fullness) -> Result<Value, String> {
+    fn object(&self, object: &InputField, fullness: Fullness) -> Value {
         if object.children.is_empty() {
-            return Ok(json!({ "name": "{unique}" }));
+            return free_form();
         }
         let mut fields = Map::new();
-        let names_subject = |field: &InputField| self.guessed_target.is_some() && !self.creates && is_own_id(field);
-        for field in object.children.iter().filter(|field| field.is_required || names_subject(field)) {
-            fields.insert(field.name.clone(), self.value(field, fullness)?);
+        for field in object.children.iter().filter(|field| field.is_required) {
+            fields.insert(field.name.clone(), self.value(field, fullness));
         }
         let mut optional =
             Vec::from_iter(object.children.iter().filter(|it| !it.is_required && self.is_optional_input(it)));
         optional.sort_by_key(|field| (free_text_rank(&field.name), field.kind == "object"));
         for field in optional {
-            let Ok(value) = self.value(field, fullness) else { continue };
+            let value = self.value(field, fullness);
             let is_wanted = match fullness {
+                // An envelope, like `{"note": {...}}`.
+                _ if object.children.len() == 1 && !field.children.is_empty() && field.kind == "object" => true,
+                _ if !is_complete(&value) => false,
                 _ if self.creates && is_supply(field) => true,
                 Fullness::All if field.kind != "object" => true,
                 Fullness::Texts if field.kind != "object" && field.kind != "array" => value.is_string(),
@@ -187,7 +161,7 @@ impl<'a> BodyMaker<'a> {
                 fields.insert(field.name.clone(), value);
             }
         }
-        Ok(fields.into())
+        fields.into()
     }
 
     /// Whether a field is worth sending although it is not required.
@@ -195,6 +169,7 @@ impl<'a> BodyMaker<'a> {
         let is_of_server = has_word(&field.name, &["created", "updated", "modified", "version", "revision", "etag"]);
         // A server may create what `queue_name` names, and the run would not know.
         let names_other = field.name.strip_suffix("_name").is_some_and(|noun| self.map.has_top_level(noun));
+        let names_other = names_other && !self.policy.is_disposable();
         // A risky field may make a creation fail, and with it all that needs its object.
         let is_allowed = if self.creates { safety::is_harmless(field) } else { self.policy.allows_field(field) };
         is_allowed && !names_other && !is_of_server && !is_own_id(field) && !field.name.contains(['{', '.', '$'])
@@ -207,7 +182,7 @@ impl<'a> BodyMaker<'a> {
             return elements.map(|element| json!([element])).collect();
         }
         if field.kind == "object" {
-            return Vec::from_iter(self.object(field, Fullness::Required));
+            return Vec::from_iter(Some(self.object(field, Fullness::Required)).filter(is_complete));
         }
         if !field.choices.is_empty() {
             return field
@@ -240,7 +215,7 @@ impl<'a> BodyMaker<'a> {
         if !safety::is_contact(field) {
             values.extend(example.filter(|example| self.may_send(field, example)));
         }
-        if unique.is_some() && !is_name {
+        if unique.is_some() && !is_name && !(self.creates && field.name == "login") {
             values.extend(self.guessed_texts(&field.name));
         }
         match unique {
@@ -257,39 +232,46 @@ impl<'a> BodyMaker<'a> {
         if allowed.is_empty() && field.kind == "integer" && !field.has_bounds { vec![0.into()] } else { allowed }
     }
 
-    fn may_send(&self, field: &InputField, value: &Value) -> bool {
+    pub fn may_send(&self, field: &InputField, value: &Value) -> bool {
         self.policy.allows_value(field, value, is_quantity(field))
     }
 
     /// Placeholders for the object that the field refers to.
-    fn references(&self, field: &InputField) -> Vec<Value> {
+    pub fn references(&self, field: &InputField) -> Vec<Value> {
         if field.kind == "boolean" {
             return Vec::new();
         }
-        let guessed = self.guessed_target.filter(|_| self.may_refer_to_anything(field));
-        let Some(resource) = self.map.referred(self.api, &field.name, self.near).or(guessed) else {
-            return Vec::new();
-        };
-        let id =
-            resource.sample.get("id").filter(|id| field.kind.is_empty() || id.is_string() == (field.kind == "string"));
-        let mut placeholders = Vec::from_iter(id.map(|_| format!("{{{}.id}}", resource.name)));
-        let fits = !is_number(field) || resource.key_value().is_some_and(Value::is_number);
-        if id.is_none() && fits {
-            placeholders.extend(resource.keys.last().cloned());
+        let resource = self.map.referred(self.api, &field.name, self.near);
+        let mut values = resource.map(|it| it.references_for(field)).unwrap_or_default();
+        values.extend(self.reference_by_name(field));
+        if is_id(&field.name) || is_number(field) || field.is_required {
+            values.extend(self.map.referred_parent(&field.name).map(|parent| parent.id.as_str().into()));
         }
-        placeholders.into_iter().map(Value::from).collect()
+        values
     }
 
-    /// Whether a field may hold an object, although its name is that of no collection.
+    /// For `queue_name`, if a read has found the queue by its name.
+    fn reference_by_name(&self, field: &InputField) -> Option<Value> {
+        let mut words = words(&field.name);
+        let last = words.pop()?;
+        let resource = self.map.referred(self.api, &words.join("_"), self.near)?;
+        let is_own_field = !self.creates && self.near == Some(&resource.name);
+        let is_key = resource.address.key.ends_with(&last) || (last == "name" && resource.address.key == "unique");
+        (is_key && !is_id(&last) && !is_own_field).then(|| resource.key().into())
+    }
+
+    /// Whether a field may hold an object, although its name does not say which.
     pub fn may_refer_to_anything(&self, field: &InputField) -> bool {
-        if is_own_id(field) {
-            return !self.creates;
+        let field = element(field);
+        if is_own_id(field) && self.creates {
+            return false;
         }
         let is_plain_number = field.kind == "integer" && !field.has_bounds && !is_quantity(field);
         let may_be_key = is_plain_number || field.unique_text.as_deref() == Some("{uuid}");
-        let is_user = USER_WORDS.contains(&referred_noun(&field.name).as_str());
-        let may_refer = is_id(&field.name) || self.map.is_noun(&field.name) || (field.is_required && may_be_key);
-        may_refer && field.choices.is_empty() && !is_user && !self.map.names_collection(&field.name)
+        let may_refer = is_id(&field.name) || self.map.is_noun(&field.name) || may_be_key;
+        let is_user = USER_WORDS.contains(&self.map.vocabulary.referred_noun(&field.name).as_str());
+        let is_known = is_user || self.map.names_collection(&field.name) || !self.references(field).is_empty();
+        may_refer && field.choices.is_empty() && !is_known
     }
 
     /// For a text that the file does not constrain, although the application probably does.
@@ -315,36 +297,13 @@ impl<'a> BodyMaker<'a> {
     }
 }
 
-/// The same list with larger pages, if it has a parameter for that.
-pub(crate) fn with_large_pages(endpoint: &Endpoint, list: &RequestTemplate) -> Option<RequestTemplate> {
-    let is_page_size =
-        |field: &InputField| !field.is_required && PAGE_SIZES.contains(&words(&field.name).concat().as_str());
-    let (_, field) = endpoint.parameters.iter().find(|(place, field)| *place == "query" && is_page_size(field))?;
-    let mut list = list.clone();
-    add_query(&mut list, &url_escaped(&field.name), "100");
-    Some(list)
+/// For an object whose fields the file does not give.
+pub(super) fn free_form() -> Value {
+    json!({ "name": "{unique}" })
 }
 
-fn add_query(request: &mut RequestTemplate, name: &str, value: &str) {
-    let separator = if request.path.contains('?') { '&' } else { '?' };
-    request.path += &format!("{separator}{name}={value}");
-}
-
-fn set_body(request: &mut RequestTemplate, media_type: &str, body: &Value) -> Result<(), String> {
-    if media_type.starts_with(FORM) {
-        let field = |(name, value): (&String, &Value)| {
-            format!("{}={}", url_escaped(name), url_escaped_template(&plain_text(value)))
-        };
-        request.body = Vec::from_iter(body.as_object().into_iter().flatten().map(field)).join("&");
-    } else if media_type.contains("json") {
-        request.body = body.to_string();
-    } else {
-        return Err(format!("its body is `{media_type}`"));
-    }
-    if media_type != "application/json" {
-        request.headers.push(format!("Content-Type: {media_type}"));
-    }
-    Ok(())
+fn is_complete(value: &Value) -> bool {
+    !value.is_null() && value.as_object().is_none_or(|fields| fields.values().all(is_complete))
 }
 
 pub(crate) fn is_own_id(field: &InputField) -> bool {
@@ -377,7 +336,7 @@ fn is_quantity(field: &InputField) -> bool {
     is_supply(field) || has_word(&field.name, &QUANTITIES)
 }
 
-fn is_name(field: &InputField) -> bool {
+pub(super) fn is_name(field: &InputField) -> bool {
     has_word(&field.name, &NAME_WORDS)
 }
 
@@ -386,6 +345,6 @@ fn has_unique(value: &Value) -> bool {
 }
 
 /// A brace from the file must not begin a placeholder.
-fn is_plain(value: &Value) -> bool {
+pub(super) fn is_plain(value: &Value) -> bool {
     !plain_text(value).contains('{') && *value != ""
 }

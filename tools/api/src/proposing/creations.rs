@@ -1,130 +1,180 @@
-//! Proposes the writes that create an object, their requests, and the fields that may be its key.
+//! Proposes the writes that may create an object, and their requests.
 
 use std::collections::BTreeSet;
 
-use openapi::paths::{ends_in_parameter, is_prefix, noun, parameters, parent, shape};
-use openapi::{Endpoint, has_word, words};
+use openapi::paths::{ends_in_parameter, is_prefix, parameters, parent, shape};
+use openapi::{Endpoint, has_word};
 use serde_json::Value;
 
+use super::bindings::{self, ANY_WORD, Binding, collection_path, path_field};
 use super::bodies::{self, BodyMaker};
+use super::drafts::{RequestDraft, inputs};
+use super::lookups::{self, Kinship};
+use super::obstacles::Obstacle;
 use super::paths::{self, PathMap};
-use crate::file::template::{RequestTemplate, field_at, scalar_fields};
+use super::topics::PathVerb;
+use crate::file::template::{RequestTemplate, field_at};
 use crate::file::{ApiFile, ApiResource};
 
-const KEY_NAMES: [&str; 12] =
-    ["id", "uuid", "uid", "pk", "number", "index", "slug", "key", "login", "username", "name", "location"];
 const OF_OWN_USER: [&str; 7] = ["me", "my", "self", "user", "profile", "account", "current"];
-const MAX_KEYS_PER_PARAMETER: usize = 5;
-const MAX_GUESSED_PARAMETERS: usize = 2;
 /// The supply of a second object. Beside an object with one unit, both an overdraft and a lost update can show.
 const LARGE_SUPPLY: u64 = 100;
 
-/// A write that may create an object, and the path at which that would then be.
+/// A write that may create an object.
 #[derive(Clone, Copy)]
 pub(crate) struct Creation<'a> {
     pub endpoint: &'a Endpoint,
-    /// Empty if the object is only in a list.
-    pub item_path: &'a str,
+    /// Whether the file has a request for one such object, by its path, a link or a name.
+    pub has_item: bool,
+    pub says_it_creates: bool,
+    /// The path that such an object has if nothing reads it there.
+    pub unread_item: Option<&'a Endpoint>,
 }
 
-/// Those that the policy allows, the ones without parents first.
+/// Those that the policy allows: the likely ones first, and of those the ones without parents.
 pub(crate) fn all<'a>(map: &PathMap<'a>) -> Vec<Creation<'a>> {
-    let allowed = map.endpoints.iter().filter(|endpoint| map.policy.objection(endpoint).is_none());
+    let allowed = map.endpoints.iter().filter(|it| it.method != "GET" && map.policy.objection(it).is_none());
     let mut creations = Vec::from_iter(allowed.filter_map(|endpoint| creation(map, endpoint)));
-    creations.sort_by_key(|it| {
-        (parameters(&it.endpoint.path).len(), has_word(&it.endpoint.path, &["admin"]), it.endpoint.path.len())
+    let api = ApiFile::default();
+    let maker = BodyMaker { creates: true, ..BodyMaker::new(&api, map) };
+    creations.sort_by_cached_key(|Creation { endpoint, has_item, .. }| {
+        // What it may refer to should be known by then.
+        let may_refer = inputs(endpoint).iter().any(|it| it.field.is_required && maker.may_refer_to_anything(it.field));
+        let path = &endpoint.path;
+        (
+            may_refer && map.policy.is_disposable(),
+            !has_item,
+            parameters(path).len(),
+            has_word(path, &["admin"]),
+            path.len(),
+        )
     });
     creations
 }
 
 fn creation<'a>(map: &PathMap<'a>, endpoint: &'a Endpoint) -> Option<Creation<'a>> {
     let path = endpoint.path.as_str();
-    if endpoint.body.as_ref().is_some_and(|(_, body)| body.kind == "array") {
+    let has_other_verb = matches!(map.topic(endpoint).verb, Some(PathVerb::Update | PathVerb::Delete));
+    let takes_list = endpoint.body.as_ref().is_some_and(|(_, body)| body.kind == "array");
+    if !["POST", "PUT"].contains(&endpoint.method) || has_other_verb || takes_list || map.is_read(endpoint) {
         return None;
     }
-    let proposed = map.routes.propose_creation((endpoint.method, path), &endpoint.summary, endpoint.answers_created);
-    let proposed = proposed.ok()?;
+    let proposed =
+        map.routes.propose_creation((endpoint.method, path), &endpoint.summary, endpoint.answers_created).ok();
+    let says_it_creates =
+        proposed.as_ref().is_some_and(|it| it.says_it_creates) || map.verb(endpoint) == Some(PathVerb::Create);
     if ends_in_parameter(path) {
-        let has_other_way = ["POST", "PUT"].iter().any(|method| map.find(method, parent(path)).is_some());
-        let creates = proposed.says_it_creates || endpoint.body.is_some() || endpoint.method == "POST";
-        let is_readable = map.find("GET", path).is_some();
-        return (creates && is_readable && !has_other_way).then_some(Creation { endpoint, item_path: path });
+        let has_other_way = ["POST", "PUT"].iter().any(|method| map.find(method, collection_path(path)).is_some());
+        let is_removable = map.find("DELETE", path).is_some() || map.policy.is_disposable();
+        let has_content = endpoint.body.is_some() || endpoint.method == "POST" || parameters(path).len() == 1;
+        let creates = says_it_creates || (has_content && (is_removable || endpoint.method == "PUT"));
+        let creation = Creation { endpoint, has_item: true, says_it_creates, unread_item: None };
+        return (creates && map.find("GET", path).is_some() && !has_other_way).then_some(creation);
     }
-    let is_top_level = parameters(path).is_empty();
     let has_post = endpoint.method == "PUT" && map.find("POST", path).is_some();
-    if has_post || (is_top_level && map.policy.may_overwrite(endpoint)) {
+    if has_post || (parameters(path).is_empty() && map.policy.may_overwrite(endpoint)) {
         return None;
     }
-    let has_only_list =
-        endpoint.method == "POST" && proposed.says_it_creates && is_top_level && map.find("GET", path).is_some();
-    let item_path = proposed.items.first().map(|item| item.path).or(has_only_list.then_some(""))?;
-    Some(Creation { endpoint, item_path })
+    let unread = proposed?.items.into_iter().find(|item| !item.is_readable);
+    let unread_item = unread.and_then(|item| map.endpoints.iter().find(|it| it.path == item.path));
+    let has_read = lookups::reads(map, endpoint).iter().any(|(kinship, _)| *kinship <= Kinship::SameNoun);
+    let has_item = has_read || unread_item.is_some();
+    let has_list = map.endpoints.iter().any(|it| lookups::is_list_of(map, endpoint, it));
+    let has_deletion = || {
+        let words = &map.topic(endpoint).words;
+        map.endpoints.iter().any(|it| map.verb(it) == Some(PathVerb::Delete) && map.topic(it).words.starts_with(words))
+    };
+    let is_worth_a_try = match map.policy.is_disposable() {
+        true => has_item || endpoint.body.is_some() || says_it_creates,
+        // `POST /leases/revoke` creates nothing, although `POST /leases/revoke/{id}` stands beside it.
+        false => has_read || (has_list && (says_it_creates || (has_item && has_deletion()))),
+    };
+    is_worth_a_try.then_some(Creation { endpoint, has_item, says_it_creates, unread_item })
 }
 
-/// Whether a write creates objects of a known resource, by another way than the known one.
-pub(crate) fn is_other_creation(map: &PathMap<'_>, endpoint: &Endpoint) -> bool {
-    let has_name =
-        endpoint.body.iter().flat_map(|(_, body)| &body.children).any(|it| has_word(&it.name, &["name", "title"]));
-    has_name && creation(map, endpoint).is_some_and(|it| !is_prefix(&endpoint.path, it.item_path))
+/// Whether a write may create an object that is not below its path.
+pub(crate) fn creates_elsewhere(map: &PathMap<'_>, endpoint: &Endpoint) -> bool {
+    let has_name = inputs(endpoint).iter().any(|it| has_word(&it.field.name, &["name", "title"]));
+    let is_elsewhere = |it: Creation<'_>| it.has_item && it.unread_item.is_none() && !has_item_below(map, endpoint);
+    has_name && creation(map, endpoint).is_some_and(is_elsewhere)
 }
 
-/// The requests to try in turn, or why there is none yet.
-pub(crate) fn requests(
+fn has_item_below(map: &PathMap<'_>, endpoint: &Endpoint) -> bool {
+    map.endpoints.iter().any(|it| ends_in_parameter(&it.path) && is_prefix(&endpoint.path, &it.path))
+}
+
+/// The requests to try in turn. There are none if the write is about a known object.
+pub(crate) fn drafts<'a>(api: &ApiFile, map: &PathMap<'_>, creation: &Creation<'a>) -> Vec<RequestDraft<'a>> {
+    let endpoint = creation.endpoint;
+    let all = bindings::alternatives(api, map, endpoint);
+    let is_action = !all[0].keys.is_empty() && !creation.has_item;
+    if is_action || map.resources.iter().any(|known| known.address.is_at(&endpoint.path)) {
+        return Vec::new();
+    }
+    let mut drafts =
+        Vec::from_iter(all.into_iter().flat_map(|bound| bound_drafts(api, map, endpoint, bound)).flatten());
+    if !creation.has_item && !creation.says_it_creates {
+        // Only a fresh text could show its object. Below the own user, it may close the account.
+        let has_text =
+            |it: &RequestDraft<'_>| it.body.as_ref().is_some_and(|body| body.to_string().contains("{unique}"));
+        drafts.retain(|it| has_text(it) && !it.path.iter().any(|value| value.starts_with("{login")));
+    }
+    drafts
+}
+
+fn bound_drafts<'a>(
     api: &ApiFile,
     map: &PathMap<'_>,
-    creation: &Creation<'_>,
-) -> Result<Vec<RequestTemplate>, String> {
-    let Creation { endpoint, item_path } = creation;
-    if map.resources.iter().any(|known| shape(known.item_path).eq(shape(item_path))) {
-        return Err("its resource is known".into());
-    }
-    let mut bound = map.bind(api, endpoint);
-    if ends_in_parameter(&endpoint.path)
-        && let Some(own) = bound.values.last_mut()
-    {
-        let name = parameters(&endpoint.path).pop();
-        let field = endpoint.parameters.iter().find(|(_, field)| Some(field.name.as_str()) == name);
-        let is_free = own.as_deref().is_none_or(|value| value == "{word}");
-        *own = if is_free { field.and_then(|(_, field)| field.unique_text.clone()) } else { None };
+    endpoint: &'a Endpoint,
+    mut bound: Binding<'_>,
+) -> Result<Vec<RequestDraft<'a>>, Obstacle> {
+    let is_named_in_path = ends_in_parameter(&endpoint.path);
+    if is_named_in_path && let Some((own, name)) = bound.values.last_mut().zip(parameters(&endpoint.path).pop()) {
+        let is_free = own.as_deref().is_none_or(|value| value == ANY_WORD) || bound.subject.is_none();
+        let field = path_field(endpoint, name);
+        let has_choices = field.is_some_and(|field| !field.choices.is_empty());
+        let fresh = field.map_or(Some("{unique}".into()), |field| field.unique_text.clone());
+        *own = if is_free && !has_choices && endpoint.path.starts_with('/') { fresh } else { None };
     }
     let values = bound.all_values(&endpoint.path)?;
     let maker = BodyMaker { near: bound.subject.map(|it| it.name.as_str()), creates: true, ..BodyMaker::new(api, map) };
-    let by_names = maker.requests(endpoint, &values);
-    let mut requests = by_names.clone().unwrap_or_default();
-    let mut fields = endpoint.body.iter().flat_map(|(_, body)| &body.children);
-    if fields.any(|field| field.is_required && maker.may_refer_to_anything(field)) {
-        let guessing = map.guessed_targets().map(|target| BodyMaker { guessed_target: Some(target), ..maker });
-        requests.extend(
-            guessing.flat_map(|maker| maker.requests(endpoint, &values)).filter_map(|it| it.into_iter().next()),
-        );
+    let mut drafts = maker.drafts(endpoint, &values);
+    // A store of documents often declares no body.
+    if endpoint.body.is_none() && (is_named_in_path || map.policy.is_disposable()) {
+        drafts.push(RequestDraft { body: Some(bodies::free_form()), ..drafts[0].clone() });
     }
-    // Without a fresh name or a parent of the run, it may be a switch of the whole server.
-    if !map.policy.is_disposable() {
-        requests.retain(|request| request.has_unique_value() || !request.resource_names().is_empty());
-    }
-    match by_names {
-        _ if !requests.is_empty() => Ok(requests),
-        Ok(_) => Err("it carries no fresh name".into()),
-        Err(why) => Err(why),
-    }
+    Ok(drafts)
+}
+
+/// Whether what is read at the path of a write is one object with its fields, such as the server's settings.
+pub(crate) fn would_overwrite(endpoint: &Endpoint, found: &Value) -> bool {
+    let objects = Vec::from_iter([found].into_iter().chain(found.as_object().into_iter().flat_map(|it| it.values())));
+    let all = inputs(endpoint);
+    let present = all.iter().filter(|input| objects.iter().any(|object| field_at(object, &input.place).is_some()));
+    let is_list = crate::judging::lists::entries(found).is_some();
+    present.count() > if is_list { all.len().div_ceil(2) } else { 0 }
 }
 
 /// Its reads are a guess, for a person to correct.
 pub(crate) fn untried_resource(
     api: &ApiFile,
     map: &PathMap<'_>,
-    creation: &Creation<'_>,
+    endpoint: &Endpoint,
     create: &RequestTemplate,
 ) -> ApiResource {
-    let noun = noun(&creation.endpoint.path);
-    let with_parent = map.bind_subject(&creation.endpoint.path).subject.map(|parent| format!("{}_{noun}", parent.name));
-    let mut names = [noun.clone()].into_iter().chain(with_parent);
-    let name = names.find(|name| api.is_free_name(name)).unwrap_or_else(|| api.unused_name(&noun));
+    let topic = map.topic(endpoint);
+    // It becomes a placeholder.
+    let is_usable = topic.noun.is_ascii() && topic.noun.starts_with(char::is_alphabetic) && topic.noun != "login";
+    let noun = if is_usable { topic.noun.as_str() } else { "object" };
+    let with_parent = bindings::bind_subject(map, endpoint).subject.map(|parent| format!("{}_{noun}", parent.name));
+    let mut names = [noun.to_string()].into_iter().chain(with_parent);
+    let name = names.find(|name| api.is_free_name(name)).unwrap_or_else(|| api.unused_name(noun));
     let mut resource = ApiResource { name, create: create.clone(), ..ApiResource::default() };
-    let ids = vec![format!("{{{}.id}}", resource.name); parameters(creation.item_path).len()];
-    let on_item =
-        |method| Some(RequestTemplate::new(method, &paths::filled(&map.find(method, creation.item_path)?.path, &ids)));
-    if ids.len() == 1 {
+    if parameters(&endpoint.path).is_empty() {
+        let ids = [format!("{{{}.id}}", resource.name)];
+        let item_path = format!("{}/{{}}", Vec::from_iter(shape(&endpoint.path)).join("/"));
+        let on_item =
+            |method| Some(RequestTemplate::new(method, &paths::filled(&map.find(method, &item_path)?.path, &ids)));
         resource.read = on_item("GET");
         resource.delete = on_item("DELETE");
     }
@@ -132,27 +182,14 @@ pub(crate) fn untried_resource(
     resource
 }
 
-/// The requests that may list the objects, the one with the largest pages first.
-pub(crate) fn lists(api: &ApiFile, map: &PathMap<'_>, creation: &Creation<'_>) -> Vec<RequestTemplate> {
-    let own_path = &creation.endpoint.path;
-    let path = if ends_in_parameter(own_path) { parent(own_path) } else { own_path };
-    let Some(endpoint) = map.find("GET", path).or_else(|| map.find("GET", parent(creation.item_path))) else {
-        return Vec::new();
-    };
-    let values = map.bind(api, endpoint).all_values(&endpoint.path);
-    let Ok(list) = values.and_then(|values| BodyMaker::new(api, map).request(endpoint, &values, None)) else {
-        return Vec::new();
-    };
-    let larger = if list.resource_names().is_empty() { bodies::with_large_pages(endpoint, &list) } else { None };
-    larger.into_iter().chain([list]).collect()
-}
-
 /// The lists of the objects that were there before the run.
 pub(crate) fn existing_lists(map: &PathMap<'_>) -> Vec<RequestTemplate> {
     let items =
         BTreeSet::from_iter(map.endpoints.iter().filter(|it| ends_in_parameter(&it.path)).map(|it| parent(&it.path)));
     let is_list = |it: &&Endpoint| {
-        let is_collection = items.contains(it.path.trim_end_matches('/')) || map.find("POST", &it.path).is_some();
+        let is_collection = items.contains(it.path.trim_end_matches('/'))
+            || map.find("POST", &it.path).is_some()
+            || map.topic(it).verb == Some(PathVerb::Read);
         it.method == "GET" && parameters(&it.path).is_empty() && is_collection
     };
     let api = ApiFile::default();
@@ -183,57 +220,23 @@ pub(crate) fn profiles<'a>(map: &PathMap<'a>) -> Vec<(&'a Endpoint, Vec<&'a Endp
     reads.map(with_writes).filter(|(_, writes)| !writes.is_empty()).collect()
 }
 
-/// The lists that have writes below their objects, but none on themselves or on the objects.
-pub(crate) fn read_only_lists(endpoints: &[Endpoint]) -> BTreeSet<String> {
+/// The lists of the objects that writes name, and that the run may take as parents.
+///
+/// On a shared system these are only the ones that nobody can write, like `/servers/localhost`.
+pub(crate) fn parent_lists<'a>(map: &PathMap<'a>) -> Vec<&'a Endpoint> {
+    let writes = Vec::from_iter(map.endpoints.iter().filter(|it| it.method != "GET"));
+    let names = BTreeSet::from_iter(writes.iter().flat_map(|write| inputs(write)).map(|input| &input.field.name));
+    let referred = BTreeSet::from_iter(names.into_iter().map(|name| map.vocabulary.referred_noun(name)));
     let is_parent = |list: &&Endpoint| {
-        let item = format!("{}/{{}}", list.path);
-        let below = Vec::from_iter(endpoints.iter().filter(|it| it.method != "GET" && is_prefix(&list.path, &it.path)));
-        !below.is_empty()
-            && below.iter().all(|it| is_prefix(&item, &it.path) && shape(&it.path).count() > shape(&item).count())
+        let depth = shape(&list.path).count();
+        let is_below_item =
+            |it: &&Endpoint| shape(&it.path).nth(depth) == Some("{}") && shape(&it.path).count() > depth + 1;
+        let below = Vec::from_iter(writes.iter().copied().filter(|it| is_prefix(&list.path, &it.path)));
+        match map.policy.is_disposable() {
+            true => below.iter().any(is_below_item) || referred.contains(&map.topic(list).noun),
+            false => !below.is_empty() && below.iter().all(is_below_item),
+        }
     };
-    let lists = endpoints.iter().filter(|it| it.method == "GET" && !it.path.contains(['{', ' ', '\r', '\n']));
-    lists.filter(is_parent).map(|list| list.path.clone()).collect()
-}
-
-/// The combinations to try, the likeliest first. Each gives the two objects different paths.
-pub(crate) fn keys(map: &PathMap<'_>, item_path: &str, resource: &str, samples: [&Value; 2]) -> Vec<Vec<String>> {
-    let known = map.bind_subject(item_path).values;
-    if known.iter().filter(|value| value.is_none()).count() > MAX_GUESSED_PARAMETERS {
-        return Vec::new();
-    }
-    let has_parent = known.iter().any(Option::is_some);
-    let fields = scalar_fields(samples[0]);
-    let mut combinations = vec![Vec::new()];
-    for (index, (parameter, known)) in parameters(item_path).into_iter().zip(&known).enumerate() {
-        let must_differ = !has_parent && index + 1 == parameters(item_path).len();
-        let usable = fields.iter().filter(|(field, value)| !must_differ || field_at(samples[1], field) != Some(value));
-        let mut ranked =
-            Vec::from_iter(usable.filter_map(|(field, _)| Some((key_rank(field, parameter, resource)?, field))));
-        ranked.sort();
-        let guesses = ranked.iter().take(MAX_KEYS_PER_PARAMETER).map(|(_, field)| format!("{{{resource}.{field}}}"));
-        let may_be_own_name = has_word(parameter, &paths::USER_WORDS) && !must_differ;
-        let own_name = may_be_own_name.then(|| "{login}".to_string());
-        let choices = known.clone().map_or_else(|| Vec::from_iter(guesses.chain(own_name)), |value| vec![value]);
-        combinations = combinations
-            .iter()
-            .flat_map(|start| choices.iter().map(|key| [&start[..], std::slice::from_ref(key)].concat()))
-            .collect();
-    }
-    combinations
-}
-
-/// How likely a field is the value of a parameter. The lowest is best.
-fn key_rank(field: &str, parameter: &str, resource: &str) -> Option<usize> {
-    const ENVELOPES: [&str; 9] = ["", "data", "payload", "response", "object", "value", "result", "item", "sent"];
-    let (outer, name) = field.rsplit_once('.').unwrap_or(("", field));
-    let joined = |text: &str| words(text).concat();
-    let usual = KEY_NAMES.iter().position(|key| [key.to_string(), joined(resource) + key].contains(&joined(name)));
-    let is_in_envelope = ENVELOPES.contains(&outer) || joined(outer) == joined(resource);
-    match field {
-        "unique" | "uuid" | "body" => Some(if parameter == field { 1 } else { 40 }),
-        _ if is_in_envelope && joined(name) == joined(parameter) => Some(usize::from(outer == "sent")),
-        _ if joined(outer) == joined(parameter) => Some(2 + usual?),
-        _ if is_in_envelope => Some(20 + usual? + if outer == "sent" { 30 } else { 0 }),
-        _ => None,
-    }
+    let lists = map.endpoints.iter().filter(|it| it.method == "GET" && parameters(&it.path).is_empty());
+    lists.filter(is_parent).collect()
 }

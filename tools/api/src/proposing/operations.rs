@@ -1,140 +1,279 @@
 //! Proposes the operations of a write: one update for each field of an object, or one action.
 
 use openapi::paths::{ends_in_parameter, is_prefix, parent, shape, singular};
-use openapi::{Endpoint, InputField, free_text_rank, words};
-use serde_json::{Map, Value, json};
+use openapi::{Endpoint, has_word, words};
+use serde_json::{Value, json};
 
-use super::bodies::{BodyMaker, Fullness, is_own_id};
-use super::paths::{PathMap, PlacedResource};
-use super::{creations, safety};
-use crate::file::template::{RequestTemplate, field_at};
-use crate::file::{ApiFile, ApiOperation, ApiResource, OperationKind};
+use super::bindings::{self, Binding};
+use super::bodies::{BodyMaker, Fullness};
+use super::drafts::{RequestDraft, RequestInput, inputs, set_field};
+use super::obstacles::Obstacle;
+use super::paths::{PathMap, PlacedResource, common_segments};
+use super::topics::PathVerb;
+use super::{creations, safety, updates};
+use crate::file::template::{LOGIN_ID, RequestTemplate, field_at};
+use crate::file::{ApiFile, ApiOperation, OperationKind};
+use crate::judging::rows::is_bookkeeping;
 
-const MAX_FIELDS_TRIED: usize = 16;
 const MAX_ACTION_FIELDS: usize = 4;
 const MAX_ACTION_VARIANTS: usize = 8;
 const MAX_PRECONDITIONS: usize = 3;
+const MAX_FURTHER_READS: usize = 8;
 
 /// The forms of one operation, of which the first that works is kept.
-pub(crate) type Variants = Vec<ApiOperation>;
-
-/// The operations of one write.
-#[derive(Default)]
-pub(crate) struct ProposedOperations {
-    pub operations: Vec<Variants>,
+pub(crate) struct ProposedOperation<'e> {
+    pub kind: OperationKind,
+    /// The field that it sets; empty if it is the only operation of its write.
+    pub field: String,
+    pub drafts: Vec<RequestDraft<'e>>,
     /// Whether it may change objects that it does not name, and with them other trials.
     pub may_be_global: bool,
 }
 
-/// A write whose path names a created object.
-struct BoundWrite<'a> {
-    endpoint: &'a Endpoint,
-    values: Vec<String>,
-    subject: &'a PlacedResource<'a>,
-    resource: &'a ApiResource,
-    maker: BodyMaker<'a>,
-}
-
 /// The operations to try, or why the write is skipped.
-pub(crate) fn for_endpoint(
+pub(crate) fn for_endpoint<'e>(
     api: &ApiFile,
     map: &PathMap<'_>,
-    endpoint: &Endpoint,
-) -> Result<ProposedOperations, String> {
+    endpoint: &'e Endpoint,
+) -> Result<Vec<ProposedOperation<'e>>, Obstacle> {
+    if map.is_read(endpoint) && !map.policy.is_disposable() {
+        return Err(Obstacle::ReadByPost);
+    }
     if let Some(why) = map.policy.objection(endpoint) {
-        return Err(why.into());
+        return Err(Obstacle::Unsafe(why));
     }
-    let is_disposable = map.policy.is_disposable();
-    let has_path = |path: &str| shape(path).eq(shape(&endpoint.path));
-    let is_bulk = map.resources.iter().any(|it| has_path(&it.create.path) && !has_path(it.item_path));
-    if is_bulk && !is_disposable {
-        return Err("it is a bulk write".into());
-    }
-    let bound = map.bind(api, endpoint);
-    let values = bound.all_values(&endpoint.path)?;
-    if values.iter().any(|value| value == "{login}") && safety::may_harm_user(endpoint) {
-        return Err("it concerns the login".into());
-    }
-    if creations::is_other_creation(map, endpoint) && !is_disposable {
-        return Err("it may leave an object that cannot be found again".into());
-    }
-    let maker = BodyMaker { near: bound.subject.map(|it| it.name.as_str()), ..BodyMaker::new(api, map) };
-    let write = |subject, maker| BoundWrite::new(endpoint, &values, subject, maker);
-    let has_fields = endpoint.body.as_ref().is_some_and(|(_, body)| body.kind != "array");
-    let operations = match bound.subject.or_else(|| subject_in_body(&maker, endpoint)) {
-        Some(subject) if has_fields && has_path(subject.item_path) => write(subject, maker).all_updates()?,
-        Some(subject) => {
-            let guessing = BodyMaker { guessed_target: is_disposable.then_some(subject), ..maker };
-            write(subject, maker).actions().or_else(|_| write(subject, guessing).actions())?
-        }
-        None => {
-            let guessing = |subject| write(subject, BodyMaker { guessed_target: Some(subject), ..maker }).action();
-            let mut variants = Vec::from_iter(guessed_subjects(map, endpoint).into_iter().flat_map(guessing).flatten());
-            variants.retain(|variant| variant.request.resource_names().contains(variant.resource.as_str()));
-            if variants.is_empty() {
-                return Err("it names no object that the run has created".into());
+    let mut results =
+        bindings::alternatives(api, map, endpoint).into_iter().map(|it| for_binding(api, map, endpoint, it));
+    let mut proposed = results.next().expect("the first binding is always there");
+    for mut other in results.flatten() {
+        match &mut proposed {
+            Ok(known) => {
+                known.iter_mut().zip(&mut other).for_each(|(it, other)| it.drafts.extend(other.drafts.drain(..1)))
             }
-            vec![variants]
+            Err(_) => proposed = Ok(other),
         }
+    }
+    proposed
+}
+
+fn for_binding<'e>(
+    api: &ApiFile,
+    map: &PathMap<'_>,
+    endpoint: &'e Endpoint,
+    bound: Binding<'_>,
+) -> Result<Vec<ProposedOperation<'e>>, Obstacle> {
+    let is_disposable = map.policy.is_disposable();
+    let is_collection_of = |it: &PlacedResource<'_>| shape(&it.create.path).eq(shape(&endpoint.path));
+    let is_bulk = !ends_in_parameter(&endpoint.path) && map.resources.iter().any(is_collection_of);
+    if is_bulk && bound.keys.is_empty() && !is_disposable {
+        return Err(Obstacle::Unsafe("it is a bulk write"));
+    }
+    let values = bound.all_values(&endpoint.path)?;
+    let names_login = values.iter().any(|value| ["login", LOGIN_ID].contains(&value.trim_matches(['{', '}'])));
+    if names_login && safety::may_harm_user(endpoint) {
+        return Err(Obstacle::Unsafe("it concerns the login"));
+    }
+    let is_on_object = is_on_object(map, endpoint, &bound);
+    if !is_disposable && !is_on_object && creations::creates_elsewhere(map, endpoint) {
+        return Err(Obstacle::Unsafe("it may leave an object that cannot be found again"));
+    }
+    let subject = bound.subject.or_else(|| subject_in_body(api, map, endpoint));
+    // A fixed parent is shared by all trials.
+    let is_on_fixed_parent = bound.subject.is_none() && ends_in_parameter(&endpoint.path);
+    if is_on_fixed_parent || (subject.is_none() && !is_disposable) {
+        return Err(Obstacle::NoOwnObject);
+    }
+    let maker = BodyMaker { near: subject.map(|it| it.name.as_str()), ..BodyMaker::new(api, map) };
+    let mut drafts = maker.drafts(endpoint, &values);
+    for draft in &mut drafts {
+        bound.keys.iter().for_each(|(place, value)| draft.pin(place, value.clone()));
+    }
+    let kind = if is_on_object { kind_on_object(map, endpoint, &bound) } else { OperationKind::Action };
+    let by_field = match (kind, subject) {
+        (OperationKind::Update, Some(subject)) => updates::drafts(&maker, subject, &drafts[0]),
+        _ => action_drafts(&maker, drafts),
     };
-    let may_be_global = is_bulk || safety::may_be_global(endpoint) || bound.subject.is_none();
-    Ok(ProposedOperations { operations, may_be_global: may_be_global && is_disposable })
+    let may_be_global = is_disposable && (is_bulk || safety::may_be_global(endpoint) || bound.subject.is_none());
+    proposals(kind, by_field, may_be_global)
+}
+
+fn proposals(
+    kind: OperationKind,
+    by_field: Vec<(String, Vec<RequestDraft<'_>>)>,
+    may_be_global: bool,
+) -> Result<Vec<ProposedOperation<'_>>, Obstacle> {
+    if by_field.is_empty() {
+        return Err(Obstacle::Unsafe("each of its fields would move the object, or may do harm"));
+    }
+    Ok(by_field.into_iter().map(|(field, drafts)| ProposedOperation { kind, field, drafts, may_be_global }).collect())
+}
+
+/// Whether a write is about its subject as a whole, like `PUT /notes/{id}` and `POST /note/update`.
+pub(crate) fn is_on_object(map: &PathMap<'_>, endpoint: &Endpoint, bound: &Binding<'_>) -> bool {
+    bound.subject.is_some_and(|subject| {
+        let has_its_topic = [subject.create, subject.address.endpoint]
+            .iter()
+            .any(|it| map.topic(it).words == map.topic(endpoint).words);
+        let says_so = matches!(map.verb(endpoint), Some(PathVerb::Update | PathVerb::Delete));
+        subject.address.is_at(&endpoint.path)
+            || (has_its_topic && says_so && bound.values.len() <= subject.address.path.len())
+    })
+}
+
+fn kind_on_object(map: &PathMap<'_>, endpoint: &Endpoint, bound: &Binding<'_>) -> OperationKind {
+    let takes_list = endpoint.body.as_ref().is_some_and(|(_, body)| body.kind == "array");
+    let has_only_query = endpoint.body.is_none() && inputs(endpoint).len() > bound.keys.len();
+    match map.verb(endpoint) {
+        _ if bound.keys.iter().any(|(_, value)| value.is_array()) => OperationKind::Action,
+        Some(PathVerb::Delete) => OperationKind::Delete,
+        _ if has_only_query || (takes_list && !updates::takes_json_patch(endpoint)) => OperationKind::Action,
+        _ => OperationKind::Update,
+    }
 }
 
 /// The object that a request like `POST /likes {"post_id": 1}` is about.
-fn subject_in_body<'a>(maker: &BodyMaker<'a>, endpoint: &Endpoint) -> Option<&'a PlacedResource<'a>> {
-    if endpoint.method != "POST" && !maker.policy.is_disposable() {
-        return None;
-    }
-    let fields = endpoint.body.iter().flat_map(|(_, body)| &body.children);
-    let is_reference = |field: &&InputField| match maker.policy.is_disposable() {
-        true => field.is_required && field.kind != "boolean" && field.kind != "object",
-        false => field.is_required && field.kind != "array" && openapi::is_id(&field.name),
+fn subject_in_body<'a>(api: &ApiFile, map: &'a PathMap<'a>, endpoint: &Endpoint) -> Option<&'a PlacedResource<'a>> {
+    let is_reference = |RequestInput { field, place }: &RequestInput<'_>| match map.policy.is_disposable() {
+        true => (field.is_required || openapi::is_id(place)) && field.kind != "boolean" && field.kind != "object",
+        false => {
+            let names_one = field.is_required && field.kind != "array" && !place.contains('.');
+            endpoint.method == "POST" && names_one && openapi::is_id(place)
+        }
     };
-    fields.filter(is_reference).find_map(|field| maker.map.referred(maker.api, &field.name, None))
+    inputs(endpoint).into_iter().filter(is_reference).find_map(|input| map.referred(api, &input.field.name, None))
 }
 
-/// For `POST /notes/batch` the notes, and for `POST /transfers` anything.
-fn guessed_subjects<'a>(map: &'a PathMap<'a>, endpoint: &Endpoint) -> Vec<&'a PlacedResource<'a>> {
-    let is_above = |it: &&PlacedResource<'_>| map.policy.is_disposable() && is_prefix(&it.create.path, &endpoint.path);
-    match map.resources.iter().find(is_above) {
-        Some(subject) => vec![subject],
-        None => map.guessed_targets().collect(),
+/// A `PATCH` below an object, as of its settings, gets one operation for each field.
+fn action_drafts<'e>(maker: &BodyMaker<'_>, mut drafts: Vec<RequestDraft<'e>>) -> Vec<(String, Vec<RequestDraft<'e>>)> {
+    let base = drafts[0].clone();
+    let body = base.endpoint.body.as_ref().map(|(_, body)| body).filter(|body| body.kind == "object");
+    let mut fields = match body {
+        Some(body) => updates::settable_fields(maker, body, ""),
+        // On a shared system, `?force=true` or `?all=true` may do anything.
+        None if maker.policy.is_disposable() => {
+            inputs(base.endpoint).into_iter().map(|input| (input.place, maker.values(input.field))).collect()
+        }
+        None => Vec::new(),
+    };
+    fields.retain(|(place, values)| !values.is_empty() && !base.pinned.contains(place));
+    let forms = |base: &RequestDraft<'e>, (place, values): &(String, Vec<Value>)| {
+        Vec::from_iter(values.iter().map(|value| base.with(place, value.clone())))
+    };
+    let is_all_optional = base.pinned.is_empty() && body.is_some_and(|it| it.children.iter().all(|it| !it.is_required));
+    if base.endpoint.method == "PATCH" && is_all_optional && !fields.is_empty() {
+        let empty = RequestDraft { body: Some(json!({})), ..base };
+        return fields.iter().take(MAX_ACTION_FIELDS).map(|field| (field.0.clone(), forms(&empty, field))).collect();
     }
+    // It may need one particular field, or another value of it.
+    drafts.extend(fields.iter().flat_map(|field| forms(&base, field)));
+    drafts.truncate(MAX_ACTION_VARIANTS);
+    vec![(String::new(), drafts)]
 }
 
 /// The updates of a user's own profile, each sent as the user that was made up for the trial.
-pub(crate) fn for_profile(
+pub(crate) fn for_profile<'e>(
     api: &ApiFile,
     map: &PathMap<'_>,
     profile: &PlacedResource<'_>,
-    endpoint: &Endpoint,
-) -> Result<ProposedOperations, String> {
-    let mut operations = BoundWrite::new(endpoint, &[], profile, BodyMaker::new(api, map)).all_updates()?;
-    for variant in operations.iter_mut().flatten() {
-        variant.request.user = format!("{{{}.unique}}", profile.name);
+    endpoint: &'e Endpoint,
+) -> Result<Vec<ProposedOperation<'e>>, Obstacle> {
+    let maker = BodyMaker { near: Some(&profile.name), ..BodyMaker::new(api, map) };
+    let base = RequestDraft { user: profile.placeholder("unique"), ..maker.draft(endpoint, &[], Fullness::Required) };
+    proposals(OperationKind::Update, updates::drafts(&maker, profile, &base), true)
+}
+
+impl ProposedOperation<'_> {
+    /// The operation that sends one of its forms.
+    pub fn with_request(
+        &self,
+        api: &ApiFile,
+        map: &PathMap<'_>,
+        draft: &RequestDraft<'_>,
+        request: RequestTemplate,
+    ) -> ApiOperation {
+        let is_subject = |near: &&str| self.kind == OperationKind::Create || api.needs_resource(&request, near);
+        let last_named = api.needs(&request).pop().map_or("", |it| api.original_name(&it.name));
+        let resource = draft.near.as_deref().filter(is_subject).unwrap_or(last_named).to_string();
+        let method = draft.endpoint.method.to_lowercase();
+        let parts = match self.kind {
+            OperationKind::Create => ["create", &resource, "with", &self.field],
+            OperationKind::Action => [&method, &resource, &action_name(map, &resource, draft.endpoint), &*self.field],
+            OperationKind::Delete => ["delete", &resource, "", ""],
+            _ => [&method, &resource, "", &self.field],
+        };
+        let name = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(" ");
+        let reads =
+            if self.kind == OperationKind::Action { nearby_reads(api, map, &resource, draft) } else { Vec::new() };
+        ApiOperation { name, resource, kind: self.kind, request, reads, ..ApiOperation::default() }
     }
-    Ok(ProposedOperations { operations, may_be_global: true })
+}
+
+fn action_name(map: &PathMap<'_>, resource: &str, endpoint: &Endpoint) -> String {
+    let path = &endpoint.path;
+    let item_path = map.resource(resource).map_or("", |it| it.address.item_path().unwrap_or(&it.address.endpoint.path));
+    let rest = Vec::from_iter(shape(path).skip(common_segments(item_path, path)).flat_map(words)).join(" ");
+    if ends_in_parameter(path) && is_prefix(item_path, path) { singular(&rest) } else { rest }
+}
+
+/// The reads of the action's own path, of its plural, and of the path above it.
+fn nearby_reads(api: &ApiFile, map: &PathMap<'_>, resource: &str, draft: &RequestDraft<'_>) -> Vec<RequestTemplate> {
+    let path = draft.endpoint.path.trim_end_matches('/');
+    let endpoints = [path, &format!("{path}s"), parent(path)].map(|path| map.find("GET", path));
+    let maker = BodyMaker::for_draft(api, map, draft);
+    let reads = endpoints.into_iter().flatten().flat_map(|read| maker.request(read, &draft.path, None));
+    reads.filter(|read| is_further_read(api, resource, read)).collect()
+}
+
+fn is_further_read(api: &ApiFile, resource: &str, read: &RequestTemplate) -> bool {
+    let is_item = api.resource(resource).and_then(|it| it.read.as_ref()).is_some_and(|item| item.path == read.path);
+    read.resource_names().contains(resource) && !is_item
+}
+
+/// The other reads of an operation's object, which may show its effect.
+pub(crate) fn further_reads(
+    api: &ApiFile,
+    map: &PathMap<'_>,
+    write: &Endpoint,
+    operation: &ApiOperation,
+) -> Vec<RequestTemplate> {
+    // A log has an entry for each request, whatever that has done.
+    let is_log = |noun: &str| is_bookkeeping(noun) || has_word(noun, &["event", "timeline", "feed"]);
+    let reads = map.endpoints.iter().filter(|it| it.method == "GET" && map.is_read(it) && !is_log(&map.topic(it).noun));
+    let mut reads = Vec::from_iter(reads.filter(|read| map.policy.objection(read).is_none()));
+    let common_words =
+        |read: &Endpoint| map.topic(read).words.iter().filter(|it| map.topic(write).words.contains(it)).count();
+    reads.sort_by_key(|read| std::cmp::Reverse(common_words(read)));
+    let maker = BodyMaker { near: Some(&operation.resource), ..BodyMaker::new(api, map) };
+    let request = |read: &Endpoint| {
+        let bound = bindings::bind(api, map, read);
+        let mut draft = maker.draft(read, &bound.all_values(&read.path).ok()?, Fullness::Required);
+        bound.keys.into_iter().for_each(|(place, value)| draft.pin(&place, value));
+        draft.render(map).ok()
+    };
+    let is_useful = |read: &RequestTemplate| {
+        let has_objects = read.resource_names().into_iter().all(|name| api.needs_resource(&operation.request, name));
+        has_objects && is_further_read(api, &operation.resource, read) && !operation.reads.contains(read)
+    };
+    reads.into_iter().filter_map(request).filter(is_useful).take(MAX_FURTHER_READS).collect()
 }
 
 /// For each operation that names two objects of one resource, the same in the other direction.
-pub(crate) fn reversed(api: &ApiFile) -> ProposedOperations {
+pub(crate) fn reversed(api: &ApiFile) -> Vec<ApiOperation> {
     let reverse = |operation: ApiOperation| {
         let names = operation.request.resource_names();
         let copy = api.resources.iter().find(|it| it.copy_of.is_some() && names.contains(it.name.as_str()))?;
         let original = copy.copy_of.as_deref()?;
         let swap = |request: &RequestTemplate| request.with_swapped_resources(original, &copy.name);
-        Some(vec![ApiOperation {
+        Some(ApiOperation {
             name: format!("{} back", operation.name),
             request: swap(&operation.request),
             reads: operation.reads.iter().map(swap).collect(),
             changes: Vec::new(),
             ..operation.clone()
-        }])
+        })
     };
     let is_directed = |it: &ApiOperation| matches!(it.kind, OperationKind::Create | OperationKind::Action);
-    let operations = api.usable_operations().filter(is_directed).filter_map(reverse).collect();
-    ProposedOperations { operations, may_be_global: false }
+    api.usable_operations().filter(is_directed).filter_map(reverse).collect()
 }
 
 /// The actions after which a dropped one may work: one that it undoes, or that comes before it.
@@ -145,7 +284,9 @@ pub(crate) fn preconditions<'a>(api: &'a ApiFile, dropped: &ApiOperation) -> Vec
         let other_path = other.request.bare_path();
         // Like `pay` and `refund`.
         let are_verbs = [dropped, other].iter().all(|it| it.request.method != "DELETE" && it.request.body.is_empty());
-        let is_opposite = path.replace("/un", "/") == other_path;
+        let without_verb =
+            |path: &str| Vec::from_iter(words(path).into_iter().filter(|it| PathVerb::from_word(it).is_none()));
+        let is_opposite = path.replace("/un", "/") == other_path || without_verb(path) == without_verb(other_path);
         let relations = [
             other_path == path || is_opposite,
             other_path == parent(path),
@@ -166,213 +307,45 @@ pub(crate) fn preconditions<'a>(api: &'a ApiFile, dropped: &ApiOperation) -> Vec
 
 /// An update that also sends back the value that it has read of a field, which may be a version.
 pub(crate) fn with_read_value(update: &ApiOperation, field: &str, source: &str) -> Option<RequestTemplate> {
-    let body: Value = serde_json::from_str(&update.request.body).ok()?;
-    let value = format!("{{{}.{source}}}", update.resource);
-    let body = field_at(&body, field).is_none().then(|| with_field(&body, field, value.into()))?;
+    let mut body: Value = serde_json::from_str(&update.request.body).ok().filter(Value::is_object)?;
+    if field_at(&body, field).is_some() {
+        return None;
+    }
+    set_field(&mut body, field, Some(format!("{{{}.{source}}}", update.resource).into()));
     Some(RequestTemplate { body: body.to_string(), ..update.request.clone() })
 }
 
-/// For each optional link of a resource to another, a creation with that link.
-pub(crate) fn linked_creations(api: &ApiFile, map: &PathMap<'_>) -> ProposedOperations {
-    let mut all = Vec::new();
-    for placed in &map.resources {
-        let resource = api.resource(&placed.name).expect("a placed resource is in the file");
-        let Ok(body @ Value::Object(_)) = serde_json::from_str(&resource.create.body) else { continue };
-        let maker = BodyMaker { near: Some(&placed.name), ..BodyMaker::new(api, map) };
-        let fields = placed.create.body.iter().flat_map(|(_, body)| &body.children);
-        for field in fields.filter(|field| body.get(&field.name).is_none() && maker.is_optional_input(field)) {
-            let Some(value) = maker.values(field).into_iter().next() else { continue };
-            let request =
-                RequestTemplate { body: with_field(&body, &field.name, value).to_string(), ..resource.create.clone() };
-            if api.needs(&request).len() > api.needs(&resource.create).len() {
-                all.push(vec![resource.operation(format!("create {} with {}", resource.name, field.name), request)]);
-            }
-        }
-    }
-    ProposedOperations { operations: all, may_be_global: false }
-}
-
-impl<'a> BoundWrite<'a> {
-    fn new(
-        endpoint: &'a Endpoint,
-        values: &[String],
-        subject: &'a PlacedResource<'a>,
-        maker: BodyMaker<'a>,
-    ) -> BoundWrite<'a> {
-        let resource = maker.api.resource(&subject.name).expect("a placed resource is in the file");
-        BoundWrite { endpoint, values: values.to_vec(), subject, resource, maker }
-    }
-
-    fn all_updates(&self) -> Result<Vec<Variants>, String> {
-        let updates = Some(self.updates()?).filter(|updates| !updates.is_empty());
-        updates.ok_or("each of its fields would move the object, or may do harm".into())
-    }
-
-    fn updates(&self) -> Result<Vec<Variants>, String> {
-        let Some((_, body)) = self.endpoint.body.as_ref().filter(|(_, body)| body.kind != "array") else {
-            return Ok(Vec::new());
-        };
-        let mut fields = self.settable_fields(body, "");
-        fields.retain_mut(|(path, values)| {
-            if !self.subject.keys.iter().any(|key| self.is_key(key, path)) {
-                return true;
-            }
-            values.retain(|value| value == "{unique}");
-            // A running server must not be left with an object whose path is not known.
-            !self.maker.policy.is_attached && !openapi::is_id(path)
-        });
-        let is_set_at_creation =
-            |path: &str| self.subject.create.body.iter().flat_map(|(_, it)| &it.children).any(|it| it.name == path);
-        fields.sort_by_key(|(path, _)| {
-            (field_at(&self.subject.sample, path).is_none(), !is_set_at_creation(path), free_text_rank(path))
-        });
-        let is_partial = self.endpoint.method == "PATCH";
-        let mut bases = Vec::from_iter(is_partial.then(|| json!({})));
-        bases.extend(self.unchanged(body, "", false));
-        if !is_partial {
-            bases.extend(self.unchanged(body, "", true));
-        }
-        // A `PUT` may clear what it leaves out.
-        if self.endpoint.method == "PUT" {
-            bases.reverse();
-        }
-        bases.dedup();
-        let mut all = Vec::new();
-        for (path, values) in fields.into_iter().take(MAX_FIELDS_TRIED) {
-            let name = format!("{} {} {path}", self.endpoint.method.to_lowercase(), self.resource.name);
-            let mut variants = Vec::new();
-            for base in &bases {
-                for value in values.iter().filter(|value| field_at(&self.subject.sample, &path) != Some(value)) {
-                    let request = self.maker.request(
-                        self.endpoint,
-                        &self.values,
-                        Some(&with_field(base, &path, value.clone())),
-                    )?;
-                    variants.push(self.resource.operation(name.clone(), request));
-                }
-            }
-            all.extend((!variants.is_empty()).then_some(variants));
-        }
-        Ok(all)
-    }
-
-    /// Whether a key has the value that an update of this field would replace.
-    fn is_key(&self, key: &str, path: &str) -> bool {
-        let field =
-            key.trim_matches(['{', '}']).strip_prefix(&self.resource.name).and_then(|rest| rest.strip_prefix('.'));
-        field.is_some_and(|field| field.trim_start_matches("sent.") == path || (field == "unique" && path == "name"))
-    }
-
-    /// Each field by its path, with the values to try.
-    fn settable_fields(&self, object: &InputField, prefix: &str) -> Vec<(String, Vec<Value>)> {
-        if object.children.is_empty() {
-            return Vec::from(["x", "y"].map(|key| (format!("{prefix}{key}"), vec!["{unique}".into()])));
-        }
-        let mut fields = Vec::new();
-        for field in object.children.iter().filter(|field| self.maker.is_optional_input(field)) {
-            let path = format!("{prefix}{}", field.name);
-            let is_envelope = object.children.len() == 1;
-            if field.kind != "object" {
-                fields.push((path, self.maker.values(field)));
-            } else if is_envelope || !self.maker.map.is_noun(&field.name) {
-                fields.extend(self.settable_fields(field, &format!("{path}.")));
-            }
-        }
-        fields
-    }
-
-    /// A body that leaves the object as it is: its required fields, or all that it has.
-    fn unchanged(&self, object: &InputField, prefix: &str, is_whole: bool) -> Option<Value> {
-        let mut fields = Map::new();
-        for field in &object.children {
-            let path = format!("{prefix}{}", field.name);
-            let sources = [path.clone(), format!("data.{path}"), format!("sent.{path}")];
-            let is_kept = |source: &String| field_at(&self.subject.sample, source).is_some_and(|it| !it.is_null());
-            let is_name = path.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
-            let current = sources
-                .into_iter()
-                .find(|source| is_name && is_kept(source))
-                .map(|source| format!("{{{}.{source}}}", self.resource.name));
-            let has_fields = field.kind == "object" && !field.children.is_empty();
-            let value = match current {
-                Some(_) if has_fields && (field.is_required || is_whole) => {
-                    self.unchanged(field, &format!("{path}."), is_whole)?
-                }
-                Some(current) if field.is_required || is_whole || is_own_id(field) => current.into(),
-                _ if !field.is_required => continue,
-                _ if field.kind == "object" => self.unchanged(field, &format!("{path}."), is_whole)?,
-                _ => self.maker.value(field, Fullness::Required).ok()?,
-            };
-            fields.insert(field.name.clone(), value);
-        }
-        Some(fields.into())
-    }
-
-    /// A `PATCH` below an object, as of its settings, gets one for each field.
-    fn actions(&self) -> Result<Vec<Variants>, String> {
-        let whole = self.action()?;
-        let body =
-            self.endpoint.body.as_ref().filter(|(_, body)| self.endpoint.method == "PATCH" && body.kind == "object");
-        let Some((_, body)) = body.filter(|(_, body)| body.children.iter().all(|field| !field.is_required)) else {
-            return Ok(vec![whole]);
-        };
-        let mut all = Vec::new();
-        for (path, values) in
-            self.settable_fields(body, "").into_iter().filter(|(_, values)| !values.is_empty()).take(MAX_ACTION_FIELDS)
-        {
-            let variant = |value| {
-                let request =
-                    self.maker.request(self.endpoint, &self.values, Some(&with_field(&json!({}), &path, value)))?;
-                Ok(ApiOperation { name: format!("{} {path}", whole[0].name), request, ..whole[0].clone() })
-            };
-            all.push(values.into_iter().map(variant).collect::<Result<_, String>>()?);
-        }
-        Ok(if all.is_empty() { vec![whole] } else { all })
-    }
-
-    fn action(&self) -> Result<Variants, String> {
-        let mut requests = self.maker.requests(self.endpoint, &self.values)?;
-        // It may need one particular field, or another value of it.
-        if let Some((_, body)) =
-            self.endpoint.body.as_ref().filter(|(_, body)| !body.children.is_empty() && body.kind == "object")
-        {
-            let base = self.maker.value(body, Fullness::Required)?;
-            for (path, values) in self.settable_fields(body, "") {
-                for value in values {
-                    let request =
-                        self.maker.request(self.endpoint, &self.values, Some(&with_field(&base, &path, value)))?;
-                    requests.extend((!requests.contains(&request)).then_some(request));
-                }
-            }
-        }
-        let path = &self.endpoint.path;
-        let known = shape(self.subject.item_path).zip(shape(path)).take_while(|(one, other)| one == other).count();
-        let rest = Vec::from_iter(shape(path).skip(known).flat_map(words)).join(" ");
-        let rest =
-            if ends_in_parameter(path) && is_prefix(self.subject.item_path, path) { singular(&rest) } else { rest };
-        let name =
-            format!("{} {} {rest}", self.endpoint.method.to_lowercase(), self.resource.name).trim_end().to_string();
-        let reads = self.reads();
-        let operation =
-            |request| ApiOperation { reads: reads.clone(), ..self.resource.operation(name.clone(), request) };
-        Ok(requests.into_iter().take(MAX_ACTION_VARIANTS).map(operation).collect())
-    }
-
-    /// The reads of the action's own path, of its plural, and of the path above it.
-    fn reads(&self) -> Vec<RequestTemplate> {
-        let path = self.endpoint.path.trim_end_matches('/');
-        let endpoints = [path, &format!("{path}s"), parent(path)].map(|path| self.maker.map.find("GET", path));
-        let reads = endpoints.into_iter().flatten().flat_map(|read| self.maker.request(read, &self.values, None));
-        let is_new = |read: &RequestTemplate| self.resource.item().is_none_or(|item| item.path != read.path);
-        reads.filter(|read| read.resource_names().contains(self.resource.name.as_str()) && is_new(read)).collect()
-    }
-}
-
-fn with_field(body: &Value, path: &str, value: Value) -> Value {
-    let mut fields = body.as_object().cloned().unwrap_or_default();
-    match path.split_once('.') {
-        Some((outer, inner)) => fields.insert(outer.into(), with_field(&body[outer], inner, value)),
-        None => fields.insert(path.into(), value),
+/// For each optional link of a creation to another resource, a creation with that link.
+pub(crate) fn linked_creations<'e>(
+    api: &ApiFile,
+    map: &PathMap<'_>,
+    resource: &str,
+    creation: &RequestDraft<'e>,
+) -> Vec<ProposedOperation<'e>> {
+    let base = RequestDraft { near: Some(resource.into()), ..creation.clone() };
+    let maker = BodyMaker { creates: false, ..BodyMaker::for_draft(api, map, &base) };
+    let objects = |draft: &RequestDraft<'_>| draft.render(map).map_or(0, |request| api.needs(&request).len());
+    let with_link = |RequestInput { place, field }: RequestInput<'_>| {
+        let mut draft = base.clone();
+        draft.pin(&place, maker.values(field).into_iter().next()?);
+        let field = field.name.clone();
+        let is_link = objects(&draft) > objects(&base);
+        is_link.then(|| ProposedOperation {
+            kind: OperationKind::Create,
+            field,
+            drafts: vec![draft],
+            may_be_global: false,
+        })
     };
-    fields.into()
+    unsent_inputs(&maker, creation).into_iter().filter_map(with_link).collect()
+}
+
+/// The optional fields that could be added to a body.
+pub(crate) fn unsent_inputs<'e>(maker: &BodyMaker<'_>, draft: &RequestDraft<'e>) -> Vec<RequestInput<'e>> {
+    let mut all = inputs(draft.endpoint);
+    all.retain(|RequestInput { place, field }| {
+        let has_its_object = place.rsplit_once('.').is_none_or(|(outer, _)| draft.get(outer).is_some());
+        !place.starts_with('?') && has_its_object && draft.get(place).is_none() && maker.is_optional_input(field)
+    });
+    all
 }

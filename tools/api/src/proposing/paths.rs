@@ -1,190 +1,276 @@
-//! Fills the parameters of an OpenAPI path with the objects of the resources that are known so far.
+//! Where the resources that are known so far stand among the endpoints, and which names refer to them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use openapi::paths::{ends_in_parameter, is_prefix, noun, parameters, shape, singular};
-use openapi::{Endpoint, RouteMap, has_word, is_id, words};
+use openapi::paths::{ends_in_parameter, parameters, shape};
+use openapi::{Endpoint, InputField, RouteMap, is_id, words};
+use serde_json::Value;
 
 use super::safety::SafetyPolicy;
+use super::topics::{PathTopic, PathVerb, Vocabulary};
 use crate::file::ApiFile;
-use crate::file::template::{RequestTemplate, field_at, placeholders, plain_text, url_escaped};
+use crate::file::template::{RequestTemplate, field_at};
 
 /// Parameters and fields that take a user's name.
 pub(crate) const USER_WORDS: [&str; 7] = ["user", "username", "owner", "login", "collaborator", "assignee", "member"];
 /// Names that say nothing about what they identify.
-const GENERIC_NAMES: [&str; 10] = ["id", "uuid", "uid", "pk", "name", "key", "slug", "index", "number", "code"];
+pub(crate) const GENERIC_NAMES: [&str; 11] =
+    ["id", "uuid", "uid", "pk", "name", "key", "slug", "index", "number", "code", "path"];
 /// Names that say what an object is for, and not of which kind it is.
-const ROLES: [&str; 9] = ["parent", "author", "creator", "into", "target", "source", "from", "to", "other"];
-const MAX_GUESSED_TARGETS: usize = 3;
+pub(crate) const ROLES: [&str; 9] = ["parent", "author", "creator", "into", "target", "source", "from", "to", "other"];
+const MAX_GUESSED_TARGETS: usize = 8;
 
-/// The endpoints of an OpenAPI file, and where the known resources are among them.
 pub(crate) struct PathMap<'a> {
     pub endpoints: &'a [Endpoint],
     pub routes: RouteMap<'a>,
+    pub vocabulary: Vocabulary,
+    /// A resource that has several paths is here once for each, first with that of its `read`.
     pub resources: Vec<PlacedResource<'a>>,
+    pub fixed_parents: Vec<FixedParent>,
     pub policy: SafetyPolicy,
+    topics: BTreeMap<&'a str, PathTopic>,
     /// The nouns of the paths that end in a parameter.
     collections: BTreeSet<String>,
 }
 
+#[derive(Clone)]
 pub(crate) struct PlacedResource<'a> {
     pub name: String,
-    /// What the path calls it. Two resources may have one noun.
-    pub noun: String,
+    /// The name of its second object.
+    pub copy: String,
+    /// What paths, parameters and fields call it. Two resources may have one noun.
+    pub nouns: Vec<String>,
+    /// The other names of fields that an experiment has shown to refer to it, like `payer`.
+    pub roles: Vec<String>,
     pub create: &'a Endpoint,
-    /// The path of one object, as in the file.
-    pub item_path: &'a str,
-    /// The placeholder for each parameter of that path.
-    pub keys: Vec<String>,
+    pub address: ItemAddress<'a>,
+    /// The fields by which a request may refer to one of its objects, the likeliest first.
+    pub references: Vec<String>,
     /// One of its objects.
-    pub sample: serde_json::Value,
+    pub sample: Value,
 }
 
-/// The value of each parameter of a path, as far as it is known.
-pub(crate) struct BoundPath<'m> {
-    pub values: Vec<Option<String>>,
-    /// The resource that the path is about.
-    pub subject: Option<&'m PlacedResource<'m>>,
+/// How requests name one object.
+#[derive(Clone)]
+pub(crate) struct ItemAddress<'a> {
+    /// Its read, or without one a write.
+    pub endpoint: &'a Endpoint,
+    /// The placeholder for each parameter of that path.
+    pub path: Vec<String>,
+    /// If the key is not in the path: the names of the inputs that have it, with their placeholders.
+    pub inputs: Vec<(String, String)>,
+    /// The field of the object that tells it from others.
+    pub key: String,
+}
+
+/// An object that the run does not create. Requests may name it, but none is about it.
+pub(crate) struct FixedParent {
+    /// Its path in the file; empty if any parameter with its noun names it.
+    pub item_path: String,
+    pub noun: String,
+    /// A placeholder.
+    pub id: String,
 }
 
 impl<'a> PathMap<'a> {
     pub fn new(endpoints: &'a [Endpoint], policy: SafetyPolicy) -> PathMap<'a> {
         let routes = RouteMap::new(endpoints.iter().map(|endpoint| (endpoint.method, endpoint.path.as_str())));
-        let collections = endpoints.iter().filter(|it| ends_in_parameter(&it.path)).map(|it| noun(&it.path)).collect();
-        PathMap { endpoints, routes, resources: Vec::new(), policy, collections }
+        let vocabulary = Vocabulary::new(endpoints);
+        let topics = vocabulary.topics(endpoints);
+        let items = topics.iter().filter(|(path, it)| ends_in_parameter(path) || it.verb == Some(PathVerb::Create));
+        let collections =
+            items.map(|(_, topic)| topic.noun.clone()).filter(|noun| !is_id(noun) && noun != "name").collect();
+        PathMap {
+            endpoints,
+            routes,
+            vocabulary,
+            resources: Vec::new(),
+            fixed_parents: Vec::new(),
+            policy,
+            topics,
+            collections,
+        }
     }
 
     pub fn find(&self, method: &str, path: &str) -> Option<&'a Endpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.method == method && shape(&endpoint.path).eq(shape(path)))
     }
 
-    /// Binds only the parameters that name the subject: those of a prefix, or those with its names.
-    pub fn bind_subject(&self, path: &str) -> BoundPath<'_> {
-        let names = parameters(path);
-        let mut values = vec![None; names.len()];
-        let by_prefix = self.resources.iter().filter(|it| is_prefix(it.item_path, path));
-        if let Some(subject) = by_prefix.max_by_key(|it| shape(it.item_path).count()) {
-            values.iter_mut().zip(&subject.keys).for_each(|(value, key)| *value = Some(key.clone()));
-            return BoundPath { values, subject: Some(subject) };
-        }
-        let shares_names = |resource: &&PlacedResource<'_>| {
-            let own = parameters(resource.item_path);
-            resource.has_unique_key()
-                && own.last().is_some_and(|last| !GENERIC_NAMES.contains(last))
-                && own.iter().all(|name| names.contains(name))
-        };
-        let subject = self.resources.iter().filter(shares_names).max_by_key(|it| it.keys.len());
-        for (name, key) in subject.iter().flat_map(|it| parameters(it.item_path).into_iter().zip(&it.keys)) {
-            names
-                .iter()
-                .position(|other| *other == name)
-                .into_iter()
-                .for_each(|index| values[index] = Some(key.clone()));
-        }
-        BoundPath { values, subject }
+    pub fn topic(&self, endpoint: &Endpoint) -> &PathTopic {
+        &self.topics[endpoint.path.as_str()]
     }
 
-    /// Binds all parameters that it can.
-    pub fn bind(&self, api: &ApiFile, endpoint: &Endpoint) -> BoundPath<'_> {
-        let mut bound = self.bind_subject(&endpoint.path);
-        let segments = Vec::from_iter(endpoint.path.split('/'));
-        for (index, name) in parameters(&endpoint.path).into_iter().enumerate() {
-            if bound.values[index].is_some() {
-                continue;
-            }
-            let before =
-                segments.windows(2).find(|pair| parameters(pair[1]).contains(&name)).map_or("", |pair| pair[0]);
-            let near = bound.subject.map(|subject| subject.name.as_str());
-            // Without a subject, `/other/labels/{id}` need not be about our kind of label.
-            let by_segment = || self.referred(api, before, Some(near?));
-            let field =
-                endpoint.parameters.iter().find(|(place, it)| *place == "path" && it.name == name).map(|(_, it)| it);
-            // `/shop/tags/{tag_id}` has other tags than `/blog/tags/{tag_id}`, but `/favorites/{tag_id}` has none.
-            let is_ours =
-                |it: &&PlacedResource<'_>| near.is_some() || it.has_unique_key() || !noun(before).ends_with(&it.noun);
-            bound.values[index] =
-                if let Some(resource) = self.referred(api, name, near).filter(is_ours).or_else(by_segment) {
-                    bound.subject.get_or_insert(resource);
-                    resource.keys.last().cloned()
-                } else if let Some(choice) = field.and_then(|field| field.choices.first()) {
-                    Some(url_escaped(&plain_text(choice)))
-                } else if is_id(name) || field.is_some_and(|field| field.kind != "string") {
-                    None
-                } else if has_word(name, &USER_WORDS) {
-                    Some("{login}".into())
-                } else {
-                    near.map(|_| "{word}".into())
-                };
+    /// What its path says that it does, or else its method.
+    pub fn verb(&self, endpoint: &Endpoint) -> Option<PathVerb> {
+        match endpoint.method {
+            "DELETE" => Some(PathVerb::Delete),
+            "GET" => self.topic(endpoint).verb.or(Some(PathVerb::Read)),
+            "POST" => self.topic(endpoint).verb.or_else(|| summary_verb(endpoint)),
+            _ => self.topic(endpoint).verb.filter(|verb| *verb != PathVerb::Read).or(Some(PathVerb::Update)),
         }
-        bound
+    }
+
+    pub fn is_read(&self, endpoint: &Endpoint) -> bool {
+        let writes = |word: &String| PathVerb::from_word(word).is_some_and(|verb| verb != PathVerb::Read);
+        // Like "get or create".
+        let may_write = || endpoint.answers_created || words(&endpoint.summary).iter().any(writes);
+        self.verb(endpoint) == Some(PathVerb::Read) && (endpoint.method == "GET" || !may_write())
+    }
+
+    pub fn resource(&self, name: &str) -> Option<&PlacedResource<'a>> {
+        self.resources.iter().find(|resource| resource.name == name)
     }
 
     /// The resource that a name like `label_ids` refers to. Of several, the one with the most parents in
     /// common with `near`.
     pub fn referred(&self, api: &ApiFile, name: &str, near: Option<&str>) -> Option<&PlacedResource<'a>> {
-        let family = |name: &str| {
-            let needs = api.needs(&RequestTemplate::new("GET", &format!("{{{name}.id}}")));
-            BTreeSet::from_iter(needs.into_iter().map(|resource| resource.name.clone()))
-        };
-        let candidates = self.resources.iter().filter(|it| refers_to(name, &it.noun));
-        candidates.min_by_key(|it| family(&it.name).difference(&near.map(family).unwrap_or_default()).count())
+        let refers_to = self.refers_to(name);
+        let candidates =
+            self.resources.iter().filter(|it| it.nouns.iter().chain(&it.roles).any(|noun| refers_to(noun)));
+        candidates.min_by_key(|it| distance(api, &it.name, near))
+    }
+
+    pub fn referred_parent(&self, name: &str) -> Option<&FixedParent> {
+        let refers_to = self.refers_to(name);
+        self.fixed_parents.iter().find(|parent| refers_to(&parent.noun))
     }
 
     /// Whether objects with this noun are created without a parent.
-    pub fn has_top_level(&self, wanted: &str) -> bool {
+    pub fn has_top_level(&self, noun: &str) -> bool {
         self.endpoints
             .iter()
-            .any(|it| it.method == "POST" && parameters(&it.path).is_empty() && noun(&it.path) == wanted)
+            .any(|it| it.method == "POST" && parameters(&it.path).is_empty() && self.topic(it).noun == noun)
     }
 
     /// Whether a name says that its field holds an object, so that a made-up value would be somebody's id.
     pub fn is_noun(&self, name: &str) -> bool {
-        let wanted = referred_noun(name);
+        let wanted = self.vocabulary.referred_noun(name);
         ROLES.contains(&wanted.as_str()) || USER_WORDS.contains(&wanted.as_str()) || self.names_collection(name)
     }
 
     pub fn names_collection(&self, name: &str) -> bool {
-        self.collections.iter().any(|noun| refers_to(name, noun))
+        let refers_to = self.refers_to(name);
+        self.collections.iter().any(|noun| refers_to(noun))
     }
 
-    /// The resources that a field may refer to although its name does not say so. Only a disposable
+    /// The resources that a value may refer to although its name does not say so. Only a disposable
     /// system can be asked: elsewhere the id of our object may be that of somebody's in another table.
-    pub fn guessed_targets(&self) -> impl Iterator<Item = &PlacedResource<'a>> {
-        let is_top_level = |it: &&PlacedResource<'a>| self.policy.is_disposable() && it.keys.len() == 1;
-        self.resources.iter().filter(is_top_level).take(MAX_GUESSED_TARGETS)
+    pub fn guessed_targets(&self, api: &ApiFile, endpoint: &Endpoint, near: Option<&str>) -> Vec<&PlacedResource<'a>> {
+        if !self.policy.is_disposable() {
+            return Vec::new();
+        }
+        let mut all = Vec::from_iter(&self.resources);
+        all.dedup_by_key(|resource| resource.name.clone());
+        all.sort_by_cached_key(|it| {
+            (std::cmp::Reverse(common_segments(&it.create.path, &endpoint.path)), distance(api, &it.name, near))
+        });
+        all.truncate(MAX_GUESSED_TARGETS);
+        all
+    }
+
+    /// Tests whether a name like `label_ids` or `debit_account` refers to objects with some noun.
+    fn refers_to(&self, name: &str) -> impl Fn(&str) -> bool + use<> {
+        let referred = self.vocabulary.referred_noun(name);
+        // `max_posts` counts them.
+        let is_one = is_id(name) || words(name).last().is_some_and(|last| self.vocabulary.singular(last) == *last);
+        move |noun| {
+            referred == noun || (is_one && referred.strip_suffix(noun).is_some_and(|start| start.ends_with('_')))
+        }
     }
 }
 
-impl PlacedResource<'_> {
-    /// The value of the last parameter of the sample's path.
-    pub fn key_value(&self) -> Option<&serde_json::Value> {
-        field_at(&self.sample, placeholders(self.keys.last()?).next()?.split_once('.')?.1)
+/// `POST /lists` with the id `lists_post` says nothing.
+fn summary_verb(endpoint: &Endpoint) -> Option<PathVerb> {
+    let first = words(&endpoint.summary).into_iter().next()?;
+    if words(&endpoint.path).contains(&first) { None } else { PathVerb::from_word(&first) }
+}
+
+/// How many objects a resource needs that `near` does not.
+fn distance(api: &ApiFile, resource: &str, near: Option<&str>) -> usize {
+    let family = |name: &str| {
+        let needs = api.needs(&RequestTemplate::new("GET", &format!("{{{name}.id}}")));
+        BTreeSet::from_iter(needs.into_iter().map(|resource| resource.name.clone()))
+    };
+    family(resource).difference(&near.map(family).unwrap_or_default()).count()
+}
+
+impl<'a> ItemAddress<'a> {
+    /// The path up to its key, if that is in the path.
+    pub fn item_path(&self) -> Option<&'a str> {
+        let path = self.endpoint.path.as_str();
+        if self.inputs.is_empty() { Some(&path[..=path.rfind('}')?]) } else { None }
     }
 
-    /// The placeholders by which a body refers to one of its objects.
-    pub fn reference_placeholders(&self) -> Vec<String> {
-        [format!("{{{}.id}}", self.name)].into_iter().chain(self.keys.last().cloned()).collect()
-    }
-
-    /// Whether its keys are made-up texts or UUIDs, which name nobody's object in another collection.
-    fn has_unique_key(&self) -> bool {
-        const MIN_LENGTH: usize = 12;
-        self.key_value().and_then(|key| key.as_str()).is_some_and(|key| key.len() >= MIN_LENGTH)
+    pub fn is_at(&self, path: &str) -> bool {
+        self.item_path().is_some_and(|own| shape(own).eq(shape(path)))
     }
 }
 
-impl BoundPath<'_> {
-    /// The values, or else why one is missing.
-    pub fn all_values(&self, path: &str) -> Result<Vec<String>, String> {
-        let named = parameters(path).into_iter().zip(&self.values);
-        named
-            .map(|(name, value)| value.clone().ok_or_else(|| format!("no created object gives its `{name}`")))
-            .collect()
+impl<'a> PlacedResource<'a> {
+    /// Nothing refers to it yet.
+    pub fn new(name: String, create: &'a Endpoint, address: ItemAddress<'a>, sample: Value) -> PlacedResource<'a> {
+        let copy = String::new();
+        PlacedResource {
+            name,
+            copy,
+            nouns: Vec::new(),
+            roles: Vec::new(),
+            create,
+            address,
+            references: Vec::new(),
+            sample,
+        }
     }
+
+    pub fn placeholder(&self, field: &str) -> String {
+        format!("{{{}.{field}}}", self.name)
+    }
+
+    pub fn key(&self) -> String {
+        self.placeholder(&self.address.key)
+    }
+
+    /// The placeholders by which an input may refer to one of its objects.
+    pub fn references_for(&self, input: &InputField) -> Vec<Value> {
+        let misfit = |field: &String| {
+            let value = field_at(&self.sample, field)?;
+            let is_link = value.as_str().is_some_and(|text| text.contains('/'));
+            match input.kind.as_str() {
+                "integer" | "number" => value.is_number().then_some((false, false)),
+                "string" | "" => {
+                    Some((is_link != (input.format == "uri"), input.kind == "string" && value.is_number()))
+                }
+                _ => None,
+            }
+        };
+        let mut fitting = Vec::from_iter(self.references.iter().filter(|field| misfit(field).is_some()));
+        fitting.sort_by_key(|field| misfit(field));
+        fitting.into_iter().map(|field| self.placeholder(field).into()).collect()
+    }
+
+    pub fn has_unique_key(&self) -> bool {
+        field_at(&self.sample, &self.address.key).is_some_and(is_unique)
+    }
+}
+
+/// Whether it is a made-up text or a UUID, which names nobody's object in another collection.
+pub(crate) fn is_unique(key: &Value) -> bool {
+    const MIN_LENGTH: usize = 12;
+    key.as_str().is_some_and(|key| key.len() >= MIN_LENGTH)
 }
 
 pub(crate) fn title(endpoint: &Endpoint) -> String {
     format!("{} {}", endpoint.method, endpoint.path)
+}
+
+pub(crate) fn common_segments(one: &str, other: &str) -> usize {
+    shape(one).zip(shape(other)).take_while(|(one, other)| one == other).count()
+}
+
+/// The field of a creation's response that the file links to a parameter of another endpoint.
+pub(crate) fn linked_field<'a>(creation: &'a Endpoint, target: &Endpoint, parameter: &str) -> Option<&'a str> {
+    let link = creation.links.iter().find(|it| target.link_names.contains(&it.target) && it.parameter == parameter);
+    link.map(|link| link.field.as_str())
 }
 
 /// The path with these values for its parameters.
@@ -196,21 +282,4 @@ pub(crate) fn filled(path: &str, values: &[String]) -> String {
     parts
         .zip(values)
         .fold(start, |path, (part, value)| path + value + part.split_once('}').map_or("", |(_, rest)| rest))
-}
-
-/// Whether a name like `label_ids` or `debit_account` refers to objects with this noun.
-fn refers_to(name: &str, noun: &str) -> bool {
-    let referred = referred_noun(name);
-    // `max_posts` counts them.
-    let is_one = is_id(name) || words(name).last().is_some_and(|last| singular(last) == *last);
-    referred == noun || (is_one && referred.strip_suffix(noun).is_some_and(|start| start.ends_with('_')))
-}
-
-/// `label` for `labels`, `label_id` and `labelSlug`.
-pub(crate) fn referred_noun(name: &str) -> String {
-    let mut words = words(name);
-    if words.len() > 1 && (is_id(name) || words.last().is_some_and(|last| last == "slug")) {
-        words.pop();
-    }
-    singular(&words.join("_"))
 }

@@ -9,6 +9,7 @@ use openapi::paths::{noun, singular};
 use openapi::{Endpoint, InputField, has_word, is_id, words};
 use serde_json::Value;
 
+use super::drafts::RequestDraft;
 use crate::file::template::plain_text;
 
 const CALLS_OUT: &[&str] = &[
@@ -47,6 +48,8 @@ const CLOUDS: &[&str] = &["s3", "aws", "gcs", "gcp", "azure", "ldap"];
 const GLOBAL: &[&str] =
     &["spawn", "server", "bulk", "batch", "all", "purge", "backup", "cron", "default", "primary", "exec"];
 const STOPS_SERVER: &[&str] = &["shutdown", "restart", "reboot", "maintenance", "seal"];
+/// While such a rule exists, it may apply to all clients.
+const THROTTLES: &[&str] = &["quota", "limit", "ratelimit", "throttle", "firewall"];
 const OF_LOGIN: &[&str] = &["login", "logout", "signin", "signup", "token", "password", "impersonate", "totp"];
 const OWN_USER: &[&str] = &["register", "me", "self", "myself"];
 /// These leave objects at paths that the run does not know.
@@ -93,7 +96,7 @@ impl SafetyPolicy {
             None
         } else if self.may_call_out(endpoint) {
             Some("it may make the server call out")
-        } else if may_be_global(endpoint) {
+        } else if may_be_global(endpoint) || has_any(&path, THROTTLES) {
             Some("it may be a bulk or global write")
         } else if words(last).iter().any(|word| MOVES.contains(&word.as_str())) || last == "forks" {
             Some("it may leave an object that cannot be found again")
@@ -137,6 +140,20 @@ impl SafetyPolicy {
     /// Whether an update or an action may set a field that is not required.
     pub fn allows_field(&self, field: &InputField) -> bool {
         if self.is_disposable() { !plan::secret::is_secret_name(&field.name) } else { is_harmless(field) }
+    }
+
+    /// Whether a repair may put this value into a field that the server has complained about.
+    pub fn allows_repair(&self, draft: &RequestDraft<'_>, field: &InputField, value: &Value) -> bool {
+        if self.is_disposable() {
+            return true;
+        }
+        let text = plain_text(value);
+        let is_new_account = draft.creates && draft.path.is_empty();
+        let is_of_account = is_contact(field) || has_word(&field.name, &["password"]);
+        let is_allowed_field = field.is_required || is_harmless(field) || (is_new_account && is_of_account);
+        let may_be_called =
+            text.contains(".invalid") || text.contains("://") || (text.contains('@') && !is_new_account);
+        is_allowed_field && !may_be_called && !has_any(&field.name, CLOUDS)
     }
 
     /// Whether a made-up or an example value may be sent. `is_quantity` says that the field counts something.
@@ -199,7 +216,7 @@ pub(super) fn changes_existing(endpoint: &Endpoint) -> bool {
 }
 
 pub(super) fn is_contact(field: &InputField) -> bool {
-    field.format == "email" || has_any(&field.name, &["email", "phone", "mobile", "recipient"])
+    field.format == "email" || has_any(&field.name, &["email", "mail", "phone", "mobile", "recipient"])
 }
 
 fn is_address(field: &InputField) -> bool {

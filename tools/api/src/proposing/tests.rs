@@ -1,11 +1,16 @@
 //! Tables of small APIs, and what is proposed for them. Add a row whenever an application surprises you.
 
 use expect_test::{Expect, expect};
-use openapi::paths::{noun, parameters};
+use openapi::paths::parameters;
 use serde_json::{Value, json};
 
-use super::paths::{PathMap, PlacedResource, title};
+use super::drafts::RequestDraft;
+use super::lookups::{self, NewObjects};
+use super::obstacles::Obstacle;
+use super::paths::{PathMap, title};
+use super::repairs::{Refusal, RequestAttempts};
 use super::safety::{SafetyLevel, SafetyPolicy};
+use super::spellings;
 use super::{creations, login, operations};
 use crate::file::template::RequestTemplate;
 use crate::file::{ApiFile, ApiResource};
@@ -36,38 +41,51 @@ fn show(request: &RequestTemplate) -> String {
     format!("{} {}", request.line(), request.body).trim_end().into()
 }
 
-/// The first request that is proposed for each write, if each creation works and has the key `id`.
+fn first_request<'a>(
+    api: &ApiFile,
+    map: &PathMap<'_>,
+    drafts: Vec<RequestDraft<'a>>,
+) -> Result<(RequestDraft<'a>, RequestTemplate), Obstacle> {
+    let mut attempts = RequestAttempts::new(drafts);
+    attempts.next(api, map).ok_or_else(|| attempts.obstacle.unwrap_or(Obstacle::NoOwnObject))
+}
+
+/// The first request that is proposed for each write, if the first guess of each read is right.
 fn proposals(level: SafetyLevel, endpoints: &str) -> Vec<String> {
-    let description = describe(endpoints);
+    let mut description = describe(endpoints);
+    spellings::normalize(&mut description.endpoints, "");
     let mut map = PathMap::new(&description.endpoints, SafetyPolicy { level, ..SafetyPolicy::default() });
     let (mut api, mut lines) = (ApiFile::default(), Vec::new());
     let mut all = creations::all(&map);
+    all.retain(|creation| creation.has_item && creation.unread_item.is_none());
     // A run tries the others again once it has their parents.
     all.sort_by_key(|creation| creation.endpoint.path != "/accounts");
     for creation in &all {
-        let create = match creations::requests(&api, &map, creation) {
-            Ok(requests) => requests[0].clone(),
+        let (draft, create) = match first_request(&api, &map, creations::drafts(&api, &map, creation)) {
+            Ok(first) => first,
             Err(why) => {
                 lines.push(format!("no {}: {why}", title(creation.endpoint)));
                 continue;
             }
         };
         lines.push(show(&create));
-        let resource = creations::untried_resource(&api, &map, creation, &create);
-        let name = resource.name.clone();
-        let copy = ApiResource { name: format!("other_{name}"), copy_of: Some(name.clone()), ..resource.clone() };
+        let resource = creations::untried_resource(&api, &map, creation.endpoint, &create);
+        let copy: ApiResource = resource.copy(format!("other_{}", resource.name));
+        let samples = [&json!({ "id": 1 }), &json!({ "id": 2 })];
+        let objects = NewObjects { api: &api, map: &map, creation: &draft, resource: &resource.name, samples };
+        let (kinship, read) = lookups::reads(&map, creation.endpoint)[0];
+        let placed = objects.placed(objects.addresses(kinship, read).remove(0), &copy.name);
+        map.resources.push(placed);
         api.resources.extend([resource, copy]);
-        let samples = [json!({ "id": 1 }), json!({ "id": 2 })];
-        let keys = creations::keys(&map, creation.item_path, &name, [&samples[0], &samples[1]]).remove(0);
-        let (create, item_path, sample) = (creation.endpoint, creation.item_path, samples[0].clone());
-        map.resources.push(PlacedResource { name, noun: noun(&create.path), create, item_path, keys, sample });
     }
     let is_creation = |endpoint| all.iter().any(|creation| std::ptr::eq(creation.endpoint, endpoint));
-    for endpoint in description.endpoints.iter().filter(|it| it.method != "GET" && !is_creation(*it)) {
-        match operations::for_endpoint(&api, &map, endpoint) {
-            Ok(proposed) => lines.extend(proposed.operations.iter().map(|variants| show(&variants[0].request))),
-            Err(why) => lines.push(format!("no {}: {why}", title(endpoint))),
-        }
+    for endpoint in description.endpoints.iter().filter(|it| !map.is_read(it) && !is_creation(*it)) {
+        let requests = match operations::for_endpoint(&api, &map, endpoint) {
+            Ok(proposed) => proposed.into_iter().map(|it| first_request(&api, &map, it.drafts)).collect(),
+            Err(why) => vec![Err(why)],
+        };
+        let skipped = |why| format!("no {}: {why}", title(endpoint));
+        lines.extend(requests.into_iter().map(|it| it.map_or_else(skipped, |(_, request)| show(&request))));
     }
     lines
 }
@@ -115,7 +133,7 @@ fn a_field_refers_to_an_object_of_the_run() {
             POST /cards name account:integer; GET /cards/{id}
                 POST /cards {"account":"{account.id}","name":"{unique}"}
             POST /cards name shirt_id:integer; GET /cards/{id}
-                shared: no POST /cards: no created object or made-up value fits its `shirt_id`
+                shared: no POST /cards: no created object gives its `shirt_id`
                 disposable: POST /cards {"name":"{unique}","shirt_id":"{account.id}"}
             POST /cards name payer:integer; GET /cards/{id}
                 shared: POST /cards {"name":"{unique}","payer":0}
@@ -133,6 +151,144 @@ fn a_field_refers_to_an_object_of_the_run() {
                 POST /secrets {"name":"{unique}"}; POST /secrets/{secret2.id}/rotate
         "#]],
     );
+}
+
+#[test]
+fn the_usual_styles_name_their_object() {
+    let rows = [
+        "POST /movies name; GET /movies/{id}; POST /tickets movie_id:integer",
+        "POST /people name; GET /people/{id}; POST /loans person_id:integer",
+        "POST /films name; GET /films/{reel_id}; POST /loans reel_id:integer",
+        "POST /entity name; GET /entity/id/{id}; POST /entity/id/{id} note?",
+        "POST /pages.{format} name; GET /pages/{id}.{format}; PUT /pages/{id}.{format} name? text?",
+        "POST /notes name; GET {note_href}; POST {note_href}/pin",
+        "POST /books name; GET /{name=books/*}; PATCH /{name=books/*} title? update_mask?",
+        "POST /AddNote name; POST /GetNote id:integer; POST /DeleteNote id:integer",
+        "PUT /accounts id:integer note?",
+        "PUT /accounts id?:integer note?",
+        "POST /accounts/card/delete id:integer",
+        "POST /quotas name; GET /quotas/{id}",
+    ];
+    check(
+        &rows,
+        expect![[r#"
+        POST /movies name; GET /movies/{id}; POST /tickets movie_id:integer
+            POST /movies {"name":"{unique}"}; POST /tickets {"movie_id":"{movie.id}"}
+        POST /people name; GET /people/{id}; POST /loans person_id:integer
+            POST /people {"name":"{unique}"}; POST /loans {"person_id":"{person.id}"}
+        POST /films name; GET /films/{reel_id}; POST /loans reel_id:integer
+            POST /films {"name":"{unique}"}; POST /loans {"reel_id":"{film.id}"}
+        POST /entity name; GET /entity/id/{id}; POST /entity/id/{id} note?
+            POST /entity {"name":"{unique}"}; POST /entity/id/{entity.id} {"note":"{unique}"}
+        POST /pages.{format} name; GET /pages/{id}.{format}; PUT /pages/{id}.{format} name? text?
+            POST /pages.json {"name":"{unique}"}; PUT /pages/{page.id}.json {"name":"{unique}"}; PUT /pages/{page.id}.json {"text":"{unique}"}
+        POST /notes name; GET {note_href}; POST {note_href}/pin
+            POST /notes {"name":"{unique}"}; POST /notes/{note.id}/pin
+        POST /books name; GET /{name=books/*}; PATCH /{name=books/*} title? update_mask?
+            POST /books {"name":"{unique}"}; PATCH /books/{book.id} {"title":"{unique}","update_mask":"title"}
+        POST /AddNote name; POST /GetNote id:integer; POST /DeleteNote id:integer
+            POST /AddNote {"name":"{unique}"}; POST /DeleteNote {"id":"{note.id}"}
+        PUT /accounts id:integer note?
+            PUT /accounts {"id":"{account.id}","note":"{unique}"}
+        PUT /accounts id?:integer note?
+            shared: no PUT /accounts: it is a bulk write
+            disposable: PUT /accounts {"id":"{account.id}","note":"{unique}"}
+        POST /accounts/card/delete id:integer
+            shared: no POST /accounts/card/delete: it names no object that the run has created, and has no fresh name
+            disposable: POST /accounts/card/delete {"id":"{account.id}"}
+        POST /quotas name; GET /quotas/{id}
+            shared: no POST /quotas: it may be a bulk or global write
+            disposable: POST /quotas {"name":"{unique}"}
+    "#]],
+    );
+}
+
+#[test]
+fn a_global_write_is_no_creation_on_a_shared_system() {
+    let description = describe("POST /leases/revoke lease; POST /leases/revoke/{lease}");
+    assert!(creations::all(&PathMap::new(&description.endpoints, SafetyPolicy::default())).is_empty());
+}
+
+#[test]
+fn a_refusal_repairs_the_request_within_the_policy() {
+    let answers = [
+        r#"{"detail": [{"type": "missing", "loc": ["body", "size"], "msg": "Field required", "input": {"name": "a"}}]}"#,
+        r#"{"detail": [{"loc": ["body", "kind"], "msg": "Input should be 'cat' or 'dog'"}]}"#,
+        r#"{"detail": [{"loc": ["query", "zone"], "msg": "Field required"}]}"#,
+        r#"{"title": ["This field is required."]}"#,
+        r#"{"errors": ["Name is too short (minimum is 15 characters)", "Kind is not a valid UUID"]}"#,
+        r#"{"message": ["kind must be one of the following values: cat, dog"]}"#,
+        r#"{"errors": [{"field": "kind", "message": "must be a valid URL"}]}"#,
+        r#"{"error": "'webhook' is a required property"}"#,
+        r#"{"error": "payer must be one of 1, 2"}"#,
+        "kind must be one of [cat dog]",
+        "missing field `label`",
+        "something went wrong",
+    ];
+    let description = describe("POST /pets name kind size?:number payer?:integer; GET /pets/{id}");
+    let api = ApiFile::default();
+    let mut table = String::new();
+    for answer in answers {
+        let mut repairs = Vec::from([SafetyLevel::Shared, SafetyLevel::Disposable].map(|level| {
+            let map = PathMap::new(&description.endpoints, SafetyPolicy { level, ..SafetyPolicy::default() });
+            let mut attempts =
+                RequestAttempts::new(creations::drafts(&api, &map, &creations::all(&map)[0])[..1].to_vec());
+            let (draft, request) = attempts.next(&api, &map).unwrap();
+            let refusal =
+                Refusal { status: 400, answer: answer.into(), sent: request.body, description: String::new() };
+            attempts.note_refusal(&api, &map, &draft, &refusal);
+            attempts.next(&api, &map).map_or("no repair".into(), |(_, request)| show(&request))
+        }));
+        repairs.dedup();
+        table += &format!("{answer}\n    {}\n", repairs.join("\n    disposable: "));
+    }
+    expect![[r#"
+        {"detail": [{"type": "missing", "loc": ["body", "size"], "msg": "Field required", "input": {"name": "a"}}]}
+            POST /pets {"kind":"{unique}","name":"{unique}","size":1}
+        {"detail": [{"loc": ["body", "kind"], "msg": "Input should be 'cat' or 'dog'"}]}
+            POST /pets {"kind":"cat","name":"{unique}"}
+        {"detail": [{"loc": ["query", "zone"], "msg": "Field required"}]}
+            POST /pets?zone={unique} {"kind":"{unique}","name":"{unique}"}
+        {"title": ["This field is required."]}
+            POST /pets {"kind":"{unique}","name":"{unique}","title":"{unique}"}
+        {"errors": ["Name is too short (minimum is 15 characters)", "Kind is not a valid UUID"]}
+            POST /pets {"kind":"{uuid}","name":"{unique}xxx"}
+        {"message": ["kind must be one of the following values: cat, dog"]}
+            POST /pets {"kind":"cat","name":"{unique}"}
+        {"errors": [{"field": "kind", "message": "must be a valid URL"}]}
+            no repair
+            disposable: POST /pets {"kind":"http://assize.invalid/{unique}","name":"{unique}"}
+        {"error": "'webhook' is a required property"}
+            no repair
+            disposable: POST /pets {"kind":"{unique}","name":"{unique}","webhook":"{unique}"}
+        {"error": "payer must be one of 1, 2"}
+            POST /pets {"kind":"{unique}","name":"{unique}","payer":0}
+            disposable: POST /pets {"kind":"{unique}","name":"{unique}","payer":1}
+        kind must be one of [cat dog]
+            POST /pets {"kind":"cat","name":"{unique}"}
+        missing field `label`
+            POST /pets {"kind":"{unique}","label":"{unique}","name":"{unique}"}
+        something went wrong
+            no repair
+    "#]]
+    .assert_eq(&table);
+}
+
+#[test]
+fn a_link_of_the_file_is_tried_first() {
+    let file = "
+openapi: 3.0.0
+paths:
+  /zorks: { post: { responses: { '201': { links: { a: { operationId: see, parameters: { wug: '$response.body#/fep' } } } } } } }
+  /zorks/{id}: { get: {} }
+  /blips/{wug}: { get: { operationId: see } }";
+    let description = openapi::describe(file).unwrap();
+    let map = PathMap::new(&description.endpoints, SafetyPolicy::default());
+    let creation = &RequestDraft::new(map.find("POST", "/zorks").unwrap(), &[]);
+    let samples = [&json!({ "id": 1, "fep": 7 }), &json!({ "id": 2, "fep": 8 })];
+    let objects = NewObjects { api: &ApiFile::default(), map: &map, creation, resource: "zork", samples };
+    let (kinship, read) = lookups::reads(&map, creation.endpoint)[0];
+    assert_eq!(objects.request(&objects.addresses(kinship, read)[0]).unwrap().line(), "GET /blips/{zork.fep}");
 }
 
 #[test]
@@ -178,7 +334,7 @@ fn the_level_decides_on_risky_writes() {
                 shared: PATCH /accounts/{account.id} {"note":"{unique}"}
                 disposable: PATCH /accounts/{account.id} {"is_default":false}; PATCH /accounts/{account.id} {"note":"{unique}"}
             POST /locks enabled:boolean; GET /locks/{id}
-                shared: no POST /locks: it carries no fresh name
+                shared: no POST /locks: it names no object that the run has created, and has no fresh name
                 disposable: POST /locks {"enabled":false}
             POST /logout
                 no POST /logout: it concerns the login

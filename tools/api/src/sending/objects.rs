@@ -11,12 +11,17 @@ use base::{Fingerprint, Seed};
 use serde_json::{Value, json};
 
 use super::channel::Sent;
-use crate::file::template::{ETAG, RequestTemplate, field_at, placeholders, plain_text, scalar_fields};
-use crate::file::{ApiFile, ApiOperation, ApiResource, OperationKind};
+use crate::file::template::{
+    ETAG, EXISTING, LAST_SEGMENT, LISTED, LOGIN_ID, RequestTemplate, field_at, last_segments, placeholders, plain_text,
+    scalar_fields,
+};
+use crate::file::{ApiFile, ApiOperation, ApiResource, ExistingParent, OperationKind};
 use crate::judging::answers::ApiResponse;
+use crate::judging::lists::entries;
 use crate::judging::model::SetId;
 use crate::judging::observation::{Observation, OwnObject};
 use crate::judging::state::TAG;
+use crate::proposing::repairs::Refusal;
 use crate::session::ApiSession;
 
 /// The time for a request that was accepted for later (202).
@@ -26,13 +31,14 @@ pub(crate) const PRECONDITION_REQUIRED: u16 = 428;
 #[derive(Clone, Default)]
 pub(crate) struct ApiObject {
     pub resource: String,
-    /// The response to its creation. Beside its fields are `sent`, `location`, `unique` and `uuid`.
+    /// The response to its creation. Beside its fields are `sent`, `location`, `unique`, `uuid`,
+    /// `last_segment` and `listed`.
     pub fields: Value,
     /// That response alone.
     pub answer: Value,
     /// The text that only this object has, if its creation had one.
     pub marker: Option<String>,
-    /// Its path, if its resource has one.
+    /// Its path, if its resource has one. A key in the body follows it.
     pub path: Option<String>,
     /// Whether an operation under test has created it, and not the preparation.
     pub is_result: bool,
@@ -55,6 +61,8 @@ pub(crate) struct CreatedObjects {
     unremovable: BTreeSet<String>,
     /// The sets in which a creation has returned no object.
     incomplete: BTreeSet<SetId>,
+    /// The ids of the existing parents that were looked up in their lists.
+    existing: BTreeMap<String, Value>,
 }
 
 /// A request of an operation, ready to be sent.
@@ -81,6 +89,7 @@ impl CreatedObjects {
             left_behind: BTreeSet::new(),
             unremovable: BTreeSet::new(),
             incomplete: BTreeSet::new(),
+            existing: BTreeMap::new(),
         }
     }
 
@@ -145,6 +154,16 @@ impl CreatedObjects {
     /// Forgets the objects of a resource that turn out not to exist.
     pub fn discard(&mut self, set: SetId, resource: &str) {
         self.sets.entry(set).or_default().retain(|object| object.resource != resource);
+    }
+
+    /// For an object that has just lost its text, so that it is still removed.
+    pub fn forget_marker(&mut self, set: SetId, resource: &str) {
+        self.sets
+            .entry(set)
+            .or_default()
+            .iter_mut()
+            .filter(|it| it.resource == resource)
+            .for_each(|it| it.marker = None);
     }
 
     /// Forgets the objects of a resource whose paths are wrong, so that nothing is deleted there.
@@ -250,6 +269,15 @@ pub(crate) fn preparation(api: &ApiFile, operations: &[ApiOperation]) -> Prepara
 
 /// Adds an object to a set that has its parents.
 pub(crate) async fn create(session: &mut ApiSession, set: SetId, resource: &ApiResource) -> Sent<ApiObject> {
+    let created = try_create(session, set, resource).await?;
+    created.map_err(|refusal| format!("`{}` got {}", resource.create.endpoint(), refusal.description).into())
+}
+
+pub(crate) async fn try_create(
+    session: &mut ApiSession,
+    set: SetId,
+    resource: &ApiResource,
+) -> Sent<Result<ApiObject, Refusal>> {
     let operation = resource.operation(format!("prepare {}", resource.name), resource.create.clone());
     let filled = fill(session, set, &operation, 0).await?;
     if resource.is_profile() {
@@ -257,7 +285,12 @@ pub(crate) async fn create(session: &mut ApiSession, set: SetId, resource: &ApiR
     }
     let response = session.client.send(&operation.name, &filled.request).await?;
     let object = add_created(session, set, &operation, &filled, &response, false);
-    let object = object.ok_or_else(|| response.failure(&resource.create))?;
+    let Some(mut object) = object else { return Ok(Err(Refusal::new(&response, &filled.request))) };
+    if resource.has_listed_key() {
+        find_in_list(session, set, resource).await?;
+        let listed = session.objects.prepared(set, &resource.name).filter(|it| it.fields.get(LISTED).is_some());
+        object = listed.ok_or(format!("the new {} is not in its list", resource.name))?.clone();
+    }
     let read = session.api.resource(&resource.name).and_then(|known| known.read.clone());
     if object.was_accepted
         && let Some(read) = read
@@ -265,7 +298,66 @@ pub(crate) async fn create(session: &mut ApiSession, set: SetId, resource: &ApiR
         let read = fill_for(session, set, Some(&object), &read)?;
         wait_until_readable(session, &read, &resource.missing).await?;
     }
-    Ok(object)
+    Ok(Ok(object))
+}
+
+/// Gives the objects of a set the keys that their creations have not returned.
+pub(crate) async fn find_listed_keys(session: &mut ApiSession, set: SetId) -> Sent<()> {
+    for resource in Vec::from_iter(session.api.resources.iter().filter(|it| it.has_listed_key()).cloned()) {
+        find_in_list(session, set, &resource).await?;
+    }
+    Ok(())
+}
+
+/// Adds its entry to each object of a resource that has none yet. Waits once for those that are queued.
+pub(crate) async fn find_in_list(session: &mut ApiSession, set: SetId, resource: &ApiResource) -> Sent<()> {
+    let Some(list) = &resource.list else { return Ok(()) };
+    let deadline = session.channel.now() + session.settings.settle;
+    for index in 0..session.objects.in_set(set).len() {
+        let mut object = session.objects.in_set(set)[index].clone();
+        let Some(marker) = object.marker.clone() else { continue };
+        while object.resource == resource.name && object.fields.get(LISTED).is_none() {
+            let read = fill_for(session, set, None, list)?;
+            let response = session.client.send(&format!("list {}", resource.name), &read).await?;
+            // The same request twice may have made two.
+            let is_free = |entry: &&Value| session.objects.in_set(set).iter().all(|it| it.fields[LISTED] != **entry);
+            let own = entries(&response.json)
+                .into_iter()
+                .flatten()
+                .filter(|it| it.to_string().contains(&marker))
+                .find(is_free);
+            if let Some(entry) = own {
+                object.fields[LISTED] = entry.clone();
+                object.fields[LAST_SEGMENT] = last_segments(&object.fields).into();
+                object.path = path_of(session, set, &object);
+                session.objects.owners.extend(object.path.clone().map(|path| (path, set)));
+            } else if object.was_accepted && session.channel.now() < deadline {
+                session.channel.sleep(ACCEPTED_WAIT / 4).await?;
+            } else {
+                object.was_accepted = false;
+                break;
+            }
+        }
+        session.objects.sets.entry(set).or_default()[index] = object;
+    }
+    Ok(())
+}
+
+/// Looks up the ids of the existing parents, if a request needs one for the first time.
+pub(crate) async fn find_existing(session: &mut ApiSession, request: &RequestTemplate) -> Sent<()> {
+    for name in Vec::from_iter(request.placeholders().filter_map(|name| name.strip_prefix(EXISTING))) {
+        let Some(ExistingParent::Listed { list, field }) = session.api.existing.get(name).cloned() else { continue };
+        if session.objects.existing.contains_key(name) {
+            continue;
+        }
+        let read = fill_for(session, SetId::default(), None, &list)?;
+        let response = session.client.send("look for a parent", &read).await?.success(&list)?;
+        let is_older = |entry: &&Value| !entry.to_string().contains(&session.objects.run_tag);
+        let id = entries(&response.json).into_iter().flatten().find(is_older).and_then(|entry| field_at(entry, &field));
+        let id = id.ok_or(format!("`{}` has no entry with `{field}`", list.endpoint()))?;
+        session.objects.existing.insert(name.into(), id.clone());
+    }
+    Ok(())
 }
 
 async fn wait_until_readable(session: &mut ApiSession, read: &RequestTemplate, missing: &str) -> Sent<()> {
@@ -289,6 +381,10 @@ pub(crate) async fn fill(
     for user in Vec::from_iter(operation.request.placeholders().filter_map(|name| name.strip_prefix("login."))) {
         session.client.log_in(user).await?;
     }
+    if operation.request.has(LOGIN_ID) {
+        session.client.log_in("").await?;
+    }
+    find_existing(session, &operation.request).await?;
     let mut etag = None;
     if operation.request.has(ETAG) {
         let read = session.api.resource(&operation.resource).and_then(|it| it.read.clone());
@@ -330,6 +426,16 @@ pub(crate) fn lookup(session: &ApiSession, set: SetId, object: Option<&ApiObject
         ("login", user) => session.client.user_name(user).map(Value::from),
         ("word" | "unique", "") => Some(session.objects.tag(set).into()),
         ("uuid", "") => Some(uuid(&session.objects.tag(set)).into()),
+        (LOGIN_ID, "") => session.client.own_id(""),
+        (name, "") => {
+            let name = name.strip_prefix(EXISTING)?;
+            match session.api.existing.get(name)? {
+                ExistingParent::Given(id) => {
+                    Some(id.parse::<serde_json::Number>().map_or_else(|_| id.as_str().into(), Value::from))
+                }
+                ExistingParent::Listed { .. } => session.objects.existing.get(name).cloned(),
+            }
+        }
         (resource, field) => {
             let object = object.filter(|it| it.resource == resource).or(session.objects.prepared(set, resource))?;
             field_at(&object.fields, field).cloned()
@@ -374,7 +480,7 @@ pub(crate) fn note_response(
     }
 }
 
-fn is_below_object(request: &RequestTemplate) -> bool {
+pub(crate) fn is_below_object(request: &RequestTemplate) -> bool {
     placeholders(&request.path).any(|name| name.contains('.'))
 }
 
@@ -405,6 +511,11 @@ fn add_created(
         Value::Null => fields["body"] = response.text.trim().into(),
         other => fields["body"] = other.clone(),
     }
+    // A creation may return its object in a list.
+    if let Some([Value::Object(own)]) = response.json.as_array().map(Vec::as_slice) {
+        own.iter().for_each(|(name, value)| fields[name] = value.clone());
+    }
+    fields[LAST_SEGMENT] = last_segments(&fields).into();
     let object = ApiObject {
         resource: operation.resource.clone(),
         fields,
@@ -427,12 +538,15 @@ fn add_renamed(session: &mut ApiSession, set: SetId, resource: &str, name: &str)
     Some(add_object(session, set, ApiObject { marker: Some(name.into()), is_result: true, ..object }))
 }
 
-fn add_object(session: &mut ApiSession, set: SetId, mut object: ApiObject) -> ApiObject {
+fn path_of(session: &ApiSession, set: SetId, object: &ApiObject) -> Option<String> {
     // The profiles of all users have one path.
-    let item = session.api.resource(&object.resource).filter(|it| !it.is_profile()).and_then(ApiResource::item);
-    let item =
-        item.and_then(|item| fill_for(session, set, Some(&object), &RequestTemplate::new("GET", &item.path)).ok());
-    object.path = item.map(|item| item.path);
+    let item = session.api.resource(&object.resource).filter(|it| !it.is_profile())?.item()?;
+    let item = fill_for(session, set, Some(object), &RequestTemplate { headers: Vec::new(), ..item.clone() }).ok()?;
+    Some(format!("{} {}", item.path, item.body).trim_end().into())
+}
+
+fn add_object(session: &mut ApiSession, set: SetId, mut object: ApiObject) -> ApiObject {
+    object.path = path_of(session, set, &object);
     // The same request twice may return one object twice.
     let is_known = object.path.clone().and_then(|path| session.objects.owners.insert(path, set)) == Some(set);
     if !is_known || !session.objects.in_set(set).iter().any(|it| it.is_result && it.path == object.path) {

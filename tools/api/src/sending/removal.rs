@@ -42,6 +42,7 @@ pub(crate) async fn remove(session: &mut ApiSession, set: SetId) -> Sent<()> {
 /// lists of all objects short.
 async fn remove_set(session: &mut ApiSession, set: SetId) -> Sent<()> {
     let is_attached = session.settings.is_attached;
+    objects::find_listed_keys(session, set).await?;
     let mut remaining = Vec::new();
     for object in session.objects.in_set(set).to_vec().into_iter().rev() {
         let resource = session.api.resource(&object.resource).cloned().unwrap_or_default();
@@ -107,7 +108,7 @@ async fn presence(
     }
     let text = response.text.to_lowercase();
     let is_ours = |marker: &String| {
-        read.path.contains(marker) || text.contains(marker) || text.contains(&session.objects.tag(set))
+        [&read.path, &read.body, &text].iter().any(|it| it.contains(marker)) || text.contains(&session.objects.tag(set))
     };
     Ok(if reads_as_missing(&session.api, resource, &response) {
         Presence::Gone

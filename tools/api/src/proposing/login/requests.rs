@@ -271,7 +271,7 @@ impl CredentialFiller<'_> {
             _ if is_password(field) || is_field(password_field(siblings)) => Some("{password}".into()),
             _ if is_address(field) => Some("{email}".into()),
             _ if is_name(field) || is_field(name_field(siblings)) => Some(self.name.into()),
-            _ if field.is_required => maker.value(field, Fullness::Required).ok(),
+            _ if field.is_required => Some(maker.value(field, Fullness::Required)).filter(|it| !it.is_null()),
             // Such as the provider that checks the password. Many files mark nothing as required.
             _ if self.login_of.is_some() && !siblings.iter().any(|it| it.is_required) => {
                 field.choices.first().filter(|choice| !choice.to_string().contains('{')).cloned()

@@ -1,0 +1,206 @@
+//! Sends one operation alone to fresh objects, and sees what it changes.
+
+use super::versions::IF_MATCH;
+use crate::file::template::{ETAG, LOGIN_ID, RequestTemplate};
+use crate::file::{ApiOperation, OperationKind};
+use crate::judging::answers::ApiResponse;
+use crate::judging::model::SetId;
+use crate::judging::state::{ApiState, FOUND, FieldId, TAG};
+use crate::observing::rows;
+use crate::observing::views::{self, StateView};
+use crate::proposing::obstacles::NO_CHANGE;
+use crate::proposing::repairs::Refusal;
+use crate::sending::channel::{Sent, attempt};
+use crate::sending::objects::{self, ACCEPTED_WAIT, PRECONDITION_REQUIRED};
+use crate::session::ApiSession;
+
+const MAX_CHANGES: usize = 8;
+
+pub(super) enum Effect {
+    /// The operation has got its `changes`.
+    Changed,
+    Unseen,
+    Refused(Refusal),
+    Failed(String),
+}
+
+/// Objects that no operation has changed yet, so that the next one can use them.
+pub(super) struct UnchangedObjects {
+    set: SetId,
+    state: ApiState,
+    /// The names of their views and preconditions.
+    key: Vec<String>,
+}
+
+/// The operation with what it changes, or with why it is dropped.
+pub(crate) async fn verified(session: &mut ApiSession, mut operation: ApiOperation) -> Sent<ApiOperation> {
+    operation.dropped = match try_alone(session, &mut operation, &mut None).await? {
+        Effect::Changed => None,
+        Effect::Unseen => Some(NO_CHANGE.into()),
+        Effect::Refused(refusal) => Some(refusal.description),
+        Effect::Failed(why) => Some(why),
+    };
+    Ok(operation)
+}
+
+/// Adds `If-Match` if the server asks for it.
+pub(super) async fn try_alone(
+    session: &mut ApiSession,
+    operation: &mut ApiOperation,
+    unchanged: &mut Option<UnchangedObjects>,
+) -> Sent<Effect> {
+    loop {
+        let effect = attempt(send_and_compare(session, operation, unchanged).await)?.unwrap_or_else(Effect::Failed);
+        let status = if let Effect::Refused(refusal) = &effect { Some(refusal.status) } else { None };
+        session.record.set_server_error(&operation.request, status.filter(|status| *status >= 500));
+        if status != Some(PRECONDITION_REQUIRED) || operation.request.has(ETAG) {
+            return Ok(effect);
+        }
+        operation.request.headers.push(IF_MATCH.into());
+    }
+}
+
+/// Looks in further reads, and then in the rows of the database. The operation keeps those that change.
+pub(super) async fn find_hidden_effect(
+    session: &mut ApiSession,
+    operation: &mut ApiOperation,
+    reads: Vec<RequestTemplate>,
+) -> Sent<bool> {
+    let views = Vec::from_iter(reads.iter().map(StateView::plain));
+    let changed = attempt(changed_views(session, operation, views).await)?.unwrap_or_default();
+    if changed.is_empty() {
+        let tables = attempt(rows::tables(session).await)?.unwrap_or_default();
+        let views = Vec::from_iter(tables.iter().map(|table| StateView::rows(table)));
+        let changed = attempt(changed_views(session, operation, views).await)?.unwrap_or_default();
+        operation.tables = changed.into_iter().filter_map(|view| view.table).collect();
+        if operation.tables.is_empty() {
+            return Ok(false);
+        }
+    }
+    operation.reads.extend(changed.into_iter().take(1).map(|view| view.request));
+    Ok(matches!(try_alone(session, operation, &mut None).await?, Effect::Changed))
+}
+
+/// A field that also changes without the operation does not count.
+async fn changed_views(
+    session: &mut ApiSession,
+    operation: &ApiOperation,
+    mut views: Vec<StateView>,
+) -> Sent<Vec<StateView>> {
+    if views.is_empty() {
+        return Ok(views);
+    }
+    let set = objects::prepare(session, std::slice::from_ref(operation)).await?;
+    let first = views::observe(session, set, &views).await?;
+    let before = views::observe(session, set, &views).await?;
+    let filled = objects::fill(session, set, operation, 0).await?;
+    objects::send(session, set, operation, &filled).await?.success(&operation.request)?;
+    let masks = first.unstable_fields(&before).into_iter().collect();
+    let changes = views::observe(session, set, &views).await?.differences(&before, &masks);
+    views.retain(|view| changes.iter().any(|field| field.view == view.name));
+    Ok(views)
+}
+
+/// If it changed the objects of another trial, the checks of that would go wrong.
+pub(super) async fn spares_other_objects(session: &mut ApiSession, operation: &ApiOperation) -> Sent<bool> {
+    let operations = std::slice::from_ref(operation);
+    let views = views::for_operations(&session.api, operations);
+    let bystanders = views::prepare(session, operations, &views).await?;
+    let set = objects::prepare(session, operations).await?;
+    let before = views::observe(session, bystanders, &views).await?;
+    let filled = objects::fill(session, set, operation, 0).await?;
+    objects::send(session, set, operation, &filled).await?.success(&operation.request)?;
+    let after = views::observe(session, bystanders, &views).await?;
+    Ok(after.differences(&before, &session.new_model().masks).is_empty())
+}
+
+async fn send_and_compare(
+    session: &mut ApiSession,
+    operation: &mut ApiOperation,
+    unchanged: &mut Option<UnchangedObjects>,
+) -> Sent<Effect> {
+    let last = operation.request.bare_path().trim_end_matches(".json").trim_end_matches(['/', '}']).rsplit('{').next();
+    if operation.request.method == "DELETE" && matches!(last, Some("login" | LOGIN_ID)) && operation.before.is_empty() {
+        return Err("it may lock the user out of the object, so it is sent only with a `before`".into());
+    }
+    let operations = std::slice::from_ref(operation);
+    let views = views::for_operations(&session.api, operations);
+    let list = session.api.resource(&operation.resource).filter(|it| it.read.is_some()).and_then(|it| it.list.as_ref());
+    let list_views =
+        Vec::from_iter(views.iter().filter(|view| Some(&view.request) == list).map(|view| view.name.clone()));
+    let key = Vec::from_iter(views.iter().map(|view| &view.name).chain(&operation.before).cloned());
+    let before = match unchanged.take().filter(|objects| objects.key == key) {
+        Some(objects) => objects,
+        None => {
+            session.remove_objects().await;
+            let set = views::prepare(session, operations, &views).await?;
+            UnchangedObjects { set, state: views::observe(session, set, &views).await?, key }
+        }
+    };
+    let filled = objects::fill(session, before.set, operation, 0).await?;
+    let response = objects::send(session, before.set, operation, &filled).await?;
+    if !response.is_success() && response.status != 303 {
+        *unchanged = (!response.is_uncertain).then_some(before);
+        return Ok(Effect::Refused(Refusal::new(&response, &filled.request)));
+    }
+    if response.status == 202 {
+        session.channel.sleep(ACCEPTED_WAIT).await?;
+    }
+    let after = views::observe(session, before.set, &views).await?;
+    if operation.kind == OperationKind::Update {
+        require_object(session, operation, &before, &after, &response).await?;
+    }
+    let differences = after.differences(&before.state, &session.new_model().masks);
+    // The list only repeats the object, unless a cache hides the change there.
+    let (in_list, others): (Vec<_>, Vec<_>) = differences.into_iter().partition(|id| list_views.contains(&id.view));
+    operation.changes = outermost(if others.is_empty() { &in_list } else { &others });
+    if !operation.changes.is_empty() {
+        return Ok(Effect::Changed);
+    }
+    if operation.kind == OperationKind::Update {
+        *unchanged = Some(before);
+    }
+    Ok(Effect::Unseen)
+}
+
+/// After an update, the object must still be at its path, and be recognisable as the run's own.
+async fn require_object(
+    session: &mut ApiSession,
+    update: &ApiOperation,
+    before: &UnchangedObjects,
+    after: &ApiState,
+    response: &ApiResponse,
+) -> Sent<()> {
+    let (set, resource) = (before.set, &update.resource);
+    if after.view(resource).is_none() || after.has_status(&format!("new {resource}"), FOUND) {
+        return Ok(());
+    }
+    if !after.has_status(resource, FOUND) {
+        objects::follow_move(session, set, resource, response);
+        let view = Vec::from_iter(session.api.resource(resource).and_then(StateView::item));
+        if !views::observe(session, set, &view).await?.has_status(resource, FOUND) {
+            let tag = session.objects.tag(set);
+            session.objects.leave_behind(format!("perhaps the {resource} `{tag}…`, after `{}`", update.name));
+        }
+        return Err("afterwards the object cannot be read at its path".into());
+    }
+    let has_tag =
+        |state: &ApiState| state.view(resource).into_iter().flatten().flat_map(|(_, it)| it).any(|it| it.contains(TAG));
+    if has_tag(&before.state) && !has_tag(after) {
+        session.objects.forget_marker(set, resource);
+        return Err("it clears the text by which the run knows its object".into());
+    }
+    Ok(())
+}
+
+/// A new nested object changes dozens of fields, of which two are enough.
+fn outermost(changes: &[FieldId]) -> Vec<String> {
+    let top = |id: &FieldId| (id.view.clone(), id.field.split(['.', '[']).next().map(String::from));
+    let mut kept: Vec<&FieldId> = Vec::new();
+    for change in changes {
+        if kept.iter().filter(|other| top(other) == top(change)).count() < 2 {
+            kept.push(change);
+        }
+    }
+    kept.into_iter().take(MAX_CHANGES).map(FieldId::name).collect()
+}
