@@ -28,7 +28,12 @@ fn events(mut decoder: CallDecoder, input: &[u8], chunk_bytes: usize) -> Vec<Cal
                 _ => decoder.server_data(chunk, &mut events),
             }
             for event in &mut events[earlier..] {
-                let (CallEvent::Sent { offset, .. } | CallEvent::Replied { offset, .. } | CallEvent::Unanswered { offset, .. }) = event else { continue };
+                let (CallEvent::Sent { offset, .. }
+                | CallEvent::Replied { offset, .. }
+                | CallEvent::Unanswered { offset, .. }) = event
+                else {
+                    continue;
+                };
                 assert!(std::mem::take(offset) < chunk.len());
             }
         }

@@ -93,10 +93,12 @@ impl<'e> PendingCreation<'e> {
         }
 
         let known = session.api.resources.len();
-        // Its objects cannot be removed before their paths are known.
-        let learning =
-            session.channel.clone().uninterrupted(learn_one(session, learner, self.creation, drafts, &mut resource));
-        let mut result = attempt(learning.await)?.unwrap_or_else(|why| Err(Obstacle::Refused(why)));
+        let channel = session.channel.clone();
+        let is_attached = session.settings.is_attached;
+        let learning = learn_one(session, learner, self.creation, drafts, &mut resource);
+        // Its objects cannot be removed from a running server before their paths are known.
+        let learnt = if is_attached { channel.uninterrupted(learning).await } else { learning.await };
+        let mut result = attempt(learnt)?.unwrap_or_else(|why| Err(Obstacle::Refused(why)));
         session.remove_objects().await;
         if result.is_ok() && must_not_fill(session, &learner.map, &resource.name) {
             resource = session.api.resources[known].clone();

@@ -7,7 +7,6 @@ mod password;
 mod probes;
 
 use openapi::ApiDescription;
-use serde_json::Value;
 
 use self::password::PasswordSearch;
 use self::probes::LoginProbes;
@@ -58,20 +57,12 @@ pub(super) async fn learn(client: &mut ApiClient, description: &ApiDescription) 
     client.account("").is_logged_in = true;
     client.fetch_csrf_token("").await?;
     if works {
-        own_user(client, description).await?;
+        find_own_id(client, description).await?;
     }
     Ok(notes)
 }
 
-/// The record of the logged-in user, without its envelope. `client.login` keeps where its id is.
-pub(crate) async fn own_user(client: &mut ApiClient, description: &ApiDescription) -> Sent<Option<Value>> {
-    if client.own_id("").is_none() {
-        find_own_id(client, description).await?;
-    }
-    let field = client.login.id.clone();
-    Ok(client.account("").record(&field).cloned())
-}
-
+/// Lets `client.login` know where the id of the logged-in user is.
 async fn find_own_id(client: &mut ApiClient, description: &ApiDescription) -> Sent<()> {
     let names = client.account("").names();
     for read in login::own_user_reads(description) {

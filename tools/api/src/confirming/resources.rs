@@ -50,11 +50,9 @@ impl<'e> FoundResource<'e> {
             search.resource.list = None;
         }
         if !search.resource.has_listed_key() {
-            search
-                .samples
-                .iter_mut()
-                .filter_map(|(_, it)| it.fields.as_object_mut())
-                .for_each(|it| drop(it.remove(LISTED)));
+            for fields in search.samples.iter_mut().filter_map(|(_, object)| object.fields.as_object_mut()) {
+                fields.remove(LISTED);
+            }
         }
         let is_known = address.as_ref().is_some_and(|it| search.owner(it.endpoint).is_some());
         let (others, aliases): (Vec<_>, Vec<_>) = match &address {

@@ -238,7 +238,12 @@ fn key_input<'i, 'e>(
     let is_on_collection = shape(&endpoint.path).eq(shape(&resource.create.path));
     let names_one = key.field.is_required && key.field.kind != "array" && !key.place.split('.').any(|it| it == "0");
     let is_other_creation = further_words.is_empty() && map.verb(endpoint) == Some(PathVerb::Create);
-    (!is_other_creation && (map.policy.is_disposable() || !is_on_collection || names_one)).then_some(key)
+    // `PUT /projects/settings {"project_id": 1}` may be about the whole server.
+    let is_safe = match further_words {
+        [] => names_one || !is_on_collection,
+        _ => names_one && endpoint.method == "POST",
+    };
+    (!is_other_creation && (is_safe || map.policy.is_disposable())).then_some(key)
 }
 
 fn key_value(map: &PathMap<'_>, resource: &PlacedResource<'_>, field: &InputField) -> Option<Value> {

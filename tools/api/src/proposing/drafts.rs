@@ -122,6 +122,10 @@ impl<'a> RequestDraft<'a> {
     }
 
     pub fn render(&self, map: &PathMap<'_>) -> Result<RequestTemplate, Obstacle> {
+        let is_form = self.media_type.starts_with(FORM);
+        if self.body.is_some() && !is_form && !self.media_type.contains("json") {
+            return Err(Obstacle::UnknownBody(self.media_type.into()));
+        }
         let is_lacking = |it: &RequestInput<'_>| self.get(&it.place) == Some(&Value::Null) && !it.field.is_nullable;
         if let Some(lacking) = inputs(self.endpoint).into_iter().find(is_lacking) {
             return Err(Obstacle::MissingId(lacking.field.name.clone()));
@@ -135,14 +139,9 @@ impl<'a> RequestDraft<'a> {
         request.headers.clone_from(&self.headers);
         let Some(mut body) = self.body.clone() else { return Ok(request) };
         SecondObjects { map, path: &request.path, named: Vec::new() }.add(&mut body, "");
-        let media_type = self.media_type;
-        request.body = match media_type {
-            _ if media_type.starts_with(FORM) => form(body.as_object().into_iter().flatten()),
-            _ if media_type.contains("json") => body.to_string(),
-            _ => return Err(Obstacle::UnknownBody(media_type.into())),
-        };
-        if media_type != JSON {
-            request.headers.push(format!("Content-Type: {media_type}"));
+        request.body = if is_form { form(body.as_object().into_iter().flatten()) } else { body.to_string() };
+        if self.media_type != JSON {
+            request.headers.push(format!("Content-Type: {}", self.media_type));
         }
         Ok(request)
     }

@@ -342,6 +342,7 @@ impl<'e> NewObjects<'_, 'e> {
 
 /// How likely a field is the value of a parameter. The lowest is best.
 fn key_rank(field: &str, parameter: &str, resource: &str) -> usize {
+    let is_end_of_path = whole_field(field) != field;
     let field = whole_field(field);
     let (outer, name) = field.rsplit_once('.').unwrap_or(("", field));
     let joined = |text: &str| words(text).concat();
@@ -357,6 +358,7 @@ fn key_rank(field: &str, parameter: &str, resource: &str) -> usize {
         _ if field == "unique" => 70,
         Some(usual) => 20 + usual + depth,
         None if is_id(name) || words(name).last() == words(parameter).last() => 40 + depth,
+        None if is_end_of_path => 42 + depth,
         None => 50 + depth,
     }
 }

@@ -12,8 +12,8 @@ use super::repairs::{Refusal, RequestAttempts};
 use super::safety::{SafetyLevel, SafetyPolicy};
 use super::spellings;
 use super::{creations, login, operations};
+use crate::file::ApiFile;
 use crate::file::template::RequestTemplate;
-use crate::file::{ApiFile, ApiResource};
 
 /// Reads endpoints like `POST /teams name size?:integer`. A field is a required text unless it says otherwise.
 fn describe(endpoints: &str) -> openapi::ApiDescription {
@@ -70,7 +70,7 @@ fn proposals(level: SafetyLevel, endpoints: &str) -> Vec<String> {
         };
         lines.push(show(&create));
         let resource = creations::untried_resource(&api, &map, creation.endpoint, &create);
-        let copy: ApiResource = resource.copy(format!("other_{}", resource.name));
+        let copy = resource.copy(format!("other_{}", resource.name));
         let samples = [&json!({ "id": 1 }), &json!({ "id": 2 })];
         let objects = NewObjects { api: &api, map: &map, creation: &draft, resource: &resource.name, samples };
         let (kinship, read) = lookups::reads(&map, creation.endpoint)[0];
@@ -167,39 +167,46 @@ fn the_usual_styles_name_their_object() {
         "PUT /accounts id:integer note?",
         "PUT /accounts id?:integer note?",
         "POST /accounts/card/delete id:integer",
+        "PUT /accounts/settings account_id:integer",
+        "POST /alias name; GET /alias/{id}; POST /alias/{id}/pin",
         "POST /quotas name; GET /quotas/{id}",
     ];
     check(
         &rows,
         expect![[r#"
-        POST /movies name; GET /movies/{id}; POST /tickets movie_id:integer
-            POST /movies {"name":"{unique}"}; POST /tickets {"movie_id":"{movie.id}"}
-        POST /people name; GET /people/{id}; POST /loans person_id:integer
-            POST /people {"name":"{unique}"}; POST /loans {"person_id":"{person.id}"}
-        POST /films name; GET /films/{reel_id}; POST /loans reel_id:integer
-            POST /films {"name":"{unique}"}; POST /loans {"reel_id":"{film.id}"}
-        POST /entity name; GET /entity/id/{id}; POST /entity/id/{id} note?
-            POST /entity {"name":"{unique}"}; POST /entity/id/{entity.id} {"note":"{unique}"}
-        POST /pages.{format} name; GET /pages/{id}.{format}; PUT /pages/{id}.{format} name? text?
-            POST /pages.json {"name":"{unique}"}; PUT /pages/{page.id}.json {"name":"{unique}"}; PUT /pages/{page.id}.json {"text":"{unique}"}
-        POST /notes name; GET {note_href}; POST {note_href}/pin
-            POST /notes {"name":"{unique}"}; POST /notes/{note.id}/pin
-        POST /books name; GET /{name=books/*}; PATCH /{name=books/*} title? update_mask?
-            POST /books {"name":"{unique}"}; PATCH /books/{book.id} {"title":"{unique}","update_mask":"title"}
-        POST /AddNote name; POST /GetNote id:integer; POST /DeleteNote id:integer
-            POST /AddNote {"name":"{unique}"}; POST /DeleteNote {"id":"{note.id}"}
-        PUT /accounts id:integer note?
-            PUT /accounts {"id":"{account.id}","note":"{unique}"}
-        PUT /accounts id?:integer note?
-            shared: no PUT /accounts: it is a bulk write
-            disposable: PUT /accounts {"id":"{account.id}","note":"{unique}"}
-        POST /accounts/card/delete id:integer
-            shared: no POST /accounts/card/delete: it names no object that the run has created, and has no fresh name
-            disposable: POST /accounts/card/delete {"id":"{account.id}"}
-        POST /quotas name; GET /quotas/{id}
-            shared: no POST /quotas: it may be a bulk or global write
-            disposable: POST /quotas {"name":"{unique}"}
-    "#]],
+            POST /movies name; GET /movies/{id}; POST /tickets movie_id:integer
+                POST /movies {"name":"{unique}"}; POST /tickets {"movie_id":"{movie.id}"}
+            POST /people name; GET /people/{id}; POST /loans person_id:integer
+                POST /people {"name":"{unique}"}; POST /loans {"person_id":"{person.id}"}
+            POST /films name; GET /films/{reel_id}; POST /loans reel_id:integer
+                POST /films {"name":"{unique}"}; POST /loans {"reel_id":"{film.id}"}
+            POST /entity name; GET /entity/id/{id}; POST /entity/id/{id} note?
+                POST /entity {"name":"{unique}"}; POST /entity/id/{entity.id} {"note":"{unique}"}
+            POST /pages.{format} name; GET /pages/{id}.{format}; PUT /pages/{id}.{format} name? text?
+                POST /pages.json {"name":"{unique}"}; PUT /pages/{page.id}.json {"name":"{unique}"}; PUT /pages/{page.id}.json {"text":"{unique}"}
+            POST /notes name; GET {note_href}; POST {note_href}/pin
+                POST /notes {"name":"{unique}"}; POST /notes/{note.id}/pin
+            POST /books name; GET /{name=books/*}; PATCH /{name=books/*} title? update_mask?
+                POST /books {"name":"{unique}"}; PATCH /books/{book.id} {"title":"{unique}","update_mask":"title"}
+            POST /AddNote name; POST /GetNote id:integer; POST /DeleteNote id:integer
+                POST /AddNote {"name":"{unique}"}; POST /DeleteNote {"id":"{note.id}"}
+            PUT /accounts id:integer note?
+                PUT /accounts {"id":"{account.id}","note":"{unique}"}
+            PUT /accounts id?:integer note?
+                shared: no PUT /accounts: it is a bulk write
+                disposable: PUT /accounts {"id":"{account.id}","note":"{unique}"}
+            POST /accounts/card/delete id:integer
+                shared: no POST /accounts/card/delete: it names no object that the run has created, and has no fresh name
+                disposable: POST /accounts/card/delete {"id":"{account.id}"}
+            PUT /accounts/settings account_id:integer
+                shared: no PUT /accounts/settings: it names no object that the run has created, and has no fresh name
+                disposable: PUT /accounts/settings {"account_id":"{account.id}"}
+            POST /alias name; GET /alias/{id}; POST /alias/{id}/pin
+                POST /alias {"name":"{unique}"}; POST /alias/{alias.id}/pin
+            POST /quotas name; GET /quotas/{id}
+                shared: no POST /quotas: it may be a bulk or global write
+                disposable: POST /quotas {"name":"{unique}"}
+        "#]],
     );
 }
 

@@ -62,7 +62,7 @@ impl Vocabulary {
             ("people", "person"),
             ("children", "child"),
         ];
-        if word.ends_with("sis") || (word.ends_with('s') && self.0.contains(&format!("{word}es"))) {
+        if word.ends_with("sis") || word == "alias" || (word.ends_with('s') && self.0.contains(&format!("{word}es"))) {
             return word.into();
         }
         let regular = openapi::paths::singular(word);

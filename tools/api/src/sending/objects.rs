@@ -527,6 +527,13 @@ fn add_created(
         has_parent,
         was_deleted: false,
     };
+    // An upsert that meets the object of the other request may return nothing.
+    let lacks_path =
+        |it: &ApiResource| it.item().is_some() && !it.has_listed_key() && path_of(session, set, &object).is_none();
+    if is_result && response.status == 204 && session.api.resource(&object.resource).is_some_and(lacks_path) {
+        session.objects.incomplete.insert(set);
+        return None;
+    }
     Some(add_object(session, set, object))
 }
 

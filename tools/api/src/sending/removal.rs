@@ -72,10 +72,16 @@ async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource
     let read = resource.read.as_ref().and_then(|read| objects::fill_for(session, set, Some(object), read).ok());
     let mut etag = None;
     if let Some(read) = &read {
-        // A deletion waits in the same queue as the creation.
-        let may_be_queued = object.was_accepted && object.marker.as_ref().is_some_and(|it| read.path.contains(it));
+        let has_own_name = object.marker.as_ref().is_some_and(|marker| read.path.contains(marker));
+        let has_second_path =
+            resource.delete.as_ref().map(RequestTemplate::bare_path) != resource.item().map(RequestTemplate::bare_path);
+        // A deletion waits in the same queue as the creation. And a trial may have emptied only one of two paths.
+        let may_be_hidden = has_own_name && (object.was_accepted || has_second_path);
         match presence(session, set, resource, object, read).await? {
-            Presence::Gone if may_be_queued => {}
+            Presence::Gone if may_be_hidden => {
+                let response = delete(session, set, resource, object, None).await?;
+                return Ok(!object.was_accepted || response.is_some_and(|it| it.is_success() || it.is_missing("")));
+            }
             Presence::Gone => return Ok(true),
             Presence::Replaced => return Ok(object.was_deleted),
             Presence::There(tag) => etag = tag,
