@@ -174,7 +174,10 @@ impl<'e> ObjectSearch<'_, 'e> {
         let mut fallback = None;
         for list in lists {
             let found = read(session, &list, &self.samples[0]).await?;
-            let Some(entries) = entries(&found.json).filter(|_| found.is_success()) else { continue };
+            if !found.is_success() {
+                continue;
+            }
+            let Some(entries) = entries(&found.json) else { continue };
             if entries.iter().any(|entry| entry.to_string().contains(marker)) {
                 return Ok(Some(list));
             }

@@ -103,7 +103,10 @@ pub(super) async fn add<'e>(
     if let Some(create) = found.draft.render(&learner.map).ok().filter(|create| *create != creation.request) {
         session.api.resources[index] = ApiResource { create, recreate: None, ..session.api.resources[index].clone() };
     }
-    if let Some(main) = found.places.first().filter(|_| !found.is_known) {
+    if found.is_known {
+        return Ok(());
+    }
+    if let Some(main) = found.places.first() {
         add_copy(session, index, main).await?;
         learner.map.resources.extend(found.places);
         learner.creations.push((name, found.draft));

@@ -47,8 +47,10 @@ async fn read_referred(client: &mut ApiClient, file: &ReferredFile) -> Sent<Stri
     if let Some(path) = file.local_path() {
         return Ok(read_local(&path).map_err(|error| error.to_string())?);
     }
-    let path = path_of(file.address()).filter(|_| client.settings.server.serves(file.address()));
-    let request = RequestTemplate::new("GET", &path.ok_or("it is neither a local file nor on the tested server")?);
+    if !client.settings.server.serves(file.address()) {
+        return Err("it is neither a local file nor on the tested server".into());
+    }
+    let request = RequestTemplate::new("GET", &path_of(file.address()).ok_or("its address has no path")?);
     // A login that was refused once could lock the account, if each further file tried it again.
     let response = if client.account("").is_logged_in {
         client.send_plain("read the OpenAPI file", &request, &request).await?

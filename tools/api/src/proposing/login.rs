@@ -37,7 +37,10 @@ pub(crate) fn probes(description: &ApiDescription) -> Vec<RequestTemplate> {
 pub(crate) fn further_probes(description: &ApiDescription) -> Vec<RequestTemplate> {
     let is_deletable = |path: &str| description.endpoints.iter().any(|it| it.method == "DELETE" && it.path == path);
     let missing_object = |read: &Endpoint| {
-        let (collection, _) = read.path.split_once('{').filter(|_| parameters(&read.path).len() == 1)?;
+        if parameters(&read.path).len() != 1 {
+            return None;
+        }
+        let (collection, _) = read.path.split_once('{')?;
         let (_, rest) = read.path.split_once('}')?;
         is_deletable(&read.path).then(|| RequestTemplate::new("GET", &format!("{collection}0{rest}")))
     };

@@ -167,7 +167,8 @@ impl<'a> StepExperiment<'a> {
     async fn reset(&mut self, ids: NewIds) -> Sent<Execution> {
         if std::mem::replace(&mut self.is_used, true) {
             self.replay.users = self.prepared.users.clone();
-            match (self.prepared.mark.as_ref().filter(|_| self.undoes()), ids) {
+            let mark = if self.undoes() { self.prepared.mark.as_ref() } else { None };
+            match (mark, ids) {
                 (Some(mark), NewIds::Unused) => self.replay.undo_rows(mark).await?,
                 (Some(mark), NewIds::Recorded) => self.replay.undo(mark).await?,
                 (None, _) => self.start_anew().await?,

@@ -62,8 +62,11 @@ impl ApiAccount {
 
     /// The user's name and made-up address; none with only a token.
     pub fn names(&self) -> Vec<String> {
+        if self.given.user.is_empty() {
+            return Vec::new();
+        }
         let names = ["login", "email"].into_iter().filter_map(|name| self.lookup(name));
-        names.filter(|_| !self.given.user.is_empty()).map(|name| plain_text(&name)).collect()
+        names.map(|name| plain_text(&name)).collect()
     }
 
     /// The object that has the user's id, at a path like `data.id`.

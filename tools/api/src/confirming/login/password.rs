@@ -170,7 +170,8 @@ impl<'a> PasswordSearch<'a> {
             likely.push(method.clone());
         }
         let unlikely = self.token_methods(&method, tokens::other_sources(response));
-        let mut chosen = likely.first().filter(|_| is_credible && self.probes.protected_read().is_none());
+        let needs_no_proof = is_credible && self.probes.protected_read().is_none();
+        let mut chosen = if needs_no_proof { likely.first() } else { None };
         for method in likely.iter().chain(&unlikely) {
             // It is not registered as a secret yet, because it may be an ordinary id.
             self.client.account("").token = token_at(response, &method.token).unwrap_or_default();

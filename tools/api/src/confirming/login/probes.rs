@@ -60,7 +60,8 @@ impl LoginProbes {
 
     /// A read that clearly needs a login.
     pub fn protected_read(&self) -> Option<&RequestTemplate> {
-        self.reads.first().filter(|_| self.are_decisive).map(|(read, _)| read)
+        let (read, _) = self.reads.first()?;
+        self.are_decisive.then_some(read)
     }
 
     /// The clearest refusal of an anonymous read, if there was any.
