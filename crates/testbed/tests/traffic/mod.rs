@@ -15,7 +15,10 @@ use crate::common::{Sandbox, run_id};
 
 const N1: NodeId = NodeId(0);
 const N2: NodeId = NodeId(1);
-const N2_ADDRESS: &str = "10.77.0.2:9000";
+const N2_ADDRESS: &str = "10.77.0.2";
+/// A fixed port cannot be bound twice: a process that another test has forked keeps the closed
+/// socket open until its `exec`.
+const ANY_PORT: u16 = 0;
 const MS: Duration = Duration::from_millis(1);
 const DATAGRAMS: u32 = 1000;
 
@@ -50,7 +53,8 @@ impl Pair {
     /// Sends numbered datagrams from n1, and returns the numbers in the order of their arrival at
     /// n2.
     fn send_datagrams(&self, to: &str) -> Vec<u32> {
-        let receiver = self.on(N2, || UdpSocket::bind("0.0.0.0:9000"));
+        let receiver = self.on(N2, || UdpSocket::bind(("0.0.0.0", ANY_PORT)));
+        let to = (to, receiver.local_addr().unwrap().port());
         let sender = self.on(N1, || UdpSocket::bind("0.0.0.0:0"));
         sender.set_broadcast(true).and(receiver.set_nonblocking(true)).unwrap();
         let (mut arrived, mut number) = (Vec::new(), [0; 4]);
@@ -68,8 +72,8 @@ impl Pair {
     }
 
     fn connect(&self) -> (TcpStream, TcpStream) {
-        let listener = self.on(N2, || TcpListener::bind(N2_ADDRESS));
-        (self.on(N1, || TcpStream::connect(N2_ADDRESS)), listener.accept().unwrap().0)
+        let listener = self.on(N2, || TcpListener::bind((N2_ADDRESS, ANY_PORT)));
+        (self.on(N1, || TcpStream::connect(listener.local_addr()?)), listener.accept().unwrap().0)
     }
 
     /// Bits per second from n1 to n2 over TCP. The bytes must arrive intact.
@@ -115,7 +119,7 @@ fn loss_drops_its_share_also_of_broadcasts() {
     needs_namespaces!("loss_drops_its_share_also_of_broadcasts");
     let mut pair = Pair::new("loss", None);
     pair.bed.set_link(N1, N2, LinkRule { loss: 0.3, ..LinkRule::CLEAR }).unwrap();
-    let lost = [N2_ADDRESS, "10.77.0.255:9000"].map(|to| u64::from(DATAGRAMS) - pair.send_datagrams(to).len() as u64);
+    let lost = [N2_ADDRESS, "10.77.0.255"].map(|to| u64::from(DATAGRAMS) - pair.send_datagrams(to).len() as u64);
     println!("lost {lost:?} of {DATAGRAMS}");
     assert!(lost.iter().all(|lost| (220..380).contains(lost)), "{lost:?}");
     assert_eq!(pair.bed.link_counters().unwrap()[0].2.dropped, lost[0] + lost[1]);
@@ -191,8 +195,9 @@ fn regions_delay_nodes_and_load_but_not_probes_and_are_no_fault() {
     let mut pair = Pair::new("regions", Regions::from_plan(&plan::Document::parse("", text).unwrap().root(), 2));
     assert!((30 * MS..60 * MS).contains(&round_trips(pair.connect())[0]));
     let [load, probes] = [pair.bed.load_namespace(), pair.bed.client_namespace()].map(|clients| {
-        let listener = pair.on(N2, || TcpListener::bind(N2_ADDRESS));
-        let near = on_a_thread(|| clients.enter().map(|()| TcpStream::connect(N2_ADDRESS).unwrap()).unwrap());
+        let listener = pair.on(N2, || TcpListener::bind((N2_ADDRESS, ANY_PORT)));
+        let address = listener.local_addr().unwrap();
+        let near = on_a_thread(|| clients.enter().map(|()| TcpStream::connect(address).unwrap()).unwrap());
         round_trips((near, listener.accept().unwrap().0))[0]
     });
     assert!(load >= 30 * MS && probes < 15 * MS);
