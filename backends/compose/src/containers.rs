@@ -15,7 +15,7 @@ use base::thread::{in_parallel, lock};
 use compose_system::{ComposeProject, ComposeSystem};
 use fault::{CallFilter, DnsAnswer, FaultAction, Flow, Injection, Requirement};
 use local_backend::{
-    DelayedLogs, DnsControl, FlowControl, HealthChecks, LinkTraffic, LocalNodes, ResourceMeter, Services,
+    DelayedLogs, DnsControl, FlowControl, HealthChecks, LinkTraffic, LocalNodes, ResourceMeter, Services, TappedNetwork,
 };
 use runner::folder::short_path;
 use runner::logs::NodeExit;
@@ -56,6 +56,7 @@ pub(crate) struct ComposeNodes<'a> {
     gateways: Vec<IpAddr>,
     /// Those of all services, also while they are not running.
     pub fixed_addresses: Vec<IpAddr>,
+    pub networks: ProjectNetworks,
     tracked: Mutex<Vec<TrackedNode>>,
     /// The first process of each container on this machine, also of the services that are no nodes.
     root_processes: Mutex<Vec<u32>>,
@@ -132,6 +133,7 @@ impl<'a> ComposeNodes<'a> {
             no_filter: OnceLock::new(),
             gateways,
             fixed_addresses: networks.addresses.values().flat_map(BTreeMap::values).map(|ip| IpAddr::V4(*ip)).collect(),
+            networks,
             tracked,
             root_processes: Mutex::default(),
             restart_log: Mutex::default(),
@@ -465,6 +467,10 @@ impl LocalNodes for ComposeNodes<'_> {
         Some(self)
     }
 
+    fn as_tapped_network(&self) -> Option<&dyn TappedNetwork> {
+        Some(self)
+    }
+
     fn as_resource_meter(&self) -> Option<&dyn ResourceMeter> {
         Some(self)
     }
@@ -564,6 +570,10 @@ impl ResourceMeter for ComposeNodes<'_> {
 
     fn root_processes(&self) -> Option<Vec<u32>> {
         Some(lock(&self.root_processes).clone()).filter(|roots| !roots.is_empty())
+    }
+
+    fn root_processes_of(&self, node: NodeId) -> Vec<u32> {
+        lock(&self.tracked)[node.index()].states.iter().filter_map(ContainerState::local_pid).collect()
     }
 }
 

@@ -32,6 +32,8 @@ mod packets;
 mod restarts;
 mod rewrite;
 mod shell;
+mod socket_channel;
+mod taps;
 mod tools;
 mod toxics;
 mod upgrades;
@@ -58,6 +60,9 @@ pub const FLOW_HELPER: (&str, Helper) = ("flows", testbed::flows::serve);
 
 /// The built-in program that opens a socket in a container's network for a user other than root.
 pub const LISTEN_HELPER: (&str, Helper) = (listener::HELPER, listener::serve);
+
+/// The built-in program that opens a packet socket on a project's bridge for such a user.
+pub const TAP_HELPER: (&str, Helper) = (taps::HELPER, taps::serve);
 
 type Helper = fn(&[String], &mut dyn std::io::BufRead, &mut dyn std::io::Write) -> std::io::Result<()>;
 

@@ -17,6 +17,8 @@ pub(crate) struct ProjectNetworks {
     pub addresses: BTreeMap<String, BTreeMap<String, Ipv4Addr>>,
     /// The addresses from which containers see this machine's connections come.
     pub gateways: Vec<Ipv4Addr>,
+    /// The interface of each network.
+    pub bridges: Vec<String>,
     /// Whether this machine can reach those addresses. It cannot with rootless Docker or with an
     /// engine in a virtual machine.
     pub is_reachable: bool,
@@ -29,8 +31,9 @@ impl ProjectNetworks {
             let invalid = |why: String| RunError::Unavailable(format!("the network `{name}` {why}"));
             let configured = AddressPool::from_definition(definition).map_err(invalid)?;
             let created = create_network(docker, name, definition).map_err(|error| creation_error(name, &error))?;
-            let bridge = format!("/sys/class/net/br-{:.12}", created["Id"].as_str().unwrap_or_default());
-            networks.is_reachable &= Path::new(&bridge).exists();
+            let bridge = format!("br-{:.12}", created["Id"].as_str().unwrap_or_default());
+            networks.is_reachable &= Path::new("/sys/class/net").join(&bridge).exists();
+            networks.bridges.push(bridge);
             let pool =
                 configured.or_else(|| chosen_pool(&created)).ok_or_else(|| invalid("has no IPv4 subnet".into()))?;
             networks.gateways.push(pool.gateway);

@@ -14,6 +14,7 @@ use sut::RunError;
 use testbed::Guard;
 
 mod actions;
+mod activity;
 mod admin;
 mod assertion_terminals;
 mod cluster;
@@ -41,7 +42,7 @@ pub use launcher::{exit_hint, node_exit, not_ready};
 pub use load_agents::{AGENT_KIND, serve_as_agent};
 pub use nodes::{
     ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, LocalNodes,
-    ResourceMeter, Services,
+    ResourceMeter, Services, TappedNetwork,
 };
 pub use pending_heals::{HealCommand, PendingHeal};
 pub use run::run_nodes;

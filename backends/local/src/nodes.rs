@@ -13,7 +13,7 @@ use testbed::{ClientNamespace, Footprint, RunTag};
 
 pub use self::capabilities::{
     ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, ResourceMeter,
-    Services,
+    Services, TappedNetwork,
 };
 
 mod capabilities;
@@ -107,6 +107,11 @@ pub trait LocalNodes: Sync {
 
     /// See [`ResourceMeter`].
     fn as_resource_meter(&self) -> Option<&dyn ResourceMeter> {
+        None
+    }
+
+    /// See [`TappedNetwork`].
+    fn as_tapped_network(&self) -> Option<&dyn TappedNetwork> {
         None
     }
 

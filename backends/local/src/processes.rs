@@ -1,5 +1,7 @@
 //! Implements [`LocalNodes`] for processes: applies fault actions through the testbed.
 
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
 use base::NodeId;
@@ -8,11 +10,13 @@ use runner::logs::NodeExit;
 use runner::startup::start_cluster;
 use runner::{FaultEvidence, PacketTraffic, Stop, Traffic, Unsupported};
 use sut::{RunError, Site, System};
-use testbed::{ClientNamespace, Evidence, Footprint, LinkChange, RunTag, Testbed};
+use testbed::{ClientNamespace, Evidence, Footprint, LinkChange, PacketTap, RunTag, Testbed};
 
 use crate::deploy::DeployedSystem;
 use crate::launcher::LocalLauncher;
-use crate::nodes::{ClientPlacement, FlowControl, HostProcesses, LinkTraffic, LocalNodes, ResourceMeter};
+use crate::nodes::{
+    ClientPlacement, FlowControl, HostProcesses, LinkTraffic, LocalNodes, ResourceMeter, TappedNetwork,
+};
 use crate::support::{unsupported, unsupported_when_attached};
 
 const ATTACHED: &str = "an attached system cannot be harmed";
@@ -101,6 +105,10 @@ impl LocalNodes for DeployedSystem {
         Some(self)
     }
 
+    fn as_tapped_network(&self) -> Option<&dyn TappedNetwork> {
+        Some(self)
+    }
+
     fn as_resource_meter(&self) -> Option<&dyn ResourceMeter> {
         Some(self)
     }
@@ -180,6 +188,25 @@ impl ResourceMeter for DeployedSystem {
 
     fn root_processes(&self) -> Option<Vec<u32>> {
         Some(self.testbed()?.nodes().sampled_process_ids())
+    }
+
+    fn root_processes_of(&self, node: NodeId) -> Vec<u32> {
+        self.testbed().map_or(Vec::new(), |mut testbed| testbed.nodes().sampled_process_ids_of(node))
+    }
+}
+
+impl TappedNetwork for DeployedSystem {
+    fn open_taps(&self) -> Result<Vec<PacketTap>, String> {
+        let tap = self.testbed().and_then(|testbed| testbed.tap());
+        tap.into_iter().map(|tap| tap.map_err(|error| error.to_string())).collect()
+    }
+
+    fn hosts(&self) -> BTreeMap<Ipv4Addr, String> {
+        let hosts = self.site.layout.nodes.iter().filter_map(|host| match host.ip {
+            IpAddr::V4(address) => Some((address, host.node.to_string())),
+            IpAddr::V6(_) => None,
+        });
+        hosts.collect()
     }
 }
 

@@ -29,6 +29,7 @@ use runner::{
 use sut::{RunError, System};
 use testbed::Guard;
 
+use crate::activity::{ActivityRecorder, SampledThreads};
 use crate::cluster::LocalCluster;
 use crate::commands::ChildCommands;
 use crate::deploy::DeployedSystem;
@@ -101,6 +102,7 @@ pub fn run_nodes(
     let threads = if agents.is_some() { 1 } else { plan.client.threads as u16 };
     let RunPlan { check, initial, .. } = *plan;
     let has_faults = !plan.faults.is_empty() || plan.may_request_faults();
+    let records_activity = plan.is_diagnosed() && !deployed.is_attached() && deployed.as_tapped_network().is_some();
     let foreground = plan.foreground.clone();
     let (phases, system) = PhaseRunner::new(plan);
     let leaders = LeaderTracker::default();
@@ -114,6 +116,7 @@ pub fn run_nodes(
         leaders: &leaders,
         meter: UsageMeter::new(system, deployed, &leaders),
         has_faults,
+        records_activity,
         hidden_exits: Mutex::default(),
         foreground,
         shutdown: AtomicBool::new(false),
@@ -149,6 +152,7 @@ struct LocalRun<'a> {
     meter: UsageMeter<'a>,
     /// Faults may restart nodes, and with them their counters.
     has_faults: bool,
+    records_activity: bool,
     /// The first exit of each node that no fault has caused, and that a later restart would hide.
     hidden_exits: Mutex<BTreeMap<NodeId, NodeExit>>,
     foreground: Option<Arc<dyn runner::Foreground>>,
@@ -212,7 +216,11 @@ impl LocalRun<'_> {
                 let follower = LogFollower::new(journal.folder())?;
                 scope.spawn(move || self.follow_logs(follower));
             }
+            let samples = self.records_activity.then(|| self.spawn_activity_recorder(scope, journal)).transpose()?;
             journal.emit(Event::Ready { seconds: self.start_nodes()?.as_secs_f64() })?;
+            if let Some(samples) = samples {
+                scope.spawn(move || sampler::watch_threads(self.deployed, &samples, &|| self.is_over()));
+            }
             let (sender, messages) = mpsc::channel();
             let (heal, healed) = mpsc::channel();
             if let Some(checker) = online_checker {
@@ -251,6 +259,23 @@ impl LocalRun<'_> {
             std::thread::sleep(LogFollower::INTERVAL);
         }
         self.deployed.timed_logs(self.epoch, &mut |line| drop(follower.push(&line)));
+    }
+
+    /// Returns where the samples of the nodes go.
+    fn spawn_activity_recorder<'s>(
+        &'s self,
+        scope: Scope<'s, '_>,
+        journal: &mut Journal<'_>,
+    ) -> Result<Sender<SampledThreads>, RunError> {
+        let recorder = ActivityRecorder::open(self.deployed, journal)?;
+        let (sender, samples) = mpsc::channel();
+        scope.spawn(move || {
+            // The history's recorder reports a full disk. Here it only ends the diagnosis early.
+            if let Err(error) = recorder.record(&samples, &|| self.is_over()) {
+                log::warn!("the nodes are no longer watched: {error}");
+            }
+        });
+        Ok(sender)
     }
 
     fn spawn_online_checker<'s>(

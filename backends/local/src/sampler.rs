@@ -1,23 +1,42 @@
 //! Samples the memory, open files, threads and disk usage of each node into `footprints.jsonl`, and
-//! the use of the machine's processors into `processors.jsonl`.
+//! the use of the machine's processors into `processors.jsonl`. The samples of their threads go to
+//! `activity`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
 use measure::{ProcessorSample, ResourceSample};
 use runner::folder::JsonLinesFile;
 use runner::machine::thread_cpu;
-use testbed::ProcessorMeter;
+use testbed::{ProcessorMeter, ThreadSampler};
 
+use crate::activity::SampledThreads;
 use crate::nodes::LocalNodes;
 
-const NODES_INTERVAL: Duration = Duration::from_secs(1);
-const PROCESSORS_INTERVAL: Duration = Duration::from_millis(500);
-/// Sampling may use at most 1/100 of a core, so it is rarer for nodes with thousands of processes
-/// or files.
-const MIN_PAUSE_FACTOR: u32 = 100;
+const NODES: SamplingPace = SamplingPace { interval: Duration::from_secs(1), max_cpu: 0.01 };
+const PROCESSORS: SamplingPace = SamplingPace { interval: Duration::from_millis(500), max_cpu: 0.01 };
+const THREADS: SamplingPace = SamplingPace { interval: Duration::from_millis(200), max_cpu: 0.02 };
+
+/// How often to take a sample.
+pub(crate) struct SamplingPace {
+    pub interval: Duration,
+    /// A share of one core. Samples are rarer for nodes with thousands of processes or files.
+    pub max_cpu: f64,
+}
+
+impl SamplingPace {
+    /// Takes a sample, and returns when the next is due.
+    pub fn take(&self, sample: impl FnOnce()) -> Instant {
+        let began = Instant::now();
+        // The wall time is much longer on a busy machine.
+        let cpu_before = thread_cpu();
+        sample();
+        began + self.interval.max(thread_cpu().saturating_sub(cpu_before).div_f64(self.max_cpu))
+    }
+}
 
 /// Samples the nodes until `should_stop` returns true or a write fails.
 pub(crate) fn watch_nodes(
@@ -26,7 +45,7 @@ pub(crate) fn watch_nodes(
     mut lines: JsonLinesFile,
     should_stop: &dyn Fn() -> bool,
 ) {
-    repeat(NODES_INTERVAL, should_stop, || sample(deployed, epoch).iter().all(|it| lines.push(it).is_ok()));
+    repeat(NODES, should_stop, || sample(deployed, epoch).iter().all(|it| lines.push(it).is_ok()));
 }
 
 /// The same for the processors, while the nodes run on this machine.
@@ -49,25 +68,39 @@ pub(crate) fn watch_processors(
         sample.wait_ns = used.wait.as_nanos() as u64;
         lines.push(&sample).is_ok()
     };
-    repeat(PROCESSORS_INTERVAL, should_stop, &mut record);
+    repeat(PROCESSORS, should_stop, &mut record);
     // The last requests may have ended after the last sample.
     record();
 }
 
+/// The same for the nodes' threads.
+pub(crate) fn watch_threads(
+    deployed: &dyn LocalNodes,
+    samples: &Sender<SampledThreads>,
+    should_stop: &dyn Fn() -> bool,
+) {
+    let Some(meter) = deployed.as_resource_meter() else { return };
+    let mut sampler = ThreadSampler::default();
+    repeat(THREADS, should_stop, || {
+        sampler.find_processes();
+        deployed.site().layout.nodes.iter().map(|host| host.node).all(|node| {
+            let roots = meter.root_processes_of(node);
+            let Some(sample) = sampler.sample(node, &roots) else { return true };
+            samples.send(SampledThreads { node, process: roots[0], sample }).is_ok()
+        })
+    });
+}
+
 /// Ends when `record` returns false. The recorder reports a full disk; here it only costs some samples.
-fn repeat(interval: Duration, should_stop: &dyn Fn() -> bool, mut record: impl FnMut() -> bool) {
+fn repeat(pace: SamplingPace, should_stop: &dyn Fn() -> bool, mut record: impl FnMut() -> bool) {
     let mut next = Instant::now();
-    while !should_stop() {
+    let mut goes_on = true;
+    while goes_on && !should_stop() {
         if Instant::now() < next {
             std::thread::sleep(Duration::from_millis(50));
             continue;
         }
-        let (began, cpu_before) = (Instant::now(), thread_cpu());
-        if !record() {
-            return;
-        }
-        // Uses CPU time, because the wall time is much longer on a busy machine.
-        next = began + interval.max(thread_cpu().saturating_sub(cpu_before) * MIN_PAUSE_FACTOR);
+        next = pace.take(|| goes_on = record());
     }
 }
 

@@ -23,6 +23,7 @@ use crate::run_folder::folder::Folder;
 
 mod admin;
 pub(crate) mod budgets;
+pub(crate) mod call_limits;
 pub(crate) mod recovery;
 pub(crate) mod tap;
 pub(crate) mod tasks;
@@ -104,6 +105,9 @@ pub struct RunPlan {
     pub(crate) oracles: OracleSettings,
     /// Whether reports quote the nodes' logs.
     pub(crate) shows_logs: bool,
+    /// `report.diagnosis`.
+    pub(crate) wants_diagnosis: bool,
+    pub(crate) call_limits: Vec<call_limits::CallLimit>,
     /// The objectives that the run must meet.
     pub objectives: Vec<Objective>,
     /// Whether the load ends once one of them can no longer be met.
@@ -179,6 +183,13 @@ impl RunPlan {
         }
         let missing = self.system.programs().missing_dependencies();
         missing.iter().map(|missing| format!("{} is missing; {}", missing.what, missing.way_out)).collect()
+    }
+
+    /// Whether the calls and the nodes' threads are measured during the load. A search looks for
+    /// failures, so its runs do without unless an objective needs them.
+    pub fn is_diagnosed(&self) -> bool {
+        let is_wanted = self.wants_diagnosis && !sut::memo::is_run_of_search();
+        self.has_load && self.tap.is_none() && (is_wanted || !self.call_limits.is_empty())
     }
 
     /// The options of the load engine for the system at this site.

@@ -86,6 +86,11 @@ impl CallDecoder {
         }
     }
 
+    /// Whether an SQL transaction is open, as far as the data so far shows.
+    pub fn is_in_transaction(&self) -> bool {
+        self.protocol.as_ref().is_some_and(|protocol| protocol.is_in_transaction())
+    }
+
     fn is_at_start(&self) -> bool {
         !self.is_mid_stream && self.client_bytes == 0 && self.server_bytes == 0
     }

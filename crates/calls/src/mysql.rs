@@ -66,6 +66,8 @@ pub(crate) struct MysqlDecoder {
     has_query_attributes: bool,
     statements: BTreeMap<usize, PreparedStatement>,
     transaction: OpenTransaction,
+    /// By the server's last status. Without autocommit, `transaction` is open before its first statement.
+    is_in_transaction: bool,
     expected: VecDeque<ResponseForm>,
     /// The position of the first packet of the current response.
     reply_start: Option<u64>,
@@ -157,6 +159,10 @@ impl ProtocolDecoder for MysqlDecoder {
             events.reply(start, reply);
         }
         Ok(())
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        self.is_in_transaction
     }
 }
 
@@ -299,9 +305,9 @@ impl MysqlDecoder {
     fn on_last_result(&mut self, end: &ResultEnd) -> CallReply {
         // In a pipeline, the status is older than what the client has sent since.
         if self.expected.len() == 1 {
-            let is_in_transaction = end.status & STATUS_IN_TRANS != 0;
-            self.transaction.is_open = is_in_transaction || end.status & STATUS_AUTOCOMMIT == 0;
-            if !is_in_transaction {
+            self.is_in_transaction = end.status & STATUS_IN_TRANS != 0;
+            self.transaction.is_open = self.is_in_transaction || end.status & STATUS_AUTOCOMMIT == 0;
+            if !self.is_in_transaction {
                 self.transaction.discard_writes();
             }
         }

@@ -112,6 +112,10 @@ impl ProtocolDecoder for PostgresDecoder {
         }
         Ok(())
     }
+
+    fn is_in_transaction(&self) -> bool {
+        self.transaction.is_open
+    }
 }
 
 impl PostgresDecoder {

@@ -22,6 +22,10 @@ pub(crate) fn require(condition: bool) -> Decoded {
 pub(crate) trait ProtocolDecoder: Debug + Send + Sync {
     fn read_client(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded;
     fn read_server(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded;
+
+    fn is_in_transaction(&self) -> bool {
+        false
+    }
 }
 
 /// What outlasts the decoder of a protocol. All reply in the order of the calls. Invariant: ended <= sent.

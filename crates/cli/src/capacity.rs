@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::units::{parse_duration, parse_rate};
 use clap::Args;
 use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome, WIDTH};
-use report::show_rate;
+use report::{Bottleneck, show_rate};
 use run::capacity::CapacityPlan;
 use run::{PlanText, RunError, RunSeries, Stop};
 
@@ -17,6 +17,8 @@ use crate::over::Over;
 use crate::run::plan_text;
 
 mod curve;
+
+const LABEL_WIDTH: usize = 13;
 
 /// Options of `capacity`.
 #[derive(Args, Debug, Clone)]
@@ -110,6 +112,8 @@ struct CapacityRunner<'a> {
     plan: CapacityPlan,
     /// The share of errors of each run, in the order of the search's attempts.
     error_shares: Vec<f64>,
+    /// Of the runs that did not pass, each with its folder.
+    bottlenecks: Vec<(Bottleneck, String)>,
 }
 
 impl<'a> CapacityRunner<'a> {
@@ -118,7 +122,7 @@ impl<'a> CapacityRunner<'a> {
         let mut plan = CapacityPlan::new(&request.plan, request.each, extra_override)?;
         plan.start_rate = request.from.unwrap_or(plan.start_rate);
         plan.max_rate = request.to;
-        Ok(CapacityRunner { request, plan, error_shares: Vec::new() })
+        Ok(CapacityRunner { request, plan, error_shares: Vec::new(), bottlenecks: Vec::new() })
     }
 
     /// Runs one rate after another, and prints a line for each.
@@ -127,6 +131,9 @@ impl<'a> CapacityRunner<'a> {
         self.plan.search(RunSeries::new(options.seed.unwrap_or(1), &options.runs, stop), &mut |attempt, results| {
             self.request.print_line(&line(attempt, results));
             self.error_shares.push(results.availability.map_or(0.0, |answered| 1.0 - answered));
+            if !matches!(attempt.outcome, RateOutcome::Passed) {
+                self.bottlenecks.extend(results.diagnosis.bottleneck.clone().map(|it| (it, results.folder.clone())));
+            }
             crate::run::show_node_exit(results);
         })
     }
@@ -149,7 +156,28 @@ impl<'a> CapacityRunner<'a> {
             println!("{}", self.json(search, &found));
         } else {
             print!("{}", table(search, &found, self.plan.wanted_rate(), self.errors(search)));
+            self.print_bottleneck();
         }
+    }
+
+    /// The one that most runs with good evidence name. Of those runs the first had the highest rate.
+    fn bottleneck(&self) -> Option<&(Bottleneck, String)> {
+        let votes = |one: &Bottleneck| {
+            self.bottlenecks.iter().filter(|(other, _)| other.kind == one.kind && other.node == one.node).count()
+        };
+        let is_named = |it: &Bottleneck| it.kind != report::BottleneckKind::Unknown;
+        self.bottlenecks.iter().rev().max_by_key(|(it, _)| (!it.is_weak, is_named(it), votes(it)))
+    }
+
+    fn print_bottleneck(&self) {
+        let Some((bottleneck, folder)) = self.bottleneck() else { return };
+        let width = crate::view::width().clamp(40, 120) - LABEL_WIDTH;
+        let texts = [bottleneck.sentences()].into_iter().chain(bottleneck.figures.iter().cloned());
+        let mut label = "bottleneck";
+        for line in texts.flat_map(|text| report::wrap(&text, width)) {
+            println!("{:<LABEL_WIDTH$}{line}", std::mem::take(&mut label));
+        }
+        println!("{:<LABEL_WIDTH$}{folder}/report.html", "report");
     }
 
     /// A remark on the errors at the highest rate that passed, if it had any.
@@ -186,6 +214,7 @@ impl<'a> CapacityRunner<'a> {
             "undecided": found.undecided.as_ref().map(|(rate, reason)| serde_json::json!({ "rate": rate, "reason": reason })),
             "saturated": found.saturated,
             "knee": found.knee,
+            "bottleneck": self.bottleneck().map(|(bottleneck, _)| bottleneck),
             "attempts": attempts.collect::<Vec<_>>(),
         })
     }
@@ -208,7 +237,7 @@ fn line(attempt: &RateAttempt, results: &report::RunResults) -> String {
 
 fn table(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>, errors: Option<String>) -> String {
     let mut text = String::from("\n");
-    let mut row = |name: &str, value: String| text.push_str(&format!("{name:<13}{value}\n"));
+    let mut row = |name: &str, value: String| text.push_str(&format!("{name:<LABEL_WIDTH$}{value}\n"));
     row("capacity", bracket(found));
     if let Some(errors) = errors {
         row("errors", errors);

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use clap::Args;
 use measure::Unpaired;
 use report::RunResults;
-use report::compare::{CompareGate, CompareMethod, CompareTable, Comparison};
-use run::compare::{BaselineRuns, require_comparable, run_rounds};
+use report::compare::{CompareChanges, CompareGate, CompareMethod, CompareTable, Comparison};
+use run::compare::{BaselineRuns, require_comparable, require_runnable, run_rounds};
 use run::{PlanText, RunError, RunPlan, RunSeries};
 use runner::folder::shell_word;
 use serde::Serialize;
@@ -33,7 +33,8 @@ pub struct CompareOptions {
     #[arg(long, value_name = "FOLDER")]
     pub baseline: Option<PathBuf>,
     /// Fail if a metric is significantly worse than the first row's by more than this, like `p99 >
-    /// +10%` or `rate < -5%`; can be repeated. Metrics: rate, p50, p99, cpu, syncs, recovery
+    /// +10%` or `rate < -5%`; can be repeated. Metrics: rate, p50, p99, cpu, syncs, recovery, and
+    /// calls: those of each kind of request, also in virtual time
     #[arg(long, value_name = "CHANGE")]
     pub fail_if: Vec<String>,
     /// Run each plan N times; with fewer than six, no difference is significant
@@ -114,6 +115,11 @@ impl<'a> CompareRequest<'a> {
         Ok(CompareRequest { plans, over, gates, options })
     }
 
+    /// Whether all gates are on counts of calls, which need neither real time nor many runs.
+    fn counts_only(&self) -> bool {
+        !self.gates.is_empty() && self.gates.iter().all(CompareGate::counts_calls)
+    }
+
     /// The rows of the table. All plans are validated before the first one runs.
     fn entries(&self) -> Result<Vec<CompareEntry>, RunError> {
         let mut entries = Vec::new();
@@ -129,7 +135,7 @@ impl<'a> CompareRequest<'a> {
             }
         }
         let plans = entries.iter().map(|entry| entry.plan.read(0)).collect::<Result<Vec<RunPlan>, _>>()?;
-        plans.iter().try_for_each(require_comparable)?;
+        plans.iter().try_for_each(if self.counts_only() { require_runnable } else { require_comparable })?;
         if self.over.is_none() {
             entries.iter_mut().zip(plan_names(self.plans, &plans)).for_each(|(entry, name)| entry.name = name);
         }
@@ -150,6 +156,7 @@ impl<'a> CompareRequest<'a> {
         runner::prune::protect_baseline(folder, &baseline.runs);
         let (old, new) = (baseline.runs.len(), self.options.times as usize);
         match Unpaired::min_runs_against(new) {
+            _ if self.counts_only() => Ok(Some(baseline)),
             None => Err(RunError::NotFound(format!(
                 "{new} new runs tell no difference from chance; it takes more `--times`"
             ))),
@@ -170,15 +177,16 @@ impl<'a> CompareRequest<'a> {
             rows.insert(0, (folder, baseline.runs));
             notes = baseline.notes;
         }
-        let table =
-            CompareTable { notes, ..CompareTable::from_results(heading, method, &rows) }.with_gates(&self.gates);
+        let mut table = CompareTable { notes, ..CompareTable::from_results(heading, method, &rows) };
+        table.gates = self.gates.iter().flat_map(|gate| gate.check_runs(&table, &rows)).collect();
+        let changes = CompareChanges::from_results(method, &rows);
         if self.options.json {
-            print_json(&rows, &table);
+            print_json(&rows, &table, &changes);
         } else {
-            print!("{}", table.text(width()));
+            print!("{}{}", table.text(width()), changes.text());
         }
         if let Some(file) = &self.options.html {
-            write_file(file, table.page())?;
+            write_file(file, table.page_with(&changes))?;
         }
         Ok(exit_of(table.standing().exit_code()))
     }
@@ -192,16 +200,17 @@ struct CompareJson<'a> {
     pair: Option<Comparison>,
     #[serde(flatten)]
     table: &'a CompareTable,
+    changes: &'a CompareChanges,
 }
 
-fn print_json(rows: &Rows, table: &CompareTable) {
+fn print_json(rows: &Rows, table: &CompareTable, changes: &CompareChanges) {
     let pair = match rows.as_slice() {
         [(_, a), (_, b)] if table.method == CompareMethod::InTurn => {
             Some(Comparison::from_pairs(&a.iter().cloned().zip(b.iter().cloned()).collect::<Vec<_>>()))
         }
         _ => None,
     };
-    match serde_json::to_string(&CompareJson { pair, table }) {
+    match serde_json::to_string(&CompareJson { pair, table, changes }) {
         Ok(text) => println!("{text}"),
         Err(error) => eprintln!("error: the comparison cannot be written: {error}"),
     }

@@ -67,6 +67,7 @@ pub static CLIENT_PROGRAMS: &[(&str, stdio_driver::built_in::ClientProgram)] = &
     (job_driver::DRIVER.name, job_driver::serve),
     compose_backend::FLOW_HELPER,
     compose_backend::LISTEN_HELPER,
+    compose_backend::TAP_HELPER,
 ];
 
 /// The values of `testbed`, the default first.

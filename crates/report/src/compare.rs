@@ -3,8 +3,11 @@
 //! - [`Comparison`]: two plans, from runs in pairs.
 //! - [`CompareTable`]: any number of plans or settings, a row each, against the first;
 //!   [`text`](CompareTable::text) for a terminal, [`page`](CompareTable::page) for a browser.
+//! - [`CompareChanges`]: the nodes and calls behind a difference.
 //! - [`CompareGate`]: a regression limit, such as `p99 > +10%`.
 
+mod call_counts;
+mod changes;
 mod errors;
 mod gate;
 mod page;
@@ -17,6 +20,7 @@ use serde::Serialize;
 #[doc(hidden)]
 pub use crate::compat::compare::*;
 use crate::results::{Micros, RecoveryState, RunResults, Verdict};
+pub use changes::CompareChanges;
 pub use gate::{CompareGate, GateResult};
 pub use table::{CompareMethod, CompareMetric, CompareRow, CompareTable, Difference};
 

@@ -137,6 +137,12 @@ pub struct RunResults {
     pub series: Series,
     /// The resource usage of the load phase; `null` when that was not measured.
     pub resources: Option<Resources>,
+    /// The bottleneck, and where the time goes.
+    #[serde(skip_serializing_if = "crate::Diagnosis::is_empty")]
+    pub diagnosis: crate::Diagnosis,
+    /// The load before, during and after each fault.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fault_phases: Vec<crate::FaultPhase>,
     /// The behaviour under overload; `null` if the load does not change.
     pub stress: Option<Stress>,
     /// The trends over the load phase: memory, open files, threads and disk of each node, and
@@ -260,6 +266,8 @@ impl Default for RunResults {
             leaders: Vec::new(),
             series: Series::default(),
             resources: None,
+            diagnosis: crate::Diagnosis::default(),
+            fault_phases: Vec::new(),
             stress: None,
             trends: Vec::new(),
             nodes_over_time: Vec::new(),

@@ -8,6 +8,7 @@ use crate::show::{self, printable};
 use crate::stress::Stress;
 use crate::{Command, SequenceDiagram, skipped};
 
+mod load;
 mod steps;
 
 /// Whether to colour.
@@ -29,10 +30,13 @@ impl RunResults {
         verdict(&mut page, self);
         main_failure(&mut page, self);
         reasons(&mut page, self);
+        load::bottleneck(&mut page, self);
         objectives(&mut page, self);
         metrics(&mut page, self);
         steps::steps(&mut page, self);
         steps::servers(&mut page, self);
+        load::nodes(&mut page, self);
+        load::calls(&mut page, self);
         steps::tables(&mut page, self);
         steps::tests(&mut page, self);
         steps::agents(&mut page, self);
@@ -71,7 +75,7 @@ fn verdict(page: &mut Page, results: &RunResults) {
 }
 
 fn main_failure(page: &mut Page, results: &RunResults) {
-    let Some(failure) = results.main_failure() else { return };
+    let Some(failure) = results.opening_failure() else { return };
     let Some(summary) = &failure.summary else { return };
     for line in show::wrap(&summary.symptom, page.width - 2) {
         page.line(&format!("  {}", page.paint(BOLD, &line)));
@@ -296,9 +300,9 @@ fn advice(page: &mut Page, results: &RunResults) {
 }
 
 fn notes(page: &mut Page, results: &RunResults) {
-    if !results.notes.is_empty() {
+    if !results.notes.is_empty() || !results.diagnosis.notes.is_empty() {
         page.heading("notes");
-        results.notes.iter().for_each(|note| page.wrapped(2, note));
+        results.notes.iter().chain(&results.diagnosis.notes).for_each(|note| page.wrapped(2, note));
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use measure::Objective;
 use measure::capacity::{CapacitySearch, RateAttempt, RateOutcome};
-use report::{Micros, ObjectiveStatus, RunResults, Verdict};
+use report::{Micros, ObjectiveStatus, RequestCalls, RunResults, Verdict};
 use runner::TOO_FEW_CLIENTS;
 use workload::{Profile, Shape, Spacing};
 
@@ -173,7 +173,7 @@ fn outcome(results: &RunResults) -> RateOutcome {
         return RateOutcome::Failed(missed.into_iter().chain(client_notes).collect::<Vec<_>>().join("; "));
     }
     let undecided =
-        results.objectives.iter().find(|it| it.standing == ObjectiveStatus::Unknown && !is_rate_objective(&it.name));
+        results.objectives.iter().find(|it| it.standing == ObjectiveStatus::Unknown && !is_ignored_objective(&it.name));
     match (results.verdict, undecided) {
         (Verdict::Valid, None) => RateOutcome::Passed,
         (Verdict::Valid, Some(undecided)) => {
@@ -188,14 +188,14 @@ fn with_reason(verdict: &str, results: &RunResults) -> String {
 }
 
 /// A run below the rate objective cannot meet it, however fast the system is. So that objective is
-/// compared with the capacity that was found, not with single runs.
-fn is_rate_objective(name: &str) -> bool {
-    name == Objective::Rate(0.0).name()
+/// compared with the capacity that was found, not with single runs. Counts of calls do not depend on the rate.
+fn is_ignored_objective(name: &str) -> bool {
+    name == Objective::Rate(0.0).name() || name.starts_with(RequestCalls::OBJECTIVE)
 }
 
 /// Each objective that the run has missed, and by how much.
 fn missed(results: &RunResults) -> Vec<String> {
-    let evaluated = results.objectives.iter().filter(|evaluated| !is_rate_objective(&evaluated.name));
+    let evaluated = results.objectives.iter().filter(|evaluated| !is_ignored_objective(&evaluated.name));
     let missed = evaluated.filter(|evaluated| evaluated.standing == ObjectiveStatus::Missed);
     missed.map(|evaluated| format!("{} {}, wanted {}", evaluated.name, evaluated.measured, evaluated.target)).collect()
 }

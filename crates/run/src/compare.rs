@@ -17,10 +17,15 @@ pub fn require_comparable(plan: &RunPlan) -> Result<(), RunError> {
     if plan.testbed == virtual_backend::NAME {
         return Err(RunError::Unavailable(format!(
             "`{}` runs in virtual time, where latencies are those of the plan's settings and say nothing of how fast a system is; \
-             compare it in real time: `--set testbed=loopback`",
+             compare it in real time: `--set testbed=loopback`, or only its calls: `--fail-if 'calls > +0%'`",
             plan.name
         )));
     }
+    require_runnable(plan)
+}
+
+/// Refuses plans that cannot run here.
+pub fn require_runnable(plan: &RunPlan) -> Result<(), RunError> {
     match plan.missing_here() {
         missing if missing.is_empty() => Ok(()),
         missing => Err(RunError::Unavailable(missing.join("\n"))),

@@ -24,6 +24,16 @@ pub(crate) struct CpuAccount {
     wait: Duration,
     /// The seconds that the sampled threads have recently run and waited.
     recent: (f64, f64),
+    active: Vec<ActiveProcess>,
+}
+
+/// A process that has run between the last two updates.
+#[derive(Debug)]
+pub(crate) struct ActiveProcess {
+    pub pid: u32,
+    pub cpu: Duration,
+    /// The threads that have run, each with how long it has run or waited for a processor.
+    pub threads: Vec<(u32, Duration)>,
 }
 
 /// The counters of one process.
@@ -61,6 +71,10 @@ impl CpuAccount {
         self.known.keys().map(|(pid, _)| *pid)
     }
 
+    pub(crate) fn active_processes(&self) -> &[ActiveProcess] {
+        &self.active
+    }
+
     /// The CPU time so far.
     pub(crate) fn cpu(&self) -> Duration {
         self.cpu
@@ -76,6 +90,7 @@ impl CpuAccount {
         let mut prepaid = self.prepaid_by_heir(&now);
         let mut sampled = ThreadTimes::default();
         let mut unsampled = Duration::ZERO;
+        self.active.clear();
         for (key, times) in &mut now {
             let before = self.known.remove(key).unwrap_or_default();
             times.own = times.own.max(before.own);
@@ -87,9 +102,14 @@ impl CpuAccount {
             // Assize's own threads mostly poll, and their wait delays no request.
             if key.0 != std::process::id() {
                 let threads = times.threads_since(&before);
-                sampled.running += threads.running;
-                sampled.waiting += threads.waiting;
-                unsampled += used.saturating_sub(threads.running);
+                let running: Duration = threads.values().map(|thread| thread.running).sum();
+                sampled.running += running;
+                sampled.waiting += threads.values().map(|thread| thread.waiting).sum();
+                unsampled += used.saturating_sub(running);
+                if !threads.is_empty() {
+                    let threads = threads.into_iter().map(|(id, it)| (id, it.running + it.waiting)).collect();
+                    self.active.push(ActiveProcess { pid: key.0, cpu: times.own - before.own, threads });
+                }
             }
         }
         self.known = now;
@@ -149,14 +169,15 @@ impl ProcessTimes {
         Some(ProcessTimes { parent, own: seconds(14)?, children: seconds(16)?, ..ProcessTimes::default() })
     }
 
-    fn threads_since(&self, before: &ProcessTimes) -> ThreadTimes {
-        let mut sum = ThreadTimes::default();
-        for (id, now) in &self.threads {
+    /// Without the threads that have slept all the time.
+    fn threads_since(&self, before: &ProcessTimes) -> BTreeMap<u32, ThreadTimes> {
+        let since = |(id, now): (&u32, &ThreadTimes)| {
             let before = before.threads.get(id).copied().unwrap_or_default();
-            sum.running += now.running.saturating_sub(before.running);
-            sum.waiting += now.waiting.saturating_sub(before.waiting);
-        }
-        sum
+            let running = now.running.saturating_sub(before.running);
+            let waiting = now.waiting.saturating_sub(before.waiting);
+            (running + waiting > Duration::ZERO).then_some((*id, ThreadTimes { running, waiting }))
+        };
+        self.threads.iter().filter_map(since).collect()
     }
 }
 

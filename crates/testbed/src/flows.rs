@@ -21,7 +21,7 @@ mod payload_faults;
 pub(crate) mod port_alias;
 mod queue;
 mod relayed_connection;
-mod segment;
+pub(crate) mod segment;
 mod send_queue;
 mod toxic_control;
 pub(crate) mod toxic_relay;

@@ -12,6 +12,7 @@
 //! - [`DockerProject`]: the containers, volumes, networks and images of a run.
 //! - [`Footprint`]: a node's memory, open files, threads and CPU time.
 //! - [`ProcessorMeter`]: how a run shares the processors with other work.
+//! - [`PacketTap`], [`ThreadSampler`]: the segments of a run's network, and what its nodes wait for.
 //! - [`User`]: the unprivileged user that nodes run as.
 //! - [`child`]: supervises a child `assize`.
 //! - [`flows`]: resets connections and delays packets in a container.
@@ -35,8 +36,11 @@ mod processors;
 mod registry;
 mod relay;
 mod supervisor;
+mod tap;
 #[allow(clippy::module_inception)]
 mod testbed;
+mod threads;
+mod unread;
 mod user;
 
 #[doc(hidden)]
@@ -53,5 +57,8 @@ pub use processors::{ProcessorMeter, ProcessorUse};
 pub use registry::{Guard, Registry, RunTag, SweepReport, claim};
 pub use relay::{Framing, Relay, Route};
 pub use sut::{Layout, LinkCounters, NodeAddress, NodeSpec, PortSpec};
+pub use tap::PacketTap;
 pub use testbed::{Capability, ClientNamespace, Limitation, LinkChange, Testbed};
+pub use threads::ThreadSampler;
+pub use unread::unread_connections;
 pub use user::{User, is_root};

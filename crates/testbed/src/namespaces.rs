@@ -9,6 +9,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use base::{NodeId, Seed};
@@ -27,13 +28,14 @@ use crate::flows::connections;
 use crate::flows::port_alias::PortAlias;
 use crate::nodes::Nodes;
 use crate::registry::Guard;
+use crate::tap::PacketTap;
 use crate::testbed::{Capability, ClientNamespace, LinkChange, Testbed};
 
 mod bridge;
 mod forwarder;
 mod host;
 pub(crate) mod netlink;
-mod packet_socket;
+pub(crate) mod packet_socket;
 mod privilege;
 mod switch;
 mod watchdog;
@@ -53,6 +55,8 @@ pub struct Namespaces {
     regions: Option<Regions>,
     clients: ClientNamespace,
     load: ClientNamespace,
+    /// The namespace of the bridge.
+    hub: Option<Arc<OwnedFd>>,
     /// The active rules, each with the link's counters when it was set.
     rules: BTreeMap<(NodeId, NodeId), (LinkRule, LinkCounters)>,
     aliases: BTreeMap<(NodeId, u16), PortAlias>,
@@ -71,6 +75,7 @@ impl Namespaces {
             regions: None,
             clients: ClientNamespace::default(),
             load: ClientNamespace::default(),
+            hub: None,
             rules: BTreeMap::new(),
             aliases: BTreeMap::new(),
         })
@@ -227,6 +232,7 @@ impl Testbed for Namespaces {
             networks.into_iter().map(|(host, network)| (host, Arc::new(network))).collect();
         let watchdog = Watchdog::start(networks.values().cloned().collect());
         self.watchdog = Some(watchdog.context(|| "start the watchdog".into())?);
+        self.hub = Some(Arc::clone(&bridge.network));
         let switch = Switch::start(bridge, self.seed.rng()).context(|| "start the switch".into())?;
         for (id, latency) in latencies {
             switch.change(id, |link| link.latency = latency).context(|| "set the latency of regions".into())?;
@@ -309,6 +315,10 @@ impl Testbed for Namespaces {
 
     fn overruns(&self) -> u64 {
         self.switch.as_ref().map_or(0, Switch::overruns)
+    }
+
+    fn tap(&self) -> Option<std::io::Result<PacketTap>> {
+        Some(PacketTap::on_all_interfaces(self.hub.as_ref()?))
     }
 
     fn client_namespace(&self) -> ClientNamespace {

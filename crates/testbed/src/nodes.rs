@@ -195,6 +195,11 @@ impl Nodes {
         self.slots.values().flat_map(|slot| slot.account.process_ids()).collect()
     }
 
+    /// The same for one node.
+    pub fn sampled_process_ids_of(&self, node: NodeId) -> Vec<u32> {
+        self.slots.get(&node).into_iter().flat_map(|slot| slot.account.process_ids()).collect()
+    }
+
     /// The node's own network namespace, if it has one.
     pub fn network(&self, node: NodeId) -> Option<crate::ClientNamespace> {
         Some(crate::ClientNamespace { fd: Some(Arc::clone(&self.networks.get(&node)?.0)) })

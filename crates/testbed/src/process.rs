@@ -91,11 +91,17 @@ pub(crate) fn set_mark(command: &mut Command, mark: u64) {
 
 /// All other live processes, by pid.
 pub(crate) fn living() -> Vec<Process> {
+    other_ids().into_iter().filter_map(Process::look).filter(Process::is_alive).collect()
+}
+
+/// The ids of all other processes, in order.
+pub(crate) fn other_ids() -> Vec<u32> {
     let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
     let own = std::process::id();
     let mut pids: Vec<u32> = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     pids.sort_unstable();
-    pids.into_iter().filter(|pid| *pid != own).filter_map(Process::look).filter(Process::is_alive).collect()
+    pids.retain(|pid| *pid != own);
+    pids
 }
 
 /// All other live processes that satisfy the condition, and their descendants, by pid.
@@ -136,7 +142,7 @@ pub(crate) fn kill_until_gone(mut find: impl FnMut() -> Vec<Process>, deadline: 
 
 /// Fields after the command name, which is in parentheses and may hold any character, a `)` too:
 /// proc(5).
-fn parse_stat(pid: u32, text: &str) -> Option<Process> {
+pub(crate) fn parse_stat(pid: u32, text: &str) -> Option<Process> {
     let (_, rest) = text.rsplit_once(')')?;
     let fields: Vec<&str> = rest.split_whitespace().collect();
     Some(Process {

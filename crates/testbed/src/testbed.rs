@@ -106,6 +106,11 @@ pub trait Testbed: Send {
         0
     }
 
+    /// Begins to watch the nodes' network; `None` if they have none of their own.
+    fn tap(&self) -> Option<std::io::Result<crate::PacketTap>> {
+        None
+    }
+
     /// Whether any process of the node exists, paused or not.
     fn is_running(&mut self, node: NodeId) -> bool {
         self.nodes().is_running(node)

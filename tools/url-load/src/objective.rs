@@ -12,7 +12,7 @@ use crate::{LoadOutcome, LoadResults};
 pub struct LoadObjective {
     /// As it was typed.
     pub text: String,
-    objective: Objective,
+    pub(crate) objective: Objective,
     /// It demands that `objective` be missed, like `p50 > 1s`.
     is_negated: bool,
 }

@@ -1,6 +1,7 @@
 //! Turns the counts of a load into a [`Measurement`]. From there on, objectives, error bars, notes and
 //! the exit code are those of a run.
 
+use diagnosis::{Bottleneck, Symptom};
 use measure::{ClientStats, LoopMode, Measurement, Outcomes, Span};
 use report::{Check, ErrorCount, RunResults, Verdict, checks};
 
@@ -58,8 +59,17 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
     if !objectives.iter().any(LoadObjective::limits_errors) {
         results.checks.extend(checks::streams_stay_open(&clients, "`--objective 'errors < 1%'`"));
     }
+    if results.reasons.is_empty() {
+        results.diagnosis.bottleneck = bottleneck(outcome, &measured, objectives);
+    }
     results.conclude();
     results
+}
+
+fn bottleneck(outcome: &LoadOutcome, measured: &Measurement, objectives: &[LoadObjective]) -> Option<Bottleneck> {
+    let unmet = objectives.iter().filter(|objective| objective.status(outcome) != report::ObjectiveStatus::Met);
+    let symptom = Symptom::from_objectives(unmet.map(|it| (&it.objective, measure::ObjectiveStatus::Missed)), false);
+    diagnosis::bottleneck_from_clients(measured, &outcome.report.lateness, symptom)
 }
 
 #[cfg(test)]

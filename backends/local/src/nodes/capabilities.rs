@@ -1,6 +1,7 @@
 //! What only some [`LocalNodes`](super::LocalNodes) can do.
 
-use std::net::TcpListener;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -9,7 +10,7 @@ use base::NodeId;
 use fault::{CallFilter, DnsAnswer, Flow};
 use runner::startup::NotReady;
 use runner::{HostCommand, PacketTraffic, Traffic};
-use testbed::{ClientNamespace, Footprint};
+use testbed::{ClientNamespace, Footprint, PacketTap};
 
 /// Nodes whose clients have network namespaces of their own.
 pub trait ClientPlacement {
@@ -119,6 +120,23 @@ pub trait ResourceMeter {
     fn root_processes(&self) -> Option<Vec<u32>> {
         None
     }
+
+    /// The same for one node, as far as that is known without a search.
+    fn root_processes_of(&self, _node: NodeId) -> Vec<u32> {
+        Vec::new()
+    }
+}
+
+/// Nodes in networks that the run has made, where their calls can be watched.
+pub trait TappedNetwork {
+    /// A tap on each network. It is called before the nodes start.
+    ///
+    /// # Errors
+    /// Why that is not possible.
+    fn open_taps(&self) -> Result<Vec<PacketTap>, String>;
+
+    /// The node or other service of each address.
+    fn hosts(&self) -> BTreeMap<Ipv4Addr, String>;
 }
 
 /// Nodes that have a condition of readiness beside the system's own probe.

@@ -31,10 +31,12 @@ use crate::run_folder::record::{
 };
 
 mod blame;
+mod bottleneck;
 mod context;
 mod cut_short;
 mod diagram;
 mod early_stop;
+mod fault_phases;
 mod findings;
 mod lost_writes;
 mod mentions;
@@ -252,7 +254,9 @@ impl StoredRun {
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
         let mut objectives = self.objectives(&steps, &inputs);
         self.excuse_outside_work(&mut results, &mut objectives, &measured);
+        results.diagnosis = self.diagnose(&objectives);
         results.objectives = objectives.into_iter().map(|evaluated| evaluated.result.into()).collect();
+        results.objectives.extend(self.plan.call_limits.iter().flat_map(|it| it.evaluate(&results.diagnosis.requests)));
         self.add_findings(&mut results, &lost, evidence.findings);
         results.findings.extend(checked.iter().flat_map(|model| self.undecided_model(model)));
         if let Some(finding) = self.unexplained_stop(check) {
@@ -298,6 +302,7 @@ impl StoredRun {
                 if *count == 1 { kind.clone() } else { format!("{count} times: {kind}") }
             }));
         }
+        results.fault_phases = fault_phases::measure(&self.faults, &measured.series);
         results.stress = report::Stress::new(measured, &self.plan.objectives);
         results.nodes_over_time = report::growth::node_series(&self.footprints);
         results.resources =

@@ -19,6 +19,7 @@ use self::reference::{CHECK, PHASES};
 use crate::extension::fault_settings::{FaultCatalog, check_faults};
 use crate::extension::hook::RunHooks;
 use crate::extension::interface::{AnySettings, Extension, ExtensionInput, ExtensionSettings, TextKind};
+use crate::plan::call_limits::{self, CallLimit};
 use crate::plan::tasks::TaskSettings;
 use crate::plan::{
     AdminStep, FaultPolicy, FixtureSettings, OnlineCheck, OracleSettings, PhaseSettings, RecoverySettings, RunPlan,
@@ -433,6 +434,8 @@ impl PlanSections {
             extensions,
             oracles: checks.oracles,
             shows_logs: checks.shows_logs,
+            wants_diagnosis: checks.wants_diagnosis,
+            call_limits: checks.call_limits,
             regions: schedule.regions,
             admin: schedule.admin,
             phases: load.phases,
@@ -581,11 +584,14 @@ struct CheckSections {
     stops_early: bool,
     oracles: OracleSettings,
     shows_logs: bool,
+    wants_diagnosis: bool,
+    call_limits: Vec<CallLimit>,
 }
 
 impl CheckSections {
     fn read(root: &Table<'_>, system: Option<&System>, load: &LoadSections, backend: &BackendKind) -> Self {
         let start_timeout = system.map(|system| system.info().start_timeout);
+        let steps = load.workload.as_ref().map(|(_, generator)| generator.steps()).unwrap_or_default();
         CheckSections {
             recovery: RecoverySettings::from_plan(root, start_timeout.unwrap_or_default()),
             tasks: TaskSettings::from_plan(root),
@@ -598,6 +604,8 @@ impl CheckSections {
             stops_early: root.table("objectives").and_then(|table| table.get("stop_early")).unwrap_or(false),
             oracles: oracles::read(&root.section("check"), system, backend),
             shows_logs: root.table("report").and_then(|report| report.get("logs")).unwrap_or(true),
+            wants_diagnosis: root.table("report").and_then(|report| report.get("diagnosis")).unwrap_or(true),
+            call_limits: root.table("objectives").map(|it| call_limits::from_plan(&it, &steps)).unwrap_or_default(),
         }
     }
 }

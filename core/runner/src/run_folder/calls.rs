@@ -132,6 +132,13 @@ pub fn read(folder: &Folder) -> Vec<CallRecord> {
     folder.read_lines(FILE)
 }
 
+/// The first calls of a run, between which none was left out.
+pub(crate) fn read_unbroken(folder: &Folder) -> Vec<CallRecord> {
+    let mut calls = read(folder);
+    calls.truncate(MAX_EARLY_CALLS as usize);
+    calls
+}
+
 /// The calls of a run in progress. They are numbered from 0, in the order in which they were added.
 #[derive(Debug)]
 pub struct CallLog {

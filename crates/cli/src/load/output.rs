@@ -53,6 +53,10 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
     if let Some(warning) = report.trust().warning() {
         row("untrusted", warning.to_string());
     }
+    if let Some(bottleneck) = &results.diagnosis.bottleneck {
+        row("bottleneck", bottleneck.sentences());
+        bottleneck.figures.iter().for_each(|figure| row("", figure.clone()));
+    }
     results.notes.iter().for_each(|note| row("note", note.chars().map(base::escape::printable).collect()));
     for check in results.checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
         row("FAILED", check.reason.chars().map(base::escape::printable).collect());
@@ -148,6 +152,7 @@ pub fn json(
         "bytes": outcome.bytes,
         "untrusted": report.trust().warning(),
         "best_case": results.best_case,
+        "bottleneck": results.diagnosis.bottleneck,
         "incidents": results.incidents,
         "tables": results.tables,
         "reasons": results.reasons,

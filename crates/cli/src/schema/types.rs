@@ -164,6 +164,7 @@ const TYPES: &[(&[JsonType], &[&str])] = &[
             "text, or a list",
         ],
     ),
+    (&[Integer, Object], &["a whole number, or a table of them"]),
     (&[Integer, String], &["a whole number, or a range like `2..5`", "whole number, or the name of a port"]),
     (
         &[Number, String],

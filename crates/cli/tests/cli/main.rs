@@ -20,6 +20,7 @@ mod applications;
 mod audit;
 mod audit_proofs;
 mod bench;
+mod bottlenecks;
 mod browser;
 mod call_faults;
 mod canaries;

@@ -3,8 +3,11 @@
 use measure::MAX_PAIRS;
 use serde::Serialize;
 
-use super::{CompareMethod, CompareMetric, CompareRow, CompareTable, METRICS};
-use crate::results::ObjectiveStatus;
+use super::{CompareMethod, CompareMetric, CompareRow, CompareTable, METRICS, MetricSpec, call_counts};
+use crate::results::{ObjectiveStatus, RunResults};
+
+/// No column of the table: each kind of request has its own count.
+const CALLS: MetricSpec = MetricSpec { key: "calls", name: "calls", unit: "", more_is_better: false, value: |_| None };
 
 /// A limit on how much worse a metric may become.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,9 +45,9 @@ impl CompareGate {
         let error = |what: &str| format!("`{text}` {what}; {help}");
         let at = text.find(['<', '>']).ok_or_else(|| error("compares nothing"))?;
         let (name, share) = (text[..at].trim(), text[at + 1..].trim().trim_end_matches('%').trim());
-        let named = METRICS.iter().find(|spec| spec.key == name || spec.name == name);
+        let named = METRICS.iter().chain([&CALLS]).find(|spec| spec.key == name || spec.name == name);
         let spec = named.ok_or_else(|| {
-            let keys: Vec<String> = METRICS.iter().map(|spec| format!("`{}`", spec.key)).collect();
+            let keys: Vec<String> = METRICS.iter().chain([&CALLS]).map(|spec| format!("`{}`", spec.key)).collect();
             format!("there is no metric `{name}`; there are {}", keys.join(", "))
         })?;
         let percent: f64 = share.parse().map_err(|_| error("has no percentage"))?;
@@ -65,6 +68,22 @@ impl CompareGate {
             needs_trust: !matches!(spec.key, "cpu" | "syncs" | "messages"),
             tolerated,
         })
+    }
+
+    /// Whether it limits the calls of each kind of request, which also works in virtual time.
+    pub fn counts_calls(&self) -> bool {
+        self.metric == CALLS.name
+    }
+
+    /// Like [`check`](Self::check), with the runs of the table's rows, which a gate on calls needs.
+    pub fn check_runs(&self, table: &CompareTable, rows: &[(String, Vec<RunResults>)]) -> Vec<GateResult> {
+        if !self.counts_calls() {
+            return self.check(table);
+        }
+        let check_row = |(row, (_, runs)): (&CompareRow, &(String, Vec<RunResults>))| {
+            self.result(table, row, call_counts::check(&rows[0].1, runs, self.tolerated))
+        };
+        table.rows.iter().zip(rows).skip(1).map(check_row).collect()
     }
 
     /// Checks each row after the first for a regression against the first row.
@@ -88,13 +107,17 @@ impl CompareGate {
                     decided => decided,
                 },
             };
-            let (standing, reason) = match row.more_errors() {
-                Some(errors) if standing != ObjectiveStatus::Missed => of_errors(table, row, &errors),
-                _ => (standing, reason),
-            };
-            GateResult { gate: self.text.clone(), row: row.name.clone(), standing, reason }
+            self.result(table, row, (standing, reason))
         };
         table.rows.iter().skip(1).map(check_row).collect()
+    }
+
+    fn result(&self, table: &CompareTable, row: &CompareRow, of_metric: (ObjectiveStatus, String)) -> GateResult {
+        let (standing, reason) = match row.more_errors() {
+            Some(errors) if of_metric.0 != ObjectiveStatus::Missed => of_errors(table, row, &errors),
+            _ => of_metric,
+        };
+        GateResult { gate: self.text.clone(), row: row.name.clone(), standing, reason }
     }
 
     fn evaluate(&self, metric: &CompareMetric, runs: usize) -> (ObjectiveStatus, String) {

@@ -3,13 +3,18 @@
 use draw::{Axis, Markup, Svg, html, markup};
 
 use super::text::{difference, heading, interval, median, quantity, row_label, warnings};
-use super::{CompareMethod, CompareMetric, CompareRow, CompareTable, Difference, GateResult};
+use super::{CompareChanges, CompareMethod, CompareMetric, CompareRow, CompareTable, Difference, GateResult};
 use crate::html::{STYLE, status_mark};
 use crate::results::ObjectiveStatus;
 
 impl CompareTable {
     /// The comparison as a complete HTML document.
     pub fn page(&self) -> String {
+        self.page_with(&CompareChanges::default())
+    }
+
+    /// The same, with what has changed.
+    pub fn page_with(&self, changes: &CompareChanges) -> String {
         let (tone, title) = match (self.standing(), self.gates.is_empty()) {
             (ObjectiveStatus::Met, true) => ("good", "Compared"),
             (ObjectiveStatus::Met, false) => ("good", "Not worse"),
@@ -25,6 +30,7 @@ impl CompareTable {
         let body = html::header(tone, "assize compare", &[], title, lead)
             + html::section("gates", "What must not get worse", self.gate_table())
             + html::section("figures", "Metrics", self.metric_table())
+            + changes.to_html()
             + html::section("runs", "Every run", self.dot_plots());
         html::page(&format!("{title}: {what}"), STYLE, body)
     }

@@ -103,6 +103,10 @@ impl CompareTable {
         if all_runs().any(|run| run.latency_us.p99 == Some(Micros::Never) && run.answered_latency_us.is_some()) {
             specs.push(&ANSWERED_P99);
         }
+        // Its times only repeat the plan's settings.
+        if all_runs().any(|run| run.testbed == "virtual") {
+            specs.clear();
+        }
         let has_errors = all_runs().any(|run| run.operations.unanswered() > 0);
         let row = |(nth, (name, runs)): (usize, &(String, Vec<RunResults>))| {
             let first = rows.first().filter(|_| nth > 0).map(|(_, runs)| runs.as_slice());

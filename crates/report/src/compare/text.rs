@@ -34,7 +34,7 @@ impl CompareTable {
             text.push('\n');
         }
         for GateResult { gate, row, standing, reason } in &self.gates {
-            let _ = writeln!(text, "{:<8}{gate}, {}: {reason}", standing.name(), row_label(row));
+            let _ = writeln!(text, "{:<8}{gate}, {}: {}", standing.name(), row_label(row), show::printable(reason));
         }
         text
     }

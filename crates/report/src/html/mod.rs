@@ -2,12 +2,14 @@
 //! if it runs, adds a crosshair, tooltips and zoom to the charts.
 
 mod availability;
+mod load;
 mod messages;
 mod node_metrics;
 mod nodes;
 mod problems;
 mod sections;
 mod sequence;
+mod services;
 mod spectrum;
 mod summary;
 mod tasks;
@@ -25,33 +27,63 @@ pub use timeline::without_log_lines;
 /// The rules that reports and comparisons add to the shared stylesheet.
 pub(crate) const STYLE: &str = include_str!("style.css");
 
+type Section = fn(&RunResults) -> Markup;
+
+/// The report of a run that is about speed.
+const LOAD_FIRST: &[Section] = &[
+    header,
+    problems::unless_none,
+    time_series::charts,
+    sections::outcomes,
+    load::fault_phases,
+    services::picture,
+    load::calls,
+    sections::resources,
+    sections::objectives,
+    problems::reasons,
+    tasks::tasks,
+    sections::tables,
+    sections::tests,
+    summary::metrics,
+    sections::agents,
+    availability::availability,
+    nodes::nodes,
+    spectrum::spectrum,
+    messages::messages,
+    timeline::folded,
+];
+
+/// The report of any other run.
+const PROBLEMS_FIRST: &[Section] = &[
+    header,
+    sections::objectives,
+    problems::problems,
+    problems::reasons,
+    timeline::cause,
+    messages::messages,
+    timeline::timeline,
+    tasks::tasks,
+    sections::tables,
+    sections::tests,
+    summary::metrics,
+    sections::agents,
+    time_series::charts,
+    load::fault_phases,
+    availability::availability,
+    nodes::nodes,
+    spectrum::spectrum,
+    sections::outcomes,
+    services::picture,
+    load::calls,
+    sections::resources,
+];
+
+const ENDING: &[Section] = &[sections::method, sections::plan, sections::facts, time_series::script];
+
 impl RunResults {
     /// The report as a complete HTML document.
     pub fn to_html(&self) -> String {
-        let sections = [
-            header,
-            sections::objectives,
-            problems::problems,
-            problems::reasons,
-            timeline::cause,
-            messages::messages,
-            timeline::timeline,
-            tasks::tasks,
-            sections::tables,
-            sections::tests,
-            summary::metrics,
-            sections::agents,
-            time_series::charts,
-            availability::availability,
-            nodes::nodes,
-            spectrum::spectrum,
-            sections::outcomes,
-            sections::resources,
-            sections::method,
-            sections::plan,
-            sections::facts,
-            time_series::script,
-        ];
+        let sections = [if self.is_about_load() { LOAD_FIRST } else { PROBLEMS_FIRST }, ENDING].concat();
         let title = format!("{}: {}", self.name, show::verdict(self));
         html::page(&title, STYLE, sections.iter().map(|section| section(self)).collect())
     }
@@ -68,9 +100,9 @@ impl RunResults {
         };
         let class = ["good", "bad", "warning"][usize::from(self.exit_code.min(2))];
         let lines = Vec::from_iter(self.reasons.iter().cloned().chain(show::errors(self)));
-        let content = html::list("reasons", html::items(&lines)) + lateness_warning(self) + sections::key_metrics(self);
+        let content = html::list("reasons", html::items(&lines)) + figures(self);
         let header = html::header(class, "assize", &[&self.name, &self.started], &headline, content);
-        let objectives = (!self.objectives.is_empty()).then_some(sections::objectives as fn(&RunResults) -> Markup);
+        let objectives = (!self.objectives.is_empty()).then_some(sections::objectives as Section);
         let sections = [
             sections::agents,
             time_series::charts,
@@ -79,7 +111,7 @@ impl RunResults {
             sections::tables,
             sections::notes,
         ];
-        let sections = objectives.into_iter().chain(sections).chain([time_series::script as fn(&RunResults) -> Markup]);
+        let sections = objectives.into_iter().chain(sections).chain([time_series::script as Section]);
         html::page(&self.name, STYLE, header + sections.map(|section| section(self)).collect::<Markup>())
     }
 }
@@ -106,9 +138,13 @@ fn verdict_header(results: &RunResults) -> Markup {
     let facts = [&results.name, &results.system, &results.testbed, &results.started].map(String::as_str);
     let mut content = lead + more;
     if summary::has_metrics_in_header(results) {
-        content += lateness_warning(results) + sections::key_metrics(results);
+        content += figures(results);
     }
     html::header(class, "assize", &facts, &capitalize(&show::verdict(results)), content)
+}
+
+fn figures(results: &RunResults) -> Markup {
+    load::bottleneck(results) + lateness_warning(results) + sections::key_metrics(results)
 }
 
 fn lateness_warning(results: &RunResults) -> Markup {

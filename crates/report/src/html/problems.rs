@@ -60,13 +60,21 @@ pub(super) fn problems(results: &RunResults) -> Markup {
     html::section("problems", "Problems found", or_none(articles.collect()))
 }
 
+pub(super) fn unless_none(results: &RunResults) -> Markup {
+    if results.problems.is_empty() && results.anomalies.is_empty() { Markup::default() } else { problems(results) }
+}
+
 /// Missed objectives and reasons for `unknown`, which have no evidence to show.
 pub(super) fn reasons(results: &RunResults) -> Markup {
     let entry = |finding: &Finding| {
         let title = html::prose(&capitalize(&finding.title()));
         markup!("<article class=\"reason\"><h3>{}</h3>{}</article>\n", title, advice(finding.kind))
     };
-    html::section("reasons", "Why it did not pass", results.reasons_to_explain().iter().map(entry).collect())
+    let mut reasons = results.reasons_to_explain();
+    if results.diagnosis.bottleneck.is_some() {
+        reasons.retain(|finding| finding.kind != FindingKind::ObjectiveMissed);
+    }
+    html::section("reasons", "Why it did not pass", reasons.iter().map(entry).collect())
 }
 
 fn advice(kind: FindingKind) -> Markup {

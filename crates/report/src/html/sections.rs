@@ -125,7 +125,8 @@ pub(super) fn outcomes(results: &RunResults) -> Markup {
     if results.operations.total() == 0 {
         return Markup::default();
     }
-    let tables = functions(results) + steps(results) + servers(results) + errors(results);
+    let by_kind = if results.steps.is_empty() { functions(results) } else { steps(results) };
+    let tables = by_kind + errors(results) + servers(results);
     html::section("outcomes", "Outcomes", outcome_bar(&results.operations) + tables)
 }
 
@@ -149,22 +150,21 @@ fn functions(results: &RunResults) -> Markup {
     html::table("numbers", &columns, results.functions.iter().map(row).collect())
 }
 
-/// The tables of steps and scenarios; nothing for a run without scenarios.
+/// The tables of steps and scenarios.
 fn steps(results: &RunResults) -> Markup {
-    if results.steps.is_empty() {
-        return Markup::default();
-    }
     let row = |name: &str, counts: &[u64], latency: &LatencyUs| {
         let cells: Vec<String> = counts.iter().copied().map(show_count).chain(show::percentiles(latency)).collect();
         html::number_row(name, &cells)
     };
     let step = |(name, step): (String, &Step)| row(&name, &step.counts(), &step.latency_us);
     let scenario = |it: &Scenario| row(&it.name, &[it.begun, it.completed], &it.duration_us);
-    markup!(
-        "<h3>Steps</h3>{}<h3>Scenarios, with all pauses</h3>{}",
-        html::table("numbers", &show::STEP_COLUMNS, results.step_rows().map(step).collect()),
-        html::table("numbers", &show::SCENARIO_COLUMNS, results.scenarios.iter().map(scenario).collect())
-    )
+    let steps = html::table("numbers", &show::STEP_COLUMNS, results.step_rows().map(step).collect());
+    // A scenario of one step has that step's figures.
+    let scenarios = (results.steps.len() != results.scenarios.len()).then(|| {
+        let table = html::table("numbers", &show::SCENARIO_COLUMNS, results.scenarios.iter().map(scenario).collect());
+        markup!("<h3>Scenarios, with all pauses</h3>{}", table)
+    });
+    markup!("<h3>Steps</h3>{}{}", steps, scenarios)
 }
 
 fn servers(results: &RunResults) -> Markup {
@@ -201,7 +201,9 @@ pub(super) fn resources(results: &RunResults) -> Markup {
     let nodes: Markup = resources.nodes.iter().map(|node| row(&node.node, node.cpu_seconds, node.syncs)).collect();
     let rows = nodes + row("assize", Some(resources.bench_cpu_seconds), None);
     let summary = html::paragraph("what", &format!("In the load phase: {}.", show::resources(resources)));
-    html::section("resources", "Resources", summary + html::table("numbers", &["", "CPU time", "syncs"], rows))
+    let adds_figures = results.diagnosis.nodes.is_empty() || resources.nodes.iter().any(|node| node.syncs.is_some());
+    let totals = adds_figures.then(|| html::table("numbers", &["", "CPU time", "syncs"], rows));
+    html::section("resources", "Resources", markup!("{}{}{}", super::load::nodes(results), summary, totals))
 }
 
 pub(super) fn plan(results: &RunResults) -> Markup {
@@ -231,7 +233,8 @@ pub(super) fn notes(results: &RunResults) -> Markup {
 
 /// The notes of the run, and how the metrics are defined.
 pub(super) fn method(results: &RunResults) -> Markup {
-    let notes: Vec<String> = results.notes.iter().map(|note| capitalize(note)).collect();
+    let notes: Vec<String> =
+        results.notes.iter().chain(&results.diagnosis.notes).map(|note| capitalize(note)).collect();
     let definitions = markup!(
         "<li>Latency counts from when an operation was due, not from when it was sent; without an answer it is \
          infinite and counts in every percentile.</li><li>Recovery time counts from a fault's start until goodput is \

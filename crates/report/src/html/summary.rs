@@ -2,12 +2,12 @@
 
 use draw::{Markup, html, markup};
 
-use super::{capitalize, lateness_warning, problems, sections, sequence};
+use super::{capitalize, figures, problems, sequence};
 use crate::{Finding, RunResults, show, skipped};
 
 /// The header, and below it the verdict with all its reasons. `None` if no failure has a summary.
 pub(super) fn header(results: &RunResults) -> Option<Markup> {
-    let failure = results.main_failure()?;
+    let failure = results.opening_failure()?;
     let summary = failure.summary.as_ref()?;
     let facts = [results.verdict.name(), &results.name, &results.system, &results.testbed, &results.started];
     let facts: Markup = facts.iter().filter(|it| !it.is_empty()).map(|it| markup!("<span>{}</span>", *it)).collect();
@@ -41,9 +41,8 @@ fn verdict(results: &RunResults) -> Markup {
     html::section("verdict", "Verdict", headline + html::list("reasons", html::items(&lines)))
 }
 
-/// In virtual time, latencies only follow from the settings.
 pub(super) fn has_metrics_in_header(results: &RunResults) -> bool {
-    results.main_failure().is_none() && !["virtual", "simulated"].contains(&results.testbed.as_str())
+    results.opening_failure().is_none() && results.has_real_time()
 }
 
 /// The figures that other runs have in their header.
@@ -51,5 +50,5 @@ pub(super) fn metrics(results: &RunResults) -> Markup {
     if has_metrics_in_header(results) {
         return Markup::default();
     }
-    html::section("metrics", "Metrics", lateness_warning(results) + sections::key_metrics(results))
+    html::section("metrics", "Metrics", figures(results))
 }

@@ -208,14 +208,18 @@
     go(start - margin, end + margin);
   }
 
+  const fold = section.querySelector("details");
+
   function follow() {
     if (!location.hash.startsWith("#t=")) return;
+    if (fold) fold.open = true;
     show(location.hash.replace("#t=", ""));
     section.scrollIntoView();
   }
 
   addEventListener("hashchange", follow);
   addEventListener("resize", draw);
+  fold?.addEventListener("toggle", draw);
   addEventListener("load", follow);
   // A second click on a link does not change the address.
   addEventListener("click", (event) => {

@@ -40,6 +40,19 @@ fn first_failure(results: &RunResults) -> Option<String> {
 }
 
 pub(super) fn timeline(results: &RunResults) -> Markup {
+    html::section("timeline", "Timeline", content(results))
+}
+
+pub(super) fn folded(results: &RunResults) -> Markup {
+    let content = content(results);
+    if content.is_empty() {
+        return content;
+    }
+    let folded = markup!("<details><summary>Requests, faults and log lines</summary>\n{}</details>\n", content);
+    html::section("timeline", "Timeline", folded)
+}
+
+fn content(results: &RunResults) -> Markup {
     let all = &results.whole_timeline;
     let row = |TimelineEvent { at, kind, who, text }: &TimelineEvent| {
         let class = match kind {
@@ -75,8 +88,7 @@ pub(super) fn timeline(results: &RunResults) -> Markup {
         html::json("timeline-rows", &data(false)) + html::json("timeline-logs", &data(true)) + code
     });
     let view = markup!("<div class=\"view\" data-failure=\"{}\">{}</div>", first_failure(results), table);
-    let content = markup!("<p class=\"hint\">{}</p>\n{}\n{}", html::prose(&about), view, script);
-    html::section("timeline", "Timeline", content)
+    markup!("<p class=\"hint\">{}</p>\n{}\n{}", html::prose(&about), view, script)
 }
 
 /// The share of continuations that fail, by the moment from which they differ from the run.

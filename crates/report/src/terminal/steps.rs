@@ -52,7 +52,7 @@ pub(super) fn agents(page: &mut Page, results: &RunResults) {
 }
 
 /// A table whose rows are a name and numbers; nothing if it has none.
-fn numbers(page: &mut Page, title: &str, headings: &[&str], rows: Vec<Vec<String>>) {
+pub(super) fn numbers(page: &mut Page, title: &str, headings: &[&str], rows: Vec<Vec<String>>) {
     if rows.is_empty() {
         return;
     }

@@ -4,10 +4,10 @@ use std::net::SocketAddrV4;
 
 use super::packet::{self, TCP};
 
-pub(super) const FIN: u8 = 0x01;
-pub(super) const SYN: u8 = 0x02;
-pub(super) const RST: u8 = 0x04;
-pub(super) const ACK: u8 = 0x10;
+pub(crate) const FIN: u8 = 0x01;
+pub(crate) const SYN: u8 = 0x02;
+pub(crate) const RST: u8 = 0x04;
+pub(crate) const ACK: u8 = 0x10;
 
 // The ends of a connection. The sender of a packet is its `Flow::direction`.
 pub(super) const CLIENT: usize = 0;
@@ -16,7 +16,7 @@ pub(super) const SERVER: usize = 1;
 /// A packet, with the end in whose name it is sent.
 pub(super) type ForgedPacket = (usize, Vec<u8>);
 
-pub(super) struct TcpSegment<'a> {
+pub(crate) struct TcpSegment<'a> {
     pub source: SocketAddrV4,
     pub destination: SocketAddrV4,
     pub sequence: u32,
@@ -88,7 +88,7 @@ impl<'a> TcpSegment<'a> {
     }
 
     /// Its header, with the option that acknowledges data after a gap (RFC 2018).
-    pub fn to_selective_ack(&self, window: u16, received: &SegmentData) -> Vec<u8> {
+    pub(super) fn to_selective_ack(&self, window: u16, received: &SegmentData) -> Vec<u8> {
         // Two bytes of padding, the kind and the length.
         let option = [[1, 1, 5, 10], received.sequence.to_be_bytes(), received.end().to_be_bytes()];
         let mut bytes = TcpSegment { data: option.as_flattened(), ..*self }.to_packet_with(window);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 
 use rustix::thread::UnshareFlags;
 
@@ -21,8 +22,10 @@ const SWITCH_INTERFACE: u32 = 202;
 /// The index of a host's bridge port is this plus the host's number.
 const HOST_PORTS: u32 = 300;
 
-/// A working network. The packet socket keeps the bridge's namespace alive.
+/// A working network.
 pub struct Bridge {
+    /// The bridge's own namespace.
+    pub network: Arc<OwnedFd>,
     /// It gets the frames that the bridge does not deliver itself.
     pub port: PacketSocket,
     pub hosts: BTreeMap<Host, Netlink>,
@@ -31,8 +34,8 @@ pub struct Bridge {
 impl Bridge {
     /// Also returns the namespace of each host.
     pub fn build(hosts: &[Host]) -> io::Result<(Bridge, BTreeMap<Host, OwnedFd>)> {
-        let (hub, port) = in_new_network(create_hub)?;
-        let (mut bridge, mut networks) = (Bridge { port, hosts: BTreeMap::new() }, BTreeMap::new());
+        let (hub, mut bridge) = in_new_network(create_hub)?;
+        let mut networks = BTreeMap::new();
         for host in hosts {
             let (netlink, network) = in_new_network(|| connect_host(&hub, *host, hosts))?;
             bridge.hosts.insert(*host, netlink);
@@ -57,7 +60,7 @@ pub fn in_new_network<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> i
 }
 
 /// Creates the bridge and the switch's port in this thread's namespace.
-fn create_hub() -> io::Result<(Netlink, PacketSocket)> {
+fn create_hub() -> io::Result<(Netlink, Bridge)> {
     let (hub, port) = (Netlink::open()?, interface(SWITCH_PORT, "v-switch"));
     hub.add_bridge(&interface(BRIDGE, "br0"))?;
     hub.add_cable(BRIDGE, &port, &interface(SWITCH_INTERFACE, "switch"), Host(0).mac(), &own_network()?)?;
@@ -65,7 +68,7 @@ fn create_hub() -> io::Result<(Netlink, PacketSocket)> {
     hub.set_up(SWITCH_INTERFACE)?;
     let socket = PacketSocket::open(SWITCH_INTERFACE)?;
     socket.disable_offloads(&port.name)?;
-    Ok((hub, socket))
+    Ok((hub, Bridge { network: Arc::new(own_network()?), port: socket, hosts: BTreeMap::new() }))
 }
 
 /// Connects this thread's namespace to the bridge.

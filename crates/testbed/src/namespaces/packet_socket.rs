@@ -38,16 +38,9 @@ impl PacketSocket {
             tp_frame_nr: SLOTS as u32,
         };
         set_option(&socket, libc::PACKET_RX_RING, &layout)?;
-        // SAFETY: all zeros are a valid `sockaddr_ll`.
-        let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
-        (address.sll_family, address.sll_ifindex) = (libc::AF_PACKET as u16, interface as i32);
-        address.sll_protocol = (libc::ETH_P_ALL as u16).to_be();
-        // SAFETY: the call reads `address`, whose size it is given.
-        checked(unsafe { libc::bind(socket.as_raw_fd(), (&raw const address).cast(), size_of_val(&address) as u32) })?;
-        let access = ProtFlags::READ | ProtFlags::WRITE;
-        // SAFETY: a new mapping at an address of the kernel's choice changes no existing memory.
-        let ring = unsafe { mm::mmap(std::ptr::null_mut(), RING_BYTES, access, MapFlags::SHARED, &socket, 0) }?;
-        Ok(PacketSocket { socket, ring: ring.cast(), next_slot: 0 })
+        bind(&socket, interface)?;
+        let ring = map_ring(&socket, RING_BYTES)?;
+        Ok(PacketSocket { socket, ring, next_slot: 0 })
     }
 
     /// Turns off checksum offload on an interface, and with it segmentation offload. Its frames are
@@ -88,13 +81,7 @@ impl PacketSocket {
 
     /// How many frames have found the ring full since the last call.
     pub fn take_drops(&self) -> u64 {
-        let mut counts = libc::tpacket_stats { tp_packets: 0, tp_drops: 0 };
-        let (socket, mut length) = (self.socket.as_raw_fd(), size_of_val(&counts) as u32);
-        // SAFETY: the call writes at most `length` bytes to `counts`.
-        unsafe {
-            libc::getsockopt(socket, libc::SOL_PACKET, libc::PACKET_STATISTICS, (&raw mut counts).cast(), &mut length)
-        };
-        counts.tp_drops.into()
+        take_drops(&self.socket)
     }
 }
 
@@ -105,12 +92,38 @@ impl Drop for PacketSocket {
     }
 }
 
-fn set_option<T>(socket: &OwnedFd, option: i32, value: &T) -> io::Result<()> {
+/// Receives all protocols from an interface, or with the index 0 from all.
+pub fn bind(socket: &OwnedFd, interface: u32) -> io::Result<()> {
+    // SAFETY: all zeros are a valid `sockaddr_ll`.
+    let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
+    (address.sll_family, address.sll_ifindex) = (libc::AF_PACKET as u16, interface as i32);
+    address.sll_protocol = (libc::ETH_P_ALL as u16).to_be();
+    // SAFETY: the call reads `address`, whose size it is given.
+    checked(unsafe { libc::bind(socket.as_raw_fd(), (&raw const address).cast(), size_of_val(&address) as u32) })
+}
+
+pub fn map_ring(socket: &OwnedFd, bytes: usize) -> io::Result<*mut u8> {
+    let access = ProtFlags::READ | ProtFlags::WRITE;
+    // SAFETY: a new mapping at an address of the kernel's choice changes no existing memory.
+    Ok(unsafe { mm::mmap(std::ptr::null_mut(), bytes, access, MapFlags::SHARED, socket, 0) }?.cast())
+}
+
+pub fn take_drops(socket: &OwnedFd) -> u64 {
+    let mut counts = libc::tpacket_stats { tp_packets: 0, tp_drops: 0 };
+    let (socket, mut length) = (socket.as_raw_fd(), size_of_val(&counts) as u32);
+    // SAFETY: the call writes at most `length` bytes to `counts`.
+    unsafe {
+        libc::getsockopt(socket, libc::SOL_PACKET, libc::PACKET_STATISTICS, (&raw mut counts).cast(), &mut length)
+    };
+    counts.tp_drops.into()
+}
+
+pub fn set_option<T>(socket: &OwnedFd, option: i32, value: &T) -> io::Result<()> {
     let (value, length) = (std::ptr::from_ref(value).cast(), size_of::<T>() as u32);
     // SAFETY: the call reads `length` bytes of `value`.
     checked(unsafe { libc::setsockopt(socket.as_raw_fd(), libc::SOL_PACKET, option, value, length) })
 }
 
-fn checked(result: i32) -> io::Result<()> {
+pub fn checked(result: i32) -> io::Result<()> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }

@@ -44,7 +44,7 @@ struct SwitchState {
 }
 
 impl Switch {
-    pub fn start(Bridge { port, hosts }: Bridge, rng: Rng) -> io::Result<Switch> {
+    pub fn start(Bridge { port, hosts, .. }: Bridge, rng: Rng) -> io::Result<Switch> {
         let wake = rustix::event::eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         let watched = [wake.try_clone()?, port.socket.try_clone()?];
         let forwarder = Forwarder::new(&Vec::from_iter(hosts.keys().copied()), rng);

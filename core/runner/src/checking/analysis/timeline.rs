@@ -102,6 +102,9 @@ impl StoredRun {
             let text = if self.plan.workload.is_custom() {
                 let call = NamedOperation::from_pair(index as u32, &operation).describe();
                 format!("{call},{of_key} on {node}{error}")
+            } else if let Some(step) = invoke.key().integer().and_then(|key| self.steps.get(key as usize)) {
+                let value = if value.is_nil() { String::new() } else { format!(": {value}") };
+                format!("{} on {node}, {outcome}{error}{value}", step.step)
             } else {
                 format!("{function} on {node},{of_key} {outcome}{error}: {value}")
             };

@@ -26,12 +26,20 @@ pub(super) const SECTIONS: &[Section] = &[
         when: None,
         path: "report",
         about: "What the report of a run has.",
-        fields: &[field(
-            "logs",
-            "true or false",
-            "`true`",
-            "whether it quotes the nodes' logs, in its timeline and its problems",
-        )],
+        fields: &[
+            field(
+                "logs",
+                "true or false",
+                "`true`",
+                "whether it quotes the nodes' logs, in its timeline and its problems",
+            ),
+            field(
+                "diagnosis",
+                "true or false",
+                "`true`",
+                "whether calls and threads are watched, to [name the bottleneck](bottlenecks.md)",
+            ),
+        ],
     },
     CHECK,
     Section {
@@ -54,6 +62,12 @@ pub(super) const SECTIONS: &[Section] = &[
             ),
             field("rate", "rate", "none", "at least this many `ok` per second"),
             field("error_share", "share", "none", "at most this share of operations without an answer"),
+            field(
+                "calls",
+                "a whole number, or a table of them",
+                "none",
+                "at most [so many calls](bottlenecks.md#calls-of-a-request) serve one request; a table has a limit by step, scenario or function",
+            ),
             field("recovery", "duration", "none", "from every fault the system recovers within this time"),
             field(
                 "memory_growth",

@@ -1,0 +1,108 @@
+//! Counts the calls of each kind of request. No call names its request, so only the operations
+//! count that overlapped no other.
+//!
+//! The median leaves out what happens now and then: a login, a miss of a cache, a health check.
+
+use std::collections::BTreeMap;
+
+use base::Time;
+use history::{ErrorKind, Operation, Outcome, Phase};
+
+use crate::activity::LoneRequest;
+use crate::summary::ratio;
+use crate::{CallCount, ObservedLoad, RequestCalls};
+
+/// With fewer requests, one exception decides the median.
+const MIN_REQUESTS: usize = 3;
+/// A call is uncertain if background work would send so many of it during a request.
+const MAX_BACKGROUND_CALLS: f64 = 0.25;
+
+/// The server and the name.
+type CallKey<'a> = (&'a str, &'a str);
+
+#[derive(Default)]
+struct CountedRequests<'a> {
+    name: String,
+    /// The calls of each.
+    requests: Vec<BTreeMap<CallKey<'a>, u64>>,
+    seconds: f64,
+}
+
+/// Empty if no calls were seen.
+pub(crate) fn by_request(load: &ObservedLoad<'_>) -> Vec<RequestCalls> {
+    if load.activity.iter().all(|interval| interval.links.is_empty()) {
+        return Vec::new();
+    }
+    // The kernel reports a drop before the packets around it are read, so no interval can be trusted.
+    let has_drops = load.activity.iter().any(|it| it.dropped_packets > 0 && it.end > load.span.start.seconds());
+    let intervals = if has_drops { &[] } else { &load.activity[..] };
+    let lone = Vec::from_iter(intervals.iter().flat_map(|interval| &interval.lone_requests));
+
+    let mut kinds = BTreeMap::<u32, CountedRequests<'_>>::new();
+    let mut busy_until = Time::ZERO;
+    let mut operations = load.history.iter().peekable();
+    while let Some(operation) = operations.next() {
+        let end = load.end_of(&operation);
+        let is_alone = busy_until <= operation.sent && operations.peek().is_none_or(|next| end <= next.sent);
+        busy_until = busy_until.max(end);
+        if operation.phase != Phase::Load {
+            continue;
+        }
+        let new_kind = || CountedRequests { name: load.name_of(&operation), ..CountedRequests::default() };
+        let kind = kinds.entry(load.kind_of(&operation)).or_insert_with(new_kind);
+        let has_succeeded =
+            (operation.completion.outcome, operation.completion.error) == (Outcome::Ok, ErrorKind::None);
+        if is_alone && has_succeeded && load.span.contains(operation.due) {
+            kind.add(&operation, &lone);
+        }
+    }
+    let background = background_rates(load);
+    kinds.into_values().filter(|kind| !kind.name.is_empty()).map(|kind| kind.median(&background)).collect()
+}
+
+/// How often a second each call comes while no request is open.
+fn background_rates<'a>(load: &'a ObservedLoad<'_>) -> BTreeMap<CallKey<'a>, f64> {
+    // What comes before the load is the start-up.
+    let intervals = || load.activity.iter().filter(|interval| interval.start >= load.span.start.seconds());
+    let idle: f64 = intervals().map(|interval| interval.idle).sum();
+    let mut rates = BTreeMap::new();
+    for link in intervals().flat_map(|interval| &interval.links).filter(|link| link.from != crate::CLIENTS) {
+        for (name, call) in &link.calls {
+            *rates.entry((link.to.as_str(), name.as_str())).or_default() += ratio(call.sent_while_idle, idle);
+        }
+    }
+    rates
+}
+
+impl<'a> CountedRequests<'a> {
+    /// An operation can send several requests, as for a redirect.
+    fn add(&mut self, operation: &Operation, lone: &[&'a LoneRequest]) {
+        let index_at = |time: Time| lone.partition_point(|request| request.sent < time.seconds());
+        let Some(requests @ [_, ..]) = lone.get(index_at(operation.sent)..index_at(operation.done)) else { return };
+        let mut calls = BTreeMap::new();
+        for call in requests.iter().flat_map(|request| &request.calls) {
+            *calls.entry((call.to.as_str(), call.name.as_str())).or_default() += call.count;
+        }
+        self.requests.push(calls);
+        self.seconds += operation.done.since(operation.sent).as_secs_f64();
+    }
+
+    fn median(mut self, background: &BTreeMap<CallKey<'_>, f64>) -> RequestCalls {
+        let counted = self.requests.len();
+        let mut result = RequestCalls { request: self.name, counted: counted as u64, calls: None };
+        if counted < MIN_REQUESTS {
+            return result;
+        }
+        // One whole request: behind a balancer, each single server gets a call only now and then.
+        self.requests.sort_by_cached_key(|calls| (calls.values().sum::<u64>(), calls.clone()));
+        let mut calls = Vec::new();
+        for (key @ (to, name), count) in &self.requests[(counted - 1) / 2] {
+            let by_chance = background.get(key).unwrap_or(&0.0) * self.seconds / counted as f64;
+            calls
+                .push(CallCount { is_uncertain: by_chance > MAX_BACKGROUND_CALLS, ..CallCount::new(to, name, *count) });
+        }
+        calls.sort_by_key(|call| std::cmp::Reverse(call.count));
+        result.calls = Some(calls);
+        result
+    }
+}

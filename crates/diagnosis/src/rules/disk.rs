@@ -1,0 +1,31 @@
+//! A node that waits for its disk.
+
+use super::{Suspect, causes};
+use crate::summary::NodeSummary;
+use crate::wording::{percent, show_amount};
+use crate::{Bottleneck, BottleneckKind};
+
+/// A thread that writes and syncs in turn also computes, so it is not blocked all the time.
+const MIN_BLOCKED_SHARE: f64 = 0.4;
+const MIN_BUSY_SHARE: f64 = 0.75;
+/// Fewer samples are weak evidence.
+const ENOUGH_SAMPLES: u32 = 8;
+
+pub(super) fn is_saturated(node: &NodeSummary) -> bool {
+    node.blocked_share >= MIN_BLOCKED_SHARE && node.busy_share >= MIN_BUSY_SHARE
+}
+
+pub(super) fn is_full(suspect: &Suspect<'_>) -> Option<Bottleneck> {
+    let node = suspect.node().filter(|node| is_saturated(node))?;
+    let limit = format!("Requests wait for the disk of {}.", suspect.label());
+    let mut found = suspect.bottleneck(BottleneckKind::Disk, limit, causes::served_call(suspect));
+    found.is_weak = node.samples < ENOUGH_SAMPLES;
+    found.figures = vec![format!(
+        "a thread waits for the disk in {} of {} samples, and {} uses {} processors",
+        percent(node.blocked_share),
+        node.samples,
+        suspect.label(),
+        show_amount(node.cpu)
+    )];
+    Some(found)
+}

@@ -1,0 +1,47 @@
+//! Requests that are slow although nothing is full.
+
+use super::causes::{self, Cause, MAIN_SHARE};
+use super::{Suspect, cpu, member};
+use crate::summary::ratio;
+use crate::wording::{percent, quoted, time};
+use crate::{Bottleneck, BottleneckKind, CLIENTS};
+
+/// Follows the time downstream, to the node that spends it.
+pub(super) fn without_queue(first: &Suspect<'_>) -> Option<Bottleneck> {
+    let suspect = first.follow(|caller, link| {
+        let is_exchange = link.protocol.is_some() || link.in_flight() <= caller.in_flight();
+        is_exchange && link.in_flight() >= MAIN_SHARE * caller.in_flight()
+    });
+    if let Some(found) = member::is_slower(&suspect) {
+        return Some(found);
+    }
+    let label = suspect.label();
+    let own_time = suspect.in_flight() - suspect.in_calls();
+    if let Some(node) = suspect.node().filter(|node| node.cpu >= own_time / 2.0) {
+        let limit = format!("Nothing is full, but requests spend their time on the CPU of {label}.");
+        return Some(cpu::computing(&suspect, node, limit, causes::of_cpu(&suspect, node.cpu)));
+    }
+    if let Some(link) = suspect.link.filter(|link| link.from != CLIENTS) {
+        let limit = format!("Requests wait for {label}, which is slow also without a queue.");
+        let mut found = suspect.bottleneck(BottleneckKind::Dependency, limit, causes::longest_call(suspect.load, link));
+        let share = ratio(link.in_flight(), suspect.other(&link.from).in_flight());
+        found.figures.push(format!(
+            "its calls take {} of the time that requests spend in {}",
+            percent(share),
+            quoted(&link.from)
+        ));
+        found.is_weak = link.protocol.is_none();
+        return Some(found);
+    }
+    let clients = &suspect.load.clients;
+    let (place, cause) = match suspect.incoming().next() {
+        Some(_) => ("inside", causes::served_call(&suspect)),
+        None => {
+            let times =
+                format!("They take {} on average, and the fastest {}.", time(clients.service), time(clients.unloaded));
+            ("at or behind", Cause::without_call(times))
+        }
+    };
+    let limit = format!("No queue was seen: requests spend their time {place} {label}.");
+    Some(Bottleneck { is_weak: true, ..suspect.bottleneck(BottleneckKind::Unknown, limit, cause) })
+}

@@ -1,0 +1,237 @@
+//! The table of examples. Each is a shop, `app`, with a database and a payment provider.
+
+use std::time::Duration;
+
+use calls::CallProtocol::{self, Http, Postgres};
+use expect_test::expect;
+
+use crate::clients::{ClientSummary, ServerShare};
+use crate::summary::{CallSummary, ConnectionCeiling, LinkSummary, LoadSummary, MachineSummary, NodeSummary};
+use crate::{CLIENTS, Symptom};
+
+const SLOW: Symptom = Symptom::Latency(Duration::from_millis(100));
+// The indices of the nodes, and of the links that lead to them.
+const APP: usize = 0;
+const DB: usize = 1;
+const PROVIDER: usize = 2;
+
+fn call(name: &str, rate: f64, unloaded: f64, in_flight: f64) -> CallSummary {
+    let answered_seconds = in_flight / rate;
+    CallSummary { name: name.into(), rate, in_flight, answered_seconds, unloaded, ..CallSummary::default() }
+}
+
+fn link(from: &str, to: &str, protocol: CallProtocol, call: CallSummary) -> LinkSummary {
+    LinkSummary { from: from.into(), to: to.into(), protocol: Some(protocol), calls: vec![call], ..Default::default() }
+}
+
+fn idle(name: &str) -> NodeSummary {
+    NodeSummary { name: name.into(), samples: 20, cpu: 0.05, cpu_limit: Some(4.0), ..NodeSummary::default() }
+}
+
+/// It answers 10 of 30 requests a second, and 50 wait at `app`.
+fn overloaded() -> LoadSummary {
+    let clients = ClientSummary {
+        offered: 30.0,
+        answered: 10.0,
+        latency: 3.0,
+        service: 3.0,
+        slowest: 6.0,
+        unloaded: 0.2,
+        servers: vec![ServerShare { node: "app".into(), rate: 30.0, in_flight: 50.0 }],
+        ..ClientSummary::default()
+    };
+    LoadSummary {
+        seconds: 6.0,
+        clients,
+        machine: MachineSummary { processors: 4.0, busy: 1.0, outside: 0.0 },
+        nodes: ["app", "db", "provider"].map(idle).into(),
+        links: vec![
+            link(CLIENTS, "app", Http, call("POST /orders", 10.0, 0.2, 50.0)),
+            link("app", "db", Postgres, call("UPDATE stock", 10.0, 0.001, 0.01)),
+            link("app", "provider", Http, call("POST /charges", 10.0, 0.19, 1.9)),
+        ],
+        requests: Vec::new(),
+    }
+}
+
+fn keep_up(load: &mut LoadSummary) {
+    load.clients = ClientSummary { offered: 10.0, latency: 0.2, service: 0.2, slowest: 0.3, ..load.clients.clone() };
+    load.links[APP].calls[0].in_flight = 2.0;
+}
+
+fn serve_at_once(load: &mut LoadSummary, requests: f64) {
+    load.nodes[APP].unread = 50.0 - requests;
+    load.nodes[APP].in_service = Some(requests);
+}
+
+fn hold_two_connections(load: &mut LoadSummary) {
+    load.links[DB].ceiling = Some(ConnectionCeiling { connections: 2.0, share: 0.95 });
+    load.links[DB].held_during = Some(("POST /charges".into(), 1.9));
+    load.links[PROVIDER].ceiling = load.links[DB].ceiling;
+}
+
+fn queue_in_database(load: &mut LoadSummary) {
+    serve_at_once(load, 16.0);
+    load.links[DB].calls[0].in_flight = 14.0;
+}
+
+fn starve(node: &mut NodeSummary, cpu: f64, processor_wait: f64) {
+    *node = NodeSummary { cpu, processor_wait, runnable_share: 1.0, ..node.clone() };
+}
+
+type Example = (&'static str, fn(&mut LoadSummary));
+
+const EXAMPLES: &[Example] = &[
+    ("two workers", |load| {
+        hold_two_connections(load);
+        serve_at_once(load, 2.0);
+    }),
+    ("two connections", |load| {
+        hold_two_connections(load);
+        serve_at_once(load, 16.0);
+    }),
+    ("a hot row", |load| {
+        queue_in_database(load);
+        load.links[DB].calls[0].holders = 1.0;
+        load.links[DB].calls[0].held_during = Some(("POST /charges".into(), 0.95));
+    }),
+    ("a lock of a session", queue_in_database),
+    ("a scan, in transactions that go on", |load| {
+        queue_in_database(load);
+        load.links[DB].calls[0].holders = 1.0;
+        starve(&mut load.nodes[DB], 3.8, 10.0);
+    }),
+    ("a quota", |load| {
+        queue_in_database(load);
+        starve(&mut load.nodes[DB], 0.25, 13.0);
+        load.nodes[DB].cpu_limit = Some(0.25);
+    }),
+    ("a slow disk", |load| {
+        queue_in_database(load);
+        load.nodes[DB] = NodeSummary { disk_wait: 0.9, blocked_share: 0.9, busy_share: 1.0, ..idle("db") };
+    }),
+    ("a query in a loop", |load| {
+        load.links[DB].calls[0] = call("SELECT vendor", 4000.0, 0.0001, 2.0);
+        load.nodes[APP] = NodeSummary { cpu: 1.0, busiest_process: 1.0, ..idle("app") };
+    }),
+    ("many threads that have room", |load| {
+        hold_two_connections(load);
+        starve(&mut load.nodes[APP], 2.0, 0.1);
+    }),
+    ("other work on the machine", |load| {
+        starve(&mut load.nodes[APP], 0.1, 5.0);
+        load.machine = MachineSummary { processors: 4.0, busy: 4.0, outside: 3.7 };
+    }),
+    ("a starved node that would not keep up anyway", |load| {
+        starve(&mut load.nodes[APP], 0.5, 5.0);
+        load.machine = MachineSummary { processors: 4.0, busy: 4.0, outside: 3.3 };
+    }),
+    ("a mutex in the provider", |load| load.links[PROVIDER].calls[0] = call("POST /charges", 10.0, 0.1, 49.0)),
+    ("a slow provider", keep_up),
+    ("one slow replica", |load| {
+        load.links[PROVIDER].calls[0].in_flight = 48.0;
+        load.links.push(link("app", "replica", Http, call("POST /charges", 10.0, 0.01, 0.1)));
+    }),
+    ("a late generator", |load| load.clients.lateness = 2.5),
+    ("too few clients", |load| {
+        load.clients.service = 0.2;
+        load.links[APP].calls[0].in_flight = 2.0;
+    }),
+    ("a busy database on loopback", |load| {
+        load.links.clear();
+        serve_at_once(load, 16.0);
+        starve(&mut load.nodes[DB], 3.8, 10.0);
+    }),
+    ("a URL", |load| {
+        load.links.clear();
+        load.nodes.clear();
+        load.clients.servers.clear();
+    }),
+];
+
+#[test]
+fn each_example_has_its_bottleneck() {
+    let describe = |(name, change): &Example| {
+        let mut load = overloaded();
+        change(&mut load);
+        let found = super::bottleneck(&load, SLOW).expect(name);
+        let weak = if found.is_weak { ", weak" } else { "" };
+        format!("{name}: {:?}{weak}\n  {}\n  {}\n", found.kind, found.limit, found.cause)
+    };
+    expect![[r#"
+        two workers: Workers
+          Requests wait for a worker of `app`, which serves 2 requests at once.
+          Most time goes to `POST /charges`, for which `provider` takes 190 ms.
+        two connections: Pool
+          Requests wait in `app`, which uses at most 2 connections to `db` at once.
+          It keeps a transaction open during `POST /charges`, for 190 ms.
+        a hot row: Lock
+          Requests wait for a lock in `db`, at `UPDATE stock`.
+          `app` holds it during `POST /charges`, for 100 ms.
+        a lock of a session: Lock, weak
+          Requests wait for a lock in `db`, at `UPDATE stock`.
+          Who holds it was not seen.
+        a scan, in transactions that go on: Cpu
+          Requests wait for the CPU of `db`.
+          `UPDATE stock` takes 100 % of its time, 1.00 ms a call without a queue.
+        a quota: Cpu
+          Requests wait for the CPU of `db`, which is limited to 0.25 processors.
+          `UPDATE stock` takes 100 % of its time, 1.00 ms a call without a queue.
+        a slow disk: Disk
+          Requests wait for the disk of `db`.
+          `UPDATE stock` takes 100 % of its time, 1.00 ms a call without a queue.
+        a query in a loop: Cpu
+          Requests wait for the CPU of `app`, where a process uses one whole processor and no more.
+          `app` sends `SELECT vendor` to `db` 400 times for a request, on average.
+        many threads that have room: Pool
+          Requests wait in `app`, which uses at most 2 connections to `db` at once.
+          It keeps a transaction open during `POST /charges`, for 190 ms.
+        other work on the machine: Machine
+          Requests wait for the machine's processors, so these times are untrusted.
+          Work outside the run takes 92 % of them.
+        a starved node that would not keep up anyway: Cpu, weak
+          Requests wait for the CPU of `app`.
+          `POST /orders` takes 100 % of its time, 200 ms a call without a queue.
+        a mutex in the provider: Concurrency, weak
+          Requests queue inside `provider`, which serves about 1 request at once.
+          Look for a lock or a single worker, in `POST /charges`.
+        a slow provider: Dependency
+          Requests wait for `provider`, which is slow also without a queue.
+          Most time goes to `POST /charges`, for which `provider` takes 190 ms.
+        one slow replica: Member
+          Requests wait for one member, `provider`.
+          It answers in 4.80 s, and the others in 10.0 ms.
+        a late generator: Generator
+          The load generator is the limit, not the system.
+          It sends requests 2.50 s late; give it more processors or threads, or use load agents.
+        too few clients: Generator
+          The load generator is the limit, not the system.
+          All its clients are busy; raise `client.processes`.
+        a busy database on loopback: Cpu, weak
+          Requests wait for the CPU of `db`.
+          Which requests cause that is not known, because no calls to it were decoded.
+        a URL: Concurrency, weak
+          Requests queue at or behind the server, which serves about 2 requests at once.
+          Look for a pool or workers of that number, or a full CPU.
+    "#]]
+    .assert_eq(&String::from_iter(EXAMPLES.iter().map(describe)));
+}
+
+#[test]
+fn a_system_that_keeps_up_has_none_however_busy_it_is() {
+    let mut load = overloaded();
+    starve(&mut load.nodes[APP], 3.8, 1.0);
+    assert!(super::bottleneck(&load, Symptom::None).is_some(), "it falls behind");
+    assert_eq!(super::bottleneck(&load, Symptom::Unmeasurable), None);
+    keep_up(&mut load);
+    assert_eq!(super::bottleneck(&load, Symptom::None), None);
+}
+
+#[test]
+fn quick_errors_and_a_closed_loop_blame_no_dependency() {
+    let mut load = overloaded();
+    keep_up(&mut load);
+    load.clients.answered = 5.0;
+    assert_eq!(super::bottleneck(&load, Symptom::Latency(Duration::from_secs(1))), None);
+    assert_eq!(super::bottleneck(&load, Symptom::LimitedRate), None);
+}

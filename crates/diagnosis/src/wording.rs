@@ -1,0 +1,33 @@
+//! Numbers and names in sentences.
+
+use std::time::Duration;
+
+use base::units::{show_count, show_duration};
+
+/// A mean, with no more digits than it deserves: `0.33`, `2.1`, `140`.
+pub fn show_amount(amount: f64) -> String {
+    match amount {
+        ..0.005 => "0".into(),
+        ..0.995 => format!("{amount:.2}"),
+        ..9.95 => format!("{amount:.1}"),
+        _ => show_count(amount.round() as u64),
+    }
+}
+
+pub(crate) fn time(seconds: f64) -> String {
+    Duration::try_from_secs_f64(seconds).map_or("-".into(), show_duration)
+}
+
+pub(crate) fn percent(share: f64) -> String {
+    format!("{:.0} %", share.clamp(0.0, 1.0) * 100.0)
+}
+
+pub(crate) fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "'"))
+}
+
+/// `1 request`, `2 requests`.
+pub(crate) fn counted(count: f64, noun: &str) -> String {
+    let count = count.round().max(1.0);
+    if count == 1.0 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+}
