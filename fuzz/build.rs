@@ -11,6 +11,7 @@ const ITEMS: &[(&str, &[&str])] = &[
     ("crates/testbed/src/namespaces/netlink.rs", &["fn attributes(", "fn take_value<"]),
     ("crates/testbed/src/nodes/footprint.rs", &["fn field("]),
     ("crates/testbed/src/process.rs", &["struct Process ", "fn parse_stat("]),
+    ("crates/testbed/src/unread.rs", &["struct SocketRow<", "impl SocketRow<"]),
     ("crates/tracer/src/machine/text.rs", &["fn replace_fields(", "fn zero_numbers("]),
     ("crates/tracer/src/network/dns_message.rs", &["const MAX_LABEL_BYTES:", "fn take_name("]),
     ("systems/compose/src/build_context.rs", &["fn is_surely_ignored("]),

@@ -31,7 +31,7 @@ pub const PACKET: Target = (packet, || {
 
 fn proc(text: &str) {
     let _ = (parse_address(text), parse_stat(1, text), field(text, "Rss:"));
-    let _ = number_in(text, "Tcp:", 1);
+    let _ = (number_in(text, "Tcp:", 1), SocketRow::parse(text));
     let _ = (zero_numbers(text), replace_fields(text, ":", |name| Some(name.into())));
 }
 

@@ -42,6 +42,7 @@ mod runs;
 mod sandbox;
 mod simulator;
 mod tools;
+mod watcher;
 
 // The included audit modules import these as `crate::bytes` and `crate::outcome`.
 use self::audit::{bytes, outcome};
@@ -106,6 +107,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("packet", copied::PACKET),
     ("frame", local::FRAME),
     ("tcp-segment", flows::TCP_SEGMENT),
+    ("watched-segments", watcher::SEGMENTS),
     ("http-calls", call_decoders::HTTP),
     ("postgres-calls", call_decoders::POSTGRES),
     ("mysql-calls", call_decoders::MYSQL),

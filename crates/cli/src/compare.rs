@@ -179,7 +179,7 @@ impl<'a> CompareRequest<'a> {
         }
         let mut table = CompareTable { notes, ..CompareTable::from_results(heading, method, &rows) };
         table.gates = self.gates.iter().flat_map(|gate| gate.check_runs(&table, &rows)).collect();
-        let changes = CompareChanges::from_results(method, &rows);
+        let changes = CompareChanges::from_results(&table, &rows);
         if self.options.json {
             print_json(&rows, &table, &changes);
         } else {

@@ -56,22 +56,28 @@ pub(crate) fn by_request(load: &ObservedLoad<'_>) -> Vec<RequestCalls> {
             kind.add(&operation, &lone);
         }
     }
-    let background = background_rates(load);
+    let background = BackgroundCalls::measure(load);
     kinds.into_values().filter(|kind| !kind.name.is_empty()).map(|kind| kind.median(&background)).collect()
 }
 
-/// How often a second each call comes while no request is open.
-fn background_rates<'a>(load: &'a ObservedLoad<'_>) -> BTreeMap<CallKey<'a>, f64> {
-    // What comes before the load is the start-up.
-    let intervals = || load.activity.iter().filter(|interval| interval.start >= load.span.start.seconds());
-    let idle: f64 = intervals().map(|interval| interval.idle).sum();
-    let mut rates = BTreeMap::new();
-    for link in intervals().flat_map(|interval| &interval.links).filter(|link| link.from != crate::CLIENTS) {
-        for (name, call) in &link.calls {
-            *rates.entry((link.to.as_str(), name.as_str())).or_default() += ratio(call.sent_while_idle, idle);
+/// What is sent while no request is open.
+struct BackgroundCalls<'a> {
+    idle_seconds: f64,
+    counts: BTreeMap<CallKey<'a>, f64>,
+}
+
+impl<'a> BackgroundCalls<'a> {
+    fn measure(load: &'a ObservedLoad<'_>) -> BackgroundCalls<'a> {
+        // What comes before the load is the start-up.
+        let intervals = || load.activity.iter().filter(|interval| interval.start >= load.span.start.seconds());
+        let mut counts = BTreeMap::new();
+        for link in intervals().flat_map(|interval| &interval.links).filter(|link| link.from != crate::CLIENTS) {
+            for (name, call) in &link.calls {
+                *counts.entry((link.to.as_str(), name.as_str())).or_default() += call.sent_while_idle;
+            }
         }
+        BackgroundCalls { idle_seconds: intervals().map(|interval| interval.idle).sum(), counts }
     }
-    rates
 }
 
 impl<'a> CountedRequests<'a> {
@@ -87,17 +93,19 @@ impl<'a> CountedRequests<'a> {
         self.seconds += operation.done.since(operation.sent).as_secs_f64();
     }
 
-    fn median(mut self, background: &BTreeMap<CallKey<'_>, f64>) -> RequestCalls {
+    fn median(mut self, background: &BackgroundCalls<'_>) -> RequestCalls {
         let counted = self.requests.len();
         let mut result = RequestCalls { request: self.name, counted: counted as u64, calls: None };
-        if counted < MIN_REQUESTS {
+        let seconds = ratio(self.seconds, counted as f64);
+        // Without pauses between the requests, background work would pass for theirs.
+        if counted < MIN_REQUESTS || background.idle_seconds < seconds / MAX_BACKGROUND_CALLS {
             return result;
         }
         // One whole request: behind a balancer, each single server gets a call only now and then.
         self.requests.sort_by_cached_key(|calls| (calls.values().sum::<u64>(), calls.clone()));
         let mut calls = Vec::new();
         for (key @ (to, name), count) in &self.requests[(counted - 1) / 2] {
-            let by_chance = background.get(key).unwrap_or(&0.0) * self.seconds / counted as f64;
+            let by_chance = background.counts.get(key).unwrap_or(&0.0) * ratio(seconds, background.idle_seconds);
             calls
                 .push(CallCount { is_uncertain: by_chance > MAX_BACKGROUND_CALLS, ..CallCount::new(to, name, *count) });
         }

@@ -174,8 +174,10 @@ impl RequestCalls {
     /// How the name of an objective on these counts begins.
     pub const OBJECTIVE: &str = "calls of ";
     /// Why `calls` is `None`, and what to do.
-    pub const TOO_FEW: &str = "too few of them succeeded while no other was open; send one at a time \
-                               (`client.processes = 1`), at a low rate";
+    pub const TOO_FEW: &str = "too few of them succeeded alone; send one at a time (`client.processes = 1`), \
+                               at a rate that leaves pauses";
+    /// Why a run has no counts at all.
+    pub const UNSEEN: &str = "no calls were seen; the testbeds `namespaces`, `compose` and `virtual` see them";
 
     /// The number of calls, without and with the uncertain ones.
     pub fn range(&self) -> Option<(u64, u64)> {

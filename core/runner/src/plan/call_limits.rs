@@ -6,7 +6,6 @@ use report::{Objective, ObjectiveStatus};
 use workload::StepName;
 
 const KEY: &str = "calls";
-const UNSEEN: &str = "no calls were seen; that needs the testbed `namespaces`, `compose` or `virtual`";
 
 pub(crate) struct CallLimit {
     /// A step with its scenario, or a function; `None` for every kind of request.
@@ -41,7 +40,7 @@ impl CallLimit {
         let limited = requests.iter().filter(|it| self.request.as_ref().is_none_or(|name| *name == it.request));
         let mut results = Vec::from_iter(limited.map(|request| self.evaluate_one(request)));
         if results.is_empty() {
-            let reason = if requests.is_empty() { UNSEEN } else { "no such request was sent" };
+            let reason = if requests.is_empty() { RequestCalls::UNSEEN } else { "no such request was sent" };
             results.push(Objective { reason: reason.into(), ..self.undecided(self.request.as_deref()) });
         }
         results

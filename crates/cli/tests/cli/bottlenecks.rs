@@ -92,7 +92,7 @@ fn a_pool_is_named_in_containers() {
 fn calls_are_counted_by_the_wall_clock_unless_the_plan_watches_nothing() {
     testkit::require!(&["/usr/bin/python3"], root = true);
     let bench = with_shop(Bench::exclusive(), PROCESSES);
-    let set = ["client.processes=1", "load.rate=3/s", "objectives={ calls = 1 }"];
+    let set = ["client.processes=1", "load.rate=1/s", "phases.load=6s", "objectives={ calls = 1 }"];
     run(&bench, "loop", &set).expect(1).says(&["7 × `GET /prices/?`"]);
     run(&bench, "none", &["objectives={}", "phases.load=1s", "report.diagnosis=false"]).expect(0);
     assert!(!bench.path("runs/latest/activity.jsonl").exists());

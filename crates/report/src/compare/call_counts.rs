@@ -30,8 +30,7 @@ pub(super) fn changes<'a>(before: &'a [RunResults], after: &'a [RunResults]) -> 
 /// Whether every kind of request has at most `tolerated` times its earlier calls, and the reason.
 pub(super) fn check(before: &[RunResults], after: &[RunResults], tolerated: f64) -> (ObjectiveStatus, String) {
     if [before, after].iter().any(|runs| runs.iter().all(|run| run.diagnosis.requests.is_empty())) {
-        let reason = "no calls were seen; that needs the testbed `namespaces`, `compose` or `virtual`";
-        return (ObjectiveStatus::Unknown, reason.into());
+        return (ObjectiveStatus::Unknown, RequestCalls::UNSEEN.into());
     }
     let changes = changes(before, after);
     let standing = changes.iter().map(|change| change.standing(tolerated)).max().unwrap_or_default();

@@ -8,9 +8,9 @@ use draw::{Markup, html, markup};
 use serde::Serialize;
 
 use super::text::row_label;
-use super::{CompareMethod, call_counts};
+use super::{CompareGate, CompareMethod, CompareTable, call_counts};
 use crate::load_tables::inner_calls;
-use crate::{RunResults, show};
+use crate::{ObjectiveStatus, RunResults, show};
 
 /// Many figures are compared, so one counts as changed only if all runs of one row lie above all of the
 /// other, and the medians differ by this factor.
@@ -35,13 +35,18 @@ struct RowChanges {
 }
 
 impl CompareChanges {
-    /// Compares each row with the first one.
-    pub fn from_results(method: CompareMethod, rows: &[(String, Vec<RunResults>)]) -> CompareChanges {
+    /// Compares the runs of each row of a table with those of the first. It does not repeat a gate.
+    pub fn from_results(table: &CompareTable, rows: &[(String, Vec<RunResults>)]) -> CompareChanges {
         let changes = rows.iter().skip(1).map(|(row, after)| {
             let before = &rows[0].1;
             let has_times =
-                method != CompareMethod::Elsewhere && before.iter().chain(after).all(|it| it.has_real_time());
-            RowChanges { row: row.clone(), changes: ComparedRuns { before, after, has_times }.describe() }
+                table.method != CompareMethod::Elsewhere && before.iter().chain(after).all(|it| it.has_real_time());
+            let mut missed = table.gates.iter().filter(|it| it.row == *row && it.standing == ObjectiveStatus::Missed);
+            let gate_names_counts = missed.any(|it| CompareGate::parse(&it.gate).is_ok_and(|gate| gate.counts_calls()));
+            RowChanges {
+                row: row.clone(),
+                changes: ComparedRuns { before, after, has_times, gate_names_counts }.describe(),
+            }
         });
         CompareChanges(changes.filter(|row| !row.changes.is_empty()).collect())
     }
@@ -69,6 +74,7 @@ struct ComparedRuns<'a> {
     before: &'a [RunResults],
     after: &'a [RunResults],
     has_times: bool,
+    gate_names_counts: bool,
 }
 
 impl ComparedRuns<'_> {
@@ -76,7 +82,9 @@ impl ComparedRuns<'_> {
         let mut lines = if self.has_times { self.nodes() } else { Vec::new() };
         let mut counts = call_counts::changes(self.before, self.after);
         counts.retain(|change| !change.differences().is_empty());
-        lines.extend(counts.iter().map(|change| change.describe()));
+        if !self.gate_names_counts {
+            lines.extend(counts.iter().map(|change| change.describe()));
+        }
         if self.before.iter().chain(self.after).any(|run| run.diagnosis.calls.is_empty()) {
             return lines;
         }
@@ -189,7 +197,11 @@ mod tests {
     fn only_what_lies_beyond_the_noise_has_changed() {
         let old = row(2.0, &[("SCAN", 1.0, 2.0), ("GET", 1.0, 1.0), ("SET", 1.0, 50.0), ("PING", 1.0, 1.0)]);
         let new = row(9.0, &[("SCAN", 1.0, 20.0), ("GET", 8.0, 1.0), ("SET", 1.1, 55.0), ("DEL", 2.0, 1.0)]);
-        let changes = |new| CompareChanges::from_results(CompareMethod::InTurn, &[old.clone(), new]).text();
+        let changes = |new| {
+            let rows = [old.clone(), new];
+            CompareChanges::from_results(&CompareTable::from_results("plan", CompareMethod::InTurn, &rows), &rows)
+                .text()
+        };
         expect![[r#"
 
             what has changed in new

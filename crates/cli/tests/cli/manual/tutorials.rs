@@ -1,11 +1,7 @@
 //! Follows the tutorials as a reader does. Each `sh` block runs as it stands, and each `text` block
 //! must be an excerpt of what the block before it has printed.
 
-use std::net::TcpListener;
-
-use testkit::KillOnDrop;
-
-use super::{blocks, fenced_blocks, run_script, shell};
+use super::{blocks, fenced_blocks, run_script};
 use crate::bench::Bench;
 
 #[test]
@@ -38,6 +34,7 @@ fn a_mistake_of_an_application_is_found_and_corrected() {
 #[test]
 #[ignore = "takes minutes on an idle machine: cargo xtask accept tutorials"]
 fn a_limit_is_measured_and_raised() {
+    testkit::require!(&["python3"], root = true);
     follow(&Bench::exclusive(), "docs/tutorials/load.md");
 }
 
@@ -54,16 +51,9 @@ fn a_recording_shows_the_last_item_sold_twice() {
 }
 
 fn follow(bench: &Bench, page: &str) {
-    let address = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port").to_string();
-    let mut servers = Vec::new();
     let mut printed = String::new();
     for (language, block) in fenced_blocks(page) {
-        let block = block.replace("127.0.0.1:8080", &address);
         match language.as_str() {
-            "sh" if block.contains("# keeps running") => {
-                let server = shell(bench, &format!("exec {block}"));
-                servers.push(KillOnDrop::listening(server, &address).expect("the tutorial's server"));
-            }
             "sh" => {
                 let output = run_script(bench, &block);
                 printed = output.err + &output.out;
