@@ -41,7 +41,7 @@ fn watch(input: &[u8]) {
         let sequence = &mut sequences[usize::from(flags & 7)];
         let mut segment = WatchedSegment::new(source, destination, *sequence, data);
         *sequence = sequence.wrapping_add(data.len() as u32);
-        segment.opens = flags & OPENS != 0;
+        segment.opens = flags & (OPENS | FROM_SERVER) == OPENS;
         segment.closes = flags & CLOSES != 0;
         segment.counted_bytes = (flags & IS_COUNTED != 0).then_some(1 << 16);
         if flags & IS_LOST == 0 {

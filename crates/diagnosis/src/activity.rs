@@ -117,6 +117,8 @@ pub(crate) fn add_times<K: Ord + Clone>(sum: &mut BTreeMap<K, f64>, times: &BTre
 pub(crate) struct LoneRequest {
     pub sent: f64,
     pub calls: Vec<crate::CallCount>,
+    /// When a node next made a call, after the response had begun.
+    pub next_call: Option<f64>,
 }
 
 /// One look at the threads of a node.

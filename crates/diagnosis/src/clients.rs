@@ -123,11 +123,15 @@ impl ClientIntervals {
             latency: ratio(self.sum(heavy, |it| it.latency), self.sum(heavy, |it| it.due)),
             service: self.service(heavy),
             unloaded: self.unloaded(),
-            slowest: heavy.iter().map(|index| self.intervals[*index].slowest).fold(0.0, f64::max),
+            slowest: self.slowest(heavy),
             lateness: load.lateness,
             generator_cpu: load.generator_cpu,
             servers: load.nodes.iter().enumerate().map(server).filter(|server| server.rate > 0.0).collect(),
         }
+    }
+
+    pub fn slowest(&self, indices: &[usize]) -> f64 {
+        indices.iter().map(|index| self.intervals[*index].slowest).fold(0.0, f64::max)
     }
 
     fn service(&self, indices: &[usize]) -> f64 {

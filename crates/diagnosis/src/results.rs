@@ -174,22 +174,25 @@ impl RequestCalls {
     /// How the name of an objective on these counts begins.
     pub const OBJECTIVE: &str = "calls of ";
     /// Why `calls` is `None`, and what to do.
-    pub const TOO_FEW: &str = "too few of them succeeded alone; send one at a time (`client.processes = 1`), \
-                               at a rate that leaves pauses";
+    pub const TOO_FEW: &str = "too few succeeded alone, or calls went on during the response; send one at a time \
+                               (`client.processes = 1`), at a rate that leaves pauses";
     /// Why a run has no counts at all.
-    pub const UNSEEN: &str = "no calls were seen; the testbeds `namespaces`, `compose` and `virtual` see them";
+    pub const UNSEEN: &str =
+        "no calls between nodes were seen; the testbeds `namespaces`, `compose` and `virtual` see them";
 
-    /// The number of calls, without and with the uncertain ones.
+    /// The least and the most calls that there can be. The most is `u64::MAX` if some were not decoded.
     pub fn range(&self) -> Option<(u64, u64)> {
         let calls = self.calls.as_ref()?;
-        let certain = calls.iter().filter(|call| !call.is_uncertain).map(|call| call.count).sum();
-        Some((certain, calls.iter().map(|call| call.count).sum()))
+        let certain = calls.iter().filter(|call| call.is_certain()).map(|call| call.count).sum();
+        let most = calls.iter().map(|call| if call.is_undecoded { u64::MAX } else { call.count });
+        Some((certain, most.fold(0, u64::saturating_add)))
     }
 
     /// That range as text: `3`, `3 to 5` or `unknown`.
     pub fn total(&self) -> String {
         match self.range() {
             None => "unknown".into(),
+            Some((low, u64::MAX)) => format!("{low} or more"),
             Some((low, high)) if low == high => low.to_string(),
             Some((low, high)) => format!("{low} to {high}"),
         }
@@ -221,18 +224,30 @@ pub struct CallCount {
     /// Whether it comes so often without any request that it may not be this one's.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_uncertain: bool,
+    /// Whether these are turns of an unknown protocol, each of which may hold any number of calls.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_undecoded: bool,
 }
 
 impl CallCount {
+    /// Whether it is the exact number of this request's own calls.
+    pub fn is_certain(&self) -> bool {
+        !self.is_uncertain && !self.is_undecoded
+    }
+
     /// A count that is certain.
     pub fn new(to: &str, name: &str, count: u64) -> CallCount {
-        CallCount { to: to.into(), name: name.into(), count, is_uncertain: false }
+        CallCount { to: to.into(), name: name.into(), count, ..CallCount::default() }
     }
 }
 
 impl std::fmt::Display for CallCount {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let remark = if self.is_uncertain { " (also sent without a request)" } else { "" };
+        let remark = match self {
+            CallCount { is_undecoded: true, .. } => " (not decoded)",
+            CallCount { is_uncertain: true, .. } => " (also sent without a request)",
+            _ => "",
+        };
         write!(f, "{} × {}{remark}", self.count, quoted(&self.name))
     }
 }

@@ -72,7 +72,7 @@ impl LoadSummary {
             clients: clients.summary(load, levels),
             machine: MachineSummary::new(load, &levels.heavy),
             nodes: load.nodes.iter().filter_map(|name| Some(NodeSummary::new(name, nodes.get(&**name)?))).collect(),
-            links: links::summarize(load, levels),
+            links: links::summarize(load, levels, clients.slowest(&levels.light)),
             requests: Vec::new(),
         }
     }

@@ -116,5 +116,7 @@ fn notes(load: &ObservedLoad<'_>, levels: &LoadLevels) -> Vec<String> {
             show_count(dropped)
         ));
     }
+    let end = load.activity.last().filter(|last| last.end + last.seconds().max(1.0) < load.span.end.seconds());
+    notes.extend(end.map(|last| format!("calls and threads are known only until {:.1} s", last.end)));
     notes.into_iter().collect()
 }

@@ -65,9 +65,21 @@ struct ConnectionEnds {
     server: SocketAddrV4,
 }
 
+struct HostNames(BTreeMap<Ipv4Addr, String>);
+
+impl HostNames {
+    fn client(&self, address: &SocketAddrV4) -> &str {
+        self.0.get(address.ip()).map_or(CLIENTS, String::as_str)
+    }
+
+    fn server(&self, address: &SocketAddrV4) -> &str {
+        self.0.get(address.ip()).map_or(OUTSIDE, String::as_str)
+    }
+}
+
 /// Follows the connections of a network. It takes everything in order of time.
 pub struct NetworkWatcher {
-    hosts: BTreeMap<Ipv4Addr, String>,
+    hosts: HostNames,
     /// The addresses to which a connection was opened.
     servers: BTreeSet<SocketAddrV4>,
     streams: BTreeMap<ConnectionEnds, WatchedStream>,
@@ -80,7 +92,7 @@ impl NetworkWatcher {
     /// `hosts` has the service of each address.
     pub fn new(hosts: BTreeMap<Ipv4Addr, String>) -> NetworkWatcher {
         NetworkWatcher {
-            hosts,
+            hosts: HostNames(hosts),
             servers: BTreeSet::new(),
             streams: BTreeMap::new(),
             stream_count: 0,
@@ -133,10 +145,10 @@ impl NetworkWatcher {
         self.meter.add_dropped(packets);
     }
 
-    /// The samples to take from now on, if they have to change. Other ports are watched in full.
+    /// The samples to take from now on, if they have to change. Other servers are watched in full.
     pub fn resample(&mut self, now: Time) -> Option<Vec<ConnectionSample>> {
         let samples = self.sampler.adjust(now)?;
-        self.meter.set_sampled_ports(samples.iter().map(|sample| sample.port).collect());
+        self.meter.set_sampled_hosts(samples.iter().map(|sample| self.hosts.server(&sample.server).into()).collect());
         let unwatched = Vec::from_iter(self.streams.keys().copied().filter(|ends| !self.sampler.watches(*ends)));
         unwatched.into_iter().for_each(|ends| self.close(ends));
         Some(samples)
@@ -150,7 +162,7 @@ impl NetworkWatcher {
         }
         self.meter.advance(now);
         let mut interval = self.meter.end_interval();
-        self.sampler.scale_up(&mut interval);
+        self.sampler.scale_up(&mut interval, &self.hosts);
         interval
     }
 
@@ -173,8 +185,8 @@ impl NetworkWatcher {
         if self.streams.len() >= MAX_CONNECTIONS {
             return self.meter.add_dropped(1);
         }
-        let from = self.hosts.get(ends.client.ip()).map_or(CLIENTS, String::as_str);
-        let to = self.hosts.get(ends.server.ip()).map_or(OUTSIDE, String::as_str);
+        let from = self.hosts.client(&ends.client);
+        let to = self.hosts.server(&ends.server);
         self.stream_count += 1;
         self.meter.open(self.stream_count, from, to, ends.server.port());
         self.streams.insert(ends, WatchedStream::new(self.stream_count, first));

@@ -92,7 +92,7 @@ impl PacketTap {
         Ok(PacketTap { socket, ring, block: 0, packets_read: 0, offset: 0 })
     }
 
-    /// Watches only these connections of their ports.
+    /// Watches only these connections of their servers.
     ///
     /// # Errors
     /// If the kernel refuses the filter.

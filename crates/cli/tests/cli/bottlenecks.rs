@@ -110,6 +110,7 @@ fn an_objective_counts_only_the_calls_whose_request_is_known() {
         .expect(1)
         .says(&["calls of `visit: GET /basket`", "7 × `GET /prices/?`"]);
     limited("polls", "objectives.calls=1").expect(2).says(&["`GET /news` (also sent without a request)"]);
+    limited("streams", "objectives.calls=0").expect(2).says(&["during the response"]);
     assert!(limited("none", "objectives.calls.vist=1").err.contains("there is no step or scenario `vist`"));
     let overlapping = ["testbed=virtual", "phases.load=1s", "objectives.calls=1"];
     run(&bench, "none", &overlapping).expect(2).says(&["send one at a time"]);
@@ -141,4 +142,19 @@ fn a_fault_has_its_figures_before_during_and_after() {
     let rates = [0, 1, 2].map(|phase| results["fault_phases"][phase]["rate"].as_f64().unwrap());
     assert!(rates[0] > 20.0 && rates[1] < 5.0 && rates[2] > 20.0, "{rates:?}");
     assert!(read(&bench, "report.html").contains("Around each fault"));
+}
+
+#[test]
+#[ignore = "needs idle processors: cargo xtask test"]
+fn a_sample_of_a_busy_servers_connections_gives_the_number_of_its_calls() {
+    testkit::require!(&["redis-server"], root = true);
+    let bench = Bench::exclusive();
+    let plan = crate::bench::root().join("suites/bottlenecks/cost-redis.toml").display().to_string();
+    // Large values count as several segments, so a low rate is enough.
+    let set = ["load={ rate = '2000/s' }", "client.processes=64", "workload.value_size=16KiB", "phases.load=4s"];
+    bench.assize(&with_settings(&["run", &plan], &set)).says(&["estimated from a sample"]);
+    let results = bench.results();
+    let calls = results["diagnosis"]["calls"].as_array().unwrap();
+    let per_request: f64 = calls.iter().filter_map(|call| call["per_request"].as_f64()).sum();
+    assert!((0.5..1.5).contains(&per_request), "{calls:?}");
 }

@@ -10,6 +10,8 @@ use crate::{Bottleneck, BottleneckKind, CLIENTS};
 const MIN_SHARE_AT_CEILING: f64 = 0.7;
 /// A server that seems to serve fewer requests at once has become slower for another reason.
 const MIN_AT_ONCE: f64 = 0.6;
+/// Requests that lie unread for less only wait for the next turn of an event loop.
+const MIN_UNREAD_SECONDS: f64 = 0.01;
 
 /// The connections of a link are all busy, and further requests have been read.
 pub(super) fn pool(suspect: &Suspect<'_>) -> Option<Bottleneck> {
@@ -21,7 +23,9 @@ pub(super) fn pool(suspect: &Suspect<'_>) -> Option<Bottleneck> {
         // One connection of an unknown protocol may carry any number of calls.
         let is_counted = link.protocol.is_some() || ceiling.connections > 1.0;
         let elsewhere = if is_held_elsewhere(link) { 0.0 } else { suspect.in_calls() - link.in_flight() };
-        let has_waiters = in_service - elsewhere - ceiling.connections >= (ceiling.connections / 5.0).max(min_waiters);
+        // A pipeline has many calls on one connection.
+        let has_waiters = in_service - elsewhere - ceiling.connections.max(link.in_flight())
+            >= (ceiling.connections / 5.0).max(min_waiters);
         (is_counted && has_waiters && ceiling.share >= MIN_SHARE_AT_CEILING).then_some((link, ceiling))
     });
     // A call inside a transaction has the same ceiling as the transaction.
@@ -65,7 +69,8 @@ fn is_held_elsewhere(link: &LinkSummary) -> bool {
 /// Requests lie unread.
 pub(super) fn workers(suspect: &Suspect<'_>) -> Option<Bottleneck> {
     let node = suspect.node()?;
-    if !suspect.leaves_requests_unread() {
+    let rate = suspect.link.map_or(suspect.load.clients.answered, LinkSummary::rate);
+    if !suspect.leaves_requests_unread() || node.unread < MIN_UNREAD_SECONDS * rate {
         return None;
     }
     let (at_once, about) = match node.in_service {

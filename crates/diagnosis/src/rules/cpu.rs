@@ -11,6 +11,7 @@ use crate::{Bottleneck, BottleneckKind};
 
 /// From this share of a limit on, queues grow quickly.
 const FULL: f64 = 0.8;
+const ALWAYS: f64 = 0.9;
 /// An interpreter with a global lock uses up to this many processors, with its system calls.
 const ONE_PROCESSOR: f64 = 1.2;
 /// So many threads that wait for a processor are a queue.
@@ -29,12 +30,14 @@ enum CpuLimit {
 
 fn limit_of(node: &NodeSummary) -> Option<CpuLimit> {
     let is_always_runnable = node.runnable_share >= FULL && node.cpu + node.processor_wait >= 1.0;
+    // Independent threads that add up to one processor are all idle for a third of the time.
+    let takes_turns = node.runnable_share >= ALWAYS;
     match node.cpu_limit {
         Some(limit) if node.cpu >= FULL * limit => Some(CpuLimit::Allowance(limit)),
         _ if node.processor_wait >= MIN_WAITING && is_always_runnable => Some(CpuLimit::SharedProcessors),
         _ if node.busiest_thread >= FULL => Some(CpuLimit::OneThread),
-        _ if (FULL..ONE_PROCESSOR).contains(&node.busiest_process) => Some(CpuLimit::OneProcess),
-        _ if is_always_runnable && node.cpu < ONE_PROCESSOR => Some(CpuLimit::SharedProcessors),
+        _ if takes_turns && (FULL..ONE_PROCESSOR).contains(&node.busiest_process) => Some(CpuLimit::OneProcess),
+        _ if takes_turns && is_always_runnable && node.cpu < ONE_PROCESSOR => Some(CpuLimit::SharedProcessors),
         _ => None,
     }
 }

@@ -9,6 +9,7 @@ use crate::{Bottleneck, BottleneckKind, CLIENTS};
 
 /// A member with this many times the requests of another is a hot spot.
 const HOT_SPOT_FACTOR: f64 = 2.0;
+const MIN_CALLS: f64 = 5.0;
 
 /// A full node to which no calls lead, as with replication or on loopback.
 pub(super) fn full_elsewhere(suspect: &Suspect<'_>) -> Option<Bottleneck> {
@@ -41,6 +42,7 @@ pub(super) fn is_slower(suspect: &Suspect<'_>) -> Option<Bottleneck> {
     };
     let limit = format!("Requests wait for one member, {}.", suspect.label());
     let mut found = suspect.bottleneck(BottleneckKind::Member, limit, Cause::without_call(cause));
+    found.is_weak = suspect.link.is_some_and(|link| link.protocol.is_none() && link.from != CLIENTS);
     found.figures.extend(comparison(suspect));
     found.figures.extend(suspect.node().map(|node| {
         format!(
@@ -65,7 +67,7 @@ fn seconds(server: &ServerShare) -> f64 {
     ratio(server.in_flight, server.rate)
 }
 
-/// Its share, and the mean share of the other servers that get the same call from its caller.
+/// Its share, and the mean share of the other servers of its program that get the same call from its caller.
 fn beside_peers(suspect: &Suspect<'_>) -> Option<(ServerShare, ServerShare)> {
     let mut servers = match suspect.link.filter(|link| link.from != CLIENTS || link.protocol.is_some()) {
         None => suspect.load.clients.servers.clone(),
@@ -79,6 +81,8 @@ fn beside_peers(suspect: &Suspect<'_>) -> Option<(ServerShare, ServerShare)> {
         }
     };
     let own = servers.swap_remove(servers.iter().position(|server| server.node == suspect.name)?);
+    let program = |node: &str| suspect.load.node(node).map(|node| &node.program);
+    servers.retain(|it| program(&it.node) == program(suspect.name) && it.rate * suspect.load.seconds >= MIN_CALLS);
     let mean = |figure: fn(&ServerShare) -> f64| servers.iter().map(figure).sum::<f64>() / servers.len() as f64;
     let peer = ServerShare { node: String::new(), rate: mean(|it| it.rate), in_flight: mean(|it| it.in_flight) };
     (!servers.is_empty()).then_some((own, peer))

@@ -112,11 +112,19 @@ const EXAMPLES: &[Example] = &[
     }),
     ("a query in a loop", |load| {
         load.links[DB].calls[0] = call("SELECT vendor", 4000.0, 0.0001, 2.0);
-        load.nodes[APP] = NodeSummary { cpu: 1.0, busiest_process: 1.0, ..idle("app") };
+        load.nodes[APP] = NodeSummary { cpu: 1.0, busiest_process: 1.0, runnable_share: 1.0, ..idle("app") };
     }),
     ("many threads that have room", |load| {
         hold_two_connections(load);
         starve(&mut load.nodes[APP], 2.0, 0.1);
+    }),
+    ("many threads that add up to one processor", |load| {
+        hold_two_connections(load);
+        load.nodes[APP] = NodeSummary { cpu: 1.0, busiest_process: 1.0, runnable_share: 0.65, ..idle("app") };
+    }),
+    ("a pipeline on one connection", |load| {
+        keep_up(load);
+        load.links[PROVIDER].ceiling = Some(ConnectionCeiling { connections: 1.0, share: 0.9 });
     }),
     ("other work on the machine", |load| {
         starve(&mut load.nodes[APP], 0.1, 5.0);
@@ -130,6 +138,7 @@ const EXAMPLES: &[Example] = &[
     ("a slow provider", keep_up),
     ("one slow replica", |load| {
         load.links[PROVIDER].calls[0].in_flight = 48.0;
+        load.nodes.push(idle("replica"));
         load.links.push(link("app", "replica", Http, call("POST /charges", 10.0, 0.01, 0.1)));
     }),
     ("a late generator", |load| load.clients.lateness = 2.5),
@@ -233,5 +242,14 @@ fn quick_errors_and_a_closed_loop_blame_no_dependency() {
     keep_up(&mut load);
     load.clients.answered = 5.0;
     assert_eq!(super::bottleneck(&load, Symptom::Latency(Duration::from_secs(1))), None);
+    assert_eq!(super::bottleneck(&load, Symptom::LimitedRate), None);
+}
+
+#[test]
+fn an_event_loop_that_reads_in_batches_lacks_no_workers() {
+    let mut load = overloaded();
+    keep_up(&mut load);
+    load.links = vec![link(CLIENTS, "app", CallProtocol::Redis, call("GET ?", 9000.0, 0.001, 15.0))];
+    load.nodes[APP].unread = 14.0;
     assert_eq!(super::bottleneck(&load, Symptom::LimitedRate), None);
 }

@@ -12,8 +12,6 @@ use crate::{CLIENTS, ObservedLoad};
 const MAX_SHARE_ABOVE_LIMIT: f64 = 0.03;
 /// In a large pool, some connections are always between two users.
 const NEARLY_ALL: f64 = 0.85;
-/// A call that is open for this share of its time at heavy load also at light load waits for work.
-const BACKGROUND_SHARE: f64 = 0.7;
 
 /// The calls from one host to another that serve requests.
 #[derive(Clone, Debug, Default)]
@@ -110,7 +108,8 @@ pub(crate) fn sum_links<'a>(load: &'a ObservedLoad<'_>, indices: &[usize]) -> BT
     sums
 }
 
-pub(super) fn summarize(load: &ObservedLoad<'_>, levels: &LoadLevels) -> Vec<LinkSummary> {
+/// `slowest` is the longest latency of a request at light load.
+pub(super) fn summarize(load: &ObservedLoad<'_>, levels: &LoadLevels, slowest: f64) -> Vec<LinkSummary> {
     let mut over_time = BTreeMap::<(LinkKey<'_>, &str), Vec<&CallActivity>>::new();
     for link in levels.with_warmup.iter().flat_map(|index| &load.activity[*index].links) {
         for (name, call) in &link.calls {
@@ -123,7 +122,7 @@ pub(super) fn summarize(load: &ObservedLoad<'_>, levels: &LoadLevels) -> Vec<Lin
         let mut calls = Vec::new();
         for (name, call) in &link.calls {
             let at_light_load = light.get(&key).and_then(|link| link.calls.get(name));
-            if from == CLIENTS || !is_background(&link, call, at_light_load) {
+            if from == CLIENTS || !is_background(&link, call, at_light_load, slowest) {
                 calls.push(summarize_call(name, call, &over_time[&(key, name.as_str())]));
             }
         }
@@ -141,11 +140,12 @@ pub(super) fn summarize(load: &ObservedLoad<'_>, levels: &LoadLevels) -> Vec<Lin
 }
 
 /// Streams, long polls and one-way messages look like slow calls, but no request waits for them.
-fn is_background(link: &LinkActivity, heavy: &CallActivity, light: Option<&CallActivity>) -> bool {
+fn is_background(link: &LinkActivity, heavy: &CallActivity, light: Option<&CallActivity>, slowest: f64) -> bool {
     let is_endless = heavy.sent == 0.0 && heavy.answered == 0.0;
     let is_one_way = link.protocol.is_none() && heavy.answered < heavy.sent / 2.0;
-    let is_always_open = light.is_some_and(|it| it.open_seconds >= BACKGROUND_SHARE * heavy.open_seconds.max(1.0));
-    is_endless || is_one_way || is_always_open
+    let is_always_open = light.is_some_and(|it| it.open_seconds >= heavy.open_seconds.max(1.0) / 2.0);
+    let outlasts_requests = light.is_some_and(|it| it.open_seconds > slowest * it.sent.max(it.answered) * 2.0);
+    is_endless || is_one_way || (is_always_open && outlasts_requests)
 }
 
 fn summarize_call(name: &str, heavy: &CallActivity, over_time: &[&CallActivity]) -> CallSummary {

@@ -10,7 +10,7 @@ use crate::activity::{CallActivity, LinkActivity};
 
 /// In one interval.
 const MAX_NAMES: usize = 200;
-const OTHER_CALLS: &str = "other calls";
+pub(super) const OTHER_CALLS: &str = "other calls";
 const MAX_HELD_STATEMENTS: usize = 16;
 
 pub(super) struct LinkMeter {

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use base::Time;
-use calls::{Call, CallKind, CallReply};
+use calls::{Call, CallKind, CallProtocol, CallReply};
 
 use super::host::HostMeter;
-use super::link::{LinkMeter, WatchedTransaction};
+use super::link::{LinkMeter, OTHER_CALLS, WatchedTransaction};
 use crate::activity::{LinkActivity, LoneRequest, NodeActivity};
 use crate::{ActivityInterval, CLIENTS, CallCount};
 
@@ -15,7 +15,6 @@ use crate::{ActivityInterval, CLIENTS, CallCount};
 const CLIENT_HOST: usize = 0;
 /// In one interval.
 const MAX_LONE_REQUESTS: usize = 50;
-/// A request with more different calls is not counted.
 const MAX_NAMES_OF_REQUEST: usize = 150;
 
 /// Takes the calls of a run in order of time.
@@ -26,7 +25,7 @@ pub struct CallMeter {
     links: Vec<LinkMeter>,
     link_indices: BTreeMap<([usize; 2], u16), usize>,
     connections: BTreeMap<u64, MeteredConnection>,
-    sampled_ports: Vec<u16>,
+    sampled_hosts: Vec<String>,
     /// The clients' only open request, unless another has overlapped it.
     lone_request: Option<LoneRequest>,
     /// For how long the clients had awaited answers when the interval began.
@@ -58,7 +57,7 @@ impl Default for CallMeter {
             links: Vec::new(),
             link_indices: BTreeMap::new(),
             connections: BTreeMap::new(),
-            sampled_ports: Vec::new(),
+            sampled_hosts: Vec::new(),
             lone_request: None,
             clients_waited: 0.0,
         }
@@ -96,6 +95,7 @@ impl CallMeter {
             }
         }
         let may_lock = !matches!(call.kind, CallKind::Control | CallKind::Login);
+        let is_undecoded = call.protocol == CallProtocol::Turns;
         let name = link.name_of(call);
         let is_idle = self.hosts[CLIENT_HOST].outgoing == 0;
         let counts = link.call(&name);
@@ -103,10 +103,14 @@ impl CallMeter {
         counts.sent_while_idle += f64::from(is_idle);
 
         if link.from == CLIENT_HOST {
-            let is_lone = is_idle && self.sampled_ports.is_empty();
-            self.lone_request = is_lone.then(|| LoneRequest { sent: self.now, calls: Vec::new() });
-        } else if self.hosts[link.from].incoming > 0 {
-            count_call(&mut self.lone_request, &link.activity.to, &name);
+            let is_lone = is_idle && self.sampled_hosts.is_empty();
+            self.lone_request = is_lone.then(|| LoneRequest { sent: self.now, calls: Vec::new(), next_call: None });
+        } else if is_idle && let Some(request) = self.interval.lone_requests.last_mut() {
+            request.next_call.get_or_insert(self.now);
+        } else if self.hosts[link.from].incoming > 0
+            && let Some(request) = &mut self.lone_request
+        {
+            count_call(&mut request.calls, CallCount { is_undecoded, ..CallCount::new(&link.activity.to, &name, 1) });
         }
 
         self.hosts[link.from].begin_outgoing(self.now);
@@ -187,7 +191,7 @@ impl CallMeter {
 
     pub(super) fn open_requests(&self, node: &str) -> Option<u32> {
         let host = self.hosts.iter().position(|host| host.name == node)?;
-        let is_sampled = self.links.iter().any(|it| it.to == host && self.sampled_ports.contains(&it.activity.port));
+        let is_sampled = self.sampled_hosts.iter().any(|name| name == node);
         if is_sampled { None } else { Some(self.hosts[host].waiting_connections) }
     }
 
@@ -195,8 +199,8 @@ impl CallMeter {
         self.interval.dropped_packets += packets;
     }
 
-    pub(super) fn set_sampled_ports(&mut self, ports: Vec<u16>) {
-        self.sampled_ports = ports;
+    pub(super) fn set_sampled_hosts(&mut self, hosts: Vec<String>) {
+        self.sampled_hosts = hosts;
         self.lone_request = None;
     }
 
@@ -230,11 +234,12 @@ impl MeteredConnection {
     }
 }
 
-fn count_call(request: &mut Option<LoneRequest>, to: &str, name: &str) {
-    let Some(LoneRequest { calls, .. }) = request else { return };
-    match calls.iter().position(|call| call.name == name && call.to == to) {
-        Some(index) => calls[index].count += 1,
-        None if calls.len() < MAX_NAMES_OF_REQUEST => calls.push(CallCount::new(to, name, 1)),
-        None => *request = None,
+fn count_call(calls: &mut Vec<CallCount>, mut call: CallCount) {
+    if calls.len() >= MAX_NAMES_OF_REQUEST {
+        call.name = OTHER_CALLS.into();
+    }
+    match calls.iter_mut().find(|known| known.name == call.name && known.to == call.to) {
+        Some(known) => known.count += 1,
+        None => calls.push(call),
     }
 }

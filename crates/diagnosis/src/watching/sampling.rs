@@ -1,18 +1,19 @@
-//! Watches only some connections of a port with so much traffic that watching all would slow it.
+//! Watches only some connections of a server with so much traffic that watching all would slow it.
 //!
 //! Connections differ in their traffic, so their number does not say what share is watched. That is
 //! measured: a few random segments of the others are counted.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddrV4;
 use std::time::Duration;
 
 use base::Time;
 
-use super::{ConnectionEnds, WatchedSegment};
+use super::{ConnectionEnds, HostNames, WatchedSegment};
 use crate::ActivityInterval;
 use crate::activity::CallActivity;
 
-/// In segments a second on one port. Each costs a few microseconds.
+/// In segments a second to one server. Each costs a few microseconds.
 const MAX_RATE: f64 = 8_000.0;
 const TARGET_RATE: f64 = 4_000.0;
 const MIN_RATE: f64 = 1_000.0;
@@ -21,15 +22,15 @@ const BYTES_PER_SEGMENT: f64 = 4096.0;
 /// Long enough for the burst of one request to even out.
 const PERIOD: Duration = Duration::from_millis(500);
 /// The kernel's filter has room for so many.
-const MAX_SAMPLED_PORTS: usize = 32;
+const MAX_SAMPLED_SERVERS: usize = 16;
 
-/// The watched connections of a server's port: those whose hash is at most `max_hash`. The hash is
+/// The watched connections of a server: those whose hash is at most `max_hash`. The hash is
 /// the sum of both ports, times [`Self::HASH_FACTOR`], in 32 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConnectionSample {
-    /// The server's port.
-    pub port: u16,
+    /// Its address.
+    pub server: SocketAddrV4,
     /// The highest hash.
     pub max_hash: u32,
 }
@@ -43,12 +44,12 @@ impl ConnectionSample {
 
 #[derive(Default)]
 pub(super) struct ConnectionSampler {
-    ports: BTreeMap<u16, PortTraffic>,
+    servers: BTreeMap<SocketAddrV4, ServerTraffic>,
     period_start: Time,
 }
 
 #[derive(Default)]
-struct PortTraffic {
+struct ServerTraffic {
     /// `None` while all connections are watched.
     max_hash: Option<u32>,
     /// The lowest hashes of the connections with traffic in this period.
@@ -66,7 +67,7 @@ struct SegmentCounts {
 
 impl ConnectionSampler {
     pub fn watches(&self, ends: ConnectionEnds) -> bool {
-        self.ports.get(&ends.server.port()).and_then(|port| port.max_hash).is_none_or(|max| hash(ends) <= max)
+        self.servers.get(&ends.server).and_then(|server| server.max_hash).is_none_or(|max| hash(ends) <= max)
     }
 
     /// Counts a segment, and returns whether to decode it.
@@ -78,10 +79,10 @@ impl ConnectionSampler {
             None if segment.data.is_empty() => return is_watched,
             None => cost_of(segment.data.len()),
         };
-        let port = self.ports.entry(ends.server.port()).or_default();
-        let lowest = if is_watched { &mut port.lowest_watched } else { &mut port.lowest_unwatched };
+        let server = self.servers.entry(ends.server).or_default();
+        let lowest = if is_watched { &mut server.lowest_watched } else { &mut server.lowest_unwatched };
         *lowest = Some(hash(ends).min(lowest.unwrap_or(u32::MAX)));
-        for counts in [&mut port.in_period, &mut port.in_interval] {
+        for counts in [&mut server.in_period, &mut server.in_interval] {
             counts.all += cost;
             counts.watched += if is_watched { cost } else { 0.0 };
         }
@@ -96,17 +97,23 @@ impl ConnectionSampler {
         }
         self.period_start = now;
         let before = self.samples();
-        self.ports.values_mut().for_each(|port| port.adjust(period.as_secs_f64()));
-        for excess in self.ports.values_mut().filter(|port| port.max_hash.is_some()).skip(MAX_SAMPLED_PORTS) {
+        self.servers.values_mut().for_each(|server| server.adjust(period.as_secs_f64()));
+        for excess in self.servers.values_mut().filter(|server| server.max_hash.is_some()).skip(MAX_SAMPLED_SERVERS) {
             excess.max_hash = None;
         }
         Some(self.samples()).filter(|samples| *samples != before)
     }
 
     /// Estimates all calls of an interval from the watched ones.
-    pub fn scale_up(&mut self, interval: &mut ActivityInterval) {
+    pub fn scale_up(&mut self, interval: &mut ActivityInterval, hosts: &HostNames) {
         for link in &mut interval.links {
-            let counts = self.ports.get(&link.port).map(|port| port.in_interval).unwrap_or_default();
+            let mut counts = SegmentCounts::default();
+            for (address, server) in &self.servers {
+                if address.port() == link.port && hosts.server(address) == link.to {
+                    counts.watched += server.in_interval.watched;
+                    counts.all += server.in_interval.all;
+                }
+            }
             if counts.watched == counts.all {
                 continue;
             }
@@ -117,15 +124,18 @@ impl ConnectionSampler {
                 call.add(&watched, factor);
             }
         }
-        self.ports.values_mut().for_each(|port| port.in_interval = SegmentCounts::default());
+        self.servers.values_mut().for_each(|server| server.in_interval = SegmentCounts::default());
     }
 
     fn samples(&self) -> Vec<ConnectionSample> {
-        self.ports.iter().filter_map(|(&port, it)| Some(ConnectionSample { port, max_hash: it.max_hash? })).collect()
+        self.servers
+            .iter()
+            .filter_map(|(&server, it)| Some(ConnectionSample { server, max_hash: it.max_hash? }))
+            .collect()
     }
 }
 
-impl PortTraffic {
+impl ServerTraffic {
     fn adjust(&mut self, seconds: f64) {
         let counts = std::mem::take(&mut self.in_period);
         let lowest_watched = self.lowest_watched.take();

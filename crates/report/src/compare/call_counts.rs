@@ -66,7 +66,9 @@ impl CountChange<'_> {
         for (side, sign) in [(before, -1), (after, 1)] {
             for call in side.calls.iter().flatten() {
                 *differences.entry(&call.name).or_default() += sign * call.count as i64;
-                uncertain.extend(call.is_uncertain.then_some(call.name.as_str()));
+                if !call.is_certain() {
+                    uncertain.insert(call.name.as_str());
+                }
             }
         }
         differences.retain(|name, by| *by != 0 && !uncertain.contains(name));

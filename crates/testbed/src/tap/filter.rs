@@ -14,6 +14,11 @@ use libc::{
 use crate::flows::segment::{FIN, RST, SYN};
 use crate::namespaces::packet_socket::checked;
 
+// Offsets in the header of IPv4.
+const PROTOCOL: u32 = 9;
+const SOURCE_ADDRESS: u32 = 12;
+const DESTINATION_ADDRESS: u32 = 16;
+
 // The filter's variables.
 const SOURCE_PORT: u32 = 0;
 const DESTINATION_PORT: u32 = 1;
@@ -26,7 +31,7 @@ const COPY_ALL: sock_filter = statement(BPF_RET, u32::MAX);
 const PROLOGUE: &[sock_filter] = &[
     statement(BPF_LD | BPF_ABS, (SKF_AD_OFF + SKF_AD_PROTOCOL) as u32),
     skip(BPF_JEQ, libc::ETH_P_IP as u32, 0, 2),
-    statement(BPF_LD | BPF_B | BPF_ABS, 9),
+    statement(BPF_LD | BPF_B | BPF_ABS, PROTOCOL),
     skip(BPF_JEQ, libc::IPPROTO_TCP as u32, 1, 0),
     DROP,
     // X is where the header of TCP begins.
@@ -53,7 +58,7 @@ const PROLOGUE: &[sock_filter] = &[
 /// Replaces the socket's filter.
 pub(super) fn attach(socket: &OwnedFd, samples: &[ConnectionSample]) -> io::Result<()> {
     let mut program = PROLOGUE.to_vec();
-    program.extend(samples.iter().flat_map(sampled_port));
+    program.extend(samples.iter().flat_map(sampled_server));
     program.push(COPY_ALL);
     let filter = libc::sock_fprog { len: program.len() as u16, filter: program.as_mut_ptr() };
     let length = size_of_val(&filter) as u32;
@@ -69,8 +74,8 @@ pub(super) fn attach(socket: &OwnedFd, samples: &[ConnectionSample]) -> io::Resu
     })
 }
 
-/// Decides on the packets of one port, and goes on with the others.
-fn sampled_port(sample: &ConnectionSample) -> Vec<sock_filter> {
+/// Decides on the packets of one server, and goes on with the others.
+fn sampled_server(sample: &ConnectionSample) -> Vec<sock_filter> {
     let decision = [
         statement(BPF_LD | BPF_MEM, SOURCE_PORT),
         statement(BPF_LDX | BPF_MEM, DESTINATION_PORT),
@@ -84,13 +89,19 @@ fn sampled_port(sample: &ConnectionSample) -> Vec<sock_filter> {
         statement(BPF_LD | BPF_MEM, HEADER_BYTES),
         statement(BPF_RET | BPF_A, 0),
     ];
-    let has_port = [
+    let address = sample.server.ip().to_bits();
+    let port = sample.server.port().into();
+    let is_of_server = [
+        statement(BPF_LD | BPF_ABS, SOURCE_ADDRESS),
+        skip(BPF_JEQ, address, 0, 2),
         statement(BPF_LD | BPF_MEM, SOURCE_PORT),
-        skip(BPF_JEQ, sample.port.into(), 2, 0),
+        skip(BPF_JEQ, port, 4, 0),
+        statement(BPF_LD | BPF_ABS, DESTINATION_ADDRESS),
+        skip(BPF_JEQ, address, 0, 2 + decision.len() as u8),
         statement(BPF_LD | BPF_MEM, DESTINATION_PORT),
-        skip(BPF_JEQ, sample.port.into(), 0, decision.len() as u8),
+        skip(BPF_JEQ, port, 0, decision.len() as u8),
     ];
-    [&has_port[..], &decision].concat()
+    [&is_of_server[..], &decision].concat()
 }
 
 const fn statement(code: u32, operand: u32) -> sock_filter {

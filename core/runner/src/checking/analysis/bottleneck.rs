@@ -35,9 +35,8 @@ impl StoredRun {
                 load.symptom = Symptom::from_objectives(results, self.record.closed_loop);
             }
         }
-        let needs_calls = self.record.nodes > 1 || !self.plan.call_limits.is_empty();
         load.activity = match self.repeats_exactly {
-            true if needs_calls => replay(calls::read_unbroken(&self.folder), load.span, load.timeout),
+            true if self.record.nodes > 1 => replay(calls::read_unbroken(&self.folder), load.span, load.timeout),
             _ => self.folder.read_lines(ActivityInterval::FILE),
         };
         if load.activity.is_empty() && load.symptom == Symptom::Unmeasurable {

@@ -44,6 +44,11 @@ def serve_as_stock(path):
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
+        if MISTAKE == "streams" and STOCK:
+            self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\n")
+            serve_as_shop(self.path)
+            self.wfile.write(b".")
+            return
         (serve_as_shop if STOCK else serve_as_stock)(self.path)
         self.send_response(204)
         self.end_headers()
