@@ -74,7 +74,7 @@ pub enum BottleneckKind {
     Cpu,
     /// A node's disk.
     Disk,
-    /// A lock in a database.
+    /// A lock in a database, or one around a node's calls.
     Lock,
     /// A node's connections to another.
     Pool,

@@ -41,21 +41,26 @@ pub(super) fn pool(suspect: &Suspect<'_>) -> Option<Bottleneck> {
         }
         _ => causes::longest_call(suspect.load, link),
     };
-    let connections = counted(ceiling.connections, "connection");
-    let limit = format!(
-        "Requests wait in {}, which uses at most {connections} to {} at once.",
-        suspect.label(),
-        quoted(&link.to)
-    );
-    let mut found = suspect.bottleneck(BottleneckKind::Pool, limit, cause);
+    let [caller, server] = [suspect.label(), quoted(&link.to)];
+    let mut found = if ceiling.connections == 1.0 {
+        let limit =
+            format!("Requests wait in {caller} for a lock or a single connection: they use {server} one at a time.");
+        suspect.bottleneck(BottleneckKind::Lock, limit, cause)
+    } else {
+        let limit = format!(
+            "Requests wait in {caller}, which uses at most {} connections to {server} at once.",
+            ceiling.connections
+        );
+        suspect.bottleneck(BottleneckKind::Pool, limit, cause)
+    };
     found.figures.push(format!(
-        "that many are busy for {} of the time, while {} has read {} requests",
+        "that limit is reached for {} of the time, while {} has read {} requests",
         percent(ceiling.share),
         suspect.label(),
         show_amount(in_service)
     ));
     if !suspect.leaves_requests_unread() {
-        found.figures.push("it reads every request, so a pool, a lock and a limit on workers look alike".into());
+        found.figures.push("it reads every request, so a limit on its workers would look the same".into());
     }
     Some(found)
 }

@@ -10,6 +10,8 @@ use crate::{Bottleneck, BottleneckKind, CLIENTS};
 /// A member with this many times the requests of another is a hot spot.
 const HOT_SPOT_FACTOR: f64 = 2.0;
 const MIN_CALLS: f64 = 5.0;
+/// Members have at least this share of their mix of calls in common. Different services may share a path.
+const MIN_COMMON_SHARE: f64 = 0.75;
 
 /// A full node to which no calls lead, as with replication or on loopback.
 pub(super) fn full_elsewhere(suspect: &Suspect<'_>) -> Option<Bottleneck> {
@@ -77,7 +79,7 @@ fn beside_peers(suspect: &Suspect<'_>) -> Option<(ServerShare, ServerShare)> {
                 let call = link.calls.iter().find(|call| call.name == *name && call.rate > 0.0)?;
                 Some(ServerShare { node: link.to.clone(), rate: call.rate, in_flight: call.in_flight })
             };
-            suspect.load.links_from(&link.from).filter_map(share).collect()
+            suspect.load.links_from(&link.from).filter(|other| has_same_calls(link, other)).filter_map(share).collect()
         }
     };
     let own = servers.swap_remove(servers.iter().position(|server| server.node == suspect.name)?);
@@ -86,4 +88,12 @@ fn beside_peers(suspect: &Suspect<'_>) -> Option<(ServerShare, ServerShare)> {
     let mean = |figure: fn(&ServerShare) -> f64| servers.iter().map(figure).sum::<f64>() / servers.len() as f64;
     let peer = ServerShare { node: String::new(), rate: mean(|it| it.rate), in_flight: mean(|it| it.in_flight) };
     (!servers.is_empty()).then_some((own, peer))
+}
+
+fn has_same_calls(one: &LinkSummary, other: &LinkSummary) -> bool {
+    let common = one.calls.iter().filter_map(|call| {
+        let same = other.calls.iter().find(|it| it.name == call.name)?;
+        Some(ratio(call.rate, one.rate()).min(ratio(same.rate, other.rate())))
+    });
+    common.sum::<f64>() >= MIN_COMMON_SHARE
 }

@@ -141,6 +141,22 @@ const EXAMPLES: &[Example] = &[
         load.nodes.push(idle("replica"));
         load.links.push(link("app", "replica", Http, call("POST /charges", 10.0, 0.01, 0.1)));
     }),
+    ("another service with the same path", |load| {
+        keep_up(load);
+        let mut accounts = link("app", "accounts", Http, call("POST /charges", 10.0, 0.01, 0.1));
+        accounts.calls.push(call("GET /account", 10.0, 0.01, 0.1));
+        load.links.push(accounts);
+        load.nodes.push(idle("accounts"));
+    }),
+    ("a mutex around a call", |load| {
+        load.links[PROVIDER].calls[0] = call("POST /charges", 10.0, 0.1, 1.0);
+        load.links[PROVIDER].ceiling = Some(ConnectionCeiling { connections: 1.0, share: 0.97 });
+    }),
+    ("one worker with many quick syncs", |load| {
+        load.links.truncate(1);
+        load.nodes[APP] = NodeSummary { cpu: 0.4, blocked_share: 0.3, busy_share: 1.0, ..idle("app") };
+        serve_at_once(load, 1.0);
+    }),
     ("a late generator", |load| load.clients.lateness = 2.5),
     ("too few clients", |load| {
         load.clients.service = 0.2;
@@ -195,6 +211,12 @@ fn each_example_has_its_bottleneck() {
         many threads that have room: Pool
           Requests wait in `app`, which uses at most 2 connections to `db` at once.
           It keeps a transaction open during `POST /charges`, for 190 ms.
+        many threads that add up to one processor: Pool
+          Requests wait in `app`, which uses at most 2 connections to `db` at once.
+          It keeps a transaction open during `POST /charges`, for 190 ms.
+        a pipeline on one connection: Dependency
+          Requests wait for `provider`, which is slow also without a queue.
+          Most time goes to `POST /charges`, for which `provider` takes 190 ms.
         other work on the machine: Machine
           Requests wait for the machine's processors, so these times are untrusted.
           Work outside the run takes 92 % of them.
@@ -210,6 +232,15 @@ fn each_example_has_its_bottleneck() {
         one slow replica: Member
           Requests wait for one member, `provider`.
           It answers in 4.80 s, and the others in 10.0 ms.
+        another service with the same path: Dependency
+          Requests wait for `provider`, which is slow also without a queue.
+          Most time goes to `POST /charges`, for which `provider` takes 190 ms.
+        a mutex around a call: Lock
+          Requests wait in `app` for a lock or a single connection: they use `provider` one at a time.
+          Most time goes to `POST /charges`, for which `provider` takes 100 ms.
+        one worker with many quick syncs: Disk
+          Requests wait for the disk of `app`.
+          `POST /orders` takes 100 % of its time, 200 ms a call without a queue.
         a late generator: Generator
           The load generator is the limit, not the system.
           It sends requests 2.50 s late; give it more processors or threads, or use load agents.
