@@ -120,6 +120,8 @@ fn a_saved_race_of_a_running_server_needs_no_other_file_either() {
     let search = ["explore", &url, "--openapi", "/openapi.yaml", "--until-invalid", "--set", "api.settle=1s"];
     bench.assize(&search).expect(1);
 
+    let page = std::fs::read_to_string(bench.path("runs/explore/latest/report.html")).unwrap();
+    assert!(!page.contains("<dd>0</dd>") && !page.contains("Where the faults went"), "{page}");
     let checkout = checkout(&bench, &[]);
     checkout.assize(&["explore", SAVED, "--times", "5", "--until-invalid"]).expect(1).says(&["around the saved"]);
     assert!(!has_learnt(&checkout));

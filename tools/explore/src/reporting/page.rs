@@ -24,9 +24,9 @@ static STYLE: LazyLock<String> =
 
 pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial]) -> String {
     let body = header(summary)
-        + html::section("services", "Where the faults went", service_map::render(&summary.services))
+        + html::section("services", "Where the faults went", fault_map(summary))
         + html::section("calls", "Calls between services", summary.calls.to_html())
-        + html::section("progress", "Progress", progress(trials))
+        + html::section("progress", "Progress", progress(summary, trials))
         + html::section("method", "What was tested", html::list("", lines(&summary.details())));
     html::page(&format!("{}: {}", summary.name, summary.headline()), &STYLE, body)
 }
@@ -45,16 +45,27 @@ fn header(summary: &ExploreSummary) -> Markup {
 }
 
 fn figures(summary: &ExploreSummary) -> Markup {
-    let figures = [
+    let mut figures = vec![
         ("Runs", summary.runs),
         ("Passed", summary.passed),
         ("Failed", summary.failed),
         ("Faults", summary.faults),
         ("Events reached", summary.reached),
     ];
+    if summary.has_api {
+        figures.retain(|(_, count)| *count > 0);
+    }
     let figures: Markup =
         figures.iter().map(|(name, count)| markup!("<div><dt>{}</dt><dd>{}</dd></div>", *name, *count)).collect();
     markup!("<dl class=\"figures\">{}</dl>\n", figures)
+}
+
+/// The races of an API need no fault, so such a search may have had none.
+fn fault_map(summary: &ExploreSummary) -> Markup {
+    if summary.has_api && summary.faults == 0 {
+        return Markup::default();
+    }
+    service_map::render(&summary.services)
 }
 
 fn lines(lines: &[String]) -> Markup {
@@ -77,7 +88,10 @@ fn failure(failure: &Failure) -> Markup {
 }
 
 /// The coverage curve. If it is flat, more time will not help, but a wider plan may.
-fn progress(trials: &[Trial]) -> Markup {
+fn progress(summary: &ExploreSummary, trials: &[Trial]) -> Markup {
+    if summary.has_api && summary.reached == 0 {
+        return Markup::default();
+    }
     let (mut steps, mut reached) = (Vec::new(), 0.0);
     for (index, trial) in trials.iter().enumerate() {
         reached += trial.reached() as f64;

@@ -119,7 +119,7 @@ pub struct ExploreSummary {
     #[serde(skip_serializing_if = "Option::is_none")]
     unrepeated_finding: Option<String>,
     #[serde(skip)]
-    has_api: bool,
+    pub(crate) has_api: bool,
     /// The steps of a recording that have left wrong rows after an undo, and have had no fresh run with a verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     open_suspects: Vec<String>,
