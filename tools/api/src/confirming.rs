@@ -38,6 +38,7 @@ use self::outcomes::{WriteOutcome, WriteOutcomes};
 use crate::file::{ApiFile, ApiResource, LEARNT_FILE};
 use crate::proposing;
 use crate::proposing::drafts::RequestDraft;
+use crate::proposing::operations::ProposedOperation;
 use crate::proposing::paths::{PathMap, title};
 use crate::proposing::safety::SafetyPolicy;
 use crate::sending::channel::{Sent, attempt};
@@ -52,6 +53,8 @@ struct Learner<'e> {
     settled: BTreeSet<String>,
     /// The operations that have had their turns.
     proposed: BTreeSet<String>,
+    /// The further fields of the updates that work.
+    postponed: Vec<(&'e Endpoint, Vec<ProposedOperation<'e>>)>,
     /// The endpoint of each operation, by its name.
     sources: BTreeMap<String, &'e Endpoint>,
     /// The creation of each resource in the map.
@@ -78,6 +81,7 @@ pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<(
             learner.end_step(session).await?;
         }
     }
+    operations::learn_postponed(session, learner).await?;
     if !learner.is_stopped {
         add_variants(session, learner).await?;
     }
@@ -112,6 +116,7 @@ impl<'e> Learner<'e> {
             outcomes: WriteOutcomes::new(endpoints),
             settled: BTreeSet::new(),
             proposed: BTreeSet::new(),
+            postponed: Vec::new(),
             sources: BTreeMap::new(),
             creations: Vec::new(),
             is_stopped: false,

@@ -18,6 +18,8 @@ use crate::session::ApiSession;
 
 /// More fields of one update run the same code.
 const MAX_UPDATES_PER_ENDPOINT: usize = 8;
+/// Enough for the first pairs. The other fields wait until each write has had its turn.
+const FIRST_UPDATES_PER_ENDPOINT: usize = 3;
 /// A write that refuses its first fields so often refuses the others too.
 const MAX_REFUSED_FIELDS: usize = 4;
 
@@ -71,11 +73,34 @@ pub(super) async fn learn<'e>(
         let value = drafts[0].changed.as_ref().and_then(|place| drafts[0].get(place));
         learner.proposed.insert(format!("{} {kind:?} {field} {value:?}", title(endpoint)))
     });
+    learn_fields(session, learner, endpoint, proposed, 0).await
+}
+
+/// Tries the fields of updates that have waited for the other writes.
+pub(super) async fn learn_postponed(session: &mut ApiSession, learner: &mut Learner<'_>) -> Sent<()> {
+    for (endpoint, proposed) in std::mem::take(&mut learner.postponed) {
+        if !learner.is_stopped && learn_fields(session, learner, endpoint, proposed, FIRST_UPDATES_PER_ENDPOINT).await?
+        {
+            learner.end_step(session).await?;
+        }
+    }
+    Ok(())
+}
+
+/// `working` counts the fields that have worked before these.
+async fn learn_fields<'e>(
+    session: &mut ApiSession,
+    learner: &mut Learner<'e>,
+    endpoint: &'e Endpoint,
+    proposed: Vec<ProposedOperation<'e>>,
+    mut working: usize,
+) -> Sent<bool> {
     let known = session.api.operations.len();
+    let is_first_turn = working == 0;
     let mut unchanged = None;
-    let mut working = 0;
     let mut refused = 0;
-    for proposal in proposed {
+    let mut waiting = proposed.into_iter();
+    while let Some(proposal) = waiting.next() {
         let Some((operation, obstacle)) = try_forms(session, learner, &proposal, &mut unchanged).await? else {
             continue;
         };
@@ -86,6 +111,10 @@ pub(super) async fn learn<'e>(
         learner.outcomes.set(endpoint, obstacle.map_or(WriteOutcome::Learnt, WriteOutcome::Dropped));
         let name = session.api.add_operation(ApiOperation { dropped, ..operation });
         learner.sources.insert(name, endpoint);
+        if is_first_turn && working == FIRST_UPDATES_PER_ENDPOINT && proposal.kind == OperationKind::Update {
+            learner.postponed.push((endpoint, waiting.collect()));
+            break;
+        }
         if working == MAX_UPDATES_PER_ENDPOINT || (working == 0 && refused == MAX_REFUSED_FIELDS) {
             break;
         }
