@@ -153,10 +153,11 @@ async fn learn_one<'e>(
     let mut attempts = RequestAttempts::new(drafts);
     let mut failure = None;
     let mut repairs = 0;
+    let mut unused_parents = None;
     let mut always_crashes = true;
     while let Some((draft, create)) = attempts.next(&session.api, &learner.map) {
         let resource = ApiResource { name: untried.name.clone(), create: create.clone(), ..ApiResource::default() };
-        let response = match resources::try_samples(session, &resource).await? {
+        let response = match resources::try_samples(session, &resource, &mut unused_parents).await? {
             Err(response) => response,
             Ok(samples) => {
                 let mut search = ObjectSearch { map: &learner.map, creation, draft: draft.clone(), samples, resource };
@@ -168,7 +169,13 @@ async fn learn_one<'e>(
                 }
                 if !is_refusal(&search) {
                     untried.create = create;
-                    return Ok(Err(Obstacle::NotReadBack(untried.create.endpoint())));
+                    failure = Some(Obstacle::NotReadBack(untried.create.endpoint()));
+                    if !creation.has_item || !learner.map.policy.is_disposable() {
+                        break;
+                    }
+                    attempts.note_lost_text(&learner.map);
+                    session.remove_objects().await;
+                    continue;
                 }
                 search.samples.iter().for_each(|(set, _)| session.objects.discard(*set, &untried.name));
                 refusal_with_200(&search.samples[0])
@@ -183,7 +190,9 @@ async fn learn_one<'e>(
             failure = Some(Obstacle::Refused(format!("`{}` got {}", create.endpoint(), response.description)));
             untried.create = create;
         }
-        session.remove_objects().await;
+        if unused_parents.is_none() {
+            session.remove_objects().await;
+        }
     }
     Ok(Err(failure.or(attempts.obstacle).unwrap_or(Obstacle::NoOwnObject)))
 }

@@ -7,6 +7,7 @@ use super::outcomes::WriteOutcome;
 use super::{Learner, answers, links, operations};
 use crate::file::template::{LISTED, RequestTemplate, field_at, plain_text, scalar_fields};
 use crate::file::{ApiOperation, ApiResource, OperationKind};
+use crate::judging::model::SetId;
 use crate::judging::state::{FOUND, STATUS};
 use crate::observing::views::{self, StateView};
 use crate::proposing::bodies::{BodyMaker, Fullness};
@@ -24,6 +25,13 @@ const MAX_SHOWN_FIELDS: usize = 12;
 const MAX_DELETIONS: usize = 3;
 
 type Samples = [Sample; 2];
+
+/// The parents of a creation that was refused as invalid. Its repair can use them again.
+pub(super) struct UnusedParents {
+    set: SetId,
+    /// Those of their resources.
+    names: Vec<String>,
+}
 
 pub(super) struct FoundResource<'e> {
     resource: ApiResource,
@@ -197,17 +205,30 @@ pub(super) async fn create_sample(session: &mut ApiSession, resource: &ApiResour
 }
 
 /// Two objects, or the refusal of the first. The second may be refused for a value that must be unique.
-pub(super) async fn try_samples(session: &mut ApiSession, resource: &ApiResource) -> Sent<Result<Samples, Refusal>> {
+pub(super) async fn try_samples(
+    session: &mut ApiSession,
+    resource: &ApiResource,
+    unused: &mut Option<UnusedParents>,
+) -> Sent<Result<Samples, Refusal>> {
+    let names = Vec::from_iter(session.api.needs(&resource.create).into_iter().map(|it| it.name.clone()));
     let mut samples = Vec::new();
     while samples.len() < 2 {
-        let set = objects::prepare(session, &[resource.operation(String::new(), resource.create.clone())]).await?;
+        let set = match unused.take() {
+            Some(parents) if parents.names == names => parents.set,
+            _ => objects::prepare(session, &[resource.operation(String::new(), resource.create.clone())]).await?,
+        };
         match objects::try_create(session, set, resource).await? {
             Ok(object) => samples.push((set, object)),
             // Each further try might leave another object.
             Err(refusal) if session.settings.is_attached && !samples.is_empty() => {
                 return Err(refusal.description.into());
             }
-            Err(refusal) => return Ok(Err(refusal)),
+            Err(refusal) => {
+                if samples.is_empty() && !names.is_empty() && matches!(refusal.status, 400 | 422) {
+                    *unused = Some(UnusedParents { set, names });
+                }
+                return Ok(Err(refusal));
+            }
         }
     }
     if samples[1].1.was_accepted {

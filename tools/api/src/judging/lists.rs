@@ -4,6 +4,9 @@ use serde_json::Value;
 
 use super::state::{ApiState, FOUND, FieldId, Fields, MISSING, STATUS};
 
+/// What envelopes call their list.
+const LIST_NAMES: [&str; 5] = ["data", "items", "results", "result", "content"];
+
 /// The fields that no longer agree, each in the object and in its entry.
 pub(super) fn mismatches(before: &ApiState, after: &ApiState) -> Vec<[FieldId; 2]> {
     let [before, after] = [before, after].map(|state| Vec::from_iter(state.views()));
@@ -41,10 +44,16 @@ pub(super) fn mismatches(before: &ApiState, after: &ApiState) -> Vec<[FieldId; 2
 
 /// The list in a response, which may be in an envelope like `{"data": {"items": [...]}}`.
 pub(crate) fn entries(response: &Value) -> Option<&Vec<Value>> {
-    const USUAL: [&str; 4] = ["data", "items", "results", "content"];
     let Value::Object(envelope) = response else { return response.as_array() };
-    let usual = USUAL.iter().find_map(|name| entries(envelope.get(*name)?));
-    usual.or_else(|| envelope.values().filter_map(entries).max_by_key(|list| list.len()))
+    let usual = LIST_NAMES.iter().find_map(|name| entries(envelope.get(*name)?));
+    // Beside the objects, there may be their ids or the names of their columns.
+    let merits = |list: &&Vec<Value>| (list.iter().any(Value::is_object), list.len());
+    usual.or_else(|| envelope.values().filter_map(entries).max_by_key(merits))
+}
+
+/// Whether it has a list under a usual name, so that its other fields only describe that list.
+pub(crate) fn is_list_envelope(response: &Value) -> bool {
+    LIST_NAMES.iter().any(|name| response[name].is_array())
 }
 
 #[cfg(test)]
@@ -68,6 +77,17 @@ mod tests {
         };
         let found = mismatches(&state(before), &state(after));
         assert_eq!(Vec::from_iter(found.iter().map(|[item, _]| &item.field)), expected);
+    }
+
+    #[test]
+    fn the_entries_are_found_beside_other_lists() {
+        for (response, expected) in [
+            (json!({ "columns": ["id"], "result": [] }), json!([])),
+            (json!({ "columns": ["id", "name"], "pets": [{ "id": 1 }] }), json!([{ "id": 1 }])),
+            (json!({ "keys": ["a"], "warnings": [] }), json!(["a"])),
+        ] {
+            assert_eq!(entries(&response), expected.as_array(), "{response}");
+        }
     }
 
     #[test]

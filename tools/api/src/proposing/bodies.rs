@@ -24,6 +24,8 @@ const MAX_VALUES: usize = 5;
 /// Which fields a body has, from the fewest to the most.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Fullness {
+    /// The required fields and the links to other objects, for a server that refuses or drops made-up texts.
+    Links,
     /// The required fields, and a text if none of them is one.
     Required,
     /// The same, but a made-up value where that has an example, and the reverse.
@@ -124,7 +126,8 @@ impl<'a> BodyMaker<'a> {
             "object" => self.object(field, fullness),
             "" if field.name.is_empty() => self.object(field, fullness),
             "array" => {
-                let elements = field.children.iter().filter(|it| it.is_required || fullness != Fullness::Required);
+                let may_be_empty = matches!(fullness, Fullness::Links | Fullness::Required);
+                let elements = field.children.iter().filter(|it| it.is_required || !may_be_empty);
                 elements.map(|element| self.value(element, fullness)).filter(is_complete).collect()
             }
             _ => {
@@ -153,6 +156,7 @@ impl<'a> BodyMaker<'a> {
                 _ if object.children.len() == 1 && !field.children.is_empty() && field.kind == "object" => true,
                 _ if !is_complete(&value) => false,
                 _ if self.creates && is_supply(field) => true,
+                Fullness::Links => self.references(field).contains(&value),
                 Fullness::All if field.kind != "object" => true,
                 Fullness::Texts if field.kind != "object" && field.kind != "array" => value.is_string(),
                 _ => has_unique(&value) && !fields.values().any(has_unique),

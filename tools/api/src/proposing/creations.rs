@@ -7,7 +7,7 @@ use openapi::{Endpoint, has_word};
 use serde_json::Value;
 
 use super::bindings::{self, ANY_WORD, Binding, collection_path, path_field};
-use super::bodies::{self, BodyMaker};
+use super::bodies::{self, BodyMaker, Fullness};
 use super::drafts::{RequestDraft, inputs};
 use super::lookups::{self, Kinship};
 use super::obstacles::Obstacle;
@@ -15,6 +15,7 @@ use super::paths::{self, PathMap};
 use super::topics::PathVerb;
 use crate::file::template::{RequestTemplate, field_at};
 use crate::file::{ApiFile, ApiResource};
+use crate::judging::lists::{entries, is_list_envelope};
 
 const OF_OWN_USER: [&str; 7] = ["me", "my", "self", "user", "profile", "account", "current"];
 /// The supply of a second object. Beside an object with one unit, both an overdraft and a lost update can show.
@@ -85,11 +86,19 @@ fn creation<'a>(map: &PathMap<'a>, endpoint: &'a Endpoint) -> Option<Creation<'a
         map.endpoints.iter().any(|it| map.verb(it) == Some(PathVerb::Delete) && map.topic(it).words.starts_with(words))
     };
     let is_worth_a_try = match map.policy.is_disposable() {
-        true => has_item || endpoint.body.is_some() || says_it_creates,
+        true => has_item || says_it_creates || (endpoint.body.is_some() && !is_server_command(endpoint)),
         // `POST /leases/revoke` creates nothing, although `POST /leases/revoke/{id}` stands beside it.
         false => has_read || (has_list && (says_it_creates || (has_item && has_deletion()))),
     };
     is_worth_a_try.then_some(Creation { endpoint, has_item, says_it_creates, unread_item })
+}
+
+/// Like `POST /database {"operation": "reset"}`, after which nothing else may work.
+fn is_server_command(endpoint: &Endpoint) -> bool {
+    let mut required = inputs(endpoint);
+    required.retain(|input| input.field.is_required);
+    let [only] = &required[..] else { return false };
+    parameters(&endpoint.path).is_empty() && has_word(&only.field.name, &["operation", "action", "command"])
 }
 
 /// Whether a write may create an object that is not below its path.
@@ -139,6 +148,10 @@ fn bound_drafts<'a>(
     let values = bound.all_values(&endpoint.path)?;
     let maker = BodyMaker { near: bound.subject.map(|it| it.name.as_str()), creates: true, ..BodyMaker::new(api, map) };
     let mut drafts = maker.drafts(endpoint, &values);
+    // Elsewhere, only a fresh text proves that an object is the run's own.
+    if map.policy.is_disposable() && !is_named_in_path && has_item_below(map, endpoint) {
+        drafts.push(maker.draft(endpoint, &values, Fullness::Links));
+    }
     // A store of documents often declares no body.
     if endpoint.body.is_none() && (is_named_in_path || map.policy.is_disposable()) {
         drafts.push(RequestDraft { body: Some(bodies::free_form()), ..drafts[0].clone() });
@@ -148,10 +161,13 @@ fn bound_drafts<'a>(
 
 /// Whether what is read at the path of a write is one object with its fields, such as the server's settings.
 pub(crate) fn would_overwrite(endpoint: &Endpoint, found: &Value) -> bool {
-    let objects = Vec::from_iter([found].into_iter().chain(found.as_object().into_iter().flat_map(|it| it.values())));
+    let mut objects = vec![found];
+    if !is_list_envelope(found) {
+        objects.extend(found.as_object().into_iter().flat_map(|it| it.values()));
+    }
     let all = inputs(endpoint);
     let present = all.iter().filter(|input| objects.iter().any(|object| field_at(object, &input.place).is_some()));
-    let is_list = crate::judging::lists::entries(found).is_some();
+    let is_list = entries(found).is_some();
     present.count() > if is_list { all.len().div_ceil(2) } else { 0 }
 }
 

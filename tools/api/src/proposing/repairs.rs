@@ -97,6 +97,12 @@ impl<'a> RequestAttempts<'a> {
         }
     }
 
+    /// No read has shown the made-up text of a creation. An object without one can still be known by its id.
+    pub fn note_lost_text(&mut self, map: &PathMap<'_>) {
+        self.waiting.retain(|draft| draft.render(map).is_ok_and(|request| !request.has_unique_value()));
+        self.has_guessed_links = true;
+    }
+
     fn guess_links(&mut self, api: &ApiFile, map: &PathMap<'_>, draft: &RequestDraft<'a>) {
         if !std::mem::replace(&mut self.has_guessed_links, true) {
             self.waiting.extend(links::combinations(api, map, draft));

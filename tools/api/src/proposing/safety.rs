@@ -114,11 +114,14 @@ impl SafetyPolicy {
         let is_message =
             is_below_object && endpoint.method == "POST" && fields().any(|it| it.is_required && is_contact(it));
         let is_of_cloud = has_any(&path, CLOUDS) || fields().any(|field| has_any(&field.name, CLOUDS));
+        // Without them, the server connects to a default address.
+        let is_connection = ["host", "port"].iter().all(|name| fields().any(|field| field.name == *name));
         let body = endpoint.body.iter().map(|(_, body)| body);
         let mut inputs = body.chain(endpoint.parameters.iter().map(|(_, field)| field));
         is_named_so
             || is_message
             || is_of_cloud
+            || is_connection
             || has_word(last, CONNECTS)
             || endpoint.has_callbacks
             || inputs.any(|field| self.requires_address(field))

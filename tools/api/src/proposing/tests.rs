@@ -164,6 +164,7 @@ fn the_usual_styles_name_their_object() {
         "POST /notes name; GET {note_href}; POST {note_href}/pin",
         "POST /books name; GET /{name=books/*}; PATCH /{name=books/*} title? update_mask?",
         "POST /AddNote name; POST /GetNote id:integer; POST /DeleteNote id:integer",
+        "POST /AddNote name; GET /GetNoteInfo/{id}; POST /DeleteNote id:integer",
         "PUT /accounts id:integer note?",
         "PUT /accounts id?:integer note?",
         "POST /accounts/card/delete id:integer",
@@ -190,6 +191,8 @@ fn the_usual_styles_name_their_object() {
                 POST /books {"name":"{unique}"}; PATCH /books/{book.id} {"title":"{unique}","update_mask":"title"}
             POST /AddNote name; POST /GetNote id:integer; POST /DeleteNote id:integer
                 POST /AddNote {"name":"{unique}"}; POST /DeleteNote {"id":"{note.id}"}
+            POST /AddNote name; GET /GetNoteInfo/{id}; POST /DeleteNote id:integer
+                POST /AddNote {"name":"{unique}"}; POST /DeleteNote {"id":"{note.id}"}
             PUT /accounts id:integer note?
                 PUT /accounts {"id":"{account.id}","note":"{unique}"}
             PUT /accounts id?:integer note?
@@ -214,6 +217,44 @@ fn the_usual_styles_name_their_object() {
 fn a_global_write_is_no_creation_on_a_shared_system() {
     let description = describe("POST /leases/revoke lease; POST /leases/revoke/{lease}");
     assert!(creations::all(&PathMap::new(&description.endpoints, SafetyPolicy::default())).is_empty());
+}
+
+#[test]
+fn a_command_to_the_server_is_no_creation() {
+    for (endpoints, creations) in [
+        ("POST /database operation plugin?", 0),
+        ("POST /rules action name", 1),
+        ("POST /jobs command; GET /jobs/{id}", 1),
+    ] {
+        let description = describe(endpoints);
+        let map = PathMap::new(&description.endpoints, SafetyPolicy::UNRESTRICTED.clone());
+        assert_eq!(creations::all(&map).len(), creations, "{endpoints}");
+    }
+}
+
+#[test]
+fn a_list_with_labels_is_not_overwritten_by_a_creation() {
+    let description = describe("POST /themes name color");
+    let fields = json!({ "name": "Name", "color": "Color" });
+    for (found, expected) in [
+        (json!({ "theme": fields }), true),
+        (json!({ "theme": fields, "warnings": [] }), true),
+        (json!({ "labels": fields, "result": [] }), false),
+    ] {
+        assert_eq!(creations::would_overwrite(&description.endpoints[0], &found), expected, "{found}");
+    }
+}
+
+#[test]
+fn only_a_disposable_system_gets_a_creation_again_without_its_text() {
+    let description = describe("POST /drawings visible:boolean svg?; GET /drawings/{id}");
+    let api = ApiFile::default();
+    for (level, expected) in [(SafetyLevel::Shared, None), (SafetyLevel::Disposable, Some(r#"{"visible":false}"#))] {
+        let map = PathMap::new(&description.endpoints, SafetyPolicy { level, ..SafetyPolicy::default() });
+        let mut attempts = RequestAttempts::new(creations::drafts(&api, &map, &creations::all(&map)[0]));
+        attempts.note_lost_text(&map);
+        assert_eq!(attempts.next(&api, &map).map(|(_, request)| request.body).as_deref(), expected);
+    }
 }
 
 #[test]
@@ -308,6 +349,7 @@ fn the_level_decides_on_risky_writes() {
         "POST /accounts/batch ids:array",
         "POST /hooks name url; GET /hooks/{id}",
         "POST /storages name s3_bucket; GET /storages/{id}",
+        "POST /storages name host? port?; GET /storages/{id}",
         "PATCH /accounts/{id} note? is_default?:boolean",
         "POST /locks enabled:boolean; GET /locks/{id}",
         "POST /logout",
@@ -337,6 +379,9 @@ fn the_level_decides_on_risky_writes() {
             POST /storages name s3_bucket; GET /storages/{id}
                 shared: no POST /storages: it may make the server call out
                 disposable: POST /storages {"name":"{unique}","s3_bucket":"{unique}"}
+            POST /storages name host? port?; GET /storages/{id}
+                shared: no POST /storages: it may make the server call out
+                disposable: POST /storages {"name":"{unique}"}
             PATCH /accounts/{id} note? is_default?:boolean
                 shared: PATCH /accounts/{account.id} {"note":"{unique}"}
                 disposable: PATCH /accounts/{account.id} {"is_default":false}; PATCH /accounts/{account.id} {"note":"{unique}"}

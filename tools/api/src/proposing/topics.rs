@@ -95,6 +95,10 @@ impl Vocabulary {
             && !is_collection(path, endpoints)
         {
             verb = PathVerb::from_word(&last.remove(index));
+            // Like `GetNoteInfo`.
+            if verb == Some(PathVerb::Read) && last.len() > 1 {
+                last.pop_if(|word| ["info", "detail", "details"].contains(&word.as_str()));
+            }
         }
         segments.iter_mut().flatten().for_each(|word| *word = self.singular(word));
         let noun = segments.iter().rfind(|words| !words.is_empty()).map(|words| words.join("_"));
