@@ -48,6 +48,10 @@ impl LoadLevels {
         let rate = |indices: &[usize]| ratio(clients.sum(indices, |it| it.due), load.seconds_of(indices));
         let heavy_rate = rate(&heavy);
         light.retain(|index| rate(&[*index]) <= heavy_rate / 2.0);
+        // The load began somewhere inside the first interval.
+        if light == [first] {
+            light.clear();
+        }
         (load.seconds_of(&heavy) > 0.0).then_some(LoadLevels { all, heavy, light, with_warmup })
     }
 }

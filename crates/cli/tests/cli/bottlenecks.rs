@@ -67,7 +67,7 @@ fn planted_bottlenecks_are_named_and_a_healthy_shop_has_none() {
 
     run(&bench, "none", &[]).expect(0);
     assert_eq!(bench.results()["diagnosis"]["bottleneck"], Value::Null);
-    run(&bench, "pool", &["testbed=loopback"]).says(&["serves about 2 requests at once", "no calls were seen"]);
+    run(&bench, "pool", &["testbed=loopback"]).says(&["Requests queue at or behind `shop`", "no calls were seen"]);
 }
 
 #[test]

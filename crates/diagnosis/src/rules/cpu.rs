@@ -11,7 +11,8 @@ use crate::{Bottleneck, BottleneckKind};
 
 /// From this share of a limit on, queues grow quickly.
 const FULL: f64 = 0.8;
-const ALWAYS: f64 = 0.9;
+/// Threads are looked at one after another, so a sample can miss the one that runs.
+const ALWAYS: f64 = 0.85;
 /// An interpreter with a global lock uses up to this many processors, with its system calls.
 const ONE_PROCESSOR: f64 = 1.2;
 /// So many threads that wait for a processor are a queue.

@@ -19,6 +19,11 @@ pub(super) fn availability(results: &RunResults) -> Markup {
     html::section("faults", "Availability and recovery", markup!("{}{}{}", summary(results), lanes, faults))
 }
 
+/// Without faults and elections, it would only repeat the header.
+pub(super) fn if_disturbed(results: &RunResults) -> Markup {
+    if results.faults.is_empty() && results.elections == 0 { Markup::default() } else { availability(results) }
+}
+
 fn summary(results: &RunResults) -> Option<Markup> {
     let gap = results.longest_gap.map_or(markup!("There was no gap without an <i>ok</i>."), |gap| {
         let (length, start) = (no_break(&show::seconds(gap.seconds)), no_break(&show::instant(gap.start_seconds)));

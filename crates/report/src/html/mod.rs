@@ -46,7 +46,7 @@ const LOAD_FIRST: &[Section] = &[
     sections::tests,
     summary::metrics,
     sections::agents,
-    availability::availability,
+    availability::if_disturbed,
     nodes::nodes,
     spectrum::spectrum,
     messages::messages,

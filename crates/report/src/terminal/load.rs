@@ -6,6 +6,8 @@ use crate::load_tables::{CALL_COLUMNS, NODE_COLUMNS, call_cells, inner_calls, no
 use crate::{Command, FindingKind, RunResults, show};
 
 const MAX_CALLS: usize = 6;
+/// Fewer calls for a request, and in flight, are health checks and the like.
+const RARE: f64 = 0.05;
 /// What the columns before a call's name take.
 const NUMBERS_WIDTH: usize = 50;
 const MIN_NAME_WIDTH: usize = 60;
@@ -32,7 +34,8 @@ pub(super) fn nodes(page: &mut Page, results: &RunResults) {
 pub(super) fn calls(page: &mut Page, results: &RunResults) {
     let misses_objective = results.main_failure().is_some_and(|it| it.kind == FindingKind::ObjectiveMissed);
     let calls = Vec::from_iter(inner_calls(&results.diagnosis).filter(|call| call.is_decoded));
-    if calls.is_empty() || !(results.is_about_load() || misses_objective) {
+    let are_all_rare = calls.iter().all(|call| call.per_request.max(call.in_flight) < RARE);
+    if are_all_rare || !(results.is_about_load() || misses_objective) {
         return;
     }
     match calls.len() {

@@ -10,7 +10,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 MISTAKE, ADDRESS, *STOCK = sys.argv[1:]
 pool = threading.Semaphore(2 if MISTAKE == "pool" else 100)
-workers = ThreadPoolExecutor(2 if MISTAKE == "workers" and STOCK else 200)
+few_workers = {"workers": 2} if STOCK else {"cpu": 1}
+workers = ThreadPoolExecutor(few_workers.get(MISTAKE, 200))
 
 
 def call(path):
