@@ -164,7 +164,7 @@ impl Backend for SimulatedBackend {
         journal.left_out(left_out)?;
         world.watch_completions();
         let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
-        let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
+        let recorder = Recorder::for_virtual_time(&journal.folder().file("history"), 0, &clock)?;
         let processes =
             (0..plan.client.processes).map(|_| SimulatedProcess { client: world.add_client(), turn: 0 }).collect();
         let mut run = SimulatedRun {

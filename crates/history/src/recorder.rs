@@ -52,9 +52,10 @@ pub struct Recorder {
     segments: Vec<Segment>,
     /// The number of records used in the last segment.
     used: usize,
-    next: Receiver<io::Result<Segment>>,
+    factory: SegmentFactory,
     shared: Arc<WriterPosition>,
-    thread: Option<JoinHandle<()>>,
+    /// The background thread, and the segments that it has created.
+    prefaulter: Option<(JoinHandle<()>, Receiver<io::Result<Segment>>)>,
     stalls: u64,
     failure: Option<io::Error>,
     /// Keeps tails from reading the part that is truncated at the end.
@@ -86,23 +87,33 @@ impl Recorder {
     /// Creates a recorder in `dir`, a run's `history` folder, which is created if missing. Each
     /// recorder of a run needs its own `writer` number.
     pub fn create(dir: &Path, writer: u16, clock: &ClockDomain) -> io::Result<Recorder> {
-        std::fs::create_dir_all(dir).map_err(|error| io_error::at(dir, error))?;
-        let factory =
-            SegmentFactory { dir: dir.to_owned(), header: Header { writer, segment: 0, clock: clock.clone() } };
-        let first = factory.create(0)?;
-        let shared = Arc::new(WriterPosition::default());
+        let mut recorder = Recorder::for_virtual_time(dir, writer, clock)?;
         let (sender, next) = sync_channel(1);
-        let mut background =
-            Prefaulter { factory, shared: Arc::clone(&shared), maps: vec![first.map()], released: 0, tick: 0 };
+        let mut background = Prefaulter {
+            factory: recorder.factory.clone(),
+            shared: Arc::clone(&recorder.shared),
+            maps: vec![recorder.segments[0].map()],
+            released: 0,
+            tick: 0,
+        };
         background.touch_around(0, 0);
         let thread =
             base::thread::Builder::named(format!("record-ahead-{writer}")).spawn(move || background.run(&sender))?;
+        recorder.prefaulter = Some((thread, next));
+        Ok(recorder)
+    }
+
+    /// As [`create`](Self::create), without the background thread: a page fault takes no virtual time.
+    pub fn for_virtual_time(dir: &Path, writer: u16, clock: &ClockDomain) -> io::Result<Recorder> {
+        std::fs::create_dir_all(dir).map_err(|error| io_error::at(dir, error))?;
+        let factory =
+            SegmentFactory { dir: dir.to_owned(), header: Header { writer, segment: 0, clock: clock.clone() } };
         Ok(Recorder {
-            segments: vec![first],
+            segments: vec![factory.create(0)?],
             used: 0,
-            next,
-            shared,
-            thread: Some(thread),
+            factory,
+            shared: Arc::default(),
+            prefaulter: None,
             stalls: 0,
             failure: None,
             gate: Arc::default(),
@@ -245,11 +256,7 @@ impl Recorder {
         if self.failure.is_some() {
             return false;
         }
-        let next = self.next.try_recv().or_else(|error| {
-            self.stalls += u64::from(error == TryRecvError::Empty);
-            self.next.recv()
-        });
-        match next.unwrap_or_else(|_| Err(io::Error::other("the thread that creates segments died"))) {
+        match self.next_segment() {
             Ok(segment) => {
                 self.segments.push(segment);
                 self.used = 0;
@@ -259,14 +266,29 @@ impl Recorder {
         self.failure.is_none()
     }
 
+    fn next_segment(&mut self) -> io::Result<Segment> {
+        let Some((_, created)) = &self.prefaulter else {
+            self.segments.last().iter().for_each(|full| release(&full.map()));
+            return self.factory.create(self.segments.len() as u32);
+        };
+        let next = created.try_recv().or_else(|error| {
+            self.stalls += u64::from(error == TryRecvError::Empty);
+            created.recv()
+        });
+        next.unwrap_or_else(|_| Err(io::Error::other("the thread that creates segments died")))
+    }
+
     fn close(&mut self) -> io::Result<()> {
-        let Some(thread) = self.thread.take() else { return Ok(()) };
-        self.shared.stop.store(true, Ordering::Relaxed);
-        thread.thread().unpark();
-        let _ = thread.join();
+        if self.shared.stop.swap(true, Ordering::Relaxed) {
+            return Ok(());
+        }
         let _closed = self.gate.close();
-        for unused in self.next.try_iter().flatten() {
-            std::fs::remove_file(&unused.path)?;
+        if let Some((thread, created)) = self.prefaulter.take() {
+            thread.thread().unpark();
+            let _ = thread.join();
+            for unused in created.try_iter().flatten() {
+                std::fs::remove_file(&unused.path)?;
+            }
         }
         self.segments.pop().map_or(Ok(()), |last| last.close(self.used))
     }
@@ -279,7 +301,7 @@ impl Drop for Recorder {
 }
 
 /// Creates the segments of one writer.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct SegmentFactory {
     dir: PathBuf,
     header: Header,
@@ -344,14 +366,8 @@ impl Prefaulter {
         }
     }
 
-    /// Releases the pages of full segments, so that resident memory does not grow with the run. A
-    /// late completion faults its page in again.
     fn release_before(&mut self, segment: usize) {
-        for map in self.maps.iter().take(segment).skip(self.released) {
-            // SAFETY: the mapping is shared, so the data stays in the file; only the page table
-            // entries are dropped.
-            let _ = unsafe { map.unchecked_advise(memmap2::UncheckedAdvice::DontNeed) };
-        }
+        self.maps.iter().take(segment).skip(self.released).for_each(|map| release(map));
         self.released = self.released.max(segment);
     }
 
@@ -368,6 +384,14 @@ impl Prefaulter {
             touch(previous, end.saturating_sub(BEHIND_PAGES - page)..end);
         }
     }
+}
+
+/// Releases the pages of a full segment, so that resident memory does not grow with the run. A late
+/// completion faults its page in again.
+fn release(map: &MmapRaw) {
+    // SAFETY: the mapping is shared, so the data stays in the file; only the page table entries are
+    // dropped.
+    let _ = unsafe { map.unchecked_advise(memmap2::UncheckedAdvice::DontNeed) };
 }
 
 /// Stores to pages of records without changing them. Skips the header and pages past the end.
