@@ -163,7 +163,7 @@ impl Replay {
 
     /// Zeroes the bytes after the last whole batch, unless they contain a later batch.
     fn cut_tail(&mut self, path: &Path, bytes: &[u8], offset: usize) -> Result<(), LogError> {
-        let Some(end) = bytes.iter().rposition(|byte| *byte != 0).map(|at| at + 1).filter(|end| *end > offset) else {
+        let Some(end) = end_of_data(bytes).filter(|end| *end > offset) else {
             return Ok(());
         };
         let later_batch = (offset..end).step_by(8).find_map(|at| {
@@ -180,4 +180,11 @@ impl Replay {
         self.torn = (end - offset) as u64;
         Ok(())
     }
+}
+
+/// The offset after the last byte that is not zero. Most of a new segment is zeros, so it compares whole blocks.
+fn end_of_data(bytes: &[u8]) -> Option<usize> {
+    static ZEROS: [u8; 4096] = [0; 4096];
+    let (index, block) = bytes.chunks(ZEROS.len()).enumerate().rfind(|(_, block)| !ZEROS.starts_with(block))?;
+    Some(index * ZEROS.len() + block.iter().rposition(|byte| *byte != 0)? + 1)
 }
