@@ -15,7 +15,10 @@ use crate::input::{Target, choose, files, numbered, parts, read_plan, scratch_fi
 pub const PLAN: Target = (plan, || {
     let folders = ["plans", "examples", "products", "corpus/bad-plans", "systems/compose/templates"];
     let overridden = b"extends = 'raft-kv'\xf5faults.at[0].lasts=1s\xf5workload.kind=bank\xf5system.nodes=3".to_vec();
-    folders.iter().flat_map(|folder| files(folder, ".toml")).chain([overridden]).collect()
+    let with_move = b"extends = 'raft-kv'\xf5faults.at=[]\xf5faults.moves=[{ roles.a = ['n1'], leader = 'a', steps = [\
+        { kind = 'kill', target = 'a', after = 'log' }, { wait = 'reads', target = 'a', count = 2, within = '1s' }, \
+        { clients = 'all' }, { sleep = '1s' }, { heal = 'kill', target = 'a' }] }]";
+    folders.iter().flat_map(|folder| files(folder, ".toml")).chain([overridden, with_move.to_vec()]).collect()
 });
 
 /// The value of one of [`SETTINGS`].

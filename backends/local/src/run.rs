@@ -120,7 +120,7 @@ pub fn run_nodes(
         hidden_exits: Mutex::default(),
         foreground,
         shutdown: AtomicBool::new(false),
-        control: Control::with_meter(journal.meter().cloned()),
+        control: Control::with_meter(journal.meter().cloned()).with_filter(scheduler.operation_filter()),
         stop,
         epoch: journal.epoch(),
     };

@@ -30,7 +30,7 @@ use self::programs::NodePrograms;
 use crate::compose::Supervisor;
 use crate::connections::{ConnectionOwner, SharedState};
 use crate::host::ProgramHost;
-use crate::probes::{PendingProbe, PendingReadiness};
+use crate::probes::{PendingCall, PendingProbe, PendingReadiness};
 use crate::saved_start::DESTRUCTIVE_FAULTS;
 use crate::transport::{AdminTransport, Dialer};
 
@@ -45,6 +45,7 @@ mod kill_process;
 mod new_address;
 mod power_cut;
 mod programs;
+mod replicas;
 mod reset;
 mod sandbox;
 mod scrapes;
@@ -62,6 +63,7 @@ pub(crate) struct VirtualCluster<'a> {
     readiness: BTreeMap<NodeId, PendingReadiness>,
     /// The pending scrapes of the nodes' metrics.
     scrapes: BTreeMap<NodeId, PendingProbe<Vec<ScrapedValue>>>,
+    replica_reads: Vec<(NodeId, PendingCall)>,
     leaders: LeaderTracker,
     /// The pending leader probes of this round.
     probes: Vec<(NodeId, PendingProbe<NodeStatus>)>,
@@ -86,8 +88,8 @@ pub(crate) struct VirtualCluster<'a> {
     /// The pending admin operation and its deadline.
     pending_admin: Option<(Token, AdminOperation, Time)>,
     admin_count: u32,
-    /// The nodes in whose files a fault has done damage.
-    damaged: BTreeSet<NodeId>,
+    /// The warnings about nodes that have stopped on damage, and have a new disk by now.
+    past_damage: BTreeMap<NodeId, Finding>,
     /// The nodes whose disks fail.
     failing: BTreeSet<NodeId>,
     /// The nodes whose disks are full, with the calls that failed under earlier rules of the fault.
@@ -132,6 +134,7 @@ impl<'a> VirtualCluster<'a> {
             starts: StartHistory::default(),
             readiness: BTreeMap::new(),
             scrapes: BTreeMap::new(),
+            replica_reads: Vec::new(),
             leaders: LeaderTracker::default(),
             probes: Vec::new(),
             commands: Vec::new(),
@@ -147,7 +150,7 @@ impl<'a> VirtualCluster<'a> {
             admin_client: None,
             pending_admin: None,
             admin_count: 0,
-            damaged: BTreeSet::new(),
+            past_damage: BTreeMap::new(),
             failing: BTreeSet::new(),
             full: BTreeMap::new(),
             disk_fault_lines: Vec::new(),
@@ -284,7 +287,8 @@ impl<'a> VirtualCluster<'a> {
             Finding::new(FindingKind::ProtocolViolation).with("node", node).with("violation", text)
         };
         let violations = shared.stdio.iter().flat_map(|stdio| stdio.router.violations());
-        NodeId::all(self.running.len()).filter_map(finding).chain(violations.map(violation)).collect()
+        let of_nodes = NodeId::all(self.running.len()).filter_map(finding).chain(self.past_damage.values().cloned());
+        of_nodes.chain(violations.map(violation)).collect()
     }
 
     /// Whether a node has crashed, or has ended without a fault to excuse it.
@@ -394,6 +398,7 @@ impl<'a> VirtualCluster<'a> {
                 (_, count) => FaultEvidence::new(true, format!("{node} is gone: {}", processes(count))),
             },
             FaultAction::Wipe(node) => {
+                self.close_damage(node);
                 self.starts.mark_wiped(node);
                 self.kill(node);
                 FaultEvidence::new(self.wipe(node).is_ok(), format!("{node} is down, its disk empty"))
@@ -510,6 +515,10 @@ impl Cluster for VirtualCluster<'_> {
         Some(self)
     }
 
+    fn as_replica_reader(&mut self) -> Option<&mut dyn runner::ReplicaReader> {
+        Some(self)
+    }
+
     fn as_restartable(&mut self) -> Option<&mut dyn Restartable> {
         Some(self)
     }
@@ -552,7 +561,7 @@ impl Cluster for VirtualCluster<'_> {
     }
 
     fn stopped_by_damage(&self) -> Vec<NodeId> {
-        self.damaged.iter().copied().filter(|node| self.may_stop_on_damage(*node) && self.has_stopped(*node)).collect()
+        NodeId::all(self.nodes()).filter(|node| self.may_stop_on_damage(*node) && self.has_stopped(*node)).collect()
     }
 
     fn routes_messages(&self) -> bool {

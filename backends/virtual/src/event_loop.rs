@@ -147,7 +147,8 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         let protected =
             NodeId::all(self.nodes.nodes()).filter(|node| self.is_in_fixture || !self.scheduler.may_take_down(*node));
         shared.events.borrow_mut().protected = protected.collect();
-        let Some((node, mut problem)) = self.livelock.check(world, is_healed && !self.nodes.is_resetting()) else {
+        let expects_progress = is_healed && !self.nodes.is_resetting() && !self.scheduler.withholds_writes();
+        let Some((node, mut problem)) = self.livelock.check(world, expects_progress) else {
             return Ok(());
         };
         problem.evidence.extend(world.thread_stacks(node.index()).into_iter().map(EvidenceLine::stack));

@@ -202,6 +202,12 @@ const SECTION: Section = Section {
         ),
         field("fork_seed", "whole number", "none", "see `fork_at`"),
         field(
+            "failover",
+            "duration",
+            "none",
+            "how long the system may take to fail over, which the `shortcuts` allow for; a search measures and sets it",
+        ),
+        field(
             "found_with",
             "a table of texts",
             "none",
@@ -273,6 +279,7 @@ struct VirtualSettings {
     records_functions: bool,
     uses_saved_start: bool,
     takes_shortcuts: bool,
+    failover: Duration,
     tests: TestSettings,
     found_with: RunVersions,
     prepared: RefCell<PreparedRun>,
@@ -302,6 +309,7 @@ impl VirtualSettings {
             records_functions: table.get_or_declared(SECTION.fields, "functions"),
             uses_saved_start: table.get("saved_start").unwrap_or(false),
             takes_shortcuts: table.get("shortcuts").unwrap_or(false),
+            failover: table.get("failover").unwrap_or_default(),
             tests: TestSettings::from_plan(table),
             found_with: table.get("found_with").unwrap_or_default(),
             prepared: RefCell::default(),
@@ -418,7 +426,7 @@ fn run(
         environment::notes(&plan.system, &site).into_iter().try_for_each(|note| journal.note(note))?;
     }
     let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
-    let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
+    let recorder = Recorder::for_virtual_time(&journal.folder().file("history"), 0, &clock)?;
     let shared = Rc::new(RefCell::new(shared_state(world, settings, plan, stop)));
     shared.borrow_mut().project.clone_from(&project);
     shared.borrow_mut().stopwatch = stopwatch;
@@ -662,7 +670,7 @@ fn run_phases(
     let options = plan.engine_options(site);
     // Such a fault does not wait until the leader is known.
     let hits_follower = plan.faults.iter().any(|fault| fault.spec().target == fault::FaultTarget::Follower);
-    let early_end = settings.takes_shortcuts.then(|| EarlyEnd::from_plan(plan));
+    let early_end = settings.takes_shortcuts.then(|| EarlyEnd::from_plan(plan, settings.failover));
     let (mut phases, system) = PhaseRunner::new(plan);
     let mut nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
     nodes.probes_on_demand = settings.takes_shortcuts && !hits_follower;

@@ -81,7 +81,8 @@ impl Stages for VirtualStages<'_, '_, '_> {
 
     fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         let phase = stage.phase;
-        let control = Control::with_meter(self.run_state.borrow().journal.meter().cloned());
+        let filter = self.run_state.borrow().scheduler.operation_filter();
+        let control = Control::with_meter(self.run_state.borrow().journal.meter().cloned()).with_filter(filter);
         let mut reported = Ok(());
         let on_tick = |tick: &load::Tick| {
             if matches!(phase, Phase::Warmup | Phase::Load) && reported.is_ok() {

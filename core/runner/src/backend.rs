@@ -5,7 +5,7 @@
 //! - Before the load: [`fault_support`], [`snapshot_cache`], [`startup`] with [`listeners`], [`fixture`], [`tls`],
 //!   [`addresses`].
 //! - During it: [`leader`], [`log_follower`], [`online`].
-//! - After it: [`logs`].
+//! - After it: [`logs`], [`replicas`].
 
 pub mod addresses;
 pub(crate) mod fault_support;
@@ -18,6 +18,7 @@ pub(crate) mod log_follower;
 pub mod logs;
 pub mod machine;
 pub mod online;
+pub(crate) mod replicas;
 pub(crate) mod snapshot_cache;
 pub mod startup;
 pub(crate) mod stop;

@@ -40,8 +40,8 @@ mod test_commands;
 pub use self::plan::{AdminStep, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan};
 pub use backend::fault_support::{Unsupported, leave_out};
 pub use backend::interface::{
-    Backend, Cluster, EventSource, FaultEvidence, HealResult, PacketTraffic, ResolvedFault, Restartable, Stages,
-    Traffic, describe_byzantine,
+    Backend, Cluster, EventSource, FaultEvidence, HealResult, PacketTraffic, ReplicaReader, ResolvedFault, Restartable,
+    Stages, Traffic, describe_byzantine,
 };
 pub use backend::journal::{Journal, tick_event};
 pub use backend::leader::LeaderTracker;
@@ -78,6 +78,7 @@ pub use run_folder::commit::GitCommit;
 pub use run_folder::end_record::EndRecord;
 pub use run_folder::event::{Event, Tick};
 pub use run_folder::folder::Folder;
+pub use run_folder::move_record::{MoveRecord, MoveStop};
 pub use run_folder::output_line::OutputLine;
 pub use run_folder::scrapes::ScrapedValue;
 pub use run_folder::{calls, folder, prune, record, secrets};

@@ -79,6 +79,8 @@ pub struct RunPlan {
     pub shape: LoadShape,
     /// The faults, timed from the start of the load phase.
     pub faults: Vec<Injection>,
+    /// If there are any, they say when those faults begin and end.
+    pub(crate) moves: Vec<fault::FaultMove>,
     pub(crate) fault_catalog: FaultCatalog,
     /// For a stored run, the ids of the faults that have become optional while it ran.
     pub(crate) optional_faults: Vec<u32>,

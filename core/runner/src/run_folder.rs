@@ -17,6 +17,7 @@ pub(crate) mod error_response;
 pub(crate) mod event;
 pub(crate) mod fault_facts;
 pub mod folder;
+pub(crate) mod move_record;
 pub(crate) mod node_text;
 pub(crate) mod origin;
 pub(crate) mod output_line;

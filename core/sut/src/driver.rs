@@ -127,6 +127,8 @@ pub struct DriverProperties {
     pub has_script: bool,
     /// The default of `client.target`, if it is not the leader.
     pub default_target: Option<&'static str>,
+    /// Whether a node that must not answer a request passes it on, so that `client.target` changes no guarantee.
+    pub is_any_target_safe: bool,
     /// The default of `client.timeout`, if its operations take longer than requests do.
     pub default_timeout: Option<Duration>,
     /// Whether it pads values of every size, and never sends a bare number.

@@ -98,7 +98,10 @@ fn schema(sections: &[Section]) -> Value {
 fn tables(sections: &[Section]) -> Tables {
     let mut tables = Tables::new();
     let file = Section { path: "", when: None, about: "", fields: FILE_FIELDS };
-    for section in sections.iter().chain([&file]) {
+    // A step of a move can be a fault.
+    let of_faults = sections.iter().filter(|section| section.path == "faults.at[]");
+    let of_steps = Vec::from_iter(of_faults.map(|section| Section { path: "faults.moves[].steps[]", ..*section }));
+    for section in of_steps.iter().chain(sections).chain([&file]) {
         let mut path = String::new();
         for segment in section.path.split_terminator('.') {
             let key = segment.trim_end_matches("[]");

@@ -15,7 +15,7 @@ pub(crate) const TEST_NAME: &str = "command";
 const SOURCE_NAME: &str = "(command line)";
 
 /// The command takes the place of these parts of a plan.
-const REPLACED: [&str; 10] = [
+const REPLACED: [&str; 11] = [
     "load",
     "workload",
     "objectives",
@@ -24,6 +24,7 @@ const REPLACED: [&str; 10] = [
     "tasks",
     "admin",
     "faults.at",
+    "faults.moves",
     "faults.random",
     "faults.only",
 ];

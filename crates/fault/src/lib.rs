@@ -4,6 +4,7 @@
 //! - [`FAULTS`]: the registry. Each kind is one file under `kinds/` and one line in this list.
 //! - [`FaultSpec`]: a kind with its options, its [`FaultTarget`], and perhaps a [`Trigger`].
 //! - [`Schedule`]: which [`Injection`] happens when, read from the `[faults]` section of a plan.
+//! - [`FaultMove`]: a sequence of faults that advances on events.
 //! - [`Injection::actions`]: the actions that inject one fault into the current cluster.
 //!   [`undo_actions`] reverses them.
 //! - [`ActiveFaults`]: the combined effect of overlapping faults.
@@ -32,6 +33,7 @@ mod http;
 mod kinds;
 mod link;
 mod machine;
+mod moves;
 mod packet;
 mod regions;
 mod registry;
@@ -79,6 +81,7 @@ pub use kinds::slow_disk::{SLOW_DISK, SlowDisk};
 pub use kinds::wipe::{WIPE, Wipe};
 pub use link::{Delivery, Link, LinkFaults, LinkRule};
 pub use machine::MachineRule;
+pub use moves::{ClientAccess, FaultMove, MoveSchedule, MoveStep, MoveWait, OperationClass};
 pub use packet::{PacketCounters, PacketRule, PacketShaper};
 pub use regions::Regions;
 pub use registry::{FAULTS, FaultKind, Requirement, page};

@@ -7,6 +7,7 @@ use crate::fault::{FaultEffect, FaultSpec};
 use crate::flow::FlowFault;
 use crate::kinds::command::{self, COMMAND, CommandFault};
 use crate::link::LinkFaults;
+use crate::moves::{MOVE_SECTION, STEP_SECTION};
 use crate::registry::{FAULTS, FaultKind, Requirement};
 use crate::target::{ClusterView, FaultTarget, Topology};
 use crate::trigger::Trigger;
@@ -484,7 +485,7 @@ pub fn reference() -> Vec<Section> {
     sections.push(RANDOM_SECTION);
     let with_options = FAULTS.iter().filter(|kind| !kind.options.is_empty());
     sections.extend(with_options.map(|kind| options("faults.random", "kinds", kind)));
-    sections.push(command::SECTION);
+    sections.extend([MOVE_SECTION, STEP_SECTION, command::SECTION]);
     sections
 }
 

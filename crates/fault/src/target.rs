@@ -144,6 +144,15 @@ impl FaultTarget {
         }
     }
 
+    /// The node, or all those of the role; `None` for any other target.
+    pub fn named_nodes(&self) -> Option<Vec<NodeId>> {
+        match self {
+            FaultTarget::Node(node) => Some(vec![*node]),
+            FaultTarget::Role { nodes, .. } => Some(nodes.clone()),
+            _ => None,
+        }
+    }
+
     /// The maximum number of nodes that it selects in a cluster of `count`.
     pub fn max_nodes(&self, count: usize) -> usize {
         match self {

@@ -3,16 +3,18 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use balance::RequestInfo;
 use base::{NodeId, Seed, Time};
-use history::{Answer, Claim, ErrorKind, Phase, Recorder};
+use history::{Answer, Claim, ErrorKind, Phase, Recorder, Request};
 use measure::{ClientStats, Histogram};
 use proto::Target;
 use proto::client::SETUP;
 use workload::{Continuation, Generator, Profile};
 
+use crate::filter::{DueOperation, OperationFilter};
 use crate::machine::{PriorityGuard, SchedulerStats};
 use crate::meter::MeterFeed;
 use crate::network::Network;
@@ -31,6 +33,9 @@ use crate::transport::Transport;
 
 mod completion;
 mod waiting;
+
+/// After a skipped operation, a process of a closed loop waits so long.
+const SKIP_PAUSE: Duration = Duration::from_millis(10);
 
 /// Drives clients over connections, on the thread that calls [`run`](Engine::run): over the
 /// kernel's sockets, or over other [`Transport`].
@@ -188,6 +193,9 @@ impl<W: Transport> Engine<W> {
         let start = start.unwrap_or_else(|| self.now());
         let mut feed = MeterFeed::new(controls.iter().find_map(|control| control.meter()), stage.phase);
         let mut running = ActiveStage::new(self, stage, start)?;
+        if running.phase == Phase::Load {
+            running.filter = controls.iter().find_map(|control| control.filter.clone());
+        }
         let outcome = running.run(controls, &mut |tick, latency| {
             feed.add(&tick.counts, latency);
             on_tick(tick, latency);
@@ -258,6 +266,7 @@ struct ActiveStage<'e, 's, W: Transport> {
     source: Sources<'s>,
     shares_pacing: bool,
     generator: Option<&'s mut dyn Generator>,
+    filter: Option<Arc<dyn OperationFilter>>,
     phase: Phase,
     drain: Duration,
     report: StageReport,
@@ -292,6 +301,10 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let (phase, drain) = (stage.phase, stage.drain);
         let (mut source, generator) = Sources::new(stage, start, base, count, engine.shard)?;
         source.keep_warm(engine.warm);
+        // Each further pair of a process and a node may start a client program. Waiting is cheaper in virtual time.
+        if !W::REAL && engine.target == TargetPolicy::Fixed {
+            source.fix_nodes(engine.nodes);
+        }
         let paused = std::mem::take(&mut engine.paused);
         if phase == Phase::Load {
             source.resume(paused, start);
@@ -305,6 +318,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
             source,
             shares_pacing: generator.as_ref().and_then(|it| it.sessions()).is_some_and(|it| it.shares_pacing()),
             generator,
+            filter: None,
             phase,
             drain,
             report,
@@ -405,6 +419,9 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
                 }
                 let invocation = generator.invocation(index, number);
                 let target = self.target(index, next.process, u64::from(invocation.request.key));
+                if self.filter.is_some() && self.skip_if_filtered(&next, index, invocation.request, target) {
+                    return Ok(());
+                }
                 (invocation, target, None)
             }
             OperationOrigin::Listed { place, request, target } => {
@@ -443,6 +460,29 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         self.report.waiting.record(earliest_send.since(next.ready).as_nanos() as u64);
         self.count_offered(u64::from(!scheduled));
         Ok(())
+    }
+
+    /// Returns whether the operation was skipped.
+    #[cold]
+    fn skip_if_filtered(&mut self, next: &NextOperation, index: u64, request: Request, target: Target) -> bool {
+        let now = self.engine.network.now();
+        let node = match target {
+            Target::Node(node) | Target::Only(node) => Some(node),
+            Target::Leader => None,
+        };
+        let mut operation = DueOperation::new(now, self.engine.processes.get(next.process).number, request, node);
+        // A balancer has counted it already.
+        operation.is_required = self.engine.balancer.is_some()
+            || self.generator.as_ref().is_some_and(|it| it.listens() || index < it.preload());
+        if self.filter.as_ref().is_none_or(|filter| filter.admits(&operation)) || operation.is_required {
+            return false;
+        }
+        if matches!(next.what, OperationOrigin::Scheduled(_)) {
+            self.report.asked -= 1;
+            self.window.offered = self.window.offered.saturating_sub(1);
+        }
+        self.source.on_response(next.process, now, Continuation { pause: SKIP_PAUSE, then: None });
+        true
     }
 
     fn count_offered(&mut self, count: u64) {

@@ -40,6 +40,7 @@ mod admin_client;
 mod compat;
 mod connection;
 mod engine;
+mod filter;
 mod limits;
 mod machine;
 mod meter;
@@ -67,6 +68,7 @@ pub use admin_client::AdminClient;
 #[doc(hidden)]
 pub use compat::*;
 pub use engine::Engine;
+pub use filter::{DueOperation, OperationFilter};
 pub use machine::SchedulerStats;
 pub use meter::{LoadMeter, LoadTotals, MeterFeed};
 pub use operation_log::OperationLog;

@@ -314,7 +314,7 @@ impl Source<'_> {
             }
             Source::List(list) => {
                 let (request, target) = list.listed.get(list.issued).filter(|_| now < list.end)?;
-                let (ready, process) = list.free.pop_front()?;
+                let (ready, process) = list.take_process(target)?;
                 list.issued += 1;
                 let place = list.issued as u32 - 1;
                 Some(NextOperation { process, ready, what: OperationOrigin::Listed { place, request, target } })
@@ -374,6 +374,15 @@ impl Source<'_> {
     pub fn keep_warm(&mut self, warm: bool) {
         if let Source::Open(open) = self {
             open.warm = warm;
+        }
+    }
+
+    /// Lets each process of a list send only to its own node.
+    pub(crate) fn fix_nodes(&mut self, nodes: usize) {
+        if let Source::List(list) = self
+            && list.free.len() >= nodes
+        {
+            list.fixed_nodes = Some(nodes);
         }
     }
 

@@ -173,6 +173,10 @@ impl<'a> Sources<'a> {
         self.all_mut().for_each(|source| source.keep_warm(warm));
     }
 
+    pub(crate) fn fix_nodes(&mut self, nodes: usize) {
+        self.all_mut().for_each(|source| source.fix_nodes(nodes));
+    }
+
     pub(crate) fn admit(&mut self, now: Time) -> u64 {
         self.all_mut().map(|source| source.admit(now)).sum()
     }

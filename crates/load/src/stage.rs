@@ -1,5 +1,6 @@
 //! Describes one stage of a run (its operations and its limit), and lets another thread stop it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use history::{Invocation, Phase, Request};
 use proto::Target;
 use workload::{Generator, LoadShape, Profile};
 
+use crate::filter::OperationFilter;
 use crate::meter::LoadMeter;
 
 /// One part of a run: which operations are sent, and for how long.
@@ -101,6 +103,7 @@ pub enum Limit {
 pub struct Control {
     state: AtomicU8,
     meter: Option<LoadMeter>,
+    pub(crate) filter: Option<Arc<dyn OperationFilter>>,
 }
 
 /// The longest that the engine sleeps, and so the longest that it takes to notice a [`Control`].
@@ -117,7 +120,13 @@ impl Control {
 
     /// A control whose stages add their operations to this meter.
     pub const fn with_meter(meter: Option<LoadMeter>) -> Self {
-        Control { state: AtomicU8::new(0), meter }
+        Control { state: AtomicU8::new(0), meter, filter: None }
+    }
+
+    /// The same control with a filter for the load phase.
+    #[must_use]
+    pub fn with_filter(self, filter: Option<Arc<dyn OperationFilter>>) -> Self {
+        Control { filter, ..self }
     }
 
     /// Its meter.

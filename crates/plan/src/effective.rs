@@ -77,6 +77,9 @@ pub(crate) fn write(root: &TableNode, known_keys: &BTreeMap<String, Vec<KnownKey
     writer.out
 }
 
+/// Its tables are many and short, so each is written on one line, without its defaults.
+const LIST_OF_ROWS: &str = "faults.moves.steps";
+
 struct EffectivePlanWriter<'a> {
     known_keys: &'a BTreeMap<String, Vec<KnownKey>>,
     out: String,
@@ -87,13 +90,17 @@ impl<'a> EffectivePlanWriter<'a> {
     /// TOML header, without them.
     fn table(&mut self, branch: Option<&'a TableNode>, path: &str, header: &str, is_array_element: bool) {
         let lines = self.values(branch, path);
-        let sections = self.sections(branch, path);
+        let mut sections = self.sections(branch, path);
+        let rows = sections.extract_if(.., |(name, _)| join(header, name) == LIST_OF_ROWS).next();
         if !header.is_empty() && (is_array_element || !lines.is_empty() || (sections.is_empty() && branch.is_some())) {
             let (open, close) = if is_array_element { ("[[", "]]") } else { ("[", "]") };
             self.out.push_str(&format!("\n{open}{header}{close}\n"));
         }
         for (name, value) in lines {
             self.out.push_str(&format!("{} = {value}\n", key(name)));
+        }
+        if let Some((name, Some(item))) = rows {
+            self.out.push_str(&format!("{name} = {}\n", as_rows(item)));
         }
         for (name, item) in sections {
             self.section(item, &join(path, name), &join(header, name));
@@ -172,6 +179,11 @@ fn is_section(item: &Item) -> bool {
         Value::Array(items) => !items.is_empty() && items.iter().all(|item| matches!(item.value, Value::Table(_))),
         _ => false,
     }
+}
+
+fn as_rows(list: &Item) -> String {
+    let Value::Array(items) = &list.value else { return inline(list) };
+    format!("[\n{}]", String::from_iter(items.iter().map(|item| format!("  {},\n", inline(item)))))
 }
 
 fn inline(item: &Item) -> String {

@@ -93,6 +93,7 @@ methods! {
     cut_power(&mut Self, usize) -> PowerCutStats;
     power_off(&mut Self, usize) -> PowerCutReport;
     set_disk_model(&mut Self, DiskModel);
+    may_have_met_damage(&Self, usize) -> bool;
     damage_file(&mut Self, usize, &FileDamage) -> io::Result<Option<String>>;
     new_disk(&mut Self, usize);
     has_client_writers(&Self, usize) -> bool;

@@ -315,6 +315,7 @@ impl Driver for EtcdDriver {
         let mut properties = sut::DriverProperties::default();
         properties.pads_small_values = true;
         properties.can_delete = true;
+        properties.is_any_target_safe = true;
         // A stream must be the first request of its operation, so no login can come before it.
         properties.can_watch = self.login.is_none();
         properties

@@ -153,6 +153,12 @@ impl Driver for ReferenceSystem {
     fn functions(&self) -> Vec<Function> {
         self.protocol.functions.to_vec()
     }
+
+    fn properties(&self) -> sut::DriverProperties {
+        let mut properties = sut::DriverProperties::default();
+        properties.is_any_target_safe = true;
+        properties
+    }
 }
 
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);

@@ -1,7 +1,8 @@
 //! A case: what one run adds to the user's plan.
 
+mod moves;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use api_workload::ApiSuspect;
 use plan::FromValue;
@@ -13,6 +14,8 @@ use crate::coverage::services::part_name;
 use crate::kinds::{FaultOptions, Kind};
 use crate::strategies::StrategyId;
 use crate::test_hold::TestHold;
+
+pub(crate) use moves::{DrawnMove, DrawnStep};
 
 /// A hold at more functions is described by their number.
 const MAX_NAMED_FUNCTIONS: usize = 8;
@@ -43,15 +46,12 @@ pub(crate) struct Case {
     pub is_aimed: bool,
     #[serde(default)]
     pub strategy: StrategyId,
-    /// The names of the moves from which its faults were drawn.
+    /// If it has any moves, they begin and heal all its faults. The times of those then come from its run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub moves: Vec<String>,
-    /// The times in which its load is thinner.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub waits_ms: Vec<Range<u64>>,
+    pub sequence: Vec<DrawnMove>,
 }
 
-/// One entry of `[[faults.at]]`.
+/// One entry of `[[faults.at]]`, or one fault of a move.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DrawnFault {
     pub at_ms: u64,
@@ -88,8 +88,10 @@ pub(crate) struct Failpoint {
 pub(crate) const LOAD: &str = "phases.load";
 /// The setting that it has if it leaves another time between the last heal and the end of the load.
 const RECOVER: &str = "faults.recover";
+/// The setting that it has if its system may need time to fail over.
+const FAILOVER: &str = "virtual.failover";
 /// The settings that only say how long a run lasts.
-pub(crate) const LENGTHS: [&str; 3] = [LOAD, RECOVER, "phases.settle"];
+pub(crate) const LENGTHS: [&str; 4] = [LOAD, RECOVER, FAILOVER, "phases.settle"];
 pub(crate) const FIRST_TRIAL: &str = "api.trial";
 const PAIRS: &str = "api.pairs";
 const BROKEN_OPERATIONS: &str = "api.calls.operations";
@@ -135,7 +137,9 @@ impl Case {
     }
 
     pub(crate) fn sort_faults(&mut self) {
-        self.faults.sort_by_key(|fault| (fault.from_start, fault.at_ms, fault.lasts_ms));
+        if !self.has_moves() {
+            self.faults.sort_by_key(|fault| (fault.from_start, fault.at_ms, fault.lasts_ms));
+        }
     }
 
     /// A case whose run is the same up to this millisecond of the load, or up to the load.
@@ -151,7 +155,7 @@ impl Case {
 
     /// The length of its load, if it sets one.
     pub(crate) fn load_ms(&self) -> Option<u64> {
-        self.settings.get(LOAD)?.strip_suffix("ms")?.parse().ok()
+        self.millis_in(LOAD)
     }
 
     pub(crate) fn set_load_ms(&mut self, load_ms: u64) {
@@ -160,11 +164,23 @@ impl Case {
 
     /// How long its load goes on after the last heal, if it sets that.
     pub(crate) fn recover_ms(&self) -> Option<u64> {
-        self.settings.get(RECOVER)?.strip_suffix("ms")?.parse().ok()
+        self.millis_in(RECOVER)
     }
 
     pub(crate) fn set_recover_ms(&mut self, recover_ms: u64) {
         self.settings.insert(RECOVER.into(), format!("{recover_ms}ms"));
+    }
+
+    pub(crate) fn failover_ms(&self) -> Option<u64> {
+        self.millis_in(FAILOVER)
+    }
+
+    pub(crate) fn set_failover_ms(&mut self, failover_ms: u64) {
+        self.settings.insert(FAILOVER.into(), format!("{failover_ms}ms"));
+    }
+
+    fn millis_in(&self, setting: &str) -> Option<u64> {
+        self.settings.get(setting)?.strip_suffix("ms")?.parse().ok()
     }
 
     /// The value of `faults.at`.
@@ -271,9 +287,13 @@ impl DrawnFault {
     }
 
     fn to_toml(&self) -> String {
-        let DrawnFault { at_ms, lasts_ms, kind, .. } = self;
+        let DrawnFault { at_ms, lasts_ms, .. } = self;
         let start = if self.from_start { "from_start = true".into() } else { format!(r#"at = "{at_ms}ms""#) };
-        let mut pairs = vec![format!(r#"{start}, lasts = "{lasts_ms}ms", kind = "{kind}""#)];
+        format!(r#"{{ {start}, lasts = "{lasts_ms}ms", {} }}"#, self.pairs_without_times().join(", "))
+    }
+
+    fn pairs_without_times(&self) -> Vec<String> {
+        let mut pairs = vec![format!(r#"kind = "{}""#, self.kind)];
         pairs.extend((!self.functions.is_empty()).then(|| format!("functions = {}", self.functions.literal())));
         pairs.extend(self.options.iter().map(|(key, value)| format!("{key} = {value}")));
         if let Some((point, nth)) = &self.trigger {
@@ -283,14 +303,19 @@ impl DrawnFault {
             pairs.extend((!point.matching.is_empty()).then(|| format!("{key} = {}", point.matching.literal())));
             pairs.extend(point.following.as_ref().map(|calls| format!("following = {}", calls.literal())));
         }
-        format!("{{ {} }}", pairs.join(", "))
+        pairs
     }
 }
 
 impl Failpoint {
     /// After a call to another service, which the options of the fault name.
     pub(crate) fn after_call() -> Failpoint {
-        Failpoint { event: "call".into(), matching: String::new(), following: None, before: false }
+        Failpoint::at_any("call", false)
+    }
+
+    /// At an event of this kind, whatever its subject.
+    pub(crate) fn at_any(event: &str, before: bool) -> Failpoint {
+        Failpoint { event: event.into(), matching: String::new(), following: None, before }
     }
 
     pub(crate) fn is_call(&self) -> bool {

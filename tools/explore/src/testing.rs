@@ -21,7 +21,7 @@ const DRAWS: u64 = 60;
 /// A search that draws cases and runs none.
 pub(crate) struct DrySearch {
     pub plan: BasePlan,
-    coverage: Coverage,
+    pub coverage: Coverage,
     is_resumed: bool,
 }
 
@@ -45,7 +45,8 @@ impl DrySearch {
         let mut strategy = (kind.new)();
         let mut cases = Vec::new();
         for seed in 0..DRAWS {
-            let mut context = DrawContext { plan, coverage, seed, rounds: 1 + seed % 3, is_resumed: *is_resumed };
+            let mut context =
+                DrawContext { plan, coverage, seed, rounds: 1 + seed % 3, moves: 4, is_resumed: *is_resumed };
             let Some(case) = strategy.draw(&mut context, &mut Seed(seed).rng()) else { continue };
             plan.render(&case).unwrap();
             strategy.count_draw(&case);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_workload::{ApiFinding, ApiSuspect, CallHit};
 use report::signature::Signature;
 use report::{Finding, FindingKind};
+use runner::MoveRecord;
 use runner::oracles::AssertionRecord;
 use serde::{Deserialize, Serialize};
 use virtual_backend::activity::ReachedFunctions;
@@ -77,6 +78,11 @@ pub(crate) struct Trial {
     pub failovers: usize,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,
+    #[serde(default)]
+    pub has_compared_replicas: bool,
+    /// The moves that have begun.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<MoveRecord>,
     /// Its symptoms that do not count, each with the reason.
     #[serde(skip)]
     pub excused: Vec<String>,
@@ -166,6 +172,8 @@ impl Trial {
             has_fault_before_load: false,
             failovers: 0,
             outages: Vec::new(),
+            has_compared_replicas: false,
+            moves: Vec::new(),
             excused: Vec::new(),
             warnings: BTreeSet::new(),
             calls: 0,
@@ -249,6 +257,12 @@ impl Trial {
         self.symptoms().any(|symptom| self.signature(symptom).kind == kind)
     }
 
+    /// Whether it has not recovered, although its nodes live. Replicas that differ take the place of that symptom.
+    pub(crate) fn has_stopped_serving(&self) -> bool {
+        let has_finding = self.findings.iter().any(|finding| finding.kind == FindingKind::NoRecovery);
+        self.has_symptom(FindingKind::NoRecovery) || (has_finding && self.has_symptom(FindingKind::ReplicasDiffer))
+    }
+
     /// Withdraws the failures of this kind. If no other is left, the run is undecided for this reason.
     pub(crate) fn withdraw(&mut self, kind: FindingKind, reason: &str) {
         self.signatures.retain(|signature| signature.kind != kind);
@@ -259,9 +273,10 @@ impl Trial {
         };
     }
 
-    /// Whether its run is worth repeating with one more fault: a failure would only come again.
+    /// Whether its run is worth repeating with one more fault: a failure would only come again, and
+    /// moves aim at crash points themselves.
     pub(crate) fn is_repeatable(&self) -> bool {
-        self.outcome == Outcome::Passed && !self.has_longer_load()
+        self.outcome == Outcome::Passed && !self.has_longer_load() && !self.case.has_moves()
     }
 
     /// Whether its load has ended without a recovery, later than a backoff or a backlog explains.
@@ -270,6 +285,7 @@ impl Trial {
         self.warnings.contains(SLOW_RECOVERY)
             && self.symptoms().next().is_none()
             && !self.has_longer_load()
+            && !self.case.has_moves()
             && self.case.effective_faults().all(is_long_over)
     }
 

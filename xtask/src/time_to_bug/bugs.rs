@@ -10,6 +10,39 @@ use crate::{output, read, root, step, text};
 const CHECKOUT: &str = "examples/checkout/plan.toml";
 const MISTAKES: [&str; 5] = ["charges-twice", "swallows-errors", "no-timeout", "dead-connections", "stale-cache"];
 
+/// The planted bugs of the reference Raft, by their plans in `suites/planted`.
+const PLANTED: [(&str, &[&str]); 3] = [
+    (
+        "raft.toml",
+        &[
+            "stale-read",
+            "lost-write",
+            "older-log-elected",
+            "read-before-noop",
+            "forgets",
+            "vote-not-saved",
+            "own-vote-not-recorded",
+            "old-term-commit",
+            "commit-unchecked",
+            "acks-unchecked",
+            "read-unconfirmed",
+            "leader-counts-unsynced",
+        ],
+    ),
+    (
+        "raft-snapshots.toml",
+        &[
+            "boundary-off-by-one",
+            "snapshot-keeps-conflict",
+            "index-before-apply",
+            "flushes-uncommitted",
+            "commit-not-synced",
+            "compacts-before-snapshot",
+        ],
+    ),
+    ("raft-members.toml", &["changes-before-noop", "leaves-joint-early", "transfer-outlives-office"]),
+];
+
 /// Those to tune on.
 const SUBSET: [&str; 7] = [
     "charges-twice",
@@ -26,16 +59,25 @@ pub struct KnownBug {
     pub plan: PathBuf,
     /// Whether it is one of [`MISTAKES`].
     pub is_mistake: bool,
+    /// Whether it is one of [`PLANTED`].
+    pub is_planted: bool,
     /// A failure is this bug if it has one of these texts, or if there are none.
     expected: Vec<String>,
 }
 
 impl KnownBug {
     pub fn options(&self) -> Vec<String> {
+        if self.is_planted {
+            return vec![format!("--set=system.bug={}", self.name)];
+        }
         if !self.is_mistake {
             return Vec::new();
         }
         [vec![format!("--set=system.env.MISTAKE={}", self.name)], padded_images()].concat()
+    }
+
+    pub fn max_cpu_seconds(&self) -> f64 {
+        if self.is_planted { 60.0 } else { 120.0 }
     }
 
     /// Older binaries store no kinds of findings, only their words.
@@ -48,15 +90,24 @@ impl KnownBug {
 
 /// The bugs with these names, or all.
 pub fn choose(names: &[String]) -> Result<Vec<KnownBug>, String> {
-    let example = |name: &str, plan| KnownBug {
+    let example = |name: &str, plan: &str| KnownBug {
         name: name.into(),
         plan: root().join(plan),
         is_mistake: plan == CHECKOUT,
+        is_planted: false,
         expected: Vec::new(),
     };
     let mut bugs = Vec::from(MISTAKES.map(|name| example(name, CHECKOUT)));
     bugs.push(example("compaction", "examples/compaction/wrong.toml"));
     bugs.extend(of_suite(&read(&root().join("suites/bugs.toml"))?).ok_or("`suites/bugs.toml` cannot be read")?);
+    for (file, planted) in PLANTED {
+        let plan = format!("suites/planted/{file}");
+        bugs.extend(planted.iter().map(|name| KnownBug { is_planted: true, ..example(name, &plan) }));
+    }
+    if names == ["--planted"] {
+        bugs.retain(|bug| bug.is_planted);
+        return Ok(bugs);
+    }
     let names = if names == ["--subset"] { &SUBSET.map(String::from) } else { names };
     if let Some(unknown) = names.iter().find(|name| bugs.iter().all(|bug| bug.name != **name)) {
         return Err(format!("there is no bug `{unknown}`"));
@@ -77,6 +128,7 @@ fn of_suite(suite: &str) -> Option<Vec<KnownBug>> {
             name: string(case.get("id")?.get_ref())?,
             plan: root().join("suites").join(string(case.get("explore")?.get_ref())?),
             is_mistake: false,
+            is_planted: false,
             expected,
         })
     };
@@ -90,7 +142,7 @@ fn padded_images() -> Vec<String> {
 
 /// Installs the programs, and lets `assize` unpack the images, which no search is charged for.
 pub fn install(bugs: &[KnownBug], assize: &Path) -> Result<(), String> {
-    if bugs.iter().any(|bug| bug.plan.starts_with(root().join("suites"))) {
+    if bugs.iter().any(|bug| bug.plan.starts_with(root().join("suites/bugs"))) {
         step("sh", &["suites/bugs/install.sh"], &[])?;
     }
     if !bugs.iter().any(|bug| bug.is_mistake) {

@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use super::bugs::KnownBug;
 use crate::{error_at, read, read_json, write};
 
-const MAX_CPU_SECONDS: f64 = 120.0;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const FILE: &str = "cost.json";
 
@@ -75,7 +74,7 @@ fn follow(search: &mut Child, bug: &KnownBug, core: usize, trials: &Path) -> Res
     let mut cost = SearchCost::default();
     let mut reader = None;
     let mut line = Vec::new();
-    while !cost.has_found && cost.cpu_seconds < MAX_CPU_SECONDS {
+    while !cost.has_found && cost.cpu_seconds < bug.max_cpu_seconds() {
         if let Ok(Some(status)) = search.try_wait() {
             return Err(format!("the search for `{}` ended with {status}", bug.name));
         }

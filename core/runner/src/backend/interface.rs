@@ -269,12 +269,26 @@ pub trait Cluster {
         None
     }
 
+    /// Without this capability the replicas are compared only at the end of a run.
+    fn as_replica_reader(&mut self) -> Option<&mut dyn ReplicaReader> {
+        None
+    }
+
     /// The calls between the nodes so far, if the backend sees them.
     fn call_log(&self) -> Option<Rc<RefCell<CallLog>>> {
         None
     }
 
     compat::released_cluster_methods!();
+}
+
+/// A [`Cluster`] whose replicas can be read during the load.
+pub trait ReplicaReader {
+    /// Begins to read the copy of each node that has one. Earlier reads are dropped.
+    fn begin_replica_reads(&mut self);
+
+    /// Advances those reads without blocking. `None` until each has its listing or its error.
+    fn poll_replica_reads(&mut self) -> Option<Vec<(NodeId, Result<String, String>)>>;
 }
 
 /// A [`Cluster`] whose nodes can be stopped gracefully, upgraded, and probed for readiness.

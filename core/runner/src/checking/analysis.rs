@@ -303,7 +303,10 @@ impl StoredRun {
             }));
         }
         results.fault_phases = fault_phases::measure(&self.faults, &measured.series);
-        results.stress = report::Stress::new(measured, &self.plan.objectives);
+        // Moves skip operations, so their rate says nothing about an overload.
+        if self.plan.moves.is_empty() {
+            results.stress = report::Stress::new(measured, &self.plan.objectives);
+        }
         results.nodes_over_time = report::growth::node_series(&self.footprints);
         results.resources =
             self.metrics.as_ref().and_then(|metrics| metrics.usage.as_ref()).map(|usage| resources(usage, measured));

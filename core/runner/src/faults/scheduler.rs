@@ -24,6 +24,7 @@ use crate::backend::interface::{Cluster, FaultEvidence, PacketTraffic, ResolvedF
 use crate::backend::journal::Journal;
 use crate::extension::fault_control::{FaultControl, FaultState};
 use crate::extension::hook::{HookContext, Outages, RunHooks};
+use crate::faults::moves::{MoveEnd, MoveSequence};
 use crate::plan::budgets::ObjectiveBudget;
 use crate::plan::{AdminStep, RunPlan};
 use crate::run_folder::event::Event;
@@ -35,6 +36,7 @@ mod compat;
 mod down_limit;
 mod early_stop;
 mod events;
+mod move_orders;
 mod probe_guard;
 mod recovery;
 mod requests;
@@ -56,6 +58,7 @@ pub struct FaultScheduler {
     start: Option<Time>,
     /// The faults that wait for that start.
     planned: Vec<Injection>,
+    moves: Option<MoveSequence>,
     next_poll: Time,
     transitions: VecDeque<FaultTransition>,
     events: EventFaults,
@@ -129,6 +132,7 @@ impl FaultScheduler {
             start: None,
             next_poll: Time::ZERO,
             planned,
+            moves: None,
             transitions: early.into_iter().map(FaultTransition::beginning).collect(),
             events: EventFaults::default(),
             down_limit: DownLimit::default(),
@@ -157,7 +161,10 @@ impl FaultScheduler {
 
     /// The scheduler of a plan's faults and admin operations, with its `faults.max_down` and its hooks.
     pub fn from_plan(plan: &RunPlan) -> FaultScheduler {
+        let moves = MoveSequence::from_plan(plan);
+        let timed = if moves.is_some() { &[] } else { &plan.faults[..] };
         FaultScheduler {
+            moves,
             down_limit: DownLimit::new(plan.fault_policy.max_down),
             grace_periods: plan.system.info().grace_periods.clone(),
             has_teardown: !plan.system.fixture.teardown.is_empty(),
@@ -167,7 +174,7 @@ impl FaultScheduler {
             control: FaultControl::new(plan.fault_catalog.clone(), plan.system.clone()),
             support: Some(FaultSupport::from_plan(plan)),
             recovering: RecoveringNodes::new(plan.recovery.timeout.max(plan.system.info().start_timeout)),
-            ..FaultScheduler::new(&plan.faults, &plan.admin)
+            ..FaultScheduler::new(timed, &plan.admin)
         }
     }
 
@@ -214,6 +221,7 @@ impl FaultScheduler {
             && self.restarting.is_empty()
             && (self.is_interrupted || self.after_start.is_idle())
             && self.planned.is_empty()
+            && self.moves.as_ref().is_none_or(MoveSequence::is_over)
             && self.admin.is_empty()
             && self.pending_admin.is_none()
     }
@@ -225,7 +233,8 @@ impl FaultScheduler {
     /// evidence that does not hold.
     pub fn run_due(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
         let now = cluster.now();
-        if now >= self.next_poll {
+        let is_poll_due = now >= self.next_poll;
+        if is_poll_due {
             self.next_poll = now + POLL_INTERVAL;
             for change in cluster.leader_changes() {
                 journal.leader(&change)?;
@@ -272,6 +281,9 @@ impl FaultScheduler {
                 None => self.begin_fault(injection, hit, cluster, journal)?,
             }
         }
+        if self.moves.as_ref().is_some_and(|moves| moves.has_news() || is_poll_due) {
+            self.advance_moves(cluster, journal)?;
+        }
         Ok(())
     }
 
@@ -310,6 +322,9 @@ impl FaultScheduler {
     /// # Errors
     /// If the journal cannot be written.
     pub fn cancel(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        if let Some(end) = self.stop_moves(cluster) {
+            self.end_move(MoveEnd { missed: Vec::new(), ..end }, cluster, journal)?;
+        }
         self.planned.clear();
         self.transitions.clear();
         self.admin.clear();
@@ -325,6 +340,9 @@ impl FaultScheduler {
     /// # Errors
     /// If the journal cannot be written.
     pub fn end_faults(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        if let Some(end) = self.stop_moves(cluster) {
+            self.end_move(end, cluster, journal)?;
+        }
         let is_scheduled = |transition: &FaultTransition| !self.control.is_requested(transition.injection.id);
         let (scheduled, requested): (VecDeque<_>, _) = self.transitions.drain(..).partition(is_scheduled);
         self.transitions = requested;

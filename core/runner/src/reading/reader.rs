@@ -339,6 +339,12 @@ impl Registry {
         let mut faults =
             fault::Schedule::for_topology(&self.fault_kinds(), &section, seed.derive("faults"), length, topology)
                 .injections;
+        let fault::MoveSchedule { moves, injections, .. } =
+            fault::MoveSchedule::from_plan(&self.fault_kinds(), &section, seed.derive("faults"), length, topology);
+        faults.extend(injections);
+        if !moves.is_empty() {
+            check_moves(root, backend.simulates_nodes || load.agents.is_some());
+        }
         let catalog = FaultCatalog::new(self.fault_kinds(), &section, &faults, seed);
         let failovers = fault::Schedule::failovers(&section, &faults);
         let regions = root.table("regions").and_then(|table| self.read_regions(&table, backend, nodes));
@@ -353,7 +359,7 @@ impl Registry {
             let message = "faults and admin operations come at fixed times, and this load has no fixed length";
             root.error("load", message, "take `count` and `iterations` out, and set `phases.load`");
         }
-        ScheduleSections { faults, catalog, failovers, regions, admin }
+        ScheduleSections { faults, moves, catalog, failovers, regions, admin }
     }
 
     fn read_extensions(
@@ -372,6 +378,19 @@ impl Registry {
             simulates_nodes: backend.simulates_nodes,
         };
         ExtensionSettings(self.all_extensions().map(|it| (it, read(it, &input(it.name)))).collect())
+    }
+}
+
+/// Reports what does not go together with moves, which follow and skip the operations of the load.
+fn check_moves(root: &Table<'_>, hides_operations: bool) {
+    if hides_operations {
+        let message = "moves cannot see the operations of load agents, or of simulated nodes";
+        root.section("faults").error("moves", message, "use `faults.at`, or another testbed without agents");
+    }
+    let Some(objectives) = root.table("objectives") else { return };
+    for key in objectives.keys().into_iter().filter(|key| !["model", "other_models", "lost_writes"].contains(key)) {
+        let message = format!("`objectives.{key}` cannot be measured, because moves skip operations");
+        objectives.error(key, message, format!("take it out, or add `remove = [\"objectives.{key}\"]`"));
     }
 }
 
@@ -429,6 +448,7 @@ impl PlanSections {
             optional_faults: Vec::new(),
             failovers: schedule.failovers,
             faults: schedule.faults,
+            moves: schedule.moves,
             fault_policy: self.fault_policy,
             explore: extensions.get().cloned().unwrap_or_default(),
             extensions,
@@ -569,6 +589,7 @@ fn read_workload(root: &Table<'_>, seed: Seed, backend: &BackendKind) -> Option<
 /// `[faults]`, `[regions]` and `[admin]`.
 struct ScheduleSections {
     faults: Vec<Injection>,
+    moves: Vec<fault::FaultMove>,
     catalog: FaultCatalog,
     failovers: Vec<u32>,
     regions: Option<Regions>,

@@ -60,3 +60,27 @@ fn a_damaged_node_may_stop_but_not_segfault() {
                      { at = '1500ms', lasts = '200ms', kind = 'kill', target = 'n2', optional = true }]";
     run(&[then_kill]).expect(0).says(&["optional faults that were skipped"]);
 }
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn damage_excuses_only_the_stop_that_it_can_have_caused() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    bench.write("plan.toml", PLAN);
+    std::fs::copy(crate::bench::root().join("examples/store/right.py"), bench.path("store.py")).unwrap();
+    let run = |file: &str, next: &str| {
+        let faults = format!(
+            "faults.at=[{{ at = '500ms', lasts = '200ms', kind = 'flip-bit', target = 'n2', file = '{file}' }}, \
+             {{ at = '1500ms', lasts = '200ms', kind = '{next}', target = 'n2' }}]"
+        );
+        bench.assize(&with_settings(&["run", "plan.toml"], &[&faults]))
+    };
+    bench.write("copy_node.py", COPY);
+    run("value", "wipe").expect(0).says(&["n2 stopped with exit code 1 after one of its files was damaged"]);
+    let fails_at_third_start =
+        "import sys\nprint('up', flush=True)\nassert open(sys.argv[3] + '/../log').read().split().count('up') < 3";
+    bench.write("copy_node.py", &format!("{fails_at_third_start}{COPY}"));
+    run("value", "wipe").expect(1);
+    // The node never opens this file.
+    run("a", "kill").expect(1);
+}

@@ -47,14 +47,14 @@ explore.faults = ["pause"]
 
 #[test]
 #[ignore = "slow: cargo xtask test"]
-fn a_resumed_search_lengthens_its_faults_until_the_standby_takes_over() {
+fn the_first_fault_lasts_until_the_standby_has_taken_over() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let bench = Bench::new();
     bench.write("node.py", NODE);
     bench.write("plan.toml", PLAN);
     let search = ["explore", "plan.toml", "--jobs=1", "--until-invalid", "--minimize-for=0s"];
-    bench.assize(&[&search[..], &["--seed=1", "--times=2"]].concat()).expect(0).says(&["no failover was tested"]);
+    bench.assize(&[&search[..], &["--seed=1", "--times=1"]].concat()).expect(2);
     bench.assize(&[&search[..], &["--times=30", "--resume=runs/explore/latest"]].concat()).expect(1);
     let summary = read_json(&bench.path("runs/explore/latest/summary.json"));
     assert!(summary["failover_seconds"].as_f64().unwrap() > 10.0, "{summary}");

@@ -71,6 +71,7 @@ mod manual;
 mod many_connections;
 mod mapreduce;
 mod metrics;
+mod moves;
 mod native_drivers;
 mod network;
 mod nothing_dropped;

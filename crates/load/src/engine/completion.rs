@@ -50,6 +50,9 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         if let Some(node) = moved_to {
             self.record_move(number, operation.slot, node);
         }
+        if let Some(filter) = &self.filter {
+            filter.completed(number, moved_to.unwrap_or(operation.node), &completion, done);
+        }
         if let (Some(recorder), Some(slot)) = (&mut self.engine.recorder, operation.slot) {
             recorder.complete_with(slot, done, &answer);
             quote.iter().for_each(|text| recorder.quote(number, operation.sent, text));

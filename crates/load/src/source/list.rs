@@ -12,6 +12,8 @@ pub struct ListSource<'a> {
     pub(super) issued: usize,
     pub(super) end: Time,
     pub(super) free: VecDeque<(Time, u32)>,
+    /// The number of nodes, if each process sends only to its own.
+    pub(super) fixed_nodes: Option<usize>,
 }
 
 /// The entries of a list.
@@ -39,6 +41,16 @@ impl ListEntries<'_> {
 
 impl<'a> ListSource<'a> {
     pub(super) fn new(listed: ListEntries<'a>, start: Time, end: Time, processes: usize) -> Self {
-        ListSource { listed, issued: 0, end, free: (0..processes as u32).map(|process| (start, process)).collect() }
+        let free = (0..processes as u32).map(|process| (start, process)).collect();
+        ListSource { listed, issued: 0, end, free, fixed_nodes: None }
+    }
+
+    /// Takes a free process that may send to this target.
+    pub(super) fn take_process(&mut self, target: Target) -> Option<(Time, u32)> {
+        let (Some(nodes), Target::Node(node) | Target::Only(node)) = (self.fixed_nodes, target) else {
+            return self.free.pop_front();
+        };
+        let index = self.free.iter().position(|(_, process)| *process as usize % nodes == node.index() % nodes)?;
+        self.free.remove(index)
     }
 }

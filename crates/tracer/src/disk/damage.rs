@@ -1,14 +1,17 @@
 //! Damages a file of a stopped node: flips a bit in it, or truncates it.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use base::{Rng, Time};
 use fault::{DamageKind, FileDamage};
 use log::debug;
+use rustix::fs::inotify;
 
 use super::model::pages::{PAGE, Page, WHOLE_FILE, for_each_page, open_for_update, pages_of};
 use super::{Caller, Storage};
@@ -21,6 +24,8 @@ const VALUE_SHARE: f64 = 0.75;
 const PADDING_LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz";
 /// Fewer letters after a number and a dot may be the extension of a file name.
 const MIN_PADDING_BYTES: usize = 8;
+/// Fewer of the clients' numbers in a file may be chance.
+const MIN_BARE_VALUES: usize = 3;
 
 /// What tells a node's data from its other files. A fault that names its files ignores it.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +35,8 @@ pub struct DamageScope {
     pub excluded: Vec<PathBuf>,
     /// A file that was last written before this, and holds no value, may be configuration.
     pub load_start: Time,
+    /// Some numbers that clients have written. They are looked for if no file has a padded value.
+    pub numbers: Vec<u64>,
 }
 
 /// A file that can be damaged.
@@ -40,7 +47,29 @@ struct DataFile {
     values: Vec<Range<u64>>,
 }
 
+/// Notices when a damaged file is opened or removed. `None` if that cannot be seen, or says nothing.
+pub(super) struct DamageWatch(Option<OwnedFd>);
+
+impl DamageWatch {
+    fn from_path(path: &Path) -> DamageWatch {
+        let events = inotify::init(inotify::CreateFlags::CLOEXEC).ok();
+        DamageWatch(events.filter(|events| inotify::add_watch(events, path, inotify::WatchFlags::OPEN).is_ok()))
+    }
+
+    fn is_untouched(&self) -> bool {
+        self.0.as_ref().is_some_and(|events| rustix::io::ioctl_fionread(events) == Ok(0))
+    }
+}
+
 impl Storage {
+    pub fn may_have_met_damage(&self, node: NodeIndex) -> bool {
+        self.damages.get(&node).is_some_and(|watches| !watches.iter().all(DamageWatch::is_untouched))
+    }
+
+    pub fn forget_damage(&mut self, node: NodeIndex) {
+        self.damages.remove(&node);
+    }
+
     /// Writes back a node's files, and damages one. Returns what was done, or `None` if no file
     /// matches and holds data.
     pub fn damage_file(
@@ -60,12 +89,19 @@ impl Storage {
                 files.into_iter().partition(|it| !it.values.is_empty() || self.is_written_since(&it.path, load_start));
             files = if data.is_empty() { others } else { data };
         }
+        if files.iter().all(|file| file.values.is_empty()) {
+            find_bare_values(&mut files, &scope.numbers)?;
+        }
         let Some((chosen, offset)) = draw_offset(&files, rng) else { return Ok(None) };
         let file = open_for_update(&chosen.path)?;
         let change = match damage.kind {
             DamageKind::Truncate => truncate(&file, offset)?,
             _ => flip_bit(&file, offset, rng.below(8))?,
         };
+        // A new size shows without an open, and inotify misses opens through an overlay.
+        let needs_open = damage.kind == DamageKind::FlipBit && !self.disks[node].has_containers;
+        let watch = if needs_open { DamageWatch::from_path(&chosen.path) } else { DamageWatch(None) };
+        self.damages.entry(node).or_default().push(watch);
         let place =
             if chosen.values.iter().any(|value| value.contains(&offset)) { ", in a client's value" } else { "" };
         let sentence = format!("`{}` {change}{place}", self.disks[node].relative(&chosen.path).display());
@@ -117,6 +153,42 @@ fn padded_values(page: &[u8]) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
+/// Takes these numbers, in decimal, for the values. Any file has a few by chance, so only those count that
+/// have at least half as many different ones as the file with the most.
+fn find_bare_values(files: &mut [DataFile], numbers: &[u64]) -> io::Result<()> {
+    let texts =
+        BTreeSet::from_iter(numbers.iter().filter(|number| **number >= 10).map(|it| it.to_string().into_bytes()));
+    let mut counts = Vec::new();
+    for file in files.iter_mut() {
+        let mut found = BTreeSet::new();
+        for_each_page(&open_for_update(&file.path)?, pages_of(&WHOLE_FILE), |index, bytes| {
+            if bytes == Page::default().bytes() {
+                return;
+            }
+            for range in bare_values(bytes, &texts) {
+                file.values.push(index * PAGE + range.start as u64..index * PAGE + range.end as u64);
+                found.insert(bytes[range].to_vec());
+            }
+        });
+        counts.push(found.len());
+    }
+    let needed = counts.iter().max().map_or(0, |most| most.div_ceil(2)).max(MIN_BARE_VALUES);
+    files.iter_mut().zip(counts).filter(|(_, count)| *count < needed).for_each(|(file, _)| file.values.clear());
+    Ok(())
+}
+
+/// Where a run of digits ends with one of these texts. The digits before may belong to a key.
+fn bare_values(page: &[u8], texts: &BTreeSet<Vec<u8>>) -> Vec<Range<usize>> {
+    let mut values = Vec::new();
+    let mut start = 0;
+    for digits in page.split(|byte| !byte.is_ascii_digit()) {
+        let end = start + digits.len();
+        values.extend((start..end).map(|from| from..end).find(|range| texts.contains(&page[range.clone()])));
+        start = end + 1;
+    }
+    values
+}
+
 fn draw_offset<'a>(files: &'a [DataFile], rng: &mut Rng) -> Option<(&'a DataFile, u64)> {
     if files.is_empty() {
         return None;
@@ -141,4 +213,15 @@ fn flip_bit(file: &File, offset: u64, bit: u64) -> io::Result<String> {
     byte[0] ^= 1 << bit;
     file.write_all_at(&byte, offset)?;
     Ok(format!("has bit {bit} of byte {offset} flipped"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bare_value_ends_a_run_of_digits() {
+        let texts = ["17", "205"].map(|text| text.as_bytes().to_vec()).into();
+        assert_eq!(bare_values(b"sets.017\xff 170 205", &texts), [6..8, 14..17]);
+    }
 }

@@ -72,6 +72,8 @@ pub(crate) struct Storage {
     terminal_owners: BTreeMap<FileId, FileOwner>,
     /// The files that bypass the disks.
     exempt_files: BTreeSet<FileId>,
+    /// Each damage that a node's disk has.
+    damages: BTreeMap<NodeIndex, Vec<damage::DamageWatch>>,
     aio: AioContexts,
     /// The requests in progress, by the time of their completion.
     requests: DueQueue<DiskRequest>,
@@ -128,6 +130,7 @@ impl Storage {
             real_owner,
             terminal_owners: BTreeMap::new(),
             exempt_files: BTreeSet::new(),
+            damages: BTreeMap::new(),
             aio: AioContexts::default(),
             requests: DueQueue::default(),
             next_write_back: if options.power_cuts { MONOTONIC_START + WRITE_BACK_INTERVAL_NS } else { NEVER },

@@ -319,6 +319,7 @@ impl World {
     /// The disk of a node was emptied or replaced, or is about to be: a power cut has nothing to undo.
     pub fn new_disk(&mut self, node: usize) {
         self.storage.replace_disk(NodeIndex(node));
+        self.storage.forget_damage(NodeIndex(node));
     }
 
     /// Kills the programs of all nodes, resets the clients' connections, and frees all ports. The caller
@@ -369,6 +370,11 @@ impl World {
     /// If the file cannot be changed.
     pub fn damage_data(&mut self, node: usize, damage: &FileDamage, scope: &DamageScope) -> io::Result<Option<String>> {
         self.storage.damage_file(NodeIndex(node), damage, scope, &self.clock, &mut self.rng)
+    }
+
+    /// Whether a node's disk has damage, unless it is certain that no program has seen that.
+    pub fn may_have_met_damage(&self, node: usize) -> bool {
+        self.storage.may_have_met_damage(NodeIndex(node))
     }
 
     /// Exempts a file from disk faults. It must lie outside the nodes' folders. `fstat` reports it

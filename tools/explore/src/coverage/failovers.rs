@@ -9,10 +9,6 @@ use crate::trial::Trial;
 /// The lengths before anything is known.
 const FIRST_OUTAGE_MS: u64 = 5_000;
 const FIRST_CATCH_UP_MS: u64 = 3_000;
-/// After an outage without a failover, the next is this many times as long.
-const GROWTH: u64 = 3;
-/// A system that has not failed over by then waits for its operator. Only virtual time makes this cheap.
-const MAX_OUTAGE_MS: u64 = 120_000;
 const MAX_CATCH_UP_MS: u64 = 30_000;
 const MARGIN_MS: u64 = 500;
 
@@ -66,10 +62,6 @@ impl FailoverTimes {
         self.outages.extend(trial.outages.iter().cloned());
     }
 
-    pub(crate) fn has_measured_failover(&self) -> bool {
-        self.outages.iter().any(Outage::has_failover)
-    }
-
     pub(crate) fn usual_failover_ms(&self) -> Option<u64> {
         upper_quartile(self.outages.iter().filter_map(Outage::failover_ms))
     }
@@ -90,23 +82,15 @@ impl FailoverTimes {
         learnt.map(with_margin).or(sufficient).or(plan.scheduled_failover_ms).unwrap_or(FIRST_OUTAGE_MS)
     }
 
-    /// The length to try next, if no fault of this kind has caused a failover and a longer one still might.
-    pub(crate) fn probing_outage_ms(&self, kind: Kind, plan: &BasePlan) -> Option<u64> {
-        let tried_ms = self.of_kind(kind).filter_map(Outage::without_failover_ms).max().unwrap_or(0);
-        let max_ms = if plan.is_traced { MAX_OUTAGE_MS } else { plan.load_ms };
-        let is_longest = |ms: u64| ms + MARGIN_MS >= max_ms;
-        let never_fails_over = self.count == 0 && self.longest_without_failover_ms().is_some_and(is_longest);
-        if self.of_kind(kind).any(Outage::has_failover) || is_longest(tried_ms) || never_fails_over {
-            return None;
-        }
-        Some(self.outage_ms(kind, plan).max(max_ms.min(GROWTH * tried_ms)))
+    /// The same for any kind.
+    pub(crate) fn longest_outage_ms(&self, plan: &BasePlan) -> u64 {
+        let kinds = plan.kinds.iter().filter(|kind| kind.causes_failover);
+        kinds.map(|kind| self.outage_ms(kind, plan)).max().unwrap_or(FIRST_OUTAGE_MS)
     }
 
-    /// A pause that outlasts a catch-up. A restart adds to it.
-    pub(crate) fn catch_up_ms(&self, kind: Kind) -> u64 {
-        let alike = self.outages.iter().filter(|outage| outage.kind.restarts == kind.restarts);
-        let learnt = upper_quartile(alike.filter_map(|outage| outage.catch_up_ms));
-        learnt.map_or(FIRST_CATCH_UP_MS, with_margin).min(MAX_CATCH_UP_MS)
+    /// A pause that outlasts a catch-up.
+    pub(crate) fn catch_up_ms(&self) -> u64 {
+        self.usual_catch_up_ms().map_or(FIRST_CATCH_UP_MS, with_margin).min(MAX_CATCH_UP_MS)
     }
 
     fn failover_ms_after(&self, kind: Kind) -> Option<u64> {
@@ -135,39 +119,20 @@ mod tests {
     use crate::kinds::KILL;
     use crate::testing::{cluster, run_with_outage};
 
-    /// The outages that are tried on a system with this failover time, and then the length that is kept.
-    fn lengths(plan: &str, failover_ms: u64) -> Vec<u64> {
-        let plan = cluster(plan);
-        let mut times = FailoverTimes::default();
-        let mut lengths = Vec::new();
-        while let Some(ms) = times.probing_outage_ms(&KILL, &plan) {
-            lengths.push(ms);
-            let takeover = if ms > failover_ms { Takeover::After(failover_ms) } else { Takeover::NotWithin(ms) };
-            let stored = serde_json::to_string(&run_with_outage(takeover)).unwrap();
-            times.add(&serde_json::from_str(&stored).unwrap());
-        }
-        lengths.push(times.outage_ms(&KILL, &plan));
-        lengths
-    }
-
-    #[test]
-    fn outages_grow_until_the_system_fails_over_or_never_will() {
-        assert_eq!(lengths("", 20_000), [5_000, 15_000, 45_000, 25_500]);
-        assert_eq!(lengths("", u64::MAX), [5_000, 15_000, 45_000, 120_000, 5_000]);
-    }
-
     #[test]
     fn a_failover_without_a_time_keeps_the_shortest_outage_that_caused_one() {
         let mut times = FailoverTimes::default();
         times.add(&run_with_outage(Takeover::Within(15_000)));
         times.add(&run_with_outage(Takeover::Within(20_000)));
-        assert_eq!(times.probing_outage_ms(&KILL, &cluster("")), None);
         assert_eq!(times.outage_ms(&KILL, &cluster("")), 15_000);
     }
 
     #[test]
     fn the_first_guess_is_that_of_the_schedule() {
         let plan = "faults.at = [{ at = '1s', lasts = '22s', kind = 'kill', target = 'leader', failover = true }]";
-        assert_eq!(lengths(plan, 20_000), [22_000, 25_500]);
+        let mut times = FailoverTimes::default();
+        assert_eq!(times.longest_outage_ms(&cluster(plan)), 22_000);
+        times.add(&run_with_outage(Takeover::After(20_000)));
+        assert_eq!(times.longest_outage_ms(&cluster(plan)), 25_500);
     }
 }

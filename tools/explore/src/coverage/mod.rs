@@ -3,6 +3,7 @@
 //! - `calls`, `crash_points`, `hold_places`, `services` and `lookups`: where faults can go, and where they have been.
 //! - `test_places`: where the threads of test commands can be held.
 //! - `failovers`: how long a failover and a catch-up take.
+//! - `moves`: what they cost. `occasions`: the crash points that come only during a catch-up, for example.
 //! - `tried_kinds`: the kinds of faults that have had their turn.
 //! - `corpus`: the runs that have reached something new.
 //! - `costs` and `rates`: where the time has gone.
@@ -14,6 +15,8 @@ pub(crate) mod crash_points;
 pub(crate) mod failovers;
 pub(crate) mod hold_places;
 pub(crate) mod lookups;
+mod moves;
+pub(crate) mod occasions;
 pub(crate) mod rates;
 pub(crate) mod services;
 mod suspects;
@@ -31,6 +34,8 @@ use crate::coverage::costs::SearchCosts;
 use crate::coverage::crash_points::CrashPoints;
 use crate::coverage::failovers::FailoverTimes;
 use crate::coverage::hold_places::HoldPlaces;
+use crate::coverage::moves::MoveCosts;
+use crate::coverage::occasions::OccasionPoints;
 use crate::coverage::rates::RateCosts;
 use crate::coverage::services::ServiceGraph;
 use crate::coverage::suspects::SuspectList;
@@ -63,6 +68,9 @@ pub(crate) struct Coverage {
     pub calls: CallCoverage,
     pub corpus: Corpus,
     pub failovers: FailoverTimes,
+    pub can_compare_replicas: bool,
+    pub moves: MoveCosts,
+    pub occasions: OccasionPoints,
     /// The cases whose load has ended before the system served it again.
     pub unrecovered: Vec<Case>,
     /// By type and message.
@@ -105,6 +113,9 @@ impl Coverage {
         let has_hit_new_point = self.points.add(trial, plan);
         let has_hit_new_target = self.services.add(trial);
         self.costs.add(trial);
+        self.can_compare_replicas |= trial.has_compared_replicas && plan.is_traced;
+        self.moves.add(trial);
+        self.occasions.add(trial);
         trial.points.retain(|_| is_new.next() == Some(true));
         trial.assertions.retain(|new| {
             let key = (new.kind.clone(), new.message.clone());

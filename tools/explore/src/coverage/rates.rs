@@ -28,7 +28,7 @@ impl RateCosts {
     pub(crate) fn add(&mut self, trial: &Trial, plan: &BasePlan) {
         self.has_begun_light |= trial.is_light;
         let Some(index) = plan.rate_index(&trial.case) else { return };
-        if trial.load_ms > 0 && trial.load_calls() > 0 {
+        if trial.load_ms > 0 && trial.load_calls() > 0 && !trial.case.has_moves() {
             let work = self.work.entry(index).or_default();
             work.load_ms += trial.load_ms;
             work.calls += trial.load_calls();

@@ -54,12 +54,17 @@ pub(crate) fn further_faults(
 pub(crate) fn fault_at(plan: &BasePlan, point: Failpoint, nth: u64, rng: &mut Rng) -> Option<DrawnFault> {
     let kind = kind_at(plan, &point, rng)?;
     let lasts_ms = rng.within(if kind.is_crash() { CRASH_LENGTH_MS } else { OTHER_LENGTH_MS });
-    let mut fault = DrawnFault { trigger: Some((point, nth)), ..DrawnFault::new(kind, 0, lasts_ms) };
+    Some(DrawnFault { lasts_ms, ..crash_at(kind, point, nth, rng) })
+}
+
+/// The same for a given kind, without a length.
+pub(crate) fn crash_at(kind: Kind, point: Failpoint, nth: u64, rng: &mut Rng) -> DrawnFault {
+    let mut fault = DrawnFault { trigger: Some((point, nth)), ..DrawnFault::new(kind, 0, 0) };
     // With the run's own seed, a second cut at the same place would undo the same writes.
     if kind.loses_unsynced_writes() {
         fault.options.insert("seed".into(), rng.below(1000).to_string());
     }
-    Some(fault)
+    fault
 }
 
 /// If no kind has any weight at this point, the first is taken.

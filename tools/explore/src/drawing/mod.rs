@@ -27,6 +27,8 @@ pub(crate) struct DrawContext<'a> {
     pub seed: u64,
     /// How many times the plan's load a new run should have.
     pub rounds: u64,
+    /// Or how many moves.
+    pub moves: u64,
     pub is_resumed: bool,
 }
 
@@ -34,6 +36,9 @@ impl DrawContext<'_> {
     /// Gives a new case its seed and settings. A case that repeats an earlier run keeps those of that run.
     pub(crate) fn complete(&self, mut case: Case, policy: SettingsPolicy, rng: &mut Rng) -> Case {
         case.seed = self.seed;
+        if self.plan.is_traced && !case.has_moves() && self.coverage.expects_failover(self.plan) {
+            case.set_failover_ms(self.coverage.failovers.longest_outage_ms(self.plan));
+        }
         SettingsDraw { plan: self.plan, coverage: self.coverage, rng }.add_to(&mut case, policy);
         case
     }

@@ -17,7 +17,10 @@ use crate::case::Failpoint;
 use crate::space::BasePlan;
 
 pub(crate) use options::FaultOptions;
-pub(crate) use table::{ACTION, DELAY, HOLD, KILL, KILL_PROCESS, KINDS, LOST_REPLY, RESET, ROLLING_RESTART, WIPE};
+pub(crate) use table::{
+    ACTION, DELAY, HOLD, KILL, KILL_PROCESS, KINDS, LOST_REPLY, PARTITION, PAUSE, RESET, ROLLING_RESTART, SLOW_DISK,
+    WIPE,
+};
 
 /// How long random faults last, in milliseconds: from a restart within one election to a long outage.
 pub(crate) const BRIEF: RangeInclusive<u64> = 10..=200;
@@ -163,6 +166,11 @@ pub(crate) fn find(name: &str) -> Option<Kind> {
 impl KindProfile {
     pub(crate) fn is_crash(&self) -> bool {
         self.crash.is_some()
+    }
+
+    /// Whether it takes a node away without a restart.
+    pub(crate) fn is_isolation(&self) -> bool {
+        self.causes_failover && !self.restarts
     }
 
     pub(crate) fn loses_unsynced_writes(&self) -> bool {

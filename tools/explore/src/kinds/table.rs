@@ -74,7 +74,7 @@ const POWER_CUT: KindProfile = KindProfile {
     ..KILL
 };
 
-const PAUSE: KindProfile = KindProfile {
+pub(crate) const PAUSE: KindProfile = KindProfile {
     name: "pause",
     default_if: &[Always],
     since: 0,
@@ -134,7 +134,7 @@ pub(crate) const KILL_PROCESS: KindProfile = KindProfile {
     milder: None,
 };
 
-const PARTITION: KindProfile = KindProfile {
+pub(crate) const PARTITION: KindProfile = KindProfile {
     name: "partition",
     needs: Needs::SeveralNodes,
     targets: Targets::SomeNodesOrLink,
@@ -279,7 +279,7 @@ const CLOCK: KindProfile = KindProfile {
     milder: None,
 };
 
-const SLOW_DISK: KindProfile = KindProfile {
+pub(crate) const SLOW_DISK: KindProfile = KindProfile {
     name: "slow-disk",
     default_if: &[VirtualTime, Scheduled],
     since: 0,

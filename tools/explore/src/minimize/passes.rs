@@ -110,7 +110,9 @@ impl<'a> ShrinkPasses<'a> {
         if self.misses_left.is_some() {
             case.seed = case.seed.wrapping_add(1);
         }
-        if let Some(end_ms) = case.faults.iter().map(DrawnFault::end_ms).max() {
+        if !case.has_moves()
+            && let Some(end_ms) = case.faults.iter().map(DrawnFault::end_ms).max()
+        {
             let recover_ms = case.recover_ms().unwrap_or(self.plan.recover_ms);
             let needed_ms = (end_ms + recover_ms).next_multiple_of(1000);
             case.set_load_ms(needed_ms.min(case.load_ms().unwrap_or(self.plan.load_ms)));

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::case::{Case, DrawnFault, Failpoint, LENGTHS};
+use crate::case::{Case, DrawnFault, DrawnMove, DrawnStep, Failpoint, LENGTHS};
 use crate::test_hold::TestHold;
 
 /// Makes smaller cases, the most promising first.
 pub(super) type ShrinkRule = fn(&Case) -> Vec<Case>;
 
 /// These leave fewer faults.
-pub(super) const REMOVING_RULES: [ShrinkRule; 6] = [
+pub(super) const REMOVING_RULES: [ShrinkRule; 7] = [
+    with_fewer_moves,
     without_test_hold,
     with_half_of_the_calls,
     with_last_faults,
@@ -31,11 +32,16 @@ pub(super) const NARROWING_RULES: [ShrinkRule; 7] = [
 
 /// These only make the run shorter and its plan plainer.
 pub(super) const TIDYING_RULES: [ShrinkRule; 4] =
-    [with_earlier_faults, without_settings, with_steady_load, with_shorter_load];
+    [with_earlier_faults, without_settings, without_a_wait, with_shorter_load];
 
 /// Keeps only the fault that began last before this millisecond of the load, or else all up to that one.
 pub(super) fn with_suspect(case: &Case, at_ms: u64) -> Vec<Case> {
     let began_ms = case.faults.iter().filter_map(|fault| fault.began_ms).filter(|ms| *ms <= at_ms).max();
+    if case.has_moves() {
+        let has_suspect = |it: &DrawnMove| it.fault_indexes().any(|index| case.faults[index].began_ms == began_ms);
+        let suspect = case.sequence.iter().position(has_suspect).unwrap_or(0);
+        return vec![filter_moves(case, |index| index == suspect), filter_moves(case, |index| index <= suspect)];
+    }
     let alone = filter_faults(case, |_, fault| fault.began_ms == began_ms);
     let mut cases = Vec::from_iter(with_earlier_faults(&alone).into_iter().take(1));
     cases.push(alone);
@@ -46,12 +52,38 @@ pub(super) fn with_suspect(case: &Case, at_ms: u64) -> Vec<Case> {
 
 pub(super) fn without_faults(case: &Case) -> Vec<Case> {
     // An aimed case adds its faults to a run that has passed.
-    if case.faults.is_empty() || case.is_aimed { Vec::new() } else { vec![Case { faults: Vec::new(), ..case.clone() }] }
+    if case.faults.is_empty() || case.is_aimed { Vec::new() } else { vec![case.without_faults()] }
 }
 
 fn filter_faults(case: &Case, keep: impl Fn(usize, &DrawnFault) -> bool) -> Case {
-    let kept = case.effective_faults().enumerate().filter(|(index, fault)| keep(*index, fault));
-    Case { faults: kept.map(|(_, fault)| fault.clone()).collect(), ..case.clone() }
+    let effective = case.faults.iter().enumerate().filter(|(_, fault)| fault.began_ms.is_some());
+    let kept = effective.enumerate().filter(|(number, (_, fault))| keep(*number, fault));
+    let indexes = BTreeSet::from_iter(kept.map(|(_, (index, _))| index));
+    case.with_faults(|index| indexes.contains(&index))
+}
+
+fn filter_moves(case: &Case, keep: impl Fn(usize) -> bool) -> Case {
+    let kept = case.sequence.iter().enumerate().filter(|(index, _)| keep(*index));
+    let indexes = BTreeSet::from_iter(kept.flat_map(|(_, drawn)| drawn.fault_indexes()));
+    case.with_faults(|index| indexes.contains(&index))
+}
+
+/// A run ends soon after it has failed, so one of its last moves is the likely cause. A single move is
+/// cheap, and so gets several seeds.
+fn with_fewer_moves(case: &Case) -> Vec<Case> {
+    const SEEDS: u64 = 4;
+    let has_begun = |it: &DrawnMove| it.fault_indexes().any(|index| case.faults[index].began_ms.is_some());
+    let count = case.sequence.iter().rposition(has_begun).map_or(0, |last| last + 1);
+    let mut cases = Vec::new();
+    for seed in (0..SEEDS).map(|offset| case.seed.wrapping_add(offset)) {
+        let alone = (0..count).rev().take(2).map(|only| filter_moves(case, |index| index == only));
+        cases.extend(alone.map(|alone| Case { seed, ..alone }));
+    }
+    cases.push(filter_moves(case, |index| (count / 2..count).contains(&index)));
+    cases.extend((0..count).rev().map(|dropped| filter_moves(case, |index| index != dropped && index < count)));
+    cases.push(filter_moves(case, |index| index < count));
+    cases.retain(|smaller| (1..case.sequence.len()).contains(&smaller.sequence.len()));
+    cases
 }
 
 /// Faults at calls hardly depend on each other or on their times, so bisection finds the one to blame.
@@ -123,8 +155,11 @@ fn without_context(case: &Case) -> Vec<Case> {
         };
         let at =
             |nth| DrawnFault { trigger: Some((Failpoint { following: None, ..point.clone() }, nth)), ..fault.clone() };
-        let by_time =
-            fault.began_ms.filter(|ms| *ms > 0).map(|ms| DrawnFault { at_ms: ms - 1, from_start: false, ..at(1) });
+        let by_time = fault.began_ms.filter(|ms| *ms > 0 && !case.has_moves()).map(|ms| DrawnFault {
+            at_ms: ms - 1,
+            from_start: false,
+            ..at(1)
+        });
         for simpler in by_time.into_iter().chain([at(*nth)]) {
             let mut case = case.clone();
             case.faults[index] = simpler;
@@ -161,8 +196,21 @@ fn with_shorter_load(case: &Case) -> Vec<Case> {
     Vec::from_iter((case.load_ms().is_none() && !case.faults.is_empty()).then(|| case.clone()))
 }
 
-fn with_steady_load(case: &Case) -> Vec<Case> {
-    Vec::from_iter((!case.waits_ms.is_empty()).then(|| Case { waits_ms: Vec::new(), ..case.clone() }))
+/// The waits that were there for faults that are gone. Each costs a run, so this is for a single move.
+fn without_a_wait(case: &Case) -> Vec<Case> {
+    let [only] = &case.sequence[..] else { return Vec::new() };
+    // The waits after a loss of data keep the move within the failure model.
+    if case.faults.iter().any(|fault| fault.kind.is_destructive()) {
+        return Vec::new();
+    }
+    let follows_fault = |index: usize| matches!(only.steps[index - 1], DrawnStep::Begin(_) | DrawnStep::Heal(_));
+    let is_spare = |index: &usize| matches!(only.steps[*index], DrawnStep::Wait { .. }) && !follows_fault(*index);
+    let without = |index| {
+        let mut case = case.clone();
+        case.sequence[0].steps.remove(index);
+        case
+    };
+    (1..only.steps.len()).rev().filter(is_spare).map(without).collect()
 }
 
 /// Moves all faults towards the start.
@@ -172,9 +220,6 @@ fn with_earlier_faults(case: &Case) -> Vec<Case> {
         let mut case = case.clone();
         for fault in &mut case.faults {
             (fault.at_ms, fault.began_ms) = (fault.at_ms - by_ms, fault.began_ms.map(|ms| ms.saturating_sub(by_ms)));
-        }
-        for wait in &mut case.waits_ms {
-            *wait = wait.start.saturating_sub(by_ms)..wait.end.saturating_sub(by_ms);
         }
         case
     };

@@ -9,6 +9,7 @@ pub(crate) mod calls;
 mod failovers;
 pub(crate) mod failure;
 pub(crate) mod files;
+mod moves;
 mod page;
 mod service_map;
 pub(crate) mod summary;

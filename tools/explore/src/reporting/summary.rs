@@ -13,6 +13,7 @@ use crate::coverage::services::TestedPart;
 use crate::reporting::calls::CallSummary;
 use crate::reporting::failovers::FailoverSummary;
 use crate::reporting::failure::Failure;
+use crate::reporting::moves::MoveSummary;
 use crate::reporting::test_command::TestCommandSummary;
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
@@ -100,6 +101,8 @@ pub struct ExploreSummary {
     pub(crate) calls: CallSummary,
     #[serde(flatten)]
     failovers: FailoverSummary,
+    #[serde(flatten)]
+    moves: MoveSummary,
     #[serde(flatten)]
     tests: TestCommandSummary,
     /// The errors of the actions that have mostly failed.
@@ -195,6 +198,7 @@ impl ExploreSummary {
             services: coverage.services.tested_parts(plan),
             calls: CallSummary::new(plan, coverage),
             failovers: FailoverSummary::new(plan, coverage),
+            moves: MoveSummary::from_trials(trials),
             tests: TestCommandSummary::new(plan, trials, coverage),
             failed_actions: failed_actions(trials),
             excused: tally(trials.iter().flat_map(|trial| trial.excused.clone())),
@@ -337,6 +341,7 @@ impl ExploreSummary {
                 .chain(self.undecided_lines())
                 .collect();
         }
+        lines.extend(self.moves.line());
         lines.extend(self.failovers.line());
         let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
         if !self.fault_kinds.is_empty() {

@@ -42,6 +42,8 @@ use crate::trial::{Outcome, Trial};
 
 /// A run may take this many times as long as the first, and at least [`MIN_TIME_BUDGET`].
 const TIME_BUDGET_FACTOR: f64 = 30.0;
+/// Each move adds so many times the first run to that.
+const ROUNDS_PER_MOVE: f64 = 5.0;
 const MIN_TIME_BUDGET: Duration = Duration::from_secs(60);
 /// However little the first run did, fewer system calls than this are no livelock.
 const MIN_CALL_BUDGET: u64 = 200_000;
@@ -104,6 +106,7 @@ impl TrialRunner<'_> {
             return self.timeout;
         }
         let rounds = (case.load_ms().unwrap_or(0) / self.plan.load_ms.max(1)).max(1) as f64;
+        let rounds = rounds + ROUNDS_PER_MOVE * case.sequence.len() as f64;
         let relative = |(seconds, _): &(f64, u64)| {
             MIN_TIME_BUDGET.max(Duration::from_secs_f64(seconds * (TIME_BUDGET_FACTOR + rounds)))
         };
@@ -196,26 +199,27 @@ impl TrialRunner<'_> {
         let run = |case| self.run(case, worker, is_obsolete);
         let Some(trial) = run(case)? else { return Ok(None) };
         let Some(mut trial) = value_size::drop_if_unsupported(self, trial, &run)? else { return Ok(None) };
-        if !trial.has_symptom(FindingKind::NoRecovery)
-            || trial.case.settings.keys().all(|key| LENGTHS.contains(&key.as_str()))
-        {
+        if !trial.has_stopped_serving() || trial.case.settings.keys().all(|key| LENGTHS.contains(&key.as_str())) {
             return Ok(Some(trial));
         }
         let mut works_without_faults = false;
         if trial.case.effective_faults().next().is_some() {
-            let mut control = Case { faults: Vec::new(), records_functions: false, ..trial.case.clone() };
+            let mut control = Case { records_functions: false, ..trial.case.without_faults() };
             if control.takes_shortcuts && self.plan.has_steady_load {
-                control.set_load_ms(trial.load_ms.max(1).next_multiple_of(1000));
+                // Moves have skipped most of their load.
+                let load_ms = if trial.case.has_moves() { self.plan.load_ms } else { trial.load_ms };
+                control.set_load_ms(load_ms.max(1).next_multiple_of(1000));
             }
             let Some(mut control) = run(control)? else { return Ok(None) };
             self.remove_run(&mut control);
             trial.add_seconds(CostPart::End, control.seconds);
-            works_without_faults = matches!(control.outcome, Outcome::Passed | Outcome::Failed(_))
-                && !control.has_symptom(FindingKind::NoRecovery);
+            works_without_faults =
+                matches!(control.outcome, Outcome::Passed | Outcome::Failed(_)) && !control.has_stopped_serving();
         }
         if !works_without_faults {
             let reason = "with the drawn settings the system stops working even without faults";
             trial.withdraw(FindingKind::NoRecovery, reason);
+            trial.withdraw(FindingKind::ReplicasDiffer, reason);
         }
         Ok(Some(trial))
     }

@@ -6,6 +6,7 @@ use history::History;
 use report::{RunResults, Verdict};
 use run::Folder;
 use run::record::{FaultRecord, RunRecord};
+use runner::MoveRecord;
 use runner::oracles::OracleFindings;
 use virtual_backend::activity::Activity;
 use virtual_backend::cost::RunCost;
@@ -28,11 +29,17 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     trial.operations = results.operations.answered;
     trial.latency_us = results.service_us.p50.and_then(|median| median.finite()).unwrap_or_default();
     trial.cost = folder.read_json(RunCost::FILE).unwrap_or_default();
+    trial.has_compared_replicas = results.checks.iter().any(|check| check.model == report::checks::REPLICAS);
+    trial.moves = folder.read_lines(MoveRecord::FILE);
+    let has_moves = trial.case.has_moves();
     // A kill of a node that another fault holds down has no evidence. Without a load, every fault counts as before it.
     let load_start_ns = record.load_start_ns.unwrap_or(u64::MAX);
     for fault in results.faults.iter().filter(|fault| fault.proven && !fault.evidence.is_empty()) {
         if let Some(drawn) = (fault.id as usize).checked_sub(1).and_then(|index| trial.case.faults.get_mut(index)) {
             drawn.began_ms = Some(ms_of_load(fault.start, load_start_ns));
+            if has_moves {
+                drawn.lasts_ms = ((fault.end - fault.start) * 1e3) as u64;
+            }
             drawn.nodes.clone_from(&fault.nodes);
             trial.has_fault_before_load |= fault.start * 1e9 < load_start_ns as f64 && drawn.from_start;
         }

@@ -25,8 +25,9 @@ pub(crate) fn failures(results: &RunResults) -> Vec<Finding> {
 pub(crate) fn signatures(results: &RunResults) -> Vec<Signature> {
     let failures = failures(results);
     let has_dead_node = failures.iter().any(|it| matches!(it.kind, FindingKind::NodeExit | FindingKind::Livelock));
+    let do_replicas_differ = failures.iter().any(|it| it.kind == FindingKind::ReplicasDiffer);
     let is_own_symptom = |finding: &&Finding| match finding.kind {
-        FindingKind::NoRecovery => !has_dead_node,
+        FindingKind::NoRecovery => !has_dead_node && !do_replicas_differ,
         FindingKind::LostWrites => false,
         FindingKind::Anomaly(_) => finding.kind.category() != FindingCategory::Data,
         kind => kind.category() != FindingCategory::Summary,

@@ -25,7 +25,7 @@ pub(crate) fn drop_if_unsupported(
     if is_listed || !is_suspect || !reads_nothing_back(runner, &trial) {
         return Ok(Some(trial));
     }
-    let mut case = Case { faults: Vec::new(), ..trial.case.clone() };
+    let mut case = trial.case.without_faults();
     case.settings.retain(|setting, _| setting == SETTING || setting == runner.plan.rate_setting);
     let Some(mut control) = run(case)? else { return Ok(None) };
     let is_unsupported = !matches!(control.outcome, Outcome::Error(_))

@@ -8,7 +8,7 @@ use base::units::show_duration;
 use history::{ErrorKind, Operation, Phase};
 use report::{Fault, Finding, FindingCategory, FindingKind, RecoveryState, RunResults, Series};
 use run::record::RunRecord;
-use runner::EndRecord;
+use runner::{EndRecord, MoveStop};
 
 use crate::case::Case;
 use crate::space::BasePlan;
@@ -40,13 +40,18 @@ pub(super) fn collect(
     }
     let load_start = Time(record.load_start_ns.unwrap_or(0)).seconds();
     let load_end = load_start + Time(record.load_length_ns).seconds();
-    if stays_degraded(results, load_end)
+    if trial.case.has_moves() {
+        warnings
+            .extend(trial.moves.iter().any(|it| it.stop == Some(MoveStop::NoRecovery)).then(|| SLOW_RECOVERY.into()));
+    } else if stays_degraded(results, load_end)
+        && !may_be_failing_over(&trial.case, results, load_end)
         && !is_catching_up(&results.series, load_end)
         && !only_dead_connections_fail(&operations(), &results.faults, &plan.node_names, load_end)
     {
         warnings.insert(SLOW_RECOVERY.into());
     }
     if let Some(limit) = plan.recovery_objective
+        && !trial.case.has_moves()
         && recovery_seconds(results, &trial.case, load_end).any(|seconds| seconds > limit.as_secs_f64())
     {
         let limit = show_duration(limit);
@@ -105,6 +110,11 @@ fn stays_degraded(results: &RunResults, load_end: f64) -> bool {
     let recoveries = results.faults.iter().filter_map(|fault| fault.recovery.as_ref());
     let mut missed = recoveries.filter(|recovery| recovery.state == RecoveryState::NotRecovered);
     is_reported && (watched >= MIN_WATCHED_SECONDS || missed.any(|recovery| recovery.longest_gap_seconds >= watched))
+}
+
+fn may_be_failing_over(case: &Case, results: &RunResults, load_end: f64) -> bool {
+    let is_recent = |ms: u64| results.faults.iter().any(|it| load_end - it.end < ms as f64 / 1e3 + MIN_WATCHED_SECONDS);
+    case.failover_ms().is_some_and(is_recent)
 }
 
 /// Whether the load has ended with every operation answered, and a backlog that shrinks.

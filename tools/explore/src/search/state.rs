@@ -88,8 +88,12 @@ impl SearchState {
 
     /// A case whose run should not take longer than `time_left`.
     pub(super) fn draw(&mut self, plan: &BasePlan, seed: u64, time_left: Duration) -> Result<Case, RunError> {
-        let rounds = self.coverage.costs.rounds(plan, time_left);
-        let mut context = DrawContext { plan, coverage: &mut self.coverage, seed, rounds, is_resumed: self.is_resumed };
+        // Beside moves, the others have a small share, which one long run would use up.
+        let is_mostly_moves = self.coverage.moves.runs > 0 && plan.applications.is_empty();
+        let rounds = if is_mostly_moves { 1 } else { self.coverage.costs.rounds(plan, time_left) };
+        let moves = self.coverage.moves.moves_per_run(time_left);
+        let mut context =
+            DrawContext { plan, coverage: &mut self.coverage, seed, rounds, moves, is_resumed: self.is_resumed };
         Ok(self.scheduler.draw(&mut context)?)
     }
 

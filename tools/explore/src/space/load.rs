@@ -1,6 +1,6 @@
 //! What a search may change in the workload and its rate.
 
-use plan::{Rate, Size};
+use plan::{Rate, Share, Size};
 use run::RunPlan;
 use workload::Profile;
 
@@ -25,6 +25,12 @@ pub(crate) struct WorkloadFreedom {
     pub can_vary_length: bool,
     /// The same for `deletes`, if the client can send them.
     pub can_delete: bool,
+    /// Whether the plan has deletes.
+    pub has_deletes: bool,
+    /// Whether moves can skip the operations that they do not need.
+    pub can_skip: bool,
+    /// Whether the clients follow the leader, and might as well begin at any node.
+    pub can_spread: bool,
     /// Whether it sends several operations on one key at once.
     pub has_bursts: bool,
 }
@@ -48,6 +54,14 @@ impl WorkloadFreedom {
             value_size: if sends_padding { workload.get("value_size").map(|Size(bytes)| bytes) } else { None },
             can_vary_length: matches!(workload.get::<String>("kind").as_deref(), Some("register" | "cas-register"))
                 && !plan.settings.has("workload.vary_length"),
+            has_deletes: workload.get("deletes").is_some_and(|Share(share)| share > 0.0),
+            can_skip: plan.has_load
+                && !plan.generator.listens()
+                && plan.generator.preload() == 0
+                && plan.client.balance.is_none(),
+            can_spread: plan.system.driver_properties().is_any_target_safe
+                && plan.client.redirects
+                && client.get::<String>("target").as_deref() == Some("leader"),
             has_bursts: plan.generator.burst() > 1,
             can_vary_size: plan.workload.name == "register",
             can_delete: matches!(plan.workload.name, "register" | "watch")

@@ -2,7 +2,7 @@
 //!
 //! - `read`: makes a [`BasePlan`], with its `failure_model` and what may change in its `load`.
 //! - `learnt`: the same once its API is known, and whether its `application` is killed.
-//! - `render`: the plain plan of a case, with its `thin_load`.
+//! - `render`: the plain plan of a case.
 //! - `restarts`: the upgrades of its schedule.
 //! - `saved`: the case of a plan that is a saved failure.
 //! - `role_names`: what people call its nodes.
@@ -18,7 +18,6 @@ mod restarts;
 pub(crate) mod role_names;
 mod saved;
 mod stored;
-mod thin_load;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,8 +34,9 @@ use crate::space::restarts::PlannedRestarts;
 use crate::test_hold::TestHold;
 
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 14] = [
+const REPLACED_SETTINGS: [&str; 15] = [
     "faults.at",
+    "faults.moves",
     "faults.random",
     "faults.only",
     "faults.seed",
@@ -86,6 +86,8 @@ pub(crate) struct BasePlan {
     pub plain_recovery_timeout: Option<Duration>,
     /// The `recovery.timeout` of cases, if they must serve a steady load again by then.
     pub timeout_under_load_ms: Option<u64>,
+    /// The same for any load.
+    pub recovery_timeout_ms: u64,
     /// Without the spared nodes.
     pub node_count: usize,
     /// The spared nodes: applications or proxies in front of the others.
@@ -116,6 +118,8 @@ pub(crate) struct BasePlan {
     pub known_failures: Vec<KnownFailure>,
     /// Whether faults may hit a majority.
     pub beyond_quorum: bool,
+    /// `faults.max_down` of its cases.
+    pub max_down: Option<usize>,
     /// The names of the actions, for each target that has any.
     pub actions: BTreeMap<String, Vec<String>>,
     /// The setting that lowers the load, and its values from the highest load to the lowest.
@@ -140,6 +144,9 @@ pub(crate) struct BasePlan {
     pub saved_start_obstacle: Option<&'static str>,
     /// Whether the load is the same all the time, so that a run may have more of it, or less.
     pub has_steady_load: bool,
+    /// False if it has only tests.
+    pub has_load: bool,
+    pub warmup_ms: u64,
     pub load_ms: u64,
     /// The end of the load phase that is free of faults.
     pub recover_ms: u64,

@@ -21,6 +21,9 @@ use crate::space::restarts::PlannedRestarts;
 /// Long partitions make TCP and reconnecting clients back off, so recovery gets at least this long.
 const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// In a plan with moves, `phases.load` is only their limit. The cases without moves get at most this.
+const MAX_LOAD_BESIDE_MOVES: Duration = Duration::from_secs(15);
+
 /// The only faults that a recording gets.
 const FAULTS_AT_CALLS: [&str; 3] = ["lost-reply", "reset", "kill"];
 
@@ -43,6 +46,10 @@ impl BasePlan {
         let (mut plan, written) = read_without_schedule(&PlanSource { set: &set, seed: None, ..source.clone() })?;
         if !real_time && is_attached(&plan) && plan.extensions.get::<ApiSettings>().is_some() {
             return BasePlan::read(source, true);
+        }
+        if written.has("faults.moves") && plan.has_steady_load() && plan.phases.load > MAX_LOAD_BESIDE_MOVES {
+            set.push(("phases.load".into(), MAX_LOAD_BESIDE_MOVES.literal()));
+            return BasePlan::read(&PlanSource { set: &set, ..source.clone() }, real_time);
         }
         let space: SearchSpace = plan.extensions.take().unwrap_or_default();
         if !real_time && let Some(reason) = &space.needs_real_time {
@@ -130,6 +137,7 @@ impl BasePlan {
         self.only_between_services = failure_model.only_between_services;
         self.min_gap_ms = space.min_gap.map(millis);
         self.beyond_quorum = plan.fault_policy.beyond_quorum;
+        self.max_down = max_down(plan);
         self.scheduled_failover_ms = scheduled_failover(written).map(millis);
         self.restarts = PlannedRestarts::from_settings(written);
     }
@@ -147,6 +155,7 @@ impl BasePlan {
     fn read_load(&mut self, plan: &RunPlan, root: &Table<'_>) {
         (self.rate_setting, self.lower_rates) = load::lower_rates(plan, root.section("load").get("rate"));
         self.has_steady_load = plan.has_steady_load();
+        self.has_load = plan.has_load;
         self.workload = WorkloadFreedom::from_plan(plan);
         self.has_preload = plan.settings.has("workload.preload");
         self.has_tests = plan.settings.has("tests");
@@ -154,6 +163,7 @@ impl BasePlan {
     }
 
     fn read_times(&mut self, plan: &RunPlan, root: &Table<'_>) {
+        self.warmup_ms = millis(plan.phases.warmup);
         self.load_ms = millis(plan.phases.load);
         self.recover_ms =
             millis(root.section("faults").or("recover", Duration::from_secs(3)).min(plan.phases.load / 3));
@@ -162,6 +172,7 @@ impl BasePlan {
         self.recovery_objective = root.section("objectives").get("recovery");
         self.plain_recovery_timeout = plain_recovery_timeout(plan);
         self.timeout_under_load_ms = timeout_under_load(plan).map(millis);
+        self.recovery_timeout_ms = millis(recovery_timeout(plan));
         self.budget_factor = budget_factor(plan, root);
     }
 
@@ -219,8 +230,8 @@ fn read_without_schedule(source: &PlanSource<'_>) -> Result<(RunPlan, EffectiveP
 /// The kinds of faults in the plan's own schedule.
 fn scheduled_kinds(written: &EffectivePlan) -> Vec<String> {
     let is_kind = |setting: &str| {
-        setting.starts_with("faults.random.kinds[")
-            || (setting.starts_with("faults.at[") && setting.ends_with("].kind"))
+        let is_in_entry = setting.starts_with("faults.at[") || setting.starts_with("faults.moves[");
+        setting.starts_with("faults.random.kinds[") || (is_in_entry && setting.ends_with("].kind"))
     };
     written.texts().into_iter().filter(|(setting, _)| is_kind(setting)).map(|(_, kind)| kind).collect()
 }
@@ -262,12 +273,14 @@ fn roles(plan: &RunPlan) -> BTreeMap<String, String> {
     NodeId::all(plan.system.nodes()).map(|node| (node.to_string(), role(node))).collect()
 }
 
+fn max_down(plan: &RunPlan) -> Option<usize> {
+    let minority = (plan.system.nodes().saturating_sub(plan.system.info().spared_nodes.len() + 1) / 2).max(1);
+    plan.fault_policy.max_down.or((!plan.fault_policy.beyond_quorum).then_some(minority))
+}
+
 fn common_settings(plan: &RunPlan) -> Vec<(String, String)> {
     let mut settings = vec![("faults.optional".to_string(), "true".to_string())];
-    if !plan.fault_policy.beyond_quorum && plan.fault_policy.max_down.is_none() {
-        let minority = (plan.system.nodes().saturating_sub(plan.system.info().spared_nodes.len() + 1) / 2).max(1);
-        settings.push(("faults.max_down".into(), minority.to_string()));
-    }
+    settings.extend(max_down(plan).map(|count| ("faults.max_down".into(), count.to_string())));
     if !plan.settings.has("recovery.timeout") {
         settings.push(("recovery.timeout".into(), recovery_timeout(plan).literal()));
     }

@@ -9,8 +9,8 @@ use plan::{Diagnostics, Document, EffectivePlan, FromValue};
 use run::{PlanSource, REGISTRY, RunPlan};
 use virtual_backend::versions::{self, RunVersions};
 
-use super::{REPLACED_SETTINGS, thin_load};
-use crate::case::Case;
+use super::REPLACED_SETTINGS;
+use crate::case::{Case, LOAD};
 use crate::space::BasePlan;
 use crate::test_hold::TestHold;
 
@@ -51,6 +51,19 @@ impl BasePlan {
         }
     }
 
+    fn set_faults(&self, case: &Case, document: &mut Document) -> Result<(), Diagnostics> {
+        if !case.has_moves() {
+            return document.set("faults.at", &case.faults_toml());
+        }
+        // A steady load ends with its moves, so this is only a limit.
+        if self.has_steady_load {
+            let recoveries_ms = (1 + case.sequence.len() as u64) * self.recovery_timeout_ms;
+            let limit_ms = case.limit_of_moves_ms() + recoveries_ms + self.recover_ms;
+            document.set(LOAD, &format!("{}s", limit_ms.div_ceil(1000)))?;
+        }
+        document.set("faults.moves", &case.moves_toml())
+    }
+
     /// Reads the plan of a case. `finish` gets its settings before any default is added.
     fn read_case(&self, case: &Case, finish: &dyn Fn(&mut Document)) -> Result<RunPlan, Diagnostics> {
         let edit = |document: &mut Document| {
@@ -62,12 +75,11 @@ impl BasePlan {
                 .for_each(|path| document.remove(path));
             self.common.iter().try_for_each(|(key, value)| document.set(key, value))?;
             document.set("faults.recover", &format!("{}ms", self.recover_ms))?;
-            document.set("faults.at", &case.faults_toml())?;
+            self.set_faults(case, document)?;
             case.settings.iter().try_for_each(|(key, value)| document.set(key, &as_setting(key, value)))?;
             for (key, value) in case.test_hold.iter().flat_map(TestHold::settings) {
                 document.set(&key, &value)?;
             }
-            thin_load::apply(case, document)?;
             if let Some(calls) = case.max_calls
                 && !document.has("virtual.max_calls")
             {

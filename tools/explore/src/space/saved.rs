@@ -7,7 +7,7 @@ use plan::{EffectivePlan, FromValue, Table};
 use virtual_backend::versions;
 
 use super::millis;
-use crate::case::{Case, DrawnFault, FIRST_TRIAL, Failpoint};
+use crate::case::{Case, DrawnFault, DrawnMove, DrawnStep, FIRST_TRIAL, Failpoint};
 use crate::kinds::{self, FaultOptions};
 use crate::test_hold::TestHold;
 
@@ -47,6 +47,9 @@ pub(super) fn read(settings: &EffectivePlan) -> Option<Case> {
         uses_saved_start: root.section("virtual").get("saved_start") == Some(true),
         ..Case::default()
     };
+    for entry in root.section("faults").tables("moves") {
+        add_move(&mut case, &entry, &literals)?;
+    }
     // A search shortens this for a short load, and the run would then end earlier than the saved one.
     if let Some(recover) = root.section("faults").get("recover") {
         case.set_recover_ms(millis(recover));
@@ -81,6 +84,39 @@ fn add_api_operations(case: &mut Case, api: &Table<'_>) {
     }
 }
 
+/// `None` if it has a step that no search writes.
+fn add_move(case: &mut Case, entry: &Table<'_>, literals: &BTreeMap<String, String>) -> Option<()> {
+    let tables = entry.tables("steps");
+    let steps = tables.iter().map(|table| step(table, &mut case.faults, literals)).collect::<Option<_>>()?;
+    case.sequence.push(DrawnMove {
+        name: entry.get("name")?,
+        roles: entry.get("roles")?,
+        leader: entry.get("leader"),
+        steps,
+    });
+    Some(())
+}
+
+fn step(table: &Table<'_>, faults: &mut Vec<DrawnFault>, literals: &BTreeMap<String, String>) -> Option<DrawnStep> {
+    let literal = |key: &str| literals.get(&format!("{}.{key}", table.path()));
+    if let Some(kind) = table.get::<String>("heal") {
+        let is_meant = |it: &DrawnFault| it.kind.name == kind && it.options.get("target") == literal("target");
+        faults.iter().rposition(is_meant).map(DrawnStep::Heal)
+    } else if let Some(event) = table.get("wait") {
+        let options = ["count", "target"].into_iter().filter_map(|key| Some((key.into(), literal(key)?.clone())));
+        Some(DrawnStep::Wait { event, limit_ms: millis(table.get("within")?), options: options.collect() })
+    } else if let Some(span) = table.get("sleep") {
+        Some(DrawnStep::Sleep(millis(span)))
+    } else if let Some(access) = table.get("clients") {
+        Some(DrawnStep::Clients(access))
+    } else if literal("lasts").is_none() {
+        faults.push(fault(table, literals)?);
+        Some(DrawnStep::Begin(faults.len() - 1))
+    } else {
+        None
+    }
+}
+
 fn fault(entry: &Table<'_>, literals: &BTreeMap<String, String>) -> Option<DrawnFault> {
     let kind = kinds::find(&entry.get::<String>("kind")?)?;
     let at: Duration = entry.get("at").unwrap_or_default();
@@ -96,7 +132,7 @@ fn fault(entry: &Table<'_>, literals: &BTreeMap<String, String>) -> Option<Drawn
         trigger: point.map(|point| (point, entry.get("nth").unwrap_or(1))),
         from_start: entry.get("from_start") == Some(true),
         functions: entry.get("functions").unwrap_or_default(),
-        ..DrawnFault::new(kind, millis(at), millis(entry.get("lasts")?))
+        ..DrawnFault::new(kind, millis(at), millis(entry.get("lasts").unwrap_or_default()))
     })
 }
 

@@ -28,7 +28,10 @@ impl Strategy for AfterActions {
     fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case> {
         let plan = context.plan;
         let crashes = Vec::from_iter(plan.kinds.iter().copied().filter(|kind| kind.is_crash()));
-        let nodes = Vec::from_iter(plan.actions.keys().cloned());
+        let mut nodes = Vec::from_iter(plan.actions.keys().cloned());
+        // Replicas have a move for this.
+        let groups = context.coverage.replica_groups(plan);
+        nodes.retain(|node| !groups.iter().any(|group| group.contains(node)));
         if crashes.is_empty() || nodes.is_empty() || !plan.allows(&ACTION) {
             return None;
         }
@@ -65,7 +68,8 @@ mod tests {
     use crate::testing::{DrySearch, read};
 
     fn cases(faults: &str) -> Vec<Case> {
-        DrySearch::new(read("system.kind = 'etcd'", &format!("explore.faults = {faults}"))).cases(&AFTER_ACTIONS)
+        DrySearch::new(read("system = { kind = 'etcd', nodes = 1 }", &format!("explore.faults = {faults}")))
+            .cases(&AFTER_ACTIONS)
     }
 
     #[test]

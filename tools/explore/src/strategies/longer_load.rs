@@ -50,7 +50,6 @@ fn prolonged(earlier: &Case, plan: &BasePlan, recover_ms: u64) -> Case {
     let faults = earlier.faults.iter().filter_map(moved).collect();
     let mut case = Case { faults, records_functions: false, is_aimed: false, ..earlier.clone() };
     case.sort_faults();
-    case.waits_ms.clear();
     // Nobody has promised that the system carries its load with drawn latencies and timeouts.
     case.settings.retain(|key, _| plan.ranges.iter().any(|(listed, _)| listed == key));
     let healed_ms = case.faults.iter().map(DrawnFault::end_ms).max().unwrap_or(0);

@@ -5,11 +5,11 @@ mod aim;
 mod around;
 pub(crate) mod calls;
 pub(crate) mod longer_load;
+mod moves;
 mod mutate;
 mod pairs;
 mod races;
 mod request_calls;
-mod sequences;
 mod suspects;
 mod swarm;
 mod sweep;
@@ -37,14 +37,13 @@ static STRATEGIES: &[StrategyKind] = &[
     request_calls::REQUEST_CALLS,
     calls::CALLS,
     sweep::SWEEP,
-    sequences::SEQUENCES,
+    moves::MOVES,
     aim::AIM,
     aim::AIM_AT_START,
     upgrade::MIXED_VERSIONS,
     swarm::SWARM,
     after_actions::AFTER_ACTIONS,
     races::RACES,
-    sequences::HELD_CRASHES,
     mutate::MUTATE,
     test_races::TEST_RACES,
 ];
@@ -124,6 +123,8 @@ impl StrategyId {
     }
 
     fn find(name: &str) -> Option<StrategyId> {
+        // Stored searches have this strategy, which is one of the moves.
+        let name = if name == "held-crashes" { moves::MOVES.name } else { name };
         StrategyId::all().find(|id| id.kind().name == name)
     }
 }
@@ -158,5 +159,6 @@ mod tests {
         let stored = r#"["sweep","aim","aim-at-start","swarm","hold","mutate"]"#;
         let ids: Vec<StrategyId> = serde_json::from_str(stored).unwrap();
         assert_eq!(serde_json::to_string(&ids).unwrap(), stored);
+        assert_eq!(StrategyId::find("held-crashes").unwrap().kind().name, "sequences");
     }
 }

@@ -49,7 +49,7 @@ impl Strategy for Untried {
         if kinds.is_empty() && has_untried_value(context) {
             kinds = possible;
         }
-        if is_light && self.cases == 0 {
+        if is_light && self.cases == 0 && coverage.moves.runs == 0 {
             kinds = Vec::from_iter(kinds.into_iter().max_by_key(|kind| kind.weight));
         }
         let case = one_of_each(&kinds, context, rng);

@@ -17,8 +17,9 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
                 Finding::new(FindingKind::ReplicasDiffer).with("count", record.differing).with("keys", record.keys);
             let reason = format!("{} in {count}; {example}", finding.title());
             let mut findings = [finding.with_evidence([summary]).with_evidence(record.examples.clone())];
-            evidence.checks.push(Check { reason, ..Check::from_findings(REPLICAS, &mut findings) });
-            evidence.findings.extend(findings);
+            // A system may not recover because of this, so it comes first.
+            evidence.checks.insert(0, Check { reason, ..Check::from_findings(REPLICAS, &mut findings) });
+            evidence.findings.splice(..0, findings);
         }
         (None, None) if record.keys == 0 => {
             evidence.report(REPLICAS, vec![not_compared("`system.replica` lists no key on any node")]);

@@ -9,6 +9,7 @@ use report::checks::TESTED_FAULTS;
 use report::{Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource, unused_services};
+use crate::run_folder::move_record::{MoveRecord, MoveStop};
 use crate::run_folder::record::FaultRecord;
 use crate::run_folder::test_runs::TestRun;
 
@@ -34,9 +35,29 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         let finding = Finding::new(FindingKind::UntestedFault).with("id", fault.id).with("fault", &fault.kind);
         findings.push(finding.with_time(start).with_detail(unused.clone().unwrap_or(hint)));
     }
+    let moves: Vec<MoveRecord> = run.folder.read_lines(MoveRecord::FILE);
+    findings.extend(moves.last().and_then(|last| unfinished_move(run, last)));
+    evidence.notes.extend(expired_waits(&moves));
     if !findings.is_empty() {
         evidence.report(TESTED_FAULTS, findings);
     }
+}
+
+/// The steps after the last fault of a move are what tests that fault.
+fn unfinished_move(run: &EvidenceSource<'_>, record: &MoveRecord) -> Option<Finding> {
+    let stop = record.stop.filter(|stop| matches!(stop, MoveStop::OutOfTime | MoveStop::NoRecovery))?;
+    let own = run.faults.iter().filter(|fault| fault.proven && fault.start_ns >= record.start_ns);
+    let fault = own.filter(|fault| !run.plan.is_optional_fault(fault.id)).max_by_key(|fault| fault.id)?;
+    let finding = Finding::new(FindingKind::UntestedFault).with("id", fault.id).with("fault", &fault.kind);
+    Some(finding.with_detail(format!("its move was cut short, because {}", stop.text())))
+}
+
+fn expired_waits(moves: &[MoveRecord]) -> Option<String> {
+    let mut steps = Vec::new();
+    for (record, number) in moves.iter().zip(1..) {
+        steps.extend(record.timeouts.iter().map(|step| format!("step {step} of move {number}")));
+    }
+    (!steps.is_empty()).then(|| format!("waits that have reached their limits: {}", steps.join(", ")))
 }
 
 struct WorkTimes {

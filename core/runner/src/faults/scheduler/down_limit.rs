@@ -8,14 +8,20 @@ use base::{NodeId, Time};
 
 use crate::backend::interface::{Cluster, Restartable};
 
-/// The pause after a failed readiness probe, which may be a command.
-const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause after a failed readiness probe. That may be a command, so the pause grows to 1 / the divisor of the wait.
+const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(100);
+const PROBE_INTERVAL_DIVISOR: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct DownLimit {
     max: Option<usize>,
-    /// The nodes that are not ready yet, and when each is probed next.
-    recovering: BTreeMap<NodeId, Time>,
+    /// The nodes that are not ready yet.
+    recovering: BTreeMap<NodeId, ProbeTimes>,
+}
+
+struct ProbeTimes {
+    first: Time,
+    next: Time,
 }
 
 impl DownLimit {
@@ -35,17 +41,26 @@ impl DownLimit {
 
     pub(super) fn restarted(&mut self, nodes: Vec<NodeId>, now: Time) {
         if self.max.is_some() {
-            self.recovering.extend(nodes.into_iter().map(|node| (node, now)));
+            self.probe(nodes, now);
         }
+    }
+
+    /// Probes these nodes until they are ready, also without a limit.
+    pub(super) fn probe(&mut self, nodes: Vec<NodeId>, now: Time) {
+        self.recovering.extend(nodes.into_iter().map(|node| (node, ProbeTimes { first: now, next: now })));
+    }
+
+    pub(super) fn unready_nodes(&self) -> BTreeSet<NodeId> {
+        self.recovering.keys().copied().collect()
     }
 
     /// Advances the probes of the recovering nodes that no fault holds down.
     pub(super) fn poll(&mut self, down: &BTreeSet<NodeId>, cluster: &mut dyn Cluster) {
         let now = cluster.now();
-        self.recovering.retain(|node, next_probe| {
-            let result = (now >= *next_probe && !down.contains(node)).then(|| cluster.poll_readiness(*node)).flatten();
+        self.recovering.retain(|node, times| {
+            let result = (now >= times.next && !down.contains(node)).then(|| cluster.poll_readiness(*node)).flatten();
             if result.is_some() {
-                *next_probe = now + PROBE_INTERVAL;
+                times.next = now + MIN_PROBE_INTERVAL.max(now.since(times.first) / PROBE_INTERVAL_DIVISOR);
             }
             !matches!(result, Some(Ok(())))
         });

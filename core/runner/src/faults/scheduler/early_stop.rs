@@ -1,4 +1,5 @@
-//! Ends the schedule when an objective can no longer be met (`objectives.stop_early`).
+//! Ends the schedule when an objective can no longer be met (`objectives.stop_early`), and the load
+//! when the moves are over.
 
 use history::Phase;
 use sut::RunError;
@@ -8,7 +9,7 @@ use crate::backend::interface::Cluster;
 use crate::backend::journal::Journal;
 
 impl FaultScheduler {
-    /// If the plan asks for it and this tick shows that an objective can no longer be met: records
+    /// If the moves are over, or `objectives.stop_early` finds that an objective can no longer be met: records
     /// that, and returns true, once. The caller then stops the load, and calls
     /// [`drop_schedule`](Self::drop_schedule).
     ///
@@ -17,6 +18,10 @@ impl FaultScheduler {
     pub fn stops_early(&mut self, tick: &load::Tick, journal: &mut Journal<'_>) -> Result<bool, RunError> {
         if tick.phase != Phase::Load || !journal.is_in_load(tick.at) {
             return Ok(false);
+        }
+        if let Some(reason) = self.moves.as_mut().and_then(|moves| moves.take_reason_to_end_load(tick.at)) {
+            journal.load_ends_early(reason)?;
+            return Ok(true);
         }
         let mut names = Vec::new();
         let mut reasons = Vec::new();
@@ -48,6 +53,10 @@ impl FaultScheduler {
             if let Some(open) = self.open.get_mut(&id) {
                 open.fault.spec.optional = true;
             }
+        }
+        if let Some(end) = self.stop_moves(cluster) {
+            end.missed.iter().try_for_each(|injection| journal.make_optional(injection.id))?;
+            self.end_move(end, cluster, journal)?;
         }
         self.end_faults(cluster, journal)
     }

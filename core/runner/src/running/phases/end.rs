@@ -18,6 +18,7 @@ use super::{PhaseRunner, readiness, replicas};
 use crate::backend::interface::Stages;
 use crate::checking::operation_tally::{FaultPeriod, OperationTally, Tallies};
 use crate::run_folder::end_record::{EndRecord, FinalReadsRecord, UnreadyNode};
+use crate::run_folder::move_record::{MoveRecord, MoveStop};
 use crate::run_folder::record::FaultRecord;
 use crate::running::final_reads::FinalReads;
 
@@ -45,6 +46,9 @@ impl PhaseRunner<'_> {
         if settles {
             stages.idle(self.phases.settle)?;
         }
+        if self.checks_end && self.has_move_seen_difference() {
+            record.replicas = replicas::find_difference(self.system.nodes(), self.recovery, stages)?;
+        }
         if self.phases.final_reads && self.script.is_some() {
             stages.enter("final reads")?;
             self.check_with_script(&mut record, stages)?;
@@ -61,10 +65,18 @@ impl PhaseRunner<'_> {
         }
         record.unready = readiness::probe_again(&record.unready, stages)?;
         record.ended_ns = stages.now().nanos();
-        if self.checks_end && settles && record.system_works() {
-            record.replicas = replicas::compare(self.system.nodes(), self.recovery, stages)?;
+        let must_converge = record.system_works() || self.recovery.required;
+        if self.checks_end && settles && must_converge && record.replicas.is_none() {
+            let compare = if record.system_works() { replicas::compare } else { replicas::find_difference };
+            record.replicas = compare(self.system.nodes(), self.recovery, stages)?;
         }
         stages.ended(record)
+    }
+
+    /// If so, the replicas are compared before a probe can write.
+    fn has_move_seen_difference(&self) -> bool {
+        let mut moves = self.folder.iter().flat_map(|folder| folder.read_lines::<MoveRecord>(MoveRecord::FILE));
+        moves.any(|record| record.stop == Some(MoveStop::ReplicasDiffer))
     }
 
     /// Until when a step that begins now is retried.

@@ -8,15 +8,10 @@ use base::NodeId;
 use sut::RunError;
 
 use crate::backend::interface::Stages;
+use crate::backend::replicas::{Listing, ReplicaComparison, parse};
 use crate::plan::RecoverySettings;
 use crate::run_folder::end_record::ReplicasRecord;
 use crate::run_folder::node_text::{error_excerpt, excerpt};
-
-mod comparison;
-mod listing;
-
-use comparison::ReplicaComparison;
-use listing::{Listing, parse};
 
 /// The pause before the second round. It doubles after each.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
@@ -64,6 +59,21 @@ pub(super) fn compare(
         stages.idle(pause.min(deadline.since(stages.now())))?;
         pause = pause.saturating_mul(2);
     }
+}
+
+/// The same on a suspicion, as when the system does not serve. `None` unless the replicas differ.
+pub(super) fn find_difference(
+    nodes: usize,
+    recovery: RecoverySettings,
+    stages: &mut dyn Stages,
+) -> Result<Option<ReplicasRecord>, RunError> {
+    let has_difference = |record: &ReplicasRecord| record.error.is_none() && record.differing > 0;
+    // Nobody should wait for a copy that cannot be read.
+    let first_round = compare(nodes, RecoverySettings { timeout: Duration::ZERO, ..recovery }, stages)?;
+    if !first_round.as_ref().is_some_and(has_difference) {
+        return Ok(None);
+    }
+    Ok(compare(nodes, recovery, stages)?.filter(has_difference))
 }
 
 fn summarize(comparison: &ReplicaComparison) -> ReplicasRecord {

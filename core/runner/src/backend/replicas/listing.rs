@@ -10,10 +10,10 @@ const LIST_FIELDS: [&str; 6] = ["items", "data", "results", "rows", "records", "
 const KEY_FIELDS: [&str; 4] = ["key", "id", "_id", "name"];
 
 /// The values by key.
-pub(super) type Listing = BTreeMap<String, String>;
+pub(crate) type Listing = BTreeMap<String, String>;
 
 /// Reads a JSON object, a JSON list, or lines.
-pub(super) fn parse(text: &str) -> Listing {
+pub(crate) fn parse(text: &str) -> Listing {
     let text = text.trim_start_matches('\u{feff}');
     let mut entries: Vec<(String, String)> = match json(text) {
         Some(Value::Object(fields)) => fields.into_iter().flat_map(field_entries).collect(),
@@ -29,7 +29,7 @@ pub(super) fn parse(text: &str) -> Listing {
 }
 
 /// A JSON value with all its lists sorted. Other text stays as it is.
-pub(super) fn unordered(text: &str) -> String {
+pub(crate) fn unordered(text: &str) -> String {
     let Some(mut value) = json(text) else { return text.to_string() };
     sort_lists(&mut value);
     value.to_string()

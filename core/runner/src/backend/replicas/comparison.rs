@@ -7,7 +7,7 @@ use base::NodeId;
 use super::listing::{Listing, unordered};
 
 #[derive(Default)]
-pub(super) struct ReplicaComparison {
+pub(crate) struct ReplicaComparison {
     /// The last round, and the number of its keys.
     pub copies: Vec<(NodeId, Listing)>,
     pub keys: usize,

@@ -1,0 +1,28 @@
+//! Reads the replicas while the load goes on.
+
+use base::NodeId;
+use runner::ReplicaReader;
+
+use super::VirtualCluster;
+use crate::probes::PendingCall;
+
+impl ReplicaReader for VirtualCluster<'_> {
+    fn begin_replica_reads(&mut self) {
+        let running = NodeId::all(self.running.len()).filter(|node| !self.leaders.is_down(*node));
+        let calls = running.filter_map(|node| Some((node, self.system.read_replica(node, self.site)?)));
+        self.replica_reads = calls.map(|(node, call)| (node, PendingCall::new(self, call))).collect();
+    }
+
+    fn poll_replica_reads(&mut self) -> Option<Vec<(NodeId, Result<String, String>)>> {
+        let mut reads = std::mem::take(&mut self.replica_reads);
+        let mut results = Vec::new();
+        for (node, call) in &mut reads {
+            if let Some(result) = call.poll(self) {
+                *call = PendingCall::Done(result.clone());
+                results.push((*node, result));
+            }
+        }
+        self.replica_reads = reads;
+        (results.len() == self.replica_reads.len()).then_some(results)
+    }
+}

@@ -1,0 +1,157 @@
+//! Sorts the rare crash points by what their node was going through when runs reached them. A move brings
+//! that about again, and crashes the node there.
+
+use std::collections::BTreeMap;
+
+use base::Rng;
+use virtual_backend::events::Occurrence;
+
+use crate::case::{Case, DrawnFault, Failpoint};
+use crate::coverage::crash_points::failpoint;
+use crate::kinds::ACTION;
+use crate::trial::Trial;
+
+/// For so long after its heal, a node counts as catching up.
+const CATCH_UP_MS: u64 = 2_000;
+/// A point that comes once in so many operations, or more often, belongs to the requests.
+const MAX_OPERATIONS_PER_POINT: u64 = 3;
+/// No move can bring a point of the background about, so it must come once in so many operations.
+const MAX_OPERATIONS_PER_WAIT: u64 = 50;
+/// A crash whose point has not come counts as so many tries.
+const TRIES_PER_MISS: u64 = 4;
+/// Of the tries, if there are points of both kinds. The others are at log lines.
+const FILE_SHARE: f64 = 0.85;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Occasion {
+    /// After a crash.
+    Restart,
+    /// After a pause or a partition.
+    Return,
+    /// Another node is away.
+    Election,
+    Action(String),
+    /// No fault bears on it, as with a periodic snapshot.
+    Background,
+}
+
+#[derive(Default)]
+pub(crate) struct OccasionPoints {
+    /// By the failpoint after each.
+    points: BTreeMap<Failpoint, Sightings>,
+    operations: u64,
+}
+
+#[derive(Default)]
+struct Sightings {
+    count: u64,
+    by_occasion: BTreeMap<Occasion, u64>,
+    tries: u64,
+}
+
+impl OccasionPoints {
+    pub(crate) fn add(&mut self, trial: &Trial) {
+        self.operations += trial.operations;
+        for point in trial.points.iter().filter(|point| point.event != "send") {
+            let sightings = self.points.entry(failpoint(point, false)).or_default();
+            sightings.count += point.count;
+            for occasion in point.samples.iter().filter_map(|sample| occasion_of(sample, &trial.case)) {
+                *sightings.by_occasion.entry(occasion).or_default() += 1;
+            }
+        }
+        let begun = trial.case.sequence.iter().take(trial.moves.len());
+        for fault in begun.flat_map(|drawn| drawn.fault_indexes()).map(|index| &trial.case.faults[index]) {
+            let Some((point, _)) = &fault.trigger else { continue };
+            let Some(sightings) = self.points.get_mut(&Failpoint { before: false, ..point.clone() }) else { continue };
+            sightings.tries += if fault.began_ms.is_some() { 1 } else { TRIES_PER_MISS };
+        }
+    }
+
+    /// A point that mostly comes on this occasion. Each gets tries in proportion to how often it was seen there.
+    pub(crate) fn next(&self, occasion: &Occasion, rng: &mut Rng) -> Option<Failpoint> {
+        let mut all = Vec::from_iter(self.points.iter().filter(|(_, it)| self.is_typical(it, occasion)));
+        if *occasion == Occasion::Background {
+            all.retain(|(point, it)| point.is_on_file() && it.count * MAX_OPERATIONS_PER_WAIT >= self.operations);
+        }
+        let wants_file = rng.chance(FILE_SHARE);
+        let mut turn = |it: &Sightings| (it.tries + 1) * rng.within(100..=400) / it.by_occasion[occasion];
+        let (point, _) = all.into_iter().min_by_key(|(point, it)| (point.is_on_file() != wants_file, turn(it)))?;
+        // A power cut before a sync can leave any mix of the changes since the last.
+        Some(Failpoint { before: point.is_sync() && rng.chance(0.5), ..point.clone() })
+    }
+
+    /// Whether the requests cause such events.
+    pub(crate) fn is_frequent(&self, event: &str) -> bool {
+        self.points.iter().any(|(point, it)| point.event == event && !self.is_rare(it))
+    }
+
+    fn is_rare(&self, sightings: &Sightings) -> bool {
+        sightings.count * MAX_OPERATIONS_PER_POINT <= self.operations || self.operations == 0
+    }
+
+    fn is_typical(&self, sightings: &Sightings, occasion: &Occasion) -> bool {
+        let there = sightings.by_occasion.get(occasion).copied().unwrap_or(0);
+        self.is_rare(sightings) && there > 1 && 2 * there >= sightings.by_occasion.values().sum()
+    }
+}
+
+/// `None` before the load, and after a loss of data, which no crash of a move follows.
+fn occasion_of(sample: &Occurrence, case: &Case) -> Option<Occasion> {
+    let at_ms = sample.at_ms? + 1;
+    let is_in_force = |fault: &&DrawnFault| fault.began_ms <= Some(at_ms) && at_ms <= fault.end_ms() + 1;
+    let is_just_healed = |fault: &&DrawnFault| (fault.end_ms()..fault.end_ms() + CATCH_UP_MS).contains(&at_ms);
+    let healed = || case.effective_faults().filter(is_just_healed).filter(|fault| fault.nodes.contains(&sample.node));
+    let in_force = || case.effective_faults().filter(is_in_force);
+    let last_restart = healed().filter(|fault| fault.kind.restarts).map(DrawnFault::end_ms).max();
+    if let Some(action) = in_force().find(|fault| *fault.kind == ACTION && fault.began_ms > last_restart) {
+        Some(Occasion::Action(action.name_in("name")?.into()))
+    } else if healed().any(|fault| fault.kind.is_destructive()) {
+        None
+    } else if last_restart.is_some() {
+        Some(Occasion::Restart)
+    } else if healed().any(DrawnFault::is_outage) {
+        Some(Occasion::Return)
+    } else if in_force().any(DrawnFault::is_outage) {
+        Some(Occasion::Election)
+    } else {
+        Some(Occasion::Background)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kinds;
+    use crate::testing::run_with_rename;
+
+    /// The occasions of a rename by `n2` at 5 s, with a fault of one second.
+    fn occasions(kind: &str, node: &str, began_ms: u64) -> Vec<Occasion> {
+        let mut fault = DrawnFault::new(kinds::find(kind).unwrap(), 0, 1_000);
+        fault.began_ms = Some(began_ms);
+        fault.nodes.push(node.into());
+        fault.options.insert("name".into(), "compact".into());
+        let mut trial = run_with_rename(Some(5_000));
+        trial.case.faults.push(fault);
+        let mut points = OccasionPoints::default();
+        points.add(&trial);
+        points.add(&trial);
+        let all = [
+            Occasion::Restart,
+            Occasion::Return,
+            Occasion::Election,
+            Occasion::Action("compact".into()),
+            Occasion::Background,
+        ];
+        all.into_iter().filter(|it| points.next(it, &mut base::Seed(1).rng()).is_some()).collect()
+    }
+
+    #[test]
+    fn a_point_belongs_to_what_its_node_was_going_through() {
+        assert_eq!(occasions("kill", "n2", 3_500), [Occasion::Restart]);
+        assert_eq!(occasions("partition", "n2", 3_500), [Occasion::Return]);
+        assert_eq!(occasions("kill", "n1", 4_500), [Occasion::Election]);
+        assert_eq!(occasions("action", "n1", 4_500), [Occasion::Action("compact".into())]);
+        assert_eq!(occasions("kill", "n2", 500), [Occasion::Background]);
+        assert_eq!(occasions("wipe", "n2", 3_500), []);
+    }
+}
