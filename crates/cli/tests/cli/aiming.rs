@@ -145,6 +145,34 @@ fn replicas_must_converge_and_actions_reach_their_nodes() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
+fn replicas_that_differ_stop_the_moves_and_come_before_a_missed_recovery() {
+    testkit::require!(virtual time);
+    testkit::require!(&["cc"], root = false);
+    let bench = with_store(Bench::new());
+    let common = [
+        "system.roles={ first.nodes = 1, rest = { nodes = 2, clients = false } }",
+        "system.actions={ mark = 'touch {dir}/mark', repair = 'rm {dir}/mark' }",
+        "system.replica=echo a 1; ls {dir} | grep mark; true",
+        "recovery.timeout=600ms",
+        "faults.at=[]",
+        "phases.load=20s",
+    ];
+    let run = |more: &[&str]| run(&bench, &[&common[..], more].concat());
+    let action = |name: &str| format!("{{ kind = 'action', name = '{name}', target = 'n2' }}, {{ heal = 'action' }}");
+    let moves = |between: &str| {
+        format!("faults.moves=[{{ steps = [{}, {between}] }}, {{ steps = [{}] }}]", action("mark"), action("repair"))
+    };
+    run(&[&moves("{ wait = 'writes' }")]).expect(0);
+    run(&[&moves("{ wait = 'replicas', within = '1s' }")]).expect(1).says(&["replicas differ in 1 of 2 keys"]);
+    let stays_unready = ["system.ready=sleep 0.1; ! test -e {dir}/mark", "system.start_limit=2s"];
+    run(&[&stays_unready[..], &[&moves("{ kind = 'kill', target = 'n2' }")]].concat())
+        .expect(1)
+        .says(&["did not recover"]);
+    assert!(bench.results()["reasons"][0].as_str().unwrap().starts_with("replicas differ"));
+}
+
+#[test]
 fn long_variables_do_not_hide_why_an_action_has_failed() {
     testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);

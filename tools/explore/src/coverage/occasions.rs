@@ -46,7 +46,8 @@ pub(crate) struct OccasionPoints {
 struct Sightings {
     count: u64,
     by_occasion: BTreeMap<Occasion, u64>,
-    tries: u64,
+    hits: u64,
+    misses: u64,
 }
 
 impl OccasionPoints {
@@ -63,7 +64,8 @@ impl OccasionPoints {
         for fault in begun.flat_map(|drawn| drawn.fault_indexes()).map(|index| &trial.case.faults[index]) {
             let Some((point, _)) = &fault.trigger else { continue };
             let Some(sightings) = self.points.get_mut(&Failpoint { before: false, ..point.clone() }) else { continue };
-            sightings.tries += if fault.began_ms.is_some() { 1 } else { TRIES_PER_MISS };
+            sightings.hits += u64::from(fault.began_ms.is_some());
+            sightings.misses += u64::from(fault.began_ms.is_none());
         }
     }
 
@@ -72,9 +74,16 @@ impl OccasionPoints {
         let mut all = Vec::from_iter(self.points.iter().filter(|(_, it)| self.is_typical(it, occasion)));
         if *occasion == Occasion::Background {
             all.retain(|(point, it)| point.is_on_file() && it.count * MAX_OPERATIONS_PER_WAIT >= self.operations);
+            let hits: u64 = all.iter().map(|(_, it)| it.hits).sum();
+            let misses: u64 = all.iter().map(|(_, it)| it.misses).sum();
+            if misses > hits + 1 {
+                return None;
+            }
         }
         let wants_file = rng.chance(FILE_SHARE);
-        let mut turn = |it: &Sightings| (it.tries + 1) * rng.within(100..=400) / it.by_occasion[occasion];
+        let mut turn = |it: &Sightings| {
+            (1 + it.hits + TRIES_PER_MISS * it.misses) * rng.within(100..=400) / it.by_occasion[occasion]
+        };
         let (point, _) = all.into_iter().min_by_key(|(point, it)| (point.is_on_file() != wants_file, turn(it)))?;
         // A power cut before a sync can leave any mix of the changes since the last.
         Some(Failpoint { before: point.is_sync() && rng.chance(0.5), ..point.clone() })

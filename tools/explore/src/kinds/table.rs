@@ -340,9 +340,10 @@ pub(crate) const WIPE: KindProfile = KindProfile {
     milder: None,
 };
 
-const FLIP_BIT: KindProfile = KindProfile { name: "flip-bit", ..WIPE };
+/// A node gets to repair one damage before the next.
+const FLIP_BIT: KindProfile = KindProfile { name: "flip-bit", overlap: Overlap::OtherKinds, ..WIPE };
 
-const TRUNCATE_FILE: KindProfile = KindProfile { name: "truncate-file", ..WIPE };
+const TRUNCATE_FILE: KindProfile = KindProfile { name: "truncate-file", ..FLIP_BIT };
 
 /// Never drawn: it is no default, and `explore.faults` rejects it.
 const LIE: KindProfile = KindProfile { name: "lie", targets: Targets::Nodes, ..WIPE };

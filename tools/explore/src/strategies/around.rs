@@ -160,7 +160,7 @@ mod tests {
         let saved = plan().saved_case.unwrap();
         let mut coverage = Coverage::default();
         let draw = |coverage: &mut Coverage, draws| {
-            let mut context = DrawContext { plan: &plan(), coverage, seed: 7, rounds: 1, is_resumed: false };
+            let mut context = DrawContext { plan: &plan(), coverage, seed: 7, rounds: 1, moves: 1, is_resumed: false };
             Around { draws }.draw(&mut context, &mut base::Seed(1).rng())
         };
         assert_eq!(draw(&mut coverage, 0), Some(saved.clone()));

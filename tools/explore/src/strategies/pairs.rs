@@ -157,7 +157,7 @@ mod tests {
         plan.learning.finding = Some(("run".into(), finding));
         plan.learning.pairs.insert(vec!["0".into()]);
         let coverage = &mut Coverage::default();
-        let mut context = DrawContext { plan: &plan, coverage, seed: 1, rounds: 1, is_resumed: false };
+        let mut context = DrawContext { plan: &plan, coverage, seed: 1, rounds: 1, moves: 1, is_resumed: false };
         let mut strategy = Pairs::default();
         let mut drawn = Vec::new();
         while strategy.is_urgent(&context) {
@@ -179,7 +179,7 @@ mod tests {
         }
         let mut strategy = Pairs::default();
         let mut draw = |coverage: &mut Coverage| {
-            let mut context = DrawContext { plan: &plan, coverage, seed: 1, rounds: 1, is_resumed: false };
+            let mut context = DrawContext { plan: &plan, coverage, seed: 1, rounds: 1, moves: 1, is_resumed: false };
             let case = strategy.draw(&mut context, &mut Seed(1).rng()).unwrap();
             strategy.count_draw(&case);
             case.pairs().concat().join(" ")

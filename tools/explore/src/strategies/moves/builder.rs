@@ -4,6 +4,7 @@
 //! The roles make two majorities that overlap in the hurt node: one with [`LAGGING`], and one with [`REST`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use base::Rng;
 use plan::FromValue;
@@ -23,6 +24,9 @@ pub(super) const REST: &str = "rest";
 pub(super) const LAGGING: &str = "lagging";
 
 pub(super) const FEW_WRITES: u64 = 3;
+/// A start takes no virtual time. Without this, a new process would get the replies to the old one.
+const DOWN_MS: RangeInclusive<u64> = 50..=150;
+const LOAD_BEFORE_FAULT_MS: u64 = 500;
 /// A wait may take so many times as long as a usual failover or catch-up.
 const LIMIT_FACTOR: u64 = 3;
 /// Of the crashes on an occasion, those at any sync or send. The same file may serve several purposes.
@@ -159,10 +163,12 @@ impl<'a> MoveBuilder<'a> {
 
     pub(super) fn add_fault(&mut self, mut fault: DrawnFault, role: &str) -> Option<()> {
         let plan = self.scope.plan;
-        if !plan.allows(fault.kind) || !self.has_role(role) || (plan.min_gap_ms.is_some() && !self.open.is_empty()) {
+        if !plan.allows(fault.kind) || !self.has_role(role) {
             return None;
         }
-        self.drawn.steps.extend(plan.min_gap_ms.map(DrawnStep::Sleep));
+        if let Some(gap_ms) = plan.min_gap_ms {
+            self.keep_gap(gap_ms, role)?;
+        }
         fault.options.insert("target".into(), role.to_string().literal());
         // Timeouts and the time to converge are drawn from this estimate.
         fault.lasts_ms = self.scope.coverage.failovers.longest_outage_ms(plan);
@@ -171,6 +177,16 @@ impl<'a> MoveBuilder<'a> {
         self.faults.push(fault);
         let down = self.nodes_under(|kind| kind.restarts || *kind == PAUSE).len();
         plan.max_down.is_none_or(|max| down <= max).then_some(())
+    }
+
+    /// For a system that survives only one fault of one node at a time. The gap needs no load.
+    fn keep_gap(&mut self, gap_ms: u64, role: &str) -> Option<()> {
+        if !self.open.is_empty() || self.drawn.roles[role].len() > 1 {
+            return None;
+        }
+        self.idle(gap_ms);
+        self.sleep(LOAD_BEFORE_FAULT_MS);
+        Some(())
     }
 
     pub(super) fn crash(&mut self, role: &str) -> Option<()> {
@@ -228,7 +244,15 @@ impl<'a> MoveBuilder<'a> {
     pub(super) fn heal(&mut self, role: &str, is_meant: impl Fn(&DrawnFault) -> bool) {
         let is_healed =
             |index: &mut usize| self.faults[*index].name_in("target") == Some(role) && is_meant(&self.faults[*index]);
-        self.drawn.steps.extend(self.open.extract_if(.., is_healed).map(DrawnStep::Heal));
+        let healed = Vec::from_iter(self.open.extract_if(.., is_healed));
+        let has_waited = match self.drawn.steps.last() {
+            Some(DrawnStep::Wait { event, .. }) => event != "event",
+            last => matches!(last, Some(DrawnStep::Sleep(_))),
+        };
+        if !has_waited && healed.iter().any(|index| self.faults[*index].kind.restarts) {
+            self.sleep_within(DOWN_MS);
+        }
+        self.drawn.steps.extend(healed.into_iter().map(DrawnStep::Heal));
     }
 
     /// Heals what keeps these roles away. A slow disk or network stays slow.
@@ -258,6 +282,19 @@ impl<'a> MoveBuilder<'a> {
 
     pub(super) fn sleep(&mut self, ms: u64) {
         self.drawn.steps.push(DrawnStep::Sleep(ms));
+    }
+
+    /// Sleeps without any load.
+    pub(super) fn idle(&mut self, ms: u64) {
+        let access = self.drawn.steps.iter().rfind(|step| matches!(step, DrawnStep::Clients(_))).cloned();
+        self.set_clients("none");
+        self.sleep(ms);
+        self.drawn.steps.push(access.unwrap_or_else(|| DrawnStep::Clients("connected".into())));
+    }
+
+    pub(super) fn sleep_within(&mut self, range_ms: RangeInclusive<u64>) {
+        let ms = self.rng.within(range_ms);
+        self.sleep(ms);
     }
 
     pub(super) fn wait(&mut self, event: &str) {

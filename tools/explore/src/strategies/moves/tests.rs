@@ -90,9 +90,11 @@ fn a_pair_with_a_minimum_gap_gets_one_fault_at_a_time() {
     assert!(moves.iter().any(|it| it.name == "crash, then lead"));
     for drawn in moves {
         let mut is_healed = true;
-        for pair in drawn.steps.windows(2) {
-            match pair[1] {
-                DrawnStep::Begin(_) => assert!(std::mem::take(&mut is_healed) && pair[0] == DrawnStep::Sleep(9_000)),
+        let mut has_had_gap = false;
+        for step in &drawn.steps {
+            match step {
+                DrawnStep::Begin(_) => assert!(std::mem::take(&mut is_healed) && std::mem::take(&mut has_had_gap)),
+                DrawnStep::Sleep(9_000) => has_had_gap = is_healed,
                 DrawnStep::Heal(_) => is_healed = true,
                 _ => {}
             }

@@ -17,8 +17,7 @@ fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
     builder.bring_back(&[HURT]);
     // Its catch-up may have begun.
     if builder.rng.chance(0.3) {
-        let ms = builder.rng.within(10..=100);
-        builder.sleep(ms);
+        builder.sleep_within(10..=100);
     }
     builder.cut_off(REST)?;
     builder.await_reads(None);

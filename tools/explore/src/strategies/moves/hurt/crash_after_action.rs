@@ -32,5 +32,9 @@ fn crash_after(builder: &mut MoveBuilder<'_>, action: &String, asked: &str) -> O
     }
     builder.begin_action(action, asked)?;
     builder.heal(asked, |fault| *fault.kind == ACTION);
+    // A periodic flush may store only a part of what the action has changed.
+    if builder.rng.chance(0.3) {
+        builder.sleep_within(150..=600);
+    }
     builder.crash(HURT)
 }

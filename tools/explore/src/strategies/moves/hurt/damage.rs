@@ -35,9 +35,7 @@ fn await_checkpoint(builder: &mut MoveBuilder<'_>) -> Option<()> {
         builder.await_catch_up();
         builder.bring_back(&[HURT]);
     } else if plan.workload.can_skip && plan.has_steady_load && !plan.has_tests {
-        builder.set_clients("none");
-        builder.sleep(IDLE_MS);
-        builder.set_clients("connected");
+        builder.idle(IDLE_MS);
     }
     builder.await_writes(FEW_WRITES);
     Some(())

@@ -16,8 +16,7 @@ fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
     builder.await_writes(FEW_WRITES);
     builder.begin(kind, HURT)?;
     builder.set_clients("all");
-    let ms = builder.rng.within(50..=200);
-    builder.sleep(ms);
+    builder.sleep_within(50..=200);
     builder.set_clients("connected");
     // A paused node then wakes up to old messages, and to none that tells it what it has missed.
     if builder.scope.plan.min_gap_ms.is_none() && builder.rng.chance(0.7) {
