@@ -76,6 +76,10 @@ impl Strategy for Moves {
             return Some(complete(case, context, Variation::Never, rng));
         }
         while case.sequence.len() < scope.count && self.add_move(&scope, &mut case, rng) {}
+        // The failure model may allow only moves that must come last.
+        if !case.has_moves() {
+            self.add_move(&MoveScope { count: 1, ..scope }, &mut case, rng);
+        }
         case.has_moves().then(|| complete(case, context, VARIATION, rng))
     }
 

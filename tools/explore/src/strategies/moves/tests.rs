@@ -68,6 +68,12 @@ fn moves_stay_within_the_failure_model() {
 }
 
 #[test]
+fn damage_alone_is_enough_for_a_move() {
+    let cases = DrySearch::new(cluster("explore.faults = ['flip-bit']")).cases(&MOVES);
+    assert_eq!(cases[0].sequence[0].name, "damage, then read");
+}
+
+#[test]
 fn nothing_else_goes_wrong_until_an_empty_disk_has_caught_up() {
     let mut wipes = 0;
     for case in search(etcd(EVERYTHING)).cases(&MOVES) {
