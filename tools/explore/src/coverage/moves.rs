@@ -15,6 +15,8 @@ const MIN_MOVES: u64 = 8;
 #[derive(Default)]
 pub(crate) struct MoveCosts {
     pub runs: u64,
+    /// Whether all waits of any move have ended before their limits.
+    pub has_move_without_timeout: bool,
     begun: u64,
     calls_in_moves: u64,
     other_calls: u64,
@@ -29,6 +31,7 @@ impl MoveCosts {
         let until_load_end = trial.cost.calls_until_load_end.unwrap_or(trial.calls);
         let in_moves = until_load_end.saturating_sub(trial.cost.calls_before_load);
         self.runs += 1;
+        self.has_move_without_timeout |= trial.moves.iter().any(|it| it.timeouts.is_empty());
         self.begun += trial.moves.len() as u64;
         self.calls_in_moves += in_moves;
         self.other_calls += RUN_COST as u64 + trial.calls.saturating_sub(in_moves);

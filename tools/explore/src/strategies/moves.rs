@@ -68,8 +68,8 @@ impl Strategy for Moves {
         let mut case = Case::default();
         if self.cases == 0 {
             add_first_failovers(&scope, &mut case, rng);
-        } else if context.coverage.moves.runs == 0 {
-            // The limits of all waits depend on that first case.
+        } else if context.coverage.moves.runs == 0 || needs_every_node(&scope) {
+            // That first case shows whether the nodes are replicas, and gives all waits their limits.
             return None;
         }
         if case.has_moves() {
@@ -117,6 +117,14 @@ impl Moves {
         }
         pairs.into_iter().any(|(hurt, exposure)| try_move(hurt, exposure, scope, case, rng))
     }
+}
+
+/// Whether the first case has taken the nodes away in turn, and the writes have stopped for good each time.
+fn needs_every_node(scope: &MoveScope<'_>) -> bool {
+    let MoveScope { plan, coverage, .. } = scope;
+    !plan.has_leader
+        && !coverage.moves.has_move_without_timeout
+        && coverage.failovers.longest_without_failover_ms().is_some_and(|ms| ms >= MAX_FAILOVER_MS)
 }
 
 /// Adds the move if it is possible, and returns whether it is.
