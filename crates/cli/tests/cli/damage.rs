@@ -84,3 +84,19 @@ fn damage_excuses_only_the_stop_that_it_can_have_caused() {
     // The node never opens this file.
     run("a", "kill").expect(1);
 }
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_search_tries_a_stop_again_without_the_damage() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    bench.write("plan.toml", &format!("explore = {{ faults = ['flip-bit'], nodes = ['n2'] }}{PLAN}"));
+    std::fs::copy(crate::bench::root().join("examples/store/right.py"), bench.path("store.py")).unwrap();
+    let search = || bench.assize(&["explore", "plan.toml", "--times", "3", "--until-invalid"]);
+    bench.write("copy_node.py", COPY);
+    search().expect(0).says(&["after one of its files was damaged"]);
+    let fails_at_restart = "import posix, sys\nfolder = sys.argv[3]\n\
+        assert 'value' not in [name for name in posix.listdir(folder) if open(f'{folder}/{name}')]";
+    bench.write("copy_node.py", &format!("{fails_at_restart}{COPY}"));
+    search().expect(1).says(&["1 × kill"]);
+}

@@ -8,9 +8,11 @@
 //! - `diagnosis`: why a run without faults does not pass, and whether any other can.
 //! - `learning`: the run that learns an API, before all others.
 //! - `first_run`: the trial without faults, which also shows how later ones can save work.
+//! - `damage`: tests whether a damaged node would have stopped anyway.
 //! - `value_size`: withdraws the failures that an unsupported value size explains.
 
 mod calls;
+mod damage;
 pub(crate) mod diagnosis;
 pub(crate) mod first_run;
 pub(crate) mod learning;
@@ -21,6 +23,7 @@ pub(crate) mod symptoms;
 pub(crate) mod value_size;
 pub(crate) mod warnings;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock};
@@ -91,6 +94,8 @@ pub(crate) struct TrialRunner<'a> {
     /// Of all runs, also those that were interrupted: they may have left objects behind.
     pub api_record: Mutex<ApiRecord>,
     pub status: Mutex<RunStatus>,
+    /// The stops of damaged nodes that did not come again without the damage.
+    pub excused_stops: Mutex<BTreeSet<String>>,
 }
 
 impl TrialRunner<'_> {
@@ -198,6 +203,7 @@ impl TrialRunner<'_> {
     ) -> Result<Option<Trial>, RunError> {
         let run = |case| self.run(case, worker, is_obsolete);
         let Some(trial) = run(case)? else { return Ok(None) };
+        let Some(trial) = damage::test_excuse(self, trial, &run)? else { return Ok(None) };
         let Some(mut trial) = value_size::drop_if_unsupported(self, trial, &run)? else { return Ok(None) };
         if !trial.has_stopped_serving() || trial.case.settings.keys().all(|key| LENGTHS.contains(&key.as_str())) {
             return Ok(Some(trial));

@@ -166,6 +166,7 @@ impl<'a> Exploration<'a> {
             memo,
             api_record,
             status: Mutex::default(),
+            excused_stops: Mutex::default(),
         };
         let learnt = plan.has_api.then(|| self.learn_api(&runner, &folder, emit)).transpose()?;
         let plan = learnt.as_ref().unwrap_or(&plan);

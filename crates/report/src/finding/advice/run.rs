@@ -156,7 +156,8 @@ pub(super) const ADVICE: &[Advice] = &[
     Advice {
         kinds: &[DamageDetected],
         causes: "A checksum has shown the damage. To stop is safer than to serve or replicate wrong data.",
-        next: "Check that its message names the damage, so that an operator knows to replace the node.",
+        next: "Check that its message names the damage, so that an operator knows to replace the node. If it \
+               does not, run the plan with `kill` in place of the damage: a stop that comes again is a bug.",
     },
     Advice {
         kinds: &[StopTimeout],

@@ -11,7 +11,7 @@ pub(super) const DAMAGE: Hurt = Hurt { name: "damage", interval: 2, best_exposur
 const IDLE_MS: u64 = 150_000;
 
 fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
-    // Damage may excuse any later stop of its node.
+    // Its node may stop, which ends the moves of the run.
     if builder.later_moves() > 1 {
         return None;
     }
