@@ -38,7 +38,7 @@ usage: cargo xtask COMMAND
                        the long acceptance runs that CI has no time for: the suites of suites/accept (green, red, power, ...), and
                        api, outside, kill, truth, bench, build, fixes, protocols, load, choice, ...; without a name,
                        all of them; NAME/PART for a part of one; --times N runs of each kind
-  time-to-bug [OLD] NEW [--subset | --planted | BUG...]
+  time-to-bug [OLD] NEW [--one-seed] [--subset | --planted | BUG...]
                        the CPU time that the searches of two binaries need to find known bugs; it resumes where it was stopped
   fuzz [SECONDS] [TARGET]
                        coverage-guided fuzzing of our parsers: every target of fuzz/src/main.rs or one, 10 seconds each without a number

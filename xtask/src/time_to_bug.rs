@@ -33,14 +33,18 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         return Err("name a binary of assize, or two with the older first".into());
     }
     let binaries = paths.iter().map(|path| Binary::open(Path::new(path))).collect::<Result<Vec<_>, _>>()?;
+    let (seeds, names) = match names {
+        [option, names @ ..] if option == "--one-seed" => (&SEEDS[..1], names),
+        _ => (&SEEDS[..], names),
+    };
     let bugs = bugs::choose(names)?;
     bugs::install(&bugs, &binaries[0].path)?;
-    measure_all(&bugs, &binaries)?;
+    measure_all(&bugs, seeds, &binaries)?;
     if let [old, new] = &binaries[..] {
-        let costs = bugs.iter().map(|bug| BugCosts { bug, old: old.costs(bug), new: new.costs(bug) });
+        let costs = bugs.iter().map(|bug| BugCosts { bug, old: old.costs(bug, seeds), new: new.costs(bug, seeds) });
         print!("{}", table::render_comparison(&Vec::from_iter(costs)));
     } else {
-        print!("{}", table::render_seeds(bugs.iter().map(|bug| (bug, binaries[0].costs(bug)))));
+        print!("{}", table::render_seeds(bugs.iter().map(|bug| (bug, binaries[0].costs(bug, seeds)))));
     }
     Ok(())
 }
@@ -49,8 +53,8 @@ fn folder() -> PathBuf {
     root().join("target/time-to-bug")
 }
 
-fn measure_all(bugs: &[KnownBug], binaries: &[Binary]) -> Result<(), String> {
-    let jobs = Vec::from_iter(bugs.iter().flat_map(|bug| SEEDS.map(|seed| (bug, seed))));
+fn measure_all(bugs: &[KnownBug], seeds: &[u64], binaries: &[Binary]) -> Result<(), String> {
+    let jobs = Vec::from_iter(bugs.iter().flat_map(|bug| seeds.iter().map(move |seed| (bug, *seed))));
     let next = AtomicUsize::new(0);
     let work = |core: usize| {
         let mut only = CpuSet::new();
@@ -86,8 +90,8 @@ impl Binary {
     }
 
     /// By seed.
-    fn costs(&self, bug: &KnownBug) -> Vec<SearchCost> {
-        SEEDS.iter().filter_map(|seed| self.stored(bug, *seed)).collect()
+    fn costs(&self, bug: &KnownBug, seeds: &[u64]) -> Vec<SearchCost> {
+        seeds.iter().filter_map(|seed| self.stored(bug, *seed)).collect()
     }
 
     fn measure(&self, bug: &KnownBug, seed: u64, core: usize) -> Result<(), String> {
