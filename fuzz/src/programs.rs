@@ -11,9 +11,9 @@ mod symbols;
 /// Executables and libraries.
 pub const ELF: Target = (elf, || vec![std::fs::read("/bin/true").unwrap()]);
 
-/// The table of functions in a Go program, from the header of each version.
+/// The table of functions and lines in a Go program, from the header of each version.
 pub const GO_TABLE: Target = (
-    |bytes| drop(go_functions::read(bytes, Some(0x1000))),
+    |bytes| drop((go_functions::read(bytes, Some(0x1000)), go_functions::lines(bytes, Some(0x1000), |_| true))),
     || {
         [0xfb, 0xfa, 0xf1]
             .map(|version| [&[version, 0xff, 0xff, 0xff, 0, 0, 1, 8, 2][..], &[0; 120], b"a.b\0"].concat())

@@ -38,6 +38,8 @@ const NEEDS: &[(&str, &str)] = &[
     ("/usr/bin/eslint", "eslint"),
     ("/usr/bin/tsc", "node-typescript"),
     ("gdb", "gdb"),
+    ("go", "golang-go"),
+    ("/usr/lib/python3/dist-packages/pytest_cov", "python3-pytest-cov"),
     ("rsync", "rsync"),
     ("clamscan", "clamav"),
     ("curl", "curl"),

@@ -76,8 +76,8 @@ pub(crate) struct VirtualCluster<'a> {
     pub(crate) probes_on_demand: bool,
     /// Whether the plan's commands are slowed down when they poll.
     pub(crate) limits_polling: bool,
-    /// `virtual.tests_inherit`.
-    pub(crate) tests_are_children: bool,
+    /// What the commands beside the clients get in addition.
+    pub(crate) test_variables: Vec<(String, String)>,
     /// When the last round ended, and whether a fault has asked for the leader since.
     leader_seen: Time,
     is_leader_wanted: bool,
@@ -142,7 +142,7 @@ impl<'a> VirtualCluster<'a> {
             last_round: None,
             probes_on_demand: false,
             limits_polling: false,
-            tests_are_children: false,
+            test_variables: Vec::new(),
             leader_seen: Time::ZERO,
             is_leader_wanted: false,
             awaiting_election: BTreeSet::new(),

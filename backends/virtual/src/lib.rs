@@ -71,6 +71,7 @@ pub mod saved_start;
 mod stages;
 mod stdio;
 pub mod test_threads;
+pub mod thread_order;
 mod tls;
 mod transport;
 pub mod versions;
@@ -100,7 +101,8 @@ pub const BACKEND: BackendKind = {
         let section = if chosen { Some(plan.section(NAME)) } else { plan.table(NAME) };
         Box::new(section.map(|table| VirtualSettings::from_plan(&table)).unwrap_or_default())
     });
-    (kind.sections, kind.virtual_time, kind.supports_regions) = (&[SECTION, test_threads::HOLD_SECTION], true, true);
+    kind.sections = &[SECTION, test_threads::HOLD_SECTION, thread_order::SECTION];
+    (kind.virtual_time, kind.supports_regions) = (true, true);
     (kind.traces_programs, kind.faults) = (true, MECHANISM_FAULTS);
     (kind.transports, kind.default_for) =
         (&[Transport::Sockets, Transport::Stdio, Transport::Containers], Some(Transport::Stdio));
@@ -163,10 +165,16 @@ const SECTION: Section = Section {
              processors; [`assize explore -- COMMAND`](../guides/flaky-tests.md) sets it",
         ),
         field(
+            "tests_alone",
+            "`true` or `false`",
+            "`false`",
+            "whether the nodes stay down, for test commands that need none; `assize explore -- COMMAND` sets it",
+        ),
+        field(
             "test_stacks",
             "`true` or `false`",
             "`false`",
-            "whether `test-threads.json` has the stacks of the first threads that `[virtual.test_hold]` has held",
+            "whether `test-threads.json` has the stacks of the first threads that `[virtual.test_hold]` or `[virtual.thread_order]` has held",
         ),
         field(
             "saved_start",
@@ -391,7 +399,9 @@ fn run(
     stop: &Stop,
     journal: &mut Journal<'_>,
 ) -> Result<(), RunError> {
-    let guard = testbed::claim(journal.folder().path().to_owned(), |text| journal.note(text))?;
+    // Traced programs end with this process, so lone tests leave nothing to undo.
+    let claim = || testbed::claim(journal.folder().path().to_owned(), |text| journal.note(text));
+    let guard = (!settings.tests.are_alone).then(claim).transpose()?;
     let ports = supported_ports(plan)?;
     begin(settings, wall_clock, plan, journal)?;
     let folder = journal.folder().path().canonicalize()?;
@@ -404,12 +414,13 @@ fn run(
     stopwatch.charge(CostPart::Preparation);
     let project = images
         .as_ref()
-        .map(|it| VirtualProject::prepare(plan, it, settings.date, &guard, journal).map(Rc::new))
+        .zip(guard.as_ref())
+        .map(|(it, guard)| VirtualProject::prepare(plan, it, settings.date, guard, journal).map(Rc::new))
         .transpose()?;
     let _names = project.as_ref().map(|project| base::NodeNames::set(&project.machines));
-    let mut world = match wall_clock {
-        true => ProgramHost::wall_clock(plan.system.nodes(), guard.tag()),
-        false => ProgramHost::Virtual(Box::new(world(settings, plan, project.as_deref(), &folder)?)),
+    let mut world = match &guard {
+        Some(guard) if wall_clock => ProgramHost::wall_clock(plan.system.nodes(), guard.tag()),
+        _ => ProgramHost::Virtual(Box::new(world(settings, plan, project.as_deref(), &folder)?)),
     };
     if let Some(world) = world.world_mut() {
         install_disks(settings, plan, project.as_deref(), world, journal, &mut stopwatch.cost)?;
@@ -452,6 +463,9 @@ fn begin(
     plan: &mut RunPlan,
     journal: &mut Journal<'_>,
 ) -> Result<(), RunError> {
+    if settings.tests.are_alone && (plan.has_load || !plan.faults.is_empty()) {
+        return Err(RunError::Unavailable("a load or a fault needs the nodes; take `virtual.tests_alone` out".into()));
+    }
     let left_out = runner::leave_out(plan, &|injection, plan| network::unsupported(injection, &plan.system))?;
     require_available(plan, wall_clock)?;
     journal.set_now(Time::ZERO);
@@ -675,10 +689,10 @@ fn run_phases(
     let mut nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
     nodes.probes_on_demand = settings.takes_shortcuts && !hits_follower;
     nodes.limits_polling = settings.takes_shortcuts;
-    nodes.tests_are_children = settings.tests.are_children;
+    nodes.test_variables = settings.tests.variables();
     let run_state = RefCell::new(VirtualRun::new(nodes, scheduler, journal, stop.clone(), settings.max_calls)?);
     run_state.borrow_mut().early_end = early_end;
-    let started = run_state.borrow_mut().start_all();
+    let started = if settings.tests.are_alone { Ok(()) } else { run_state.borrow_mut().start_all() };
     shared.borrow_mut().stopwatch.charge(CostPart::Boot);
     if let Err(error) = started {
         let mut run_state = run_state.into_inner();
@@ -701,8 +715,7 @@ fn run_phases(
     let transport =
         LoadTransport { run_state: &run_state, dialer, programs, started: BTreeMap::new(), answered: false };
     let engine = Engine::with_transport(transport, options, recorder)?;
-    let records_functions = settings.records_functions;
-    let mut stages = VirtualStages { engine, run_state: &run_state, answered: 0, settling: false, records_functions };
+    let mut stages = VirtualStages { engine, run_state: &run_state, answered: 0, settling: false, settings };
     let outcome = phases.run_phases(&mut stages).or_else(|error| run_state.borrow_mut().blame_fault(error));
     let answered = stages.answered;
     let finished = stages.finish();

@@ -26,7 +26,7 @@ pub(crate) struct VirtualStages<'s, 'a, 'j> {
     pub(crate) answered: u64,
     /// Whether the phase is the one between the load and the final reads.
     pub(crate) settling: bool,
-    pub(crate) records_functions: bool,
+    pub(crate) settings: &'s crate::VirtualSettings,
 }
 
 impl VirtualStages<'_, '_, '_> {
@@ -59,7 +59,8 @@ impl Stages for VirtualStages<'_, '_, '_> {
         shared.events.borrow_mut().load_start = Some(now);
         if let Some(world) = shared.world.world_mut() {
             shared.stopwatch.cost.calls_before_load = crate::activity::node_calls(world);
-            world.record_functions(self.records_functions);
+            self.settings.tests.begin_load(world);
+            world.record_functions(self.settings.records_functions);
         }
         run_state.journal.set_now(now);
         run_state.journal.load_began(now)

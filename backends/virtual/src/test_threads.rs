@@ -1,5 +1,5 @@
 //! The threads of the test commands beside the clients: how they start, where they can be held, and
-//! where they were.
+//! where they were. The order of the nodes' threads is recorded with them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use plan::reference::Section;
 use runner::Journal;
 use serde::{Deserialize, Serialize};
 use sut::RunError;
-use tracer::World;
+use tracer::{ThreadOrder, World};
 
 pub(crate) const HOLD_SECTION: Section = Section {
     when: None,
@@ -25,6 +25,9 @@ pub(crate) const HOLD_SECTION: Section = Section {
 /// Otherwise one run leaves results to the next.
 const OPTIONS_AGAINST_CACHES: [(&str, &str); 2] =
     [("GOFLAGS", "-count=1"), ("PYTEST_ADDOPTS", "-o cache_dir=/tmp/pytest-cache")];
+
+/// A goroutine keeps its thread while it waits for its turn, so only this many can be ordered at once.
+const GO_THREADS: (&str, &str) = ("GOMAXPROCS", "8");
 
 /// The content of `test-threads.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -40,6 +43,12 @@ pub struct TestThreads {
     pub held_for: Duration,
     /// With `virtual.test_stacks`: the frames of the first held threads.
     pub stacks: Vec<Vec<String>>,
+    /// Whether a sleep or a timeout of a test has run out while a thread was held.
+    pub has_outlasted_timeout: bool,
+    /// With `[virtual.thread_order]`: how often a thread has come to a switch point.
+    pub switch_points: u64,
+    /// The change points among them.
+    pub changes: Vec<String>,
 }
 
 impl TestThreads {
@@ -48,23 +57,27 @@ impl TestThreads {
 
     /// Whether nothing was recorded or held.
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty() && self.held == 0
+        self.places.is_empty() && self.held == 0 && self.switch_points == 0
     }
 }
 
 /// What `[virtual]` says about test commands.
 #[derive(Default)]
 pub(crate) struct TestSettings {
-    pub are_children: bool,
+    pub are_alone: bool,
+    are_children: bool,
     hold: Option<Hold>,
+    order: Option<ThreadOrder>,
     keeps_stacks: bool,
 }
 
 impl TestSettings {
     pub(crate) fn from_plan(table: &Table<'_>) -> TestSettings {
         TestSettings {
+            are_alone: table.get("tests_alone").unwrap_or(false),
             are_children: table.get("tests_inherit").unwrap_or(false),
             hold: table.table("test_hold").map(|hold| Hold::from_plan(&hold)),
+            order: table.table("thread_order").map(|order| crate::thread_order::from_plan(&order)),
             keeps_stacks: table.get("test_stacks").unwrap_or(false),
         }
     }
@@ -76,32 +89,70 @@ impl TestSettings {
         if records_places {
             world.record_test_places();
         }
+        if let Some(order) = self.order_of_tests() {
+            world.begin_thread_order(order, self.keeps_stacks);
+        }
         if let Some(hold) = &self.hold {
             world.begin_test_hold(hold, self.keeps_stacks);
         }
     }
 
-    /// Ends the hold, and records what it has done.
+    pub(crate) fn begin_load(&self, world: &mut World) {
+        if let Some(order) = self.order.as_ref().filter(|order| order.is_for_nodes) {
+            world.begin_thread_order(order, self.keeps_stacks);
+        }
+    }
+
+    /// The variables for commands that get the user's environment. The user's own values win.
+    pub(crate) fn variables(&self) -> Vec<(String, String)> {
+        if !self.are_children {
+            return Vec::new();
+        }
+        let with_own_options = |(name, option): (&str, &str)| {
+            (name.to_string(), format!("{option} {}", std::env::var(name).unwrap_or_default()))
+        };
+        let mut variables = Vec::from(OPTIONS_AGAINST_CACHES.map(with_own_options));
+        if self.order_of_tests().is_some() {
+            let (name, threads) = GO_THREADS;
+            variables.push((name.into(), std::env::var(name).unwrap_or(threads.into())));
+        }
+        variables
+    }
+
+    /// Ends the hold, and records what it and the order have done.
     pub(crate) fn record(&self, world: &mut World, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        let tracer::HoldStats { calls, held, held_for, stacks, .. } = world.end_test_hold();
+        let tracer::HoldStats { calls, held, held_for, stacks, has_outlasted_timeout, .. } = world.end_test_hold();
         if self.hold.is_some() {
             journal.note(match held {
                 0 => "`virtual.test_hold` has held no thread, so this run says nothing about a race there".into(),
                 _ => format!("`virtual.test_hold` has held {held} of {calls} calls, for {}", show_duration(held_for)),
             })?;
         }
-        let threads = TestThreads { places: world.test_places(), held, held_for, stacks };
+        let tracer::OrderStats { points, switches, changes, .. } = world.order_stats();
+        if let Some(order) = &self.order {
+            journal.note(match order.changes.iter().flatten().find(|change| !changes.contains(change)) {
+                Some(missed) => {
+                    format!("no thread has come to `{missed}`, so this run says nothing about a race there")
+                }
+                None => format!("`virtual.thread_order` has switched threads at {switches} of {points} points"),
+            })?;
+        }
+        let threads = TestThreads {
+            places: world.test_places(),
+            held: held + switches,
+            held_for,
+            stacks,
+            has_outlasted_timeout,
+            switch_points: points,
+            changes,
+        };
         if !threads.is_empty() {
             journal.folder().write_json(TestThreads::FILE, &threads)?;
         }
         Ok(())
     }
-}
 
-/// The variables for commands that share the user's caches. The user's own options come last, and win.
-pub(crate) fn variables_against_caches() -> impl Iterator<Item = (String, String)> {
-    let variable = |(name, option): (&str, &str)| {
-        (name.to_string(), format!("{option} {}", std::env::var(name).unwrap_or_default()))
-    };
-    OPTIONS_AGAINST_CACHES.into_iter().map(variable)
+    fn order_of_tests(&self) -> Option<&ThreadOrder> {
+        self.order.as_ref().filter(|order| !order.is_for_nodes)
+    }
 }

@@ -4,6 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::go_crash::{GoCrash, GoCrashReader};
+
 /// More failed tests of one run are not named.
 const MAX_FAILURES: usize = 100;
 
@@ -17,6 +19,8 @@ pub struct TestSummary {
     pub has_passed: bool,
     /// Whether a closing line reports a test that has failed.
     pub has_failed: bool,
+    /// Whether those lines are all of Go packages that a signal has ended.
+    has_only_interrupts: bool,
     /// Whether a line of progress shows a failure, such as `..F`.
     is_failing: bool,
     /// How many tests were skipped.
@@ -27,6 +31,8 @@ pub struct TestSummary {
     pub failures: Vec<FailedCase>,
     /// The line in which k6 reports failed checks or an exception. Neither changes its exit code.
     pub failed_checks: Option<String>,
+    /// The first panic, deadlock or data race of a Go test.
+    pub crash: Option<GoCrash>,
 }
 
 /// A single test that has failed.
@@ -45,8 +51,10 @@ impl TestSummary {
         let mut summary = TestSummary::default();
         let mut unittest = UnittestReader::default();
         let mut go = GoReader::default();
+        let mut crashes = GoCrashReader::default();
         for line in lines {
             let line = go_json_output(&line).unwrap_or(line);
+            crashes.read(&line);
             let line = line.trim();
             read_pytest(line, &mut summary);
             read_pytest_progress(line, &mut summary);
@@ -56,6 +64,7 @@ impl TestSummary {
             read_k6(line, &mut summary);
             summary.skipped = summary.skipped.saturating_add(skips_of_other_runners(line).unwrap_or(0));
         }
+        summary.crash = crashes.finish();
         summary
     }
 
@@ -66,7 +75,7 @@ impl TestSummary {
 
     /// Whether a runner that has not ended has already shown a failure.
     pub fn shows_failure(&self) -> bool {
-        self.has_failed || self.is_failing || !self.failures.is_empty()
+        (self.has_failed && !self.has_only_interrupts) || self.is_failing || !self.failures.is_empty()
     }
 
     /// Names a failed test, unless one of its subtests is named.
@@ -192,12 +201,15 @@ struct GoReader {
     skipped: u64,
     /// The test of the last result, if it has passed.
     last_pass: Option<String>,
+    /// Whether a signal has ended the current package.
+    is_interrupted: bool,
 }
 
 impl GoReader {
     fn read(&mut self, line: &str, summary: &mut TestSummary) {
         let is_time =
             |word: &str| word.strip_suffix('s').is_some_and(|it| it.contains('.') && it.parse::<f64>().is_ok());
+        self.is_interrupted |= line.ends_with("signal: interrupt") || line.ends_with("signal: terminated");
         match Vec::from_iter(line.split_whitespace().take(3))[..] {
             ["---", "FAIL:", name] => summary.add_failure(name, ""),
             ["---", status @ ("PASS:" | "SKIP:"), name] => {
@@ -219,6 +231,7 @@ impl GoReader {
                     is_time(time) && !line.ends_with("[no tests to run]") && (passed > 0 || skipped == 0);
             }
             ["FAIL", _, time] if is_time(time) || line.ends_with(" failed]") => {
+                summary.has_only_interrupts = std::mem::take(&mut self.is_interrupted) && !summary.shows_failure();
                 summary.add_counts(&line.replace('\t', " "), [(1, "failed")].into_iter());
             }
             ["?", ..] if line.ends_with("[no test files]") => {
@@ -372,6 +385,15 @@ mod tests {
         {
             assert_eq!(read(output).shows_failure(), shows_failure, "{output}");
         }
+    }
+
+    #[test]
+    fn an_interrupted_package_of_go_is_no_failed_test() {
+        let failed = "FAIL\tshop/a\t4.086s\n";
+        let interrupted = format!("signal: interrupt\n{failed}");
+        assert!(!read(&interrupted.repeat(2)).shows_failure());
+        assert!(read(&format!("{failed}{interrupted}")).shows_failure());
+        assert!(read(&format!("--- FAIL: TestA (0.00s)\n{interrupted}")).shows_failure());
     }
 
     #[test]

@@ -230,6 +230,8 @@ pub struct HoldStats {
     pub held_for: Duration,
     /// The frames of the first threads that were held, if those were asked for.
     pub stacks: Vec<Vec<String>>,
+    /// Whether a sleep or a timeout of a test command has run out while one of its threads was held.
+    pub has_outlasted_timeout: bool,
 }
 
 /// The functions of an executable or a library that have run.

@@ -76,6 +76,7 @@ mod setup_error;
 mod spawn;
 #[cfg(can_trace)]
 mod syscall;
+mod thread_order;
 #[cfg(can_trace)]
 mod time;
 mod traced_calls;
@@ -97,6 +98,7 @@ pub use disk::DamageScope;
 pub use interfaces::{NetworkInterface, NodeNetworks};
 pub use probe::try_world;
 pub use requirements::check_machine;
+pub use thread_order::{OrderStats, ThreadOrder};
 pub use traced_calls::{CallLink, CallMoment, CallObserver, CallUpdate};
 pub use uninterrupted::uninterrupted;
 #[cfg(not(can_trace))]

@@ -133,6 +133,9 @@ methods! {
     start_tests_as_children(&mut Self);
     begin_test_hold(&mut Self, &fault::Hold, bool);
     end_test_hold(&mut Self) -> crate::HoldStats;
+    begin_thread_order(&mut Self, &crate::ThreadOrder, bool);
+    order_stats(&Self) -> crate::OrderStats;
+    quit_go_tests(&mut Self, ProgramId) -> bool;
     record_test_places(&mut Self);
     test_places(&Self) -> std::collections::BTreeMap<String, std::collections::BTreeSet<String>>;
     record_functions(&mut Self, bool);

@@ -14,6 +14,7 @@ use crate::coverage::services::part_name;
 use crate::kinds::{FaultOptions, Kind};
 use crate::strategies::StrategyId;
 use crate::test_hold::TestHold;
+use crate::thread_order::DrawnOrder;
 
 pub(crate) use moves::{DrawnMove, DrawnStep};
 
@@ -29,6 +30,8 @@ pub(crate) struct Case {
     pub faults: Vec<DrawnFault>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test_hold: Option<TestHold>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thread_order: Option<DrawnOrder>,
     /// `virtual.max_calls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_calls: Option<u64>,

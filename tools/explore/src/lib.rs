@@ -2,7 +2,7 @@
 //!
 //! Each seed draws a `case`: settings and a list of faults. A case and the user's plan make a plain
 //! plan, which runs in a child process. That run is a `trial`. `kinds` is the table of all that differs
-//! between kinds of faults. A case may also have a `test_hold`, for the threads of test commands.
+//! between kinds of faults. A case may also have a `thread_order`, or a `test_hold` for test commands.
 //!
 //! `search` has the loop, [`Exploration`]. The other folders are its steps:
 //!
@@ -31,6 +31,7 @@ mod strategies;
 mod test_hold;
 #[cfg(test)]
 mod testing;
+mod thread_order;
 mod trial;
 
 pub use api_workload::recorded_origin;

@@ -23,9 +23,7 @@ impl CommandHost for VirtualCluster<'_> {
             None => {
                 let mut program = self.helper_program(command.words[0].clone().into(), command.words[1..].to_vec(), "");
                 program.env.clone_from(&command.env);
-                if self.tests_are_children {
-                    program.env.extend(crate::test_threads::variables_against_caches());
-                }
+                program.env.extend_from_slice(&self.test_variables);
                 program.log.clone_from(&command.output);
                 let world = &mut self.shared.borrow_mut().world;
                 world.start_test(&program).map_err(|error| tracer::setup_hint(&error))?
@@ -49,6 +47,10 @@ impl CommandHost for VirtualCluster<'_> {
 
     fn kill_command(&mut self, id: usize) {
         self.shared.borrow_mut().world.kill(self.host_commands[id]);
+    }
+
+    fn request_stacks(&mut self, id: usize) -> bool {
+        self.shared.borrow_mut().world.world_mut().is_some_and(|world| world.quit_go_tests(self.host_commands[id]))
     }
 
     fn restarts(&mut self, node: NodeId) -> u64 {

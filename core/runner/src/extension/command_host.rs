@@ -30,6 +30,11 @@ pub trait CommandHost {
     /// Begins to kill a command with all its processes.
     fn kill_command(&mut self, id: usize);
 
+    /// Makes a command that hangs print its stacks, and returns whether it can. It may exit after that.
+    fn request_stacks(&mut self, _id: usize) -> bool {
+        false
+    }
+
     /// A number that grows whenever a node is started again.
     fn restarts(&mut self, node: NodeId) -> u64;
 

@@ -1,6 +1,7 @@
 //! The records of the test commands and of their runs.
 
 use serde::{Deserialize, Serialize};
+use test_output::go_crash::GoCrash;
 use test_output::summary::FailedCase;
 
 /// A command of the run.
@@ -34,6 +35,8 @@ pub(crate) struct TestRun {
     pub output: Vec<String>,
     /// The single tests that have failed, if they are known.
     pub failures: Vec<FailedCase>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash: Option<GoCrash>,
     /// What tells its failure from others if they are not.
     pub message: String,
     /// The line in which k6 has reported failed checks.

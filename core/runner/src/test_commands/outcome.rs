@@ -101,7 +101,20 @@ impl CommandReport {
                 CommandEnd::Exited(code) if *code != 0 => error_line(&run.output).unwrap_or(&run.reason).clone(),
                 _ => run.reason.clone(),
             };
+            self.add_crash(run);
         }
+    }
+
+    fn add_crash(&self, run: &mut TestRun) {
+        let Some(mut crash) = self.summary.crash.clone() else { return };
+        crash.reason = excerpt(&crash.reason);
+        crash.test = crash.test.as_deref().map(excerpt);
+        run.message.clone_from(&crash.reason);
+        if run.failures.iter().all(|case| crash.test.as_ref() == Some(&case.name)) {
+            run.output.clear();
+        }
+        run.output.extend(std::iter::once(&crash.reason).chain(&crash.stacks).map(|line| excerpt(line)));
+        run.crash = Some(crash);
     }
 
     fn outcome(&self, end: &CommandEnd, baseline: Option<Omissions>) -> (TestOutcome, String) {

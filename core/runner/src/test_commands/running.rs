@@ -61,7 +61,8 @@ impl RunningTest {
             None if outage == Some(Time::MAX) => self.deadline = now + self.timeout,
             None if now >= self.deadline => {
                 let reason = format!("it took longer than its `timeout` of {}", show_duration(self.timeout));
-                self.kill(CommandEnd::TimedOut(reason), now);
+                let at = if host.request_stacks(id) { now + KILL_INTERVAL } else { now };
+                self.kill(CommandEnd::TimedOut(reason), at);
             }
             None if now >= self.recovery_deadline => {
                 self.kill(CommandEnd::TimedOut("it still hung after `recovery.timeout`".into()), now);

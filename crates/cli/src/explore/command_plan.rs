@@ -17,13 +17,14 @@ use crate::exit::{CliResult, Exit, usage};
 use crate::test_command::{TEST_NAME, plan_for, shell_line};
 use crate::trial::printable;
 
-/// A plan needs a node. This one only sleeps.
+/// A plan needs a node. This one is never started.
 const WITHOUT_SERVER: &str = r#"
 system = { kind = "command", name = "no server", start = "UNUSED={addr} sleep 1000000", ready.command = "true" }
 phases = { warmup = "0s", load = "1ms", settle = "0s" }
 virtual = { tests_inherit = true, shortcuts = false }
 explore = { faults = [] }
 "#;
+const TESTS_ALONE: &str = "virtual.tests_alone";
 
 /// A short search still leaves time for a small build.
 const MIN_PLAIN_TIME: Duration = Duration::from_secs(30);
@@ -62,7 +63,11 @@ pub fn alone(options: &ExploreOptions, stop: &Stop) -> CliResult<(SearchPlan, Op
         string(program),
         string(&line)
     );
-    let set = [current_date(), timeout(&plain)].map(|setting| unless_stored(setting, options)).into();
+    let mut set = Vec::from([current_date(), timeout(&plain)].map(|setting| unless_stored(setting, options)));
+    // The searches of earlier releases lack it, and must resume with their plan.
+    if options.resume.as_deref().and_then(stored_plan).is_none_or(|stored| stored.has(TESTS_ALONE)) {
+        set.push((TESTS_ALONE.into(), "true".into()));
+    }
     Ok((SearchPlan { name: "(command line)".into(), text, set }, has_passed))
 }
 
@@ -109,7 +114,10 @@ fn unless_stored((key, value): Setting, options: &ExploreOptions) -> Setting {
 }
 
 fn stored_value(search: &Path, key: &str) -> Option<String> {
-    let text = std::fs::read_to_string(search.join("search.toml")).ok()?;
-    let texts = Document::parse("search.toml", &text).ok()?.effective_plan().texts();
+    let texts = stored_plan(search)?.effective_plan().texts();
     texts.iter().find(|(stored, _)| stored == key).map(|(_, text)| string(text))
+}
+
+fn stored_plan(search: &Path) -> Option<Document> {
+    Document::parse("search.toml", &std::fs::read_to_string(search.join("search.toml")).ok()?).ok()
 }

@@ -104,7 +104,8 @@ fn print_failure(failure: &Failure) {
         println!("  without assize: python3 {}", shell_word(script));
     }
     println!("\n  {} ({} of the runs)", printable(&failure.headline), failure.runs);
-    print_indented(&Vec::from_iter(failure.evidence.iter().filter(|line| !picture.contains(line)).cloned()));
+    let is_new = |line: &&String| !picture.contains(line) && !failure.headline.starts_with(*line);
+    print_indented(&Vec::from_iter(failure.evidence.iter().filter(is_new).cloned()));
     print_indented(&failure.cause());
     println!("  kind: {}", failure.kind.name());
     println!("  for its maintainer: {}", failure.report);

@@ -54,6 +54,99 @@ fn a_hold_that_may_only_exceed_a_time_limit_says_so() {
     explore(&bench, "200", &["./test"]).expect(1).says(&[TIMEOUT_WARNING]);
 }
 
+/// Builds `./test` from the body of a test, which begins in line 4.
+fn compile_go(bench: &Bench, flags: &[&str], body: &str) {
+    let imports = "import (\"sync\"; \"testing\"; \"time\"); var a, b sync.Mutex; var _ time.Time";
+    bench.write("shop_test.go", &format!("package shop\n{imports}\nfunc TestShop(t *testing.T) {{\n{body}\n}}"));
+    let mut go = Command::new("go");
+    go.args(["test", "-vet=off", "-c", "-o", "test"]).args(flags).arg("shop_test.go").env("GOPROXY", "off");
+    assert!(go.current_dir(bench.path(".")).status().unwrap().success());
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_goroutine_outruns_its_starter() {
+    testkit::require!(virtual time);
+    testkit::require!(&["go"], root = false);
+    let bench = Bench::new();
+    let body = "var sent sync.WaitGroup\ngo func() { sent.Done() }()\nsent.Add(1)\nsent.Wait()";
+    compile_go(&bench, &["-ldflags=-s"], body);
+    let reason = "failed: panic: sync: negative WaitGroup counter";
+    let found = explore(&bench, "60", &["./test"]).expect(1).says(&[reason, "TestShop at shop_test.go:6"]);
+    assert!(!found.out.contains(TIMEOUT_WARNING), "{}", found.out);
+    bench.assize(&["run", SAVED_PLAN]).expect(1).says(&[reason]);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go() {
+    testkit::require!(virtual time);
+    testkit::require!(&["go"], root = false);
+    let bench = Bench::new();
+    let body = "done := make(chan int)
+        go func() { a.Lock(); b.Lock(); b.Unlock(); a.Unlock(); done <- 1 }()
+        b.Lock(); a.Lock(); a.Unlock(); b.Unlock(); <-done";
+    compile_go(&bench, &[], body);
+    explore(&bench, "300", &["./test", "-test.timeout=10m"]).expect(1).says(&["as in a deadlock", "shop_test.go:5"]);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn the_report_of_the_race_detector_is_the_finding_and_repeats() {
+    testkit::require!(virtual time);
+    testkit::require!(&["go", "cc"], root = false);
+    let bench = Bench::new();
+    let body = "total := 0
+        go func() { a.Lock(); a.Unlock(); total++ }()
+        total++; a.Lock(); a.Unlock(); time.Sleep(time.Second / 10)";
+    compile_go(&bench, &["-race"], body);
+    let reason = "TestShop: data race between shop_test.go:5 and shop_test.go:6";
+    explore(&bench, "60", &["./test", "-test.count=3"]).expect(1).says(&[reason]);
+    bench.assize(&["run", SAVED_PLAN]).expect(1).says(&[reason]);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn python_is_switched_at_its_lines_also_beside_coverage() {
+    testkit::require!(virtual time);
+    testkit::require!(&["/usr/lib/python3/dist-packages/pytest_cov"], root = false);
+    let bench = Bench::new();
+    std::fs::copy(root().join("suites/flaky/account.py"), bench.path("account.py")).unwrap();
+    for options in [&[][..], &["--cov=.", "--cov-fail-under=80"]] {
+        let command = [&["/usr/bin/python3", "-I", "-m", "pytest", "-q", "account.py"], options].concat();
+        let found = explore(&bench, "60", &command).expect(1).says(&[" at account.py:"]);
+        assert!(!found.out.contains(TIMEOUT_WARNING), "{}", found.out);
+        bench.assize(&["run", SAVED_PLAN]).expect(1);
+        CommandOutput::of(bench.command(&["run", SAVED_PLAN]).env("FIXED", "1").output().unwrap()).expect(0);
+    }
+}
+
+/// A locked counter in a closure, whose variables a trace function would write back.
+const HEALTHY_PYTHON: &str = "
+import threading
+def main():
+    total, lock = 0, threading.Lock()
+    def count():
+        nonlocal total
+        for _ in range(5):
+            locals()
+            with lock:
+                total += 1
+    threads = [threading.Thread(target=count) for _ in range(3)]
+    for thread in threads: thread.start()
+    for thread in threads: thread.join()
+    assert total == 15
+main()";
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn the_hook_changes_nothing_that_python_computes() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    bench.write("healthy.py", HEALTHY_PYTHON);
+    explore(&bench, "20", &["/usr/bin/python3", "-S", "healthy.py"]).expect(0).says(&["19 drawn orders"]);
+}
+
 #[test]
 #[ignore = "slow: cargo xtask test"]
 fn a_command_that_never_passes_is_not_called_flaky() {

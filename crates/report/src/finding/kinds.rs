@@ -170,9 +170,15 @@ finding_kinds! {
 
     /// A test command failed, and no fault excuses that.
     FailedTest = "failed-test", Failure {
-        fields: [command, test, message],
-        title: ["the test `{command}` failed: {test}", "the test `{command}` failed"],
+        fields: [command, test, message, reason, detector],
+        title: [
+            "the test `{command}` failed: {test}: {reason}",
+            "the test `{command}` failed: {test}",
+            "the test `{command}` failed: {reason}",
+            "the test `{command}` failed",
+        ],
         signature: [
+            "the test `{command}` failed: {test}: {#reason}",
             "the test `{command}` failed: {test}",
             "the test `{command}` failed: {#message}",
             "the test `{command}` failed",

@@ -15,7 +15,7 @@ use crate::ids::ThreadId;
 use crate::kernel::ptrace::{self, Stop};
 use crate::kernel::{Memory, Plain};
 use crate::process::{Processes, Thread};
-use crate::scheduler::{Scheduler, Watchdog};
+use crate::scheduler::{LanguageRuntime, Scheduler, Watchdog};
 use crate::time::{Clock, RepeatBudget};
 
 const MAX_VDSO_PAGES: u64 = 4;
@@ -80,13 +80,17 @@ fn wait_with_siblings(processes: &Processes, thread: ThreadId) -> Stop {
 
 /// The budget of a thread that has just executed a program. Go reads the clock on one stack for all
 /// goroutines, so unrelated reads would look like those of a loop.
-pub(crate) fn repeat_budget(thread: &Thread, now: i64) -> RepeatBudget {
+pub(crate) fn repeat_budget(runtime: LanguageRuntime, now: i64) -> RepeatBudget {
+    if runtime == LanguageRuntime::Go { RepeatBudget::exempt() } else { RepeatBudget::starting(now) }
+}
+
+pub(crate) fn language_runtime(thread: &Thread) -> LanguageRuntime {
     /// The type and the owner of the ELF note with Go's build id.
     const GO_NOTE: &[u8] = b"\x04\0\0\0Go\0\0";
     let mut headers = [0; PAGE_BYTES as usize];
     let _ = File::open(format!("/proc/{}/exe", thread.tid)).and_then(|mut file| file.read_exact(&mut headers));
     let is_go = headers.windows(GO_NOTE.len()).any(|bytes| bytes == GO_NOTE);
-    if is_go { RepeatBudget::exempt() } else { RepeatBudget::starting(now) }
+    if is_go { LanguageRuntime::Go } else { LanguageRuntime::None }
 }
 
 /// Redirects a new program's vDSO to the virtual clock, and replaces its `AT_RANDOM` bytes.

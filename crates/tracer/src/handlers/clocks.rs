@@ -144,3 +144,9 @@ pub(crate) fn sleep(call: &mut Syscall, clock: &Clock, shortest: Duration) -> Ca
     }
     Ok(call.wait(clock, Wait { wake_on: WakeOn::Timeout, deadline, restartable: false }).or_return(0))
 }
+
+/// Whether a sleep is as short as the 3 µs that Go waits before it takes a new goroutine from its starter.
+pub(crate) fn is_back_off(call: &Syscall) -> bool {
+    const MAX_BACK_OFF_NS: i64 = 5_000;
+    call.number == nr::SYS_nanosleep && read_timespec(call.memory(), call.args[0]).is_ok_and(|it| it <= MAX_BACK_OFF_NS)
+}

@@ -15,6 +15,7 @@ pub(crate) mod poll;
 pub(crate) mod processes;
 pub(crate) mod project_files;
 pub(crate) mod pty;
+pub(crate) mod python_hook;
 pub(crate) mod signals;
 pub(crate) mod sockets;
 pub(crate) mod terminal;

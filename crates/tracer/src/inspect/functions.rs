@@ -1,9 +1,9 @@
-//! Breakpoints at the entries of functions. They hold threads, and show which functions run.
+//! Breakpoints at the entries of functions. They hold and switch threads, and show which functions run.
 //!
 //! A breakpoint is a trap in the process's private copy of its code. A thread that hits one gets
 //! the original code back and goes on. If a hold still needs the breakpoint, it is written again at
 //! that thread's next stop: no other thread runs meanwhile, so nothing has to be single-stepped.
-//! Only a hold that counts consecutive calls, or instructions, needs single steps.
+//! Only switch points, and a hold that counts consecutive calls or instructions, need single steps.
 //!
 //! A hit takes no virtual time, so a run is the same with breakpoints unless they hold a thread.
 
@@ -15,6 +15,7 @@ use fault::Hold;
 
 use super::code_patches::{BreakpointSite, WritableCode};
 use super::holds::{ActiveHolds, FunctionId, HoldDraws, HoldPoint, LOCK, WAKE, call_group};
+use super::switch_sites::SwitchSites;
 use super::symbols::Module;
 use super::test_processes::TestProcesses;
 use crate::arch::{Registers, breakpoint, emulate_step, nr};
@@ -23,6 +24,8 @@ use crate::ids::{NodeIndex, PerThread, Pid, ThreadId, Tid};
 use crate::kernel::procfs::{Mapping, MemoryMaps};
 use crate::kernel::ptrace::{self, Stop};
 use crate::process::{Processes, SHELLS, Thread};
+use crate::scheduler::SwitchPlace;
+use crate::thread_order::ThreadOrder;
 
 /// Interpreters and the libraries of languages, without `lib` and versions. A race is rarely theirs.
 const RUNTIMES: [&str; 18] = [
@@ -57,6 +60,7 @@ pub(crate) struct FunctionBreakpoints {
     /// The modules whose functions can be held, but are not recorded.
     runtimes: BTreeSet<usize>,
     holds: ActiveHolds,
+    switches: Option<SwitchSites>,
     is_recording: bool,
     reached: BTreeMap<FunctionId, FirstCall>,
     /// The functions that the running thread has been the first to call, since its last stop.
@@ -76,6 +80,8 @@ pub(crate) enum FunctionHit {
     Passes,
     /// For so many nanoseconds.
     Held(i64),
+    /// It waits for its turn.
+    Switches(SwitchPlace),
     /// It has come to another stop during a single step.
     Stopped(Stop),
 }
@@ -134,6 +140,49 @@ impl FunctionBreakpoints {
     /// The recorded system calls, as a hold names them.
     pub fn reached_calls(&self) -> Vec<&'static str> {
         self.reached_calls.iter().copied().collect()
+    }
+}
+
+/// Switch points.
+impl FunctionBreakpoints {
+    pub fn begin_order(&mut self, order: &ThreadOrder, nodes: impl Iterator<Item = NodeIndex>, processes: &Processes) {
+        self.switches = Some(SwitchSites::new(order));
+        nodes.for_each(|node| self.write_breakpoints_on(node, processes));
+    }
+
+    pub fn is_ordered(&self, thread: &Thread, processes: &Processes) -> bool {
+        match &self.switches {
+            Some(sites) if sites.options.is_for_nodes => processes.is_under_test(thread),
+            Some(_) => self.can_race_in_test(thread, processes),
+            None => false,
+        }
+    }
+
+    /// `None` unless it is a switch point. A thread hits that again when it has its turn.
+    fn hit_switch_site(
+        &mut self,
+        thread: &Thread,
+        site: BreakpointSite,
+        function: FunctionId,
+        has_turn: bool,
+    ) -> Option<FunctionHit> {
+        let sites = self.switch_sites_of(thread).filter(|sites| sites.contains(function))?;
+        if !has_turn {
+            let place = sites.pass(function)?;
+            self.held_at[thread.id] = Some(site.address);
+            return Some(FunctionHit::Switches(place));
+        }
+        site.remove(thread.tid);
+        self.lifted.push(site);
+        Some(self.pass(thread, site, usize::MAX).map_or_else(FunctionHit::Stopped, |()| FunctionHit::Passes))
+    }
+
+    fn switch_sites_of(&mut self, thread: &Thread) -> Option<&mut SwitchSites> {
+        self.switches.as_mut().filter(|sites| sites.options.is_for_nodes != self.tests.contains(thread))
+    }
+
+    fn needs_switch_sites(&self, thread: &Thread, processes: &Processes) -> bool {
+        self.switches.as_ref().is_some_and(|it| !it.options.functions.is_empty()) && self.is_ordered(thread, processes)
     }
 }
 
@@ -258,6 +307,9 @@ impl FunctionBreakpoints {
     }
 
     fn needs_breakpoints(&self, thread: &Thread, processes: &Processes) -> bool {
+        if self.needs_switch_sites(thread, processes) {
+            return true;
+        }
         let Some(executable) = self.tests.executable(thread) else {
             return (self.is_recording || !self.holds.is_empty()) && processes.is_under_test(thread);
         };
@@ -305,6 +357,7 @@ impl FunctionBreakpoints {
             let is_reached = |function| self.reached.contains_key(&FunctionId { module: mapping.module, function });
             wanted.extend((0..module.functions.len()).filter(|function| !is_reached(*function)));
         }
+        wanted.extend(self.switch_sites_of(thread).iter().flat_map(|sites| sites.functions_in(mapping.module)));
         wanted
     }
 
@@ -321,7 +374,11 @@ impl FunctionBreakpoints {
             if is_runtime(path, name) {
                 self.runtimes.insert(self.modules.len());
             }
-            self.modules.push(Module::parse(name, &data));
+            let mut module = Module::parse(name, &data);
+            if let Some(sites) = &mut self.switches {
+                sites.add_module(self.modules.len(), &mut module, &data);
+            }
+            self.modules.push(module);
             self.modules.len() - 1
         });
         Some(CodeMapping { addresses: mapping.addresses, offset: mapping.offset, module })
@@ -338,6 +395,11 @@ impl FunctionBreakpoints {
         if self.tests.contains(thread) && !self.can_race_in_test(thread, processes) {
             site.remove(thread.tid);
             return Some(FunctionHit::Passes);
+        }
+        if self.holds.at(thread.node, point).is_none()
+            && let Some(hit) = self.hit_switch_site(thread, site, function, was_held)
+        {
+            return Some(hit);
         }
         self.lift(thread, site, function, now);
         let Some((id, hold)) = self.holds.at(thread.node, point) else { return Some(FunctionHit::Passes) };
@@ -362,6 +424,9 @@ impl FunctionBreakpoints {
 
     /// Records a call, and takes its breakpoint out until the thread's next stop.
     fn lift(&mut self, thread: &Thread, site: BreakpointSite, function: FunctionId, now: Time) {
+        if self.modules[function.module].functions[function.function].is_line {
+            return site.remove(thread.tid);
+        }
         if self.tests.contains(thread) {
             self.tests.reached.extend(self.tests.is_recording.then_some(HoldPoint::Function(function)));
         } else if self.is_recording

@@ -44,7 +44,7 @@ const CALL_GROUPS: [(&str, &[i64]); 8] = [
 ];
 
 /// The name under which a system call can be held.
-pub(super) fn call_group(Request { number, args }: Request) -> Option<&'static str> {
+pub(crate) fn call_group(Request { number, args }: Request) -> Option<&'static str> {
     let command = args[1] as i32;
     let is_wait = matches!(command & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET);
     match number {

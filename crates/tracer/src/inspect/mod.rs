@@ -15,18 +15,21 @@ mod host_files;
 mod observer;
 mod output;
 pub(crate) mod stacks;
+mod switch_sites;
 mod symbols;
 mod test_processes;
+mod timeouts;
 mod unmodelled;
 
 use self::call_log::CallLog;
 pub(crate) use self::checkpoints::Checkpoints;
 use self::crashes::Crashes;
 pub(crate) use self::functions::{FunctionBreakpoints, FunctionHit};
-pub(crate) use self::holds::HoldDraws;
+pub(crate) use self::holds::{HoldDraws, call_group};
 use self::host_files::HostFiles;
 pub(crate) use self::observer::Observer;
 pub(crate) use self::output::Output;
+use self::timeouts::TestTimeouts;
 pub(crate) use self::unmodelled::Unmodelled;
 use crate::data::TracerStats;
 use crate::ids::ThreadId;
@@ -44,6 +47,7 @@ pub(crate) struct Inspection {
     pub observer: Observer,
     pub output: Output,
     pub stats: TracerStats,
+    pub timeouts: TestTimeouts,
     pub unmodelled: Unmodelled,
 }
 
@@ -60,6 +64,7 @@ impl Inspection {
             observer: Observer::new(nodes),
             output: Output::default(),
             stats: TracerStats::default(),
+            timeouts: TestTimeouts::default(),
             unmodelled: Unmodelled::default(),
         }
     }

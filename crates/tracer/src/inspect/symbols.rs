@@ -1,11 +1,14 @@
 //! Finds the functions of an ELF file: those with symbols, and those that only its unwind table
 //! or the table of Go lists.
 
-use std::collections::BTreeSet;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use object::elf::STT_FUNC;
 use object::read::elf::ElfFile64;
 use object::{Endianness, Object, ObjectSection, ObjectSegment, ObjectSymbol};
+
+use super::go_functions;
 
 /// An executable or a shared library.
 #[derive(Default)]
@@ -22,8 +25,24 @@ pub(crate) struct Function {
     address: u64,
     /// The start of its code: enough for the breakpoint of any processor.
     pub first_bytes: [u8; 4],
-    /// Its mangled names.
-    symbols: Vec<Box<str>>,
+    symbols: Vec<FunctionSymbol>,
+    /// It is only a line within a function, which can have a breakpoint in the same way.
+    pub is_line: bool,
+}
+
+struct FunctionSymbol {
+    mangled: Box<str>,
+    path: OnceCell<String>,
+}
+
+impl FunctionSymbol {
+    fn new(mangled: &str) -> FunctionSymbol {
+        FunctionSymbol { mangled: mangled.into(), path: OnceCell::new() }
+    }
+
+    fn path(&self) -> &str {
+        self.path.get_or_init(|| demangle(&self.mangled))
+    }
 }
 
 impl Function {
@@ -75,7 +94,7 @@ impl Module {
 
     /// The name of a function as plans write it: its path, or `MODULE+0xADDRESS` if it has no symbol.
     pub fn show(&self, function: &Function) -> String {
-        function.symbols.first().map_or_else(|| format!("{}+{:#x}", self.name, function.address), |it| demangle(it))
+        function.symbols.first().map_or_else(|| format!("{}+{:#x}", self.name, function.address), |it| it.path().into())
     }
 
     /// The indices of the functions with this name. A path may leave out its first segments.
@@ -84,20 +103,53 @@ impl Module {
             name.strip_prefix(&self.name).and_then(|it| u64::from_str_radix(it.strip_prefix("+0x")?, 16).ok());
         // Demangling is slow, and a plain last segment is in the mangled name too.
         let last = name.rsplit("::").next().filter(|it| it.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'));
-        let is_named = |symbol: &str| {
-            let has_path = || demangle(symbol).strip_suffix(name).is_some_and(|it| it.is_empty() || it.ends_with("::"));
-            let may_match = if symbol.starts_with('_') {
-                symbol.contains(last.unwrap_or_default())
+        let is_named = |symbol: &FunctionSymbol| {
+            let has_path = || symbol.path().strip_suffix(name).is_some_and(|it| it.is_empty() || it.ends_with("::"));
+            let may_match = if symbol.mangled.starts_with('_') {
+                symbol.path.get().is_some() || symbol.mangled.contains(last.unwrap_or_default())
             } else {
-                symbol.starts_with(name)
+                symbol.mangled.starts_with(name)
             };
-            symbol == name || (may_match && has_path())
+            *symbol.mangled == *name || (may_match && has_path())
         };
+        if address.is_none() && name.contains("+0x") {
+            return BTreeSet::new();
+        }
         let matches = |function: &Function| match address {
             Some(address) => function.address == address,
-            None => !name.contains("+0x") && function.symbols.iter().any(|symbol| is_named(symbol)),
+            None => function.symbols.iter().any(is_named),
         };
         (0..self.functions.len()).filter(|index| matches(&self.functions[*index])).collect()
+    }
+
+    /// Adds the lines of those of these functions that are in Go, which changes all indices. Returns
+    /// the offset and the name of each line. `jump_targets` finds where else a thread may enter one.
+    pub fn add_go_lines(
+        &mut self,
+        functions: &BTreeSet<usize>,
+        data: &[u8],
+        jump_targets: fn(&[u8]) -> Vec<u64>,
+    ) -> Vec<(u64, String)> {
+        let functions = functions.iter().map(|index| &self.functions[*index]);
+        let offsets = BTreeMap::from_iter(functions.map(|function| (function.address, function.offset)));
+        let file = ElfFile64::<Endianness>::parse(data).ok();
+        let Some((table, text)) = file.as_ref().and_then(go_table) else { return Vec::new() };
+        let mut names = Vec::new();
+        for (start, lines) in go_functions::lines(table, text, |address| offsets.contains_key(&address)) {
+            let code = data.get(offsets[&start] as usize..).unwrap_or_default();
+            let length = lines.last().map_or(0, |line| line.distance as usize);
+            let targets = jump_targets(code.get(..length).unwrap_or_default());
+            for distance in lines.iter().map(|line| line.distance).chain(targets) {
+                let Some(&first_bytes) = code.get(distance as usize..).and_then(<[u8]>::first_chunk) else { continue };
+                let offset = offsets[&start] + distance;
+                let address = start.wrapping_add(distance);
+                self.functions.push(Function { offset, address, first_bytes, symbols: Vec::new(), is_line: true });
+                names.push((offset, lines[lines.partition_point(|line| line.distance <= distance) - 1].name.clone()));
+            }
+        }
+        self.functions.sort_by_key(|function| function.offset);
+        self.functions.dedup_by_key(|function| function.offset);
+        names
     }
 }
 
@@ -117,13 +169,9 @@ fn functions(data: &[u8]) -> Option<Vec<Function>> {
         starts.extend(distances.map(|distance| (section.address().wrapping_add_signed(distance.into()), None)));
     }
     if file.symbol_table().is_none()
-        && let Some(table) = file.section_by_name(".gopclntab").or(file.section_by_name(".data.rel.ro.gopclntab"))
+        && let Some((table, text)) = go_table(&file)
     {
-        // The system's linker, which adds `.init`, puts C code first.
-        let text = if file.section_by_name(".init").is_none() { file.section_by_name(".text") } else { None };
-        let module = file.section_by_name(".go.module").and_then(|section| section.data().ok());
-        let start = module.and_then(super::go_functions::text_start).or(text.map(|text| text.address()));
-        let functions = super::go_functions::read(table.data().ok()?, start);
+        let functions = go_functions::read(table, text);
         starts.extend(functions.into_iter().flatten().map(|(address, name)| (address, Some(name))));
     }
     starts.sort_unstable();
@@ -133,12 +181,21 @@ fn functions(data: &[u8]) -> Option<Vec<Function>> {
         let (address, _) = names[0];
         let offset = segments.iter().find_map(|segment| segment.offset_of(address))?;
         let first_bytes = *data.get(offset as usize..)?.first_chunk()?;
-        let symbols = names.iter().filter_map(|(_, name)| name.map(Box::from)).collect();
-        Some(Function { offset, address, first_bytes, symbols })
+        let symbols = names.iter().filter_map(|(_, name)| name.map(FunctionSymbol::new)).collect();
+        Some(Function { offset, address, first_bytes, symbols, is_line: false })
     };
     let mut functions: Vec<Function> = starts.chunk_by(|a, b| a.0 == b.0).filter_map(function).collect();
     functions.sort_by_key(|function| function.offset);
     Some(functions)
+}
+
+/// The table of a Go program, and the start of its Go code if that is known.
+fn go_table<'data>(file: &ElfFile64<'data, Endianness>) -> Option<(&'data [u8], Option<u64>)> {
+    let table = file.section_by_name(".gopclntab").or(file.section_by_name(".data.rel.ro.gopclntab"))?;
+    // The system's linker, which adds `.init`, puts C code first.
+    let text = if file.section_by_name(".init").is_none() { file.section_by_name(".text") } else { None };
+    let module = file.section_by_name(".go.module").and_then(|section| section.data().ok());
+    Some((table.data().ok()?, module.and_then(go_functions::text_start).or(text.map(|text| text.address()))))
 }
 
 /// The path of a function of C, C++ or Rust, without its parameters and its hash.

@@ -54,6 +54,11 @@ impl TestProcesses {
         self.programs.contains(&thread.program)
     }
 
+    /// Whether it belongs to a test command, and to no build tool.
+    pub fn is_tested(&self, thread: &Thread) -> bool {
+        self.executables.contains_key(&thread.process)
+    }
+
     pub fn executed(&mut self, thread: &Thread) {
         if self.contains(thread)
             && let Ok(path) = std::fs::read_link(format!("/proc/{}/exe", thread.tid))

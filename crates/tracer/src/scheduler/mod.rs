@@ -4,12 +4,14 @@
 //! - [`Scheduler`]: the run queue, and the threads that wait.
 //! - [`Task`]: the time slice of one thread, and how far its call has got.
 //! - [`WakeOn`], [`Activity`]: what ends a wait.
+//! - [`Priorities`]: a drawn order of the threads that wait at switch points.
 //! - [`PollingLimit`]: slows down tests that poll without sleeping.
 //! - [`free_calls`]: the calls that take no time, such as those whose number depends on assize's caller.
 //! - [`Watchdog`]: takes the processor back from a thread that makes no system call.
 
 mod free_calls;
 mod polling;
+mod priorities;
 mod queues;
 mod spin_loops;
 mod task;
@@ -19,7 +21,8 @@ mod waits;
 mod watchdog;
 
 pub(crate) use polling::PollingLimit;
+pub(crate) use priorities::{Priorities, SwitchPlace, SwitchPoint};
 pub(crate) use queues::Scheduler;
-pub(crate) use task::{CallProgress, PendingCall, Task, ThreadState};
+pub(crate) use task::{CallProgress, LanguageRuntime, PendingCall, Task, ThreadState};
 pub(crate) use waits::{Activity, FutexWait, WakeOn};
 pub(crate) use watchdog::{Interruption, Watchdog};

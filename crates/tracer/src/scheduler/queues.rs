@@ -7,6 +7,7 @@ use base::Rng;
 use rustix::event::PollFd;
 
 use super::polling::PollingLimit;
+use super::priorities::Priorities;
 use super::task::{CallProgress, Task, ThreadState};
 use super::waits::{Activity, FutexWait, WakeOn};
 use crate::data::Nondeterminism;
@@ -29,6 +30,8 @@ const SLICES_PER_PREEMPTION: u64 = 4;
 pub(crate) struct Scheduler {
     pub activity: Activity,
     pub polling: PollingLimit,
+    /// Invariant: the threads that wait in it are preempted, without a due time.
+    pub order: Option<Priorities>,
     tasks: PerThread<Task>,
     nodes: PerNode<NodeQueues>,
     /// Whether the seed picks the next thread, instead of round-robin scheduling.
@@ -83,6 +86,7 @@ impl Scheduler {
         Scheduler {
             activity: Activity::new(nodes),
             polling: PollingLimit::default(),
+            order: None,
             tasks: PerThread::default(),
             nodes: PerNode::from_fn(nodes, |_| NodeQueues::default()),
             shuffles,
@@ -244,7 +248,8 @@ impl Scheduler {
 
     /// The true time at which the first wait ends by itself.
     pub fn next_due(&self) -> i64 {
-        self.timeouts.first().map_or(NEVER, |(due, _)| *due)
+        let next_turn = self.order.as_ref().map_or(NEVER, Priorities::next_due);
+        self.timeouts.first().map_or(NEVER, |(due, _)| *due).min(next_turn)
     }
 
     pub fn wake_due(&mut self, now: i64, processes: &Processes) {
@@ -325,6 +330,9 @@ impl Scheduler {
 
     fn set_state(&mut self, thread: ThreadId, state: ThreadState, due: i64) {
         let task = &mut self.tasks[thread];
+        if let (ThreadState::Preempted, Some(order)) = (&task.state, &mut self.order) {
+            order.remove(thread);
+        }
         let queues = &mut self.nodes[task.node];
         if let Some(queue) = queues.queue_for(&task.state) {
             let position = queue.iter().position(|queued| *queued == thread);

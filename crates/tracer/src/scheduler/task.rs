@@ -63,9 +63,21 @@ pub(crate) enum CallProgress {
     Spinning,
 }
 
+/// What decides which of a program's own code a thread runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LanguageRuntime {
+    None,
+    Go,
+    /// With the hook that reports its lines.
+    Python,
+}
+
 /// Only the scheduler changes a task's state, because its queues depend on that.
 pub(crate) struct Task {
     pub free_calls: FreeCalls,
+    pub runtime: LanguageRuntime,
+    /// The switch point at which it waits when its call has returned.
+    pub next_switch: Option<&'static str>,
     pub(super) node: NodeIndex,
     pub(super) state: ThreadState,
     /// The true time at which the state ends by itself.
@@ -93,6 +105,8 @@ impl Task {
     pub(super) fn new(node: NodeIndex) -> Task {
         Task {
             free_calls: FreeCalls::default(),
+            runtime: LanguageRuntime::None,
+            next_switch: None,
             node,
             state: ThreadState::Ready,
             due: NEVER,

@@ -2,12 +2,14 @@
 //!
 //! - [`run`]: the loop that runs threads and advances time.
 //! - [`syscalls`]: the table of intercepted calls, and their dispatch.
+//! - [`switch_points`]: where threads wait for their turn in a drawn order.
 //! - [`programs`], [`io`], [`inspection`]: the other public methods.
 
 mod inspection;
 mod io;
 mod programs;
 mod run;
+mod switch_points;
 mod syscalls;
 mod test_commands;
 
@@ -23,6 +25,7 @@ use crate::control::lifecycle;
 use crate::data::{Event, MachineFaultStats, Options, ProgramId};
 use crate::disk::Storage;
 use crate::handlers::project_files::ProjectFiles;
+use crate::handlers::python_hook::PythonHook;
 use crate::identity::Identities;
 use crate::ids::NodeIndex;
 use crate::inspect::Inspection;
@@ -54,6 +57,7 @@ pub struct World {
     /// See [`World::isolate_from_checkout`].
     project_path: Option<ProjectPath>,
     project_files: Option<ProjectFiles>,
+    python_hook: PythonHook,
 
     clock: Clock,
     timers: Timers,
@@ -101,6 +105,7 @@ impl World {
             starts_tests_as_children: false,
             project_path: None,
             project_files: None,
+            python_hook: PythonHook::default(),
             clock: Clock::new(with_clients)?,
             timers: Timers::default(),
             processes: Processes::new(with_clients),

@@ -13,7 +13,7 @@ use crate::ids::ThreadId;
 use crate::inspect::FunctionHit;
 use crate::kernel::ptrace::{self, Stop};
 use crate::process::{ProcessEvent, SYSCALL_COST_NS, Thread};
-use crate::scheduler::{CallProgress, Interruption};
+use crate::scheduler::{CallProgress, Interruption, SwitchPlace};
 use crate::time::{MONOTONIC_START, NEVER};
 
 /// While threads are runnable, the network, timers and descriptors are checked this often.
@@ -36,6 +36,7 @@ impl World {
                 next_check = now + CHECK_INTERVAL_NS;
                 next_event = self.advance_parts();
             }
+            self.begin_next_turn();
             if let Some(thread) = self.scheduler.pick(&mut self.rng) {
                 self.run_slice(thread);
             } else if checks && self.events.is_empty() && !self.inspection.observer.has_stopped() {
@@ -117,6 +118,11 @@ impl World {
         {
             return self.hold(thread, span);
         }
+        if self.scheduler[thread].has_returned()
+            && let Some(name) = self.scheduler[thread].next_switch.take()
+        {
+            return self.wait_for_turn(thread, SwitchPlace { name: name.into(), has_line: false });
+        }
         self.clock.allow_reads(self.scheduler[thread].repeat_budget.counter(self.clock.now()));
         let signal = self.scheduler.resume(thread);
         ptrace::resume(self.processes[thread].tid, signal);
@@ -153,6 +159,10 @@ impl World {
                 Some(FunctionHit::Passes) => ptrace::resume(thread.tid, None),
                 Some(FunctionHit::Held(span)) => {
                     self.hold(id, span);
+                    return None;
+                }
+                Some(FunctionHit::Switches(place)) => {
+                    self.wait_for_turn(id, place);
                     return None;
                 }
                 None => return Some(trap),
@@ -202,6 +212,9 @@ impl World {
         self.processes.enter_call(thread, registers);
         self.scheduler[thread].enter_call();
         self.inspection.stats.calls += 1;
+        if self.switch_at_python_line(thread) {
+            return;
+        }
         let is_restart = self.scheduler[thread].has_pending_call();
         if self.identities.of(thread).is_some() {
             self.scheduler[thread].free_calls.note_call_in_container(&self.processes[thread]);
@@ -215,6 +228,7 @@ impl World {
         if !is_free {
             self.inspection.checkpoints.note(node, registers.request().number as u64, self.clock.now());
             self.charge_call(thread);
+            self.switch_after_call(thread);
         }
         let caller = &self.processes[thread];
         let functions = &mut self.inspection.functions;
@@ -226,8 +240,18 @@ impl World {
     }
 
     fn hold(&mut self, thread: ThreadId, span: i64) {
-        self.keep_stack_of_test(thread);
-        self.scheduler.preempt(thread, self.clock.now() + span);
+        if self.inspection.functions.tests.contains(&self.processes[thread]) {
+            self.keep_stack(thread, None);
+        }
+        self.delay(thread, span);
+    }
+
+    pub(super) fn delay(&mut self, thread: ThreadId, span: i64) {
+        let until = self.clock.now().saturating_add(span);
+        if self.inspection.functions.tests.contains(&self.processes[thread]) {
+            self.inspection.timeouts.note_hold(until);
+        }
+        self.scheduler.preempt(thread, until);
     }
 
     /// Charges a thread for one call, in time and from its time slice.
@@ -240,6 +264,7 @@ impl World {
     fn cloned(&mut self, creator: ThreadId, is_vfork: bool) {
         let child = lifecycle::cloned(&mut self.processes, &mut self.scheduler, creator, is_vfork, self.clock.now());
         self.scheduler[child].repeat_budget = self.scheduler[creator].repeat_budget.for_child();
+        self.scheduler[child].runtime = self.scheduler[creator].runtime;
         self.identities.inherit(child, creator);
         self.inspection.add_thread(child);
         if self.processes[child].is_main() {
@@ -247,6 +272,7 @@ impl World {
         }
         if !is_vfork {
             self.inspection.functions.cloned(&self.processes[child], &self.processes[creator], &self.processes);
+            self.switch_after_clone(child, creator);
         }
     }
 
@@ -308,7 +334,9 @@ impl World {
         self.timers.delete_posix_timers(thread.process);
         self.inspection.functions.forget_code(thread.process);
         self.inspection.functions.tests.executed(thread);
-        self.scheduler[thread.id].repeat_budget = exec::repeat_budget(thread, self.clock.now());
+        let task = &mut self.scheduler[thread.id];
+        task.runtime = exec::language_runtime(thread);
+        task.repeat_budget = exec::repeat_budget(task.runtime, self.clock.now());
         let random_bytes = |length| self.machine.random_bytes(thread.program, length);
         exec::prepare_program(thread, &self.watchdog, &self.clock, random_bytes);
     }

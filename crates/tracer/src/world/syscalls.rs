@@ -20,7 +20,7 @@ use crate::kernel::terminals::{MASTER, is_terminal};
 use crate::machine::ProcessView;
 use crate::network::handlers as network;
 use crate::process::Thread;
-use crate::scheduler::{CallProgress, ThreadState};
+use crate::scheduler::{CallProgress, LanguageRuntime, ThreadState};
 use crate::spawn::Sandbox;
 use crate::spawn::filter::Condition::{self, Always, AnyBit, OneOf, Unless};
 use crate::spawn::filter::compile;
@@ -98,7 +98,7 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_times], Always, |w, call| clocks::times(call, &w.clock, &w.processes)),
     (&[SYS_getrusage], Always, |w, call| clocks::getrusage(call, &w.processes)),
     (&[SYS_adjtimex, SYS_clock_adjtime], Always, |w, call| clocks::adjtimex(call, &w.clock)),
-    (&[SYS_nanosleep, SYS_clock_nanosleep], Always, |w, call| clocks::sleep(call, &w.clock, w.options.shortest_sleep)),
+    (&[SYS_nanosleep, SYS_clock_nanosleep], Always, World::route_sleep),
 
     // Timers
     (&[SYS_timerfd_create], Always, |w, call| timers::timerfd_create(call, &mut w.timers, &w.processes)),
@@ -231,9 +231,14 @@ impl World {
         if self.inspection.observer.has_stopped() {
             return None;
         }
-        let is_held = self.inspection.functions.holds_after_call(call.thread);
+        let is_held = self.inspection.functions.holds_after_call(call.thread)
+            || self.scheduler[call.thread].next_switch.is_some();
         if matches!(outcome, Outcome::Run) && (is_held || self.inspection.observer.stops_after(call.thread)) {
             outcome = call.execute().into();
+        }
+        let thread = &self.processes[call.thread];
+        if self.inspection.functions.tests.is_tested(thread) {
+            self.inspection.timeouts.note_call(thread, self.scheduler[thread.id].runtime, &outcome, self.clock.now());
         }
         log::trace!("{}: {}{outcome}", self.processes[call.thread], call.request().name());
         if let Some(description) = description {
@@ -359,6 +364,15 @@ impl World {
         if terminal::is_copy_target(call) { Err(Errno::INVAL) } else { self.splice(call) }
     }
 
+    fn route_sleep(&mut self, call: &mut Syscall) -> CallResult {
+        let is_go = self.scheduler[call.thread].runtime == LanguageRuntime::Go;
+        if is_go && self.is_ordered(call.thread) && clocks::is_back_off(call) {
+            call.note_idle();
+            return Ok(Outcome::Return(0));
+        }
+        clocks::sleep(call, &self.clock, self.options.shortest_sleep)
+    }
+
     fn route_connect(&mut self, call: &mut Syscall) -> CallResult {
         sockets::note_connect(call, &mut self.scheduler.polling, &self.clock);
         self.network_call(call, network::connect)
@@ -368,6 +382,14 @@ impl World {
         let Some(open) = OpenCall::decode(call) else { return Ok(Outcome::Run) };
         if open.may_be_library() {
             self.inspection.functions.invalidate(call.process);
+        }
+        if let Some(order) = &self.scheduler.order
+            && !order.options.is_for_nodes
+            && self.inspection.functions.tests.contains(&self.processes[call.thread])
+            && let Some(text) = self.python_hook.source_for(call, &open, order.options.limit)?
+        {
+            self.scheduler[call.thread].runtime = LanguageRuntime::Python;
+            return self.open_text(call, &open, &text);
         }
         match open.target(call) {
             OpenTarget::Log => open::reopen_log(call, &open),
@@ -391,8 +413,12 @@ impl World {
             run_folder,
         };
         let Some(text) = self.machine.file(call, &open.path, view, &self.clock)? else { return Ok(Outcome::Run) };
+        self.open_text(call, open, &text)
+    }
+
+    fn open_text(&mut self, call: &mut Syscall, open: &OpenCall, text: &str) -> CallResult {
         let caller = Caller::from_call(call, &self.clock);
-        open::open_generated(call, open, &text, run_folder, |file| self.storage.generated_file(caller, file))
+        open::open_generated(call, open, text, &self.options.folder, |file| self.storage.generated_file(caller, file))
     }
 
     fn route_ipc(&mut self, call: &mut Syscall) -> CallResult {

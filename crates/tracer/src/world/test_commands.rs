@@ -6,9 +6,12 @@ use std::io;
 use fault::Hold;
 
 use super::World;
+use crate::control::signals::signal_process;
 use crate::data::{HoldStats, Program, ProgramId, name};
-use crate::ids::{NodeIndex, ThreadId};
+use crate::ids::{NodeIndex, Pid, ThreadId};
 use crate::inspect::{HoldDraws, stacks};
+use crate::kernel::signals;
+use crate::scheduler::LanguageRuntime;
 use crate::spawn::{Sandbox, Streams, inherited_environment};
 
 /// The clients' node has no other hold.
@@ -49,7 +52,21 @@ impl World {
     /// Ends that hold.
     pub fn end_test_hold(&mut self) -> HoldStats {
         let stacks = self.inspection.held_stacks.take().unwrap_or_default();
-        HoldStats { stacks, ..self.end_hold(HOLD_ID, self.client_node()) }
+        let has_outlasted_timeout = self.inspection.timeouts.has_run_out();
+        HoldStats { stacks, has_outlasted_timeout, ..self.end_hold(HOLD_ID, self.client_node()) }
+    }
+
+    /// Makes the Go tests of a command print their stacks and exit. Returns whether it has any.
+    pub fn quit_go_tests(&mut self, command: ProgramId) -> bool {
+        let threads = self.processes.live_threads_on(NodeIndex(self.client_node()));
+        let tested = threads.filter(|it| it.program == command && self.inspection.functions.tests.is_tested(it));
+        let in_go = tested.filter(|it| it.is_main() && self.scheduler[it.id].runtime == LanguageRuntime::Go);
+        let processes = Vec::from_iter(in_go.map(|thread| thread.process).filter(|process| has_go_tests(*process)));
+        for &process in &processes {
+            signals::send(process, libc::SIGQUIT);
+            signal_process(&mut self.processes, &mut self.scheduler, process, libc::SIGQUIT);
+        }
+        !processes.is_empty()
     }
 
     /// From now on, records where the threads of test commands could be held.
@@ -62,13 +79,15 @@ impl World {
         self.inspection.functions.test_places()
     }
 
-    pub(super) fn keep_stack_of_test(&mut self, held: ThreadId) {
-        let thread = &self.processes[held];
+    /// Keeps the frames of a waiting thread for the report, or its `line` if that is known.
+    pub(super) fn keep_stack(&mut self, held: ThreadId, line: Option<&str>) {
         if let Some(kept) = &mut self.inspection.held_stacks
             && kept.len() < MAX_STACKS
-            && self.inspection.functions.tests.contains(thread)
         {
-            kept.push(stacks::of_thread(thread, &mut self.processor));
+            kept.push(match line {
+                Some(line) => vec![format!("#0 {line}")],
+                None => stacks::of_thread(&self.processes[held], &mut self.processor),
+            });
         }
     }
 
@@ -79,4 +98,11 @@ impl World {
         let sandbox = sandbox.with_distinct_pid(self.processes.programs().len()).isolated();
         self.spawn(NodeIndex(node), program, &sandbox, &Streams::logged(&program.log)?)
     }
+}
+
+/// A test may also have started a server in Go, whose stacks would mislead.
+fn has_go_tests(process: Pid) -> bool {
+    const FUNCTION: &[u8] = b"testing.tRunner\0";
+    let program = std::fs::read(format!("/proc/{process}/exe")).unwrap_or_default();
+    program.windows(FUNCTION.len()).any(|bytes| bytes == FUNCTION)
 }

@@ -84,6 +84,8 @@ pub(crate) struct TestPlaces {
     pub has_go: bool,
     pub has_java: bool,
     pub has_rust: bool,
+    /// The switch points of the latest order with each `limit`.
+    pub switch_points: BTreeMap<u64, u64>,
     /// About how often each place is called in a run.
     calls: BTreeMap<String, u64>,
 }
@@ -107,6 +109,9 @@ impl TestPlaces {
         }
         trial.test_threads.places.retain(|_, places| !places.is_empty());
         self.estimate_calls(trial);
+        if let Some(order) = trial.case.thread_order.as_ref().filter(|order| !order.is_for_nodes) {
+            self.switch_points.insert(order.limit, trial.test_threads.switch_points);
+        }
     }
 
     fn estimate_calls(&mut self, trial: &Trial) {

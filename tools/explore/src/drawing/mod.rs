@@ -2,11 +2,13 @@
 //!
 //! - `series`: faults at random times. `failpoints`: faults at events.
 //! - `holds`, `actions` and `resets`: what some faults need besides a node or a link.
+//! - `orders`: orders of threads.
 //! - `settings`: the rest of a new case.
 
 pub(crate) mod actions;
 pub(crate) mod failpoints;
 pub(crate) mod holds;
+pub(crate) mod orders;
 pub(crate) mod resets;
 pub(crate) mod series;
 pub(crate) mod settings;

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 
 use crate::case::{Case, DrawnFault, DrawnMove, DrawnStep, Failpoint, LENGTHS};
 use crate::test_hold::TestHold;
+use crate::thread_order::DrawnOrder;
 
 /// Makes smaller cases, the most promising first.
 pub(super) type ShrinkRule = fn(&Case) -> Vec<Case>;
 
 /// These leave fewer faults.
-pub(super) const REMOVING_RULES: [ShrinkRule; 7] = [
+pub(super) const REMOVING_RULES: [ShrinkRule; 8] = [
     with_fewer_moves,
     without_test_hold,
+    without_thread_order,
     with_half_of_the_calls,
     with_last_faults,
     without_later_faults,
@@ -20,7 +22,7 @@ pub(super) const REMOVING_RULES: [ShrinkRule; 7] = [
 ];
 
 /// These show what it is about a fault that the failure needs.
-pub(super) const NARROWING_RULES: [ShrinkRule; 7] = [
+pub(super) const NARROWING_RULES: [ShrinkRule; 10] = [
     with_milder_kinds,
     without_context,
     with_fewer_functions,
@@ -28,6 +30,9 @@ pub(super) const NARROWING_RULES: [ShrinkRule; 7] = [
     |case| with_test_holds(case, TestHold::with_fewer_calls),
     |case| with_test_holds(case, TestHold::with_shorter_span),
     |case| with_test_holds(case, TestHold::with_stacks),
+    |case| with_thread_orders(case, DrawnOrder::with_shorter_starvation),
+    |case| with_thread_orders(case, DrawnOrder::with_fewer_changes),
+    |case| with_thread_orders(case, DrawnOrder::with_stacks),
 ];
 
 /// These only make the run shorter and its plan plainer.
@@ -185,6 +190,14 @@ fn with_fewer_functions(case: &Case) -> Vec<Case> {
 
 fn without_test_hold(case: &Case) -> Vec<Case> {
     Vec::from_iter(case.test_hold.is_some().then(|| Case { test_hold: None, ..case.clone() }))
+}
+
+fn without_thread_order(case: &Case) -> Vec<Case> {
+    Vec::from_iter(case.thread_order.is_some().then(|| Case { thread_order: None, ..case.clone() }))
+}
+
+fn with_thread_orders(case: &Case, rule: fn(&DrawnOrder) -> Vec<DrawnOrder>) -> Vec<Case> {
+    case.thread_order.iter().flat_map(rule).map(|order| Case { thread_order: Some(order), ..case.clone() }).collect()
 }
 
 fn with_test_holds(case: &Case, rule: fn(&TestHold) -> Vec<TestHold>) -> Vec<Case> {

@@ -7,7 +7,7 @@ use base::units::show_duration;
 use serde::Serialize;
 
 use crate::coverage::Coverage;
-use crate::reporting::summary::counted;
+use crate::reporting::summary::{counted, listed};
 use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
 
@@ -15,8 +15,6 @@ use crate::trial::{Outcome, Trial};
 const MAX_FAILED_RUNS: usize = 20;
 const MIN_FAILED_RUNS: usize = 3;
 const MAX_FAILED_SECONDS: f64 = 20.0;
-/// No test has a time limit below this.
-const NEGLIGIBLE_WAIT: Duration = Duration::from_millis(1);
 const MAX_NAMED_FUNCTIONS: usize = 4;
 const MAX_STACKS: usize = 4;
 const MAX_FRAMES: usize = 4;
@@ -26,6 +24,8 @@ const MAX_FRAMES: usize = 4;
 pub(crate) struct TestCommandSummary {
     /// How often a thread of a test command was held.
     test_threads_held: u64,
+    /// The runs that had a drawn order of threads.
+    thread_orders: usize,
     /// Whether the command has failed in the first run and in others, and passed in none.
     pub always_fails: bool,
     /// Whether it has passed outside virtual time, if that was tried.
@@ -33,6 +33,8 @@ pub(crate) struct TestCommandSummary {
     pub passed_plain_run: Option<bool>,
     #[serde(skip)]
     pub is_alone: bool,
+    #[serde(skip)]
+    has_runs: bool,
     /// The places that holds have had, and all known ones.
     #[serde(skip)]
     places: (usize, usize),
@@ -43,11 +45,14 @@ impl TestCommandSummary {
         let holds = trials.iter().filter_map(|trial| trial.case.test_hold.as_ref());
         let tried = BTreeSet::from_iter(holds.flat_map(|hold| &hold.functions));
         let known = Vec::from_iter(coverage.test_places.classes.values().flatten());
+        let of_tests = trials.iter().filter(|trial| trial.case.thread_order.as_ref().is_none_or(|it| !it.is_for_nodes));
         TestCommandSummary {
-            test_threads_held: trials.iter().map(|trial| trial.test_threads.held).sum(),
+            test_threads_held: of_tests.map(|trial| trial.test_threads.held).sum(),
+            thread_orders: trials.iter().filter(|trial| trial.case.thread_order.is_some()).count(),
             always_fails: plan.is_for_command && has_never_passed(trials) && trials.len() >= MIN_FAILED_RUNS,
             passed_plain_run: None,
             is_alone: plan.varies_only_tests(),
+            has_runs: !trials.is_empty(),
             places: (known.iter().filter(|place| tried.contains(**place)).count(), known.len()),
         }
     }
@@ -65,11 +70,12 @@ impl TestCommandSummary {
 
     pub(crate) fn line(&self) -> Option<String> {
         let (tried, known) = self.places;
-        if self.is_alone && known == 0 {
+        if self.is_alone && self.has_runs && known == 0 {
             return Some("no thread was held: no program of the command had two threads or processes at once".into());
         }
-        let times = counted(self.test_threads_held as usize, "time");
-        (tried > 0).then(|| format!("threads of the tests were held {times}; {tried} of {known} places were tried"))
+        let orders = (self.thread_orders > 0).then(|| counted(self.thread_orders, "drawn order"));
+        let holds = (tried > 0).then(|| format!("holds at {tried} of {known} places in the tests"));
+        listed("threads", orders.into_iter().chain(holds))
     }
 }
 
@@ -91,26 +97,46 @@ fn has_failed(trial: &Trial) -> bool {
 /// Where the threads of a failed run were held, a line each.
 pub(crate) fn held_threads(trial: &Trial) -> Vec<String> {
     let threads = &trial.test_threads;
-    let Some(hold) = &trial.case.test_hold else { return Vec::new() };
-    if threads.held == 0 {
-        return Vec::new();
-    }
-    let place = match hold.functions.len() {
-        ..=MAX_NAMED_FUNCTIONS => format!("`{}`", hold.functions.join("`, `")),
-        count => counted(count, "function"),
-    };
-    let time = show_duration(threads.held_for);
-    let mut lines = vec![format!("held: {} of {place}, for {time}", counted(threads.held as usize, "call"))];
+    let Some((heading, delay)) = describe_hold(trial).or_else(|| describe_order(trial)) else { return Vec::new() };
+    let mut lines = vec![heading];
     // Earlier holds often only set the scene, so the latest comes first.
     let mut shown = BTreeSet::new();
     let stacks = threads.stacks.iter().rev().map(|stack| telling_frames(stack)).filter(|it| shown.insert(it.clone()));
     lines.extend(stacks.take(MAX_STACKS).flatten().map(|frame| format!("  {frame}")));
-    if threads.held_for > NEGLIGIBLE_WAIT {
-        lines.push(format!(
-            "this may be no race: check whether a delay of {time} just exceeds a timeout or a sleep of the test"
-        ));
+    let is_proven_race = trial.findings.iter().any(|finding| finding.field("detector") == Some("race"));
+    if threads.has_outlasted_timeout && !is_proven_race {
+        let delay = show_duration(delay);
+        lines
+            .push(format!("this may be no race: a timeout or a sleep of the test ran out during the delay of {delay}"));
     }
     lines
+}
+
+/// A line, and for how long threads were delayed.
+fn describe_hold(trial: &Trial) -> Option<(String, Duration)> {
+    let threads = &trial.test_threads;
+    let hold = trial.case.test_hold.as_ref()?;
+    let place = match hold.functions.len() {
+        ..=MAX_NAMED_FUNCTIONS => format!("`{}`", hold.functions.join("`, `")),
+        count => counted(count, "function"),
+    };
+    let calls = counted(threads.held as usize, "call");
+    let line = format!("held: {calls} of {place}, for {}", show_duration(threads.held_for));
+    (threads.held > 0).then_some((line, threads.held_for))
+}
+
+fn describe_order(trial: &Trial) -> Option<(String, Duration)> {
+    let order = trial.case.thread_order.as_ref()?;
+    let starvation = Duration::from_micros(order.starvation_us);
+    let line = match order.changes.as_ref()?.len() {
+        0 if trial.test_threads.stacks.is_empty() => "threads: they ran in another order".into(),
+        0 => "held: a thread, while one that it had started or woken went first".into(),
+        1 if starvation.is_zero() => "held: a thread, while the others went first".into(),
+        1 => format!("held: a thread, for {}", show_duration(starvation)),
+        count if starvation.is_zero() => format!("held: threads at {count} points, while the others went first"),
+        count => format!("held: threads at {count} points, the first for {}", show_duration(starvation)),
+    };
+    Some((line, starvation))
 }
 
 /// The innermost frame, and the first of the others that are not in Rust's standard library.

@@ -63,7 +63,11 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     trial.test_threads = folder.read_json(TestThreads::FILE).unwrap_or_default();
     trial.call_profiles = calls::read(trial, plan, folder, Time(load_start_ns));
     trial.assertions = folder.read_json::<OracleFindings>(OracleFindings::FILE).unwrap_or_default().assertions;
+    let changes = std::mem::take(&mut trial.test_threads.changes);
     if results.exit_code == 1 {
+        if let Some(order) = &mut trial.case.thread_order {
+            order.set_changes(changes);
+        }
         read_failures(trial, &results, load_start_ns);
         trial.versions = versions::to_save(folder);
     }

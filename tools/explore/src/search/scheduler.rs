@@ -33,8 +33,11 @@ impl Scheduler {
         loop {
             let case = self.draw_once(context, attempt);
             attempt += 1;
-            match context.plan.render(&case) {
-                Ok(_) => {
+            // Holds and orders contradict nothing, and their runs are so short that this check would show.
+            let is_surely_valid = context.plan.varies_only_tests() && context.plan.ranges.is_empty();
+            let checked = if is_surely_valid { Ok(()) } else { context.plan.render(&case).map(drop) };
+            match checked {
+                Ok(()) => {
                     self.count_draw(&case, context.coverage);
                     return Ok(case);
                 }

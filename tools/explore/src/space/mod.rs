@@ -32,9 +32,10 @@ use crate::space::application::ApplicationKills;
 use crate::space::load::WorkloadFreedom;
 use crate::space::restarts::PlannedRestarts;
 use crate::test_hold::TestHold;
+use crate::thread_order::DrawnOrder;
 
 /// A case has its own schedule.
-const REPLACED_SETTINGS: [&str; 15] = [
+const REPLACED_SETTINGS: [&str; 16] = [
     "faults.at",
     "faults.moves",
     "faults.random",
@@ -48,6 +49,7 @@ const REPLACED_SETTINGS: [&str; 15] = [
     "api.restarts",
     "api.trial",
     versions::SETTING,
+    DrawnOrder::SETTING,
     TestHold::SETTING,
     TestHold::STACKS_SETTING,
 ];

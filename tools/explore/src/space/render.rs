@@ -13,6 +13,7 @@ use super::REPLACED_SETTINGS;
 use crate::case::{Case, LOAD};
 use crate::space::BasePlan;
 use crate::test_hold::TestHold;
+use crate::thread_order::DrawnOrder;
 
 /// Speed is not what is tested, so the other objectives are dropped. That on recovery counts from the
 /// start of a fault, so a long drawn one would miss it: `running::warnings` counts from the heal instead.
@@ -77,7 +78,8 @@ impl BasePlan {
             document.set("faults.recover", &format!("{}ms", self.recover_ms))?;
             self.set_faults(case, document)?;
             case.settings.iter().try_for_each(|(key, value)| document.set(key, &as_setting(key, value)))?;
-            for (key, value) in case.test_hold.iter().flat_map(TestHold::settings) {
+            let of_order = case.thread_order.iter().flat_map(DrawnOrder::settings);
+            for (key, value) in case.test_hold.iter().flat_map(TestHold::settings).chain(of_order) {
                 document.set(&key, &value)?;
             }
             if let Some(calls) = case.max_calls

@@ -10,6 +10,7 @@ use super::millis;
 use crate::case::{Case, DrawnFault, DrawnMove, DrawnStep, FIRST_TRIAL, Failpoint};
 use crate::kinds::{self, FaultOptions};
 use crate::test_hold::TestHold;
+use crate::thread_order::DrawnOrder;
 
 /// The keys of a fault that are not among its options.
 const OWN_KEYS: [&str; 12] = [
@@ -43,6 +44,7 @@ pub(super) fn read(settings: &EffectivePlan) -> Option<Case> {
         seed: root.get("seed")?,
         faults: entries.iter().map(|entry| fault(entry, &literals)).collect::<Option<_>>()?,
         test_hold: root.section("virtual").table("test_hold").map(|hold| TestHold::from_plan(&hold)),
+        thread_order: root.section("virtual").table("thread_order").map(|order| DrawnOrder::from_plan(&order)),
         takes_shortcuts: root.section("virtual").get("shortcuts") == Some(true),
         uses_saved_start: root.section("virtual").get("saved_start") == Some(true),
         ..Case::default()

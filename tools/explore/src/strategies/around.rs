@@ -83,6 +83,10 @@ fn moved_to_neighbour(saved: &Case, context: &mut DrawContext<'_>, rng: &mut Rng
 
 fn with_seed(saved: &Case, seed: u64, rng: &mut Rng) -> Case {
     let mut case = Case { seed, ..variation(saved) };
+    if let Some(order) = &mut case.thread_order {
+        // After a fix, the lines have other numbers.
+        order.changes = None;
+    }
     for fault in &mut case.faults {
         redraw_lost_writes(fault, rng);
         if let Some((_, nth)) = &mut fault.trigger

@@ -1,4 +1,5 @@
 //! Looks for races: the load has one hold of threads after another, and perhaps actions to race with.
+//! Some cases also have a drawn order of the threads.
 
 use base::Rng;
 use plan::FromValue;
@@ -6,7 +7,7 @@ use plan::FromValue;
 use crate::case::{Case, DrawnFault};
 use crate::coverage::{Coverage, Novelty};
 use crate::drawing::settings::{SettingsPolicy, Variation};
-use crate::drawing::{DrawContext, actions, holds};
+use crate::drawing::{DrawContext, actions, holds, orders};
 use crate::kinds::{ACTION, HOLD};
 use crate::space::BasePlan;
 use crate::strategies::{Strategy, StrategyKind, Weights};
@@ -18,7 +19,7 @@ pub(super) const RACES: StrategyKind = StrategyKind {
     // Bugs at crash points mostly show early, and races take many tries.
     late_factor: 3.0,
     repeats_failpoints: false,
-    new: || Box::new(Races),
+    new: || Box::new(Races::default()),
 };
 
 /// A run with fewer operations gets up to so many rounds, since holds need no restart.
@@ -26,16 +27,29 @@ const OPERATIONS_PER_RUN: u64 = 600;
 const MAX_EXTRA_ROUNDS: u64 = 3;
 const MAX_HOLD_MS: u64 = 1_000;
 const MIN_HOLDS_PER_RUN: u64 = 3;
+/// One in so many cases has an order.
+const ORDER_INTERVAL: u64 = 3;
 const HANDOVER_SHARE: f64 = 0.6;
 /// The spans of holds are made for the plan's latencies, so most cases keep those.
 const SETTINGS: SettingsPolicy = SettingsPolicy { variation: Variation::Share(0.25), needs_overlapping_requests: true };
 
-struct Races;
+#[derive(Default)]
+struct Races {
+    draws: u64,
+}
 
 impl Strategy for Races {
     fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case> {
         let case = draw_holds(context.plan, context.coverage, context.rounds, rng)?;
-        Some(context.complete(case, SETTINGS, rng))
+        let mut case = context.complete(case, SETTINGS, rng);
+        if (self.draws + 1).is_multiple_of(ORDER_INTERVAL) {
+            case.thread_order = Some(orders::for_nodes(&context.coverage.functions, rng));
+        }
+        Some(case)
+    }
+
+    fn count_draw(&mut self, _case: &Case) {
+        self.draws += 1;
     }
 
     fn has_yield(&self, novelty: &Novelty) -> bool {

@@ -1,4 +1,4 @@
-//! Looks for races inside test commands. A case has no fault, but another thread schedule and mostly a hold.
+//! Looks for races inside test commands. A case has no fault, but an order of its threads or a hold.
 //!
 //! A test is short and passes each place only a few times. So a hold has many places, and minimising
 //! finds the one that matters.
@@ -12,8 +12,8 @@ use crate::coverage::test_places::TestPlaceClass::{
     Interpreter, Library, Own, Synchronization, SystemCall, ThreadStart,
 };
 use crate::coverage::test_places::{TestPlaceClass, TestPlaces};
-use crate::drawing::DrawContext;
 use crate::drawing::settings::{SettingsPolicy, Variation};
+use crate::drawing::{DrawContext, orders};
 use crate::strategies::{Strategy, StrategyKind, Weights};
 use crate::test_hold::TestHold;
 
@@ -35,10 +35,17 @@ pub(super) const ONLY_TEST_RACES: StrategyKind = StrategyKind {
 };
 
 const SETTINGS: SettingsPolicy = SettingsPolicy { variation: Variation::Never, needs_overlapping_requests: true };
+/// Orders already switch at the entries of functions, so most holds go into the own ones.
 const CLASS_WEIGHTS: [(TestPlaceClass, usize); 6] =
-    [(Own, 8), (Interpreter, 16), (Synchronization, 6), (ThreadStart, 2), (SystemCall, 2), (Library, 1)];
-/// These runs have only another schedule. They record their places, since it may lead into other code.
-const SHARE_WITHOUT_HOLD: f64 = 0.05;
+    [(Own, 16), (Interpreter, 16), (Synchronization, 3), (ThreadStart, 1), (SystemCall, 2), (Library, 1)];
+/// Another order may lead into other code, so the first runs and some later ones record their places.
+const RECORDING_DRAWS: u64 = 3;
+const RECORDING_SHARE: f64 = 0.08;
+/// Only a hold reaches into a function, or in Go and Python into a line.
+const HOLD_SHARE: f64 = 0.5;
+const HOLD_SHARE_WITH_LINES: f64 = 0.1;
+/// A hold in Python names a function of the interpreter, so orders get the first chance.
+const PYTHON_DRAWS_WITHOUT_HOLD: u64 = 60;
 /// Without faults, a command need not repeat for long. The run waits for its end.
 const LOAD_MS: u64 = 1_000;
 /// Each call at a breakpoint costs as much as a system call.
@@ -57,6 +64,7 @@ const PYTHON_SPANS_US: [u64; 1] = [5_500];
 #[derive(Default)]
 struct TestRaces {
     is_only_strategy: bool,
+    draws: u64,
     tries: BTreeMap<String, u32>,
 }
 
@@ -67,11 +75,14 @@ impl Strategy for TestRaces {
         if !applies {
             return None;
         }
-        let has_hold = !places.classes.is_empty() && !rng.chance(SHARE_WITHOUT_HOLD);
-        let test_hold = has_hold.then(|| self.draw_hold(places, rng));
-        let mut case = Case { test_hold, records_functions: !has_hold, ..Case::default() };
-        if !has_hold || rng.chance(0.3) {
-            case.settings.insert("virtual.threads".into(), "drawn".into());
+        let mut case = Case::default();
+        if rng.chance(self.hold_share(places)) {
+            case.test_hold = Some(self.draw_hold(places, rng));
+            case.settings.extend(rng.chance(0.3).then(|| ("virtual.threads".into(), "drawn".into())));
+        } else {
+            case.thread_order = Some(orders::for_tests(places, rng));
+            case.records_functions =
+                (self.draws < RECORDING_DRAWS && !places.has_python) || rng.chance(RECORDING_SHARE);
         }
         if context.plan.is_for_command && !self.is_only_strategy {
             case.set_load_ms(LOAD_MS);
@@ -81,6 +92,7 @@ impl Strategy for TestRaces {
     }
 
     fn count_draw(&mut self, case: &Case) {
+        self.draws += 1;
         for function in case.test_hold.iter().flat_map(|hold| &hold.functions) {
             *self.tries.entry(function.clone()).or_default() += 1;
         }
@@ -88,6 +100,13 @@ impl Strategy for TestRaces {
 }
 
 impl TestRaces {
+    fn hold_share(&self, places: &TestPlaces) -> f64 {
+        if places.classes.is_empty() || (places.has_python && self.draws < PYTHON_DRAWS_WITHOUT_HOLD) {
+            return 0.0;
+        }
+        if places.has_go || places.has_python { HOLD_SHARE_WITH_LINES } else { HOLD_SHARE }
+    }
+
     fn draw_hold(&self, places: &TestPlaces, rng: &mut Rng) -> TestHold {
         let class = draw_class(places, rng);
         let functions = self.least_tried(&places.classes[&class], rng);
@@ -111,7 +130,7 @@ impl TestRaces {
         match (class, rng.below(10)) {
             // Rust inlines its locks. Each second atomic instruction is then an unlock.
             (Own, 4..=7) if places.has_rust => hold.atomic = *rng.pick(&[1, 2, 2, 2, 4]),
-            (Own, 0..6) | (Synchronization | Library, 0..3) => hold.steps = *rng.pick(&[16, 48, 160]),
+            (Own, 0..9) | (Synchronization | Library, 0..3) => hold.steps = *rng.pick(&[16, 48, 160]),
             (Own | Synchronization, 9) => hold.atomic = *rng.pick(&[1, 2, 2, 3, 4]),
             _ => {}
         }

@@ -178,15 +178,17 @@ impl TestResults {
         let of_command = Finding::new(FindingKind::FailedTest).with("command", &record.name);
         let mut findings = Vec::new();
         let mut names = BTreeSet::new();
-        if first.failures.is_empty() {
+        if first.failures.is_empty() || first.crash.as_ref().is_some_and(|crash| crash.test.is_none()) {
             let message = if self.shows_logs { first.message.as_str() } else { "" };
             let finding = of_command.clone().with("message", message).with_time(start);
+            let finding = self.with_crash(finding, first, None);
             findings.push(finding.with_requests([self.requests_of(first, None)]));
         }
         for (run, case) in failed.iter().flat_map(|run| run.failures.iter().map(move |case| (run, case))) {
             let name = without_numeric_parameters(&case.name);
             if names.insert(name.clone()) && findings.len() < MAX_FAILED_TESTS {
-                let mut finding = of_command.clone().with("test", name).with_time(Time(run.start_ns).seconds());
+                let finding = of_command.clone().with("test", name).with_time(Time(run.start_ns).seconds());
+                let mut finding = self.with_crash(finding, run, Some(&case.name));
                 finding.evidence.extend((!case.message.is_empty()).then(|| EvidenceLine::output(&case.message)));
                 finding.evidence.extend((!findings.is_empty()).then(|| self.heading(run).into()));
                 findings.push(finding.with_requests([self.requests_of(run, Some(&case.name))]));
@@ -198,6 +200,16 @@ impl TestResults {
         evidence
             .push(format!("{} of {} runs failed{tests}; their output is in `tests/`", failed.len(), runs.len()).into());
         findings
+    }
+
+    /// Adds why Go has ended this test, or the command outside any test.
+    fn with_crash(&self, finding: Finding, run: &TestRun, test: Option<&str>) -> Finding {
+        match &run.crash {
+            Some(crash) if self.shows_logs && crash.test.as_deref() == test => {
+                finding.with("reason", &crash.reason).with("detector", if crash.is_race { "race" } else { "" })
+            }
+            _ => finding,
+        }
     }
 
     /// What a single test has sent, or the whole run if the test's time is not known.

@@ -26,3 +26,8 @@ pub(super) fn is_trap(instruction: u32) -> bool {
     const OPERAND: u32 = 0xffff << 5;
     instruction & !OPERAND == BRK
 }
+
+/// Jumps are not decoded here, so a line of Go is a switch point only at its first instruction.
+pub(crate) fn jump_targets(_code: &[u8]) -> Vec<u64> {
+    Vec::new()
+}

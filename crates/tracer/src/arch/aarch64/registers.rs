@@ -113,6 +113,11 @@ impl Registers {
         Registers { general: GeneralRegisters { sp: address, ..self.general }, ..*self }
     }
 
+    /// In code of Go 1.17 or later, the address of the running goroutine.
+    pub fn goroutine(&self) -> u64 {
+        self.general.x[28]
+    }
+
     pub fn frame(&self) -> StackFrame {
         StackFrame {
             instruction_pointer: self.general.pc,

@@ -86,6 +86,11 @@ impl Registers {
         Registers(user_regs_struct { rsp: address, ..self.0 })
     }
 
+    /// In code of Go 1.17 or later, the address of the running goroutine.
+    pub fn goroutine(&self) -> u64 {
+        self.0.r14
+    }
+
     pub fn frame(&self) -> StackFrame {
         StackFrame {
             instruction_pointer: self.0.rip,

@@ -11,7 +11,7 @@ const MAX_ITEMS: usize = 8;
 
 /// With a capital and a full stop.
 pub(super) fn sentence(text: &str) -> String {
-    format!("{}.", report::capitalize(text.trim_end_matches('.')))
+    format!("{}.", report::capitalize(text.trim_end_matches(['.', '!'])))
 }
 
 /// A user's name, in backticks.
