@@ -73,7 +73,7 @@ PROGRAMS = {
     [("none", "INSERT", None), ("charges-twice", "INSERT", "2 charges"), ("none", "VACUUM", "met nothing")],
 )
 def test_the_lines_of_the_guide(mistake, call, error):
-    guide = read(ROOT / "docs/guides/other-languages.md").replace("^INSERT", f"^{call}")
+    guide = read(ROOT / "docs/guides/faults-in-tests.md").replace("^INSERT", f"^{call}")
     blocks = dict(re.findall(r"```(\w+)\n(.*?)```", guide, re.DOTALL))
     # The health check creates the table.
     lines = ["export APP=http://{addr}", "curl -fsS $APP/health"]
