@@ -49,7 +49,8 @@ fn has_anchor(page: &Path, anchor: &str) -> bool {
 fn relative_links_lead_to_files_and_headings() {
     let mut broken = Vec::new();
     let folders = ["", "docs", "corpus", "crates/check", "checkers/txn", "checkers/verifier"];
-    for page in folders.into_iter().flat_map(pages).chain(manual()) {
+    let heuristics = ["core/runner", "crates/calls", "crates/diagnosis", "crates/measure", "tools/api"];
+    for page in folders.into_iter().chain(heuristics).flat_map(pages).chain(manual()) {
         for (file, anchor) in links(&page) {
             if !(file.exists() && (anchor.is_empty() || has_anchor(&file, &anchor))) {
                 broken.push(format!("{}: {}#{anchor}", page.display(), file.display()));
