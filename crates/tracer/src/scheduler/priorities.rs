@@ -22,8 +22,8 @@ const MAX_TURN_NS: i64 = 200_000;
 /// After a pause the next turn waits so long, which lets threads meet whose timers are close.
 const TIMER_SLACK_NS: i64 = 100_000;
 const MIN_PAUSE_NS: i64 = 900_000;
-/// After so many turns in a row, a thread may be polling for one with a lower priority.
-const MAX_TURNS_IN_A_ROW: u32 = 500;
+/// The thread that has waited longest misses only so many turns, since the others may be polling for it.
+const MAX_MISSED_TURNS: u32 = 500;
 /// A saved plan lists them all.
 const MAX_CHANGES: usize = 1_000;
 
@@ -62,7 +62,9 @@ pub(crate) struct Priorities {
     passes: BTreeMap<Rc<str>, u64>,
     waiting: Vec<SwitchPoint>,
     running: Option<PriorityOwner>,
-    turns_in_a_row: u32,
+    missed_turns: u32,
+    /// It shrinks while threads stay runnable, as those that poll do.
+    turn_limit_ns: i64,
     /// When the latest turn began, or the next one may.
     turn_start: i64,
 }
@@ -81,7 +83,8 @@ impl Priorities {
             passes: BTreeMap::new(),
             waiting: Vec::new(),
             running: None,
-            turns_in_a_row: 0,
+            missed_turns: 0,
+            turn_limit_ns: MAX_TURN_NS,
             turn_start: 0,
         }
     }
@@ -95,8 +98,7 @@ impl Priorities {
             let priority = of_starter + self.rng.unit() - self.starter_share;
             self.set_priority(point.owner, priority);
         }
-        let may_be_polling = self.running == Some(point.owner) && self.turns_in_a_row >= MAX_TURNS_IN_A_ROW;
-        if is_change || may_be_polling {
+        if is_change {
             self.set_priority(point.owner, self.lowest - 1.0);
         }
         is_change
@@ -113,16 +115,13 @@ impl Priorities {
 
     /// `is_idle` says that no other thread is runnable.
     pub fn next_turn(&mut self, now: i64, is_idle: bool) -> Option<Turn> {
-        let due = if is_idle { self.turn_start } else { self.turn_start + MAX_TURN_NS };
+        let due = if is_idle { self.turn_start } else { self.turn_start + self.turn_limit_ns };
         if now < due {
             return None;
         }
-        let priority = |index: &usize| self.priorities[&self.waiting[*index].owner];
-        let highest = (0..self.waiting.len()).max_by(|a, b| priority(a).total_cmp(&priority(b)))?;
-        let next = self.waiting.remove(highest);
+        let next = self.take_highest()?;
         let previous = self.running.replace(next.owner);
-        let keeps_others_waiting = previous == self.running && !self.waiting.is_empty();
-        self.turns_in_a_row = if keeps_others_waiting { self.turns_in_a_row + 1 } else { 0 };
+        self.turn_limit_ns = if is_idle { MAX_TURN_NS } else { (self.turn_limit_ns / 2).max(1) };
         self.turn_start = now;
         let overtaken = self.waiting.iter().find(|point| Some(point.owner) == previous).cloned();
         self.stats.switches += u64::from(overtaken.is_some());
@@ -135,6 +134,17 @@ impl Priorities {
 
     pub(super) fn remove(&mut self, thread: ThreadId) {
         self.waiting.retain(|point| point.thread != thread);
+    }
+
+    fn take_highest(&mut self) -> Option<SwitchPoint> {
+        let priorities = self.waiting.iter().map(|point| self.priorities[&point.owner]);
+        let (mut index, highest) = priorities.enumerate().max_by(|(_, a), (_, b)| a.total_cmp(b))?;
+        if self.missed_turns >= MAX_MISSED_TURNS {
+            index = 0;
+            self.set_priority(self.waiting[0].owner, highest + 1.0);
+        }
+        self.missed_turns = if index == 0 { 0 } else { self.missed_turns + 1 };
+        Some(self.waiting.remove(index))
     }
 
     fn draw_change(&mut self, place: &Rc<str>) -> bool {
