@@ -156,6 +156,7 @@ pub const TEST_REPORT: Target = (
             "<?xml version='1.0'?><testsuite><testcase name='a' time='1'><error>b</error></testcase></testsuite>",
             "FAILED a.py::b[c] - d\n1 failed, 2 skipped in 0.1s\nFAIL: test (a.B)\nRan 1 test in 0s\nOK (skipped=1)",
             "--- PASS: A (0s)\n--- SKIP: A/b (0s)\nok a 0.1s\ntest a ... FAILED\ntest result: ok. 1 passed; 0 failed",
+            "WARNING: DATA RACE\nRead by goroutine 7:\n  a.B()\n    /a.go:9 +0x3\n--- FAIL: A (0s)\npanic: b [recovered]",
             "checks...: 50% 1 out of 2\niterations...: 1\nrunning (1s), 0 complete and 1 interrupted",
         ])
     },
