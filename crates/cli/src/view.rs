@@ -197,6 +197,10 @@ fn print_line(event: &Event) {
 pub fn line(event: &Event) -> Option<String> {
     let at = |at: &f64| format!("{at:>6.1} s  ");
     Some(match event {
+        Event::Started { plan, seed, testbed, nodes, folder, .. } if testbed == "attached" => {
+            let servers = if *nodes == 1 { "server that runs" } else { "servers that run" };
+            format!("{plan}: {nodes} {servers} already, seed {seed}\nrun folder {folder}")
+        }
         Event::Started { plan, seed, system, testbed, nodes, folder, .. } => {
             let what = if plan == system { String::new() } else { format!(" of {system}") };
             let noun = if *nodes == 1 { "node" } else { "nodes" };

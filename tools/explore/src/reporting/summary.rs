@@ -343,9 +343,8 @@ impl ExploreSummary {
         }
         lines.extend(self.moves.line());
         lines.extend(self.failovers.line());
-        let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
         if !self.fault_kinds.is_empty() {
-            lines.extend(listed("not yet targeted", untested.map(|part| part.name.clone())));
+            lines.extend(self.untested_lines());
         }
         lines.extend(self.calls.lines());
         lines.extend(self.failed_actions.iter().map(|error| format!("an action is hardly tested: {error}")));
@@ -371,6 +370,18 @@ impl ExploreSummary {
         }
         lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
         lines
+    }
+
+    /// The nodes and links that have had no fault of their own.
+    fn untested_lines(&self) -> impl Iterator<Item = String> {
+        let hit = || self.services.iter().filter(|part| !part.faults.is_empty());
+        let has_hit_link = |node: &String| hit().any(|link| link.node == *node || link.from.as_ref() == Some(node));
+        let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
+        let (with_hit_link, others): (Vec<_>, Vec<_>) =
+            untested.partition(|it| it.from.is_none() && has_hit_link(&it.node));
+        [("not yet crashed or paused, only their connections had faults", with_hit_link), ("no fault yet", others)]
+            .into_iter()
+            .filter_map(|(title, parts)| listed(title, parts.into_iter().map(|part| part.name.clone())))
     }
 
     /// Most bugs of an API need no fault, so its summary has no counts of zero.
@@ -404,7 +415,9 @@ impl ExploreSummary {
         }
         let mut modules = Vec::from_iter(&self.functions);
         modules.sort_by_key(|(_, (reached, _))| std::cmp::Reverse(*reached));
-        lines.extend(listed("functions reached", modules.into_iter().take(MAX_LISTED_MODULES).map(share)));
+        let reached =
+            modules.into_iter().take(MAX_LISTED_MODULES).map(|(name, (count, _))| format!("{count} in `{name}`"));
+        lines.extend(listed("functions that ran, where threads can be held", reached));
         lines
     }
 

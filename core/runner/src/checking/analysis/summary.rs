@@ -92,7 +92,9 @@ impl StoredRun {
                 admin: &self.admin,
                 names: &names,
             };
-            let summary = summarize(facts);
+            let statements = namer.statements_of(&facts.requests);
+            let mut summary = summarize(facts);
+            summary.details.extend(statements);
             finding.summary = Some(Box::new(summary));
         }
     }

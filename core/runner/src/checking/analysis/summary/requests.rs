@@ -1,6 +1,6 @@
 //! Names operations as the plan does: by their HTTP request, command, statement or own operation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
 use check_custom::NamedOperation;
@@ -14,6 +14,7 @@ use crate::run_folder::error_response;
 
 const MAX_ANSWER_CHARACTERS: usize = 70;
 const MAX_STEP_BYTES: usize = 32;
+const MAX_STATEMENT_CHARACTERS: usize = 200;
 const MAX_ERROR_CHARACTERS: usize = 140;
 /// The functions whose HTTP request has another name in `[client]`.
 const HTTP_SETTINGS: [(&str, &str); 2] = [("read", "get"), ("write", "put")];
@@ -38,6 +39,8 @@ pub(super) struct NamedRequest {
     pub written: Option<String>,
     /// The elements of its answer, if that is a list.
     pub elements: Option<Vec<String>>,
+    /// The functions of its steps, if it is a transaction.
+    pub step_functions: Vec<String>,
 }
 
 #[derive(Clone, Default, PartialEq)]
@@ -201,16 +204,24 @@ impl<'r> RequestNamer<'r> {
     /// `RPUSH 3 17`, or `append(3, 17)` if the template is too long to stand beside others.
     fn transaction_step(&self, step: Value<'_>) -> String {
         let Some([function, key, value]) = step.tuple::<3>() else { return show_value(step) };
-        let function = match function.word().unwrap_or_default() {
-            "r" => "read",
-            "w" => "write",
-            other => other,
-        };
+        let function = step_function(function);
         match self.template(function).filter(|text| text.len() <= MAX_STEP_BYTES) {
             Some(text) => text.replace("{key}", &key.to_string()).replace("{value}", &value.to_string()),
             None if function == "read" => format!("read({key})"),
             None => format!("{function}({key}, {value})"),
         }
+    }
+
+    /// The statement behind each short name in these transactions.
+    pub fn statements_of(&self, requests: &[NamedRequest]) -> Vec<String> {
+        let functions = BTreeSet::from_iter(requests.iter().flat_map(|request| &request.step_functions));
+        let explain = |function: &String| {
+            let template = self.template(function).filter(|text| text.len() > MAX_STEP_BYTES)?;
+            let statement = Vec::from_iter(template.split_whitespace()).join(" ").replace('`', "'");
+            let arguments = if function == "read" { "key" } else { "key, value" };
+            Some(format!("`{function}({arguments})` is `{}`", shortened(&statement, MAX_STATEMENT_CHARACTERS)))
+        };
+        functions.into_iter().filter_map(explain).collect()
     }
 
     fn of_register(&self, operation: &history::Operation) -> NamedRequest {
@@ -268,6 +279,8 @@ impl<'r> RequestNamer<'r> {
             };
         } else if pair.function() == Function::Txn.name() {
             named.name = Vec::from_iter(pair.value().items().map(|step| self.transaction_step(step))).join("; ");
+            let functions = pair.value().items().filter_map(|step| step.items().next());
+            named.step_functions = functions.map(|function| step_function(function).into()).collect();
             named.elements = None;
             answer = reads_of_transaction(pair.value());
         } else {
@@ -277,6 +290,14 @@ impl<'r> RequestNamer<'r> {
             named.answer = answer;
         }
         named
+    }
+}
+
+fn step_function(function: Value<'_>) -> &str {
+    match function.word().unwrap_or_default() {
+        "r" => "read",
+        "w" => "write",
+        other => other,
     }
 }
 
