@@ -20,6 +20,11 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
+      - id: cache
+        uses: actions/cache@v4
+        with:
+          path: ${{ runner.temp }}/build.tar
+          key: build-${{ env.RUST_VERSION }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # No test may be skipped. So they need root, Debian's packages, and a Docker engine that sees
       # their files and networks. The volumes are for the folders in which overlays are mounted.
@@ -34,7 +39,16 @@ jobs:
           docker exec debian apt-get install --yes --no-install-recommends docker.io docker-compose procps
           docker exec --detach debian dockerd
           docker exec debian timeout 60 sh -c 'until docker version; do sleep 1; done'
+      - name: Restore the build of the dependencies
+        if: steps.cache.outputs.cache-hit == 'true'
+        run: docker exec --interactive debian tar --extract --directory / <"$RUNNER_TEMP/build.tar"
       - run: docker exec debian .ci/run
+      - name: Keep the build of the dependencies
+        if: steps.cache.outputs.cache-hit != 'true'
+        run: |
+          docker exec debian cargo clean --workspace
+          docker exec debian tar --create --format posix --directory / source/target/debug usr/local/cargo/registry \
+            >"$RUNNER_TEMP/build.tar"
 
   api:
     runs-on: ubuntu-24.04
@@ -43,22 +57,37 @@ jobs:
       # The check reads the commits of the releases.
       - uses: actions/checkout@v5
         with: { persist-credentials: false, fetch-depth: 0 }
-      - run: rustup toolchain install "$RUST_VERSION" --profile minimal
-      - run: cargo "+$RUST_VERSION" xtask accept api
+      - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo xtask accept api
 
-  licenses:
+  oldest-rust:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with: { persist-credentials: false }
+      - name: Install the `rust-version` of the workspace
+        run: |
+          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install "$version" --profile minimal
+          rustup default "$version"
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo check --locked --workspace --all-targets
+
+  dependencies:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
       - run: cargo install --locked --debug cargo-deny@0.19.0
-      - run: cargo deny --locked check licenses sources
-      - run: cargo deny --locked --manifest-path python/native/Cargo.toml check licenses sources
+      - run: cargo deny --locked check advisories licenses sources
+      - run: cargo deny --locked --manifest-path python/native/Cargo.toml check advisories licenses sources
 
   packages:
     if: github.ref_type == 'tag'
-    needs: [test, api, licenses]
+    needs: [test, api, oldest-rust, dependencies]
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
@@ -84,3 +113,22 @@ jobs:
           name: packages-${{ runner.arch }}
           path: target/dist/
           if-no-files-found: error
+
+  release:
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v6
+        with: { pattern: packages-* }
+      - name: Attach the packages to the release of the tag
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          cat packages-*/SHA256SUMS >SHA256SUMS
+          notes="See [the changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+          gh release view "$GITHUB_REF_NAME" || gh release create "$GITHUB_REF_NAME" --verify-tag --notes "$notes"
+          gh release upload "$GITHUB_REF_NAME" --clobber SHA256SUMS packages-*/*.{deb,tar.gz,whl}
