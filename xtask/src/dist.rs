@@ -20,6 +20,7 @@ const TREES: &[&str] = &["docs", "plans", "products", "examples", "suites"];
 const TEXTS: &[&str] = &[
     "README.md",
     "ARCHITECTURE.md",
+    "CHANGELOG.md",
     "CONTRIBUTING.md",
     "SECURITY.md",
     "LICENSE",
@@ -27,10 +28,15 @@ const TEXTS: &[&str] = &[
     "LICENSE-MIT",
     "checkers/txn/README.md",
     "checkers/verifier/README.md",
+    "core/runner/README.md",
+    "crates/calls/README.md",
     "crates/check/README.md",
+    "crates/diagnosis/README.md",
+    "crates/measure/README.md",
     "crates/sim/tests/exhaust/two_phase.rs",
     "python/assize_client.py",
     "python/pytest_assize.py",
+    "tools/api/README.md",
     "xtask/src/accept/fixes.txt",
 ];
 

@@ -34,12 +34,10 @@ pub fn root_template(root: &clap::Command) -> String {
 /// The end of `assize --help`.
 pub fn assize() -> String {
     let examples = columns([
-        ("assize", "test the built-in store under faults"),
-        ("assize new system shop --from compose.yaml", "draft the plan shop.toml"),
-        ("assize try shop.toml", "see whether its requests work"),
-        ("assize run shop.toml", "run it once, with its load and faults"),
-        ("assize explore shop.toml --for 5m", "search for faults that break it"),
-        ("assize load http://127.0.0.1:8080/ --rate 200/s", "measure a server that runs already"),
+        ("assize run etcd", "does a cluster keep its promise under faults?"),
+        ("assize capacity shop.toml", "how much load does it take, and what limits it?"),
+        ("assize run compose.yaml --record walk.har", "record your clicks through an application"),
+        ("assize explore compose.yaml --har walk.har", "where does that application break?"),
     ]);
     let codes = exit::TABLE.iter().map(|(code, about)| (format!("{code:>3}"), *about));
     format!("Examples:\n{examples}\nExit codes:\n{}", columns(codes))

@@ -28,7 +28,7 @@ fn help_shows_commands_examples_and_exit_codes() {
     commands.iter().for_each(|name| check(&["--help"], 0, &[&format!("\n  {name} ")]));
     check(&["--help"], 0, &["Start here:\n  new ", "Measure performance:\n"]);
     check(&["sim", "--help"], 0, &["Modes", "Seed search:\n", "Replay:\n", "Planted bugs:\n", "Byzantine faults:\n"]);
-    check(&["--help"], 0, &["Examples:", "assize try shop.toml", "Exit codes:", "\n  130  interrupted", "\n   69  "]);
+    check(&["--help"], 0, &["Examples:", "assize run etcd", "Exit codes:", "\n  130  interrupted", "\n   69  "]);
     for command in commands {
         check(&[command, "--help"], 0, &["Usage: assize", command]);
     }

@@ -19,6 +19,7 @@ const SHORTER: &[(&str, &str)] = &[
     ("run shop.toml", "run shop.toml --seed 1 --set testbed=virtual --set load.rate=5/s"),
     ("run store/right.toml", "run store/right.toml --set testbed=virtual --set load.rate=20/s"),
     ("run mystore.toml", "run mystore.toml --set testbed=virtual --set load.rate=20/s"),
+    ("run etcd", "run etcd --seed 1 --set testbed=virtual --set load.rate=30/s"),
     ("p95 < 200ms", "p95 < 5s"),
     ("--for 10s", "--for 1s --warmup 0s"),
     ("--report load.html", "--report load.html --for 1s --warmup 0s"),
@@ -77,7 +78,7 @@ fn the_commands_of_the_first_pages_work() {
     bench.write("my-server", MY_SERVER);
     std::fs::set_permissions(bench.path("my-server"), std::fs::Permissions::from_mode(0o755)).expect("our file");
     // The commands of cargo build and run these tests, and the tutorials run the searches.
-    let run_elsewhere = ["cargo ", "compaction", "--openapi", "shop"];
+    let run_elsewhere = ["cargo ", "walk.har", "shop"];
     run_commands(&bench, "README.md", |line| !run_elsewhere.iter().any(|part| line.contains(part)));
     run_commands(&bench, "docs/guides/start.md", |_| true);
     run_commands(&bench, "docs/guides/load.md", |_| true);
@@ -105,15 +106,11 @@ fn the_commands_for_compose_work() {
     for file in ["compose.yaml", "app.py"] {
         std::fs::copy(bench.path("checkout").join(file), bench.path(file)).expect(file);
     }
-    for page in [page, "README.md"] {
-        let _ = std::fs::remove_file(bench.path("shop.toml"));
-        run_commands(&bench, page, |line| line.contains("new system shop"));
-    }
+    run_commands(&bench, page, |line| line.contains("new system shop"));
     // What the draft marks: when the service is ready, and a page that it has.
     let draft = std::fs::read_to_string(bench.path("shop.toml")).expect("the draft");
     let draft = draft.replace("\"GET /\"", "\"GET /customers/ann/charges\"");
     bench.write("shop.toml", &draft.replace("# ready =", "ready ="));
-    assert!(blocks("README.md", "sh").concat().contains("\nassize run shop.toml "));
     run_commands(&bench, page, |line| line.starts_with("assize run shop.toml "));
 }
 

@@ -2,33 +2,41 @@
 //! must be an excerpt of what the block before it has printed.
 
 use super::{blocks, fenced_blocks, run_script};
-use crate::bench::Bench;
+use crate::bench::{Bench, root};
 
 #[test]
 #[ignore = "slow: cargo xtask test"]
 fn a_crash_bug_is_found_and_corrected() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
-    let page = "docs/tutorials/storage.md";
-    follow(&Bench::new(), page);
+    follow(&Bench::new(), "docs/tutorials/storage.md");
+}
 
-    let commands = blocks(page, "sh").join("\n");
-    for line in blocks("README.md", "sh").join("\n").lines().filter(|line| line.contains("compaction")) {
-        assert!(commands.contains(line), "no test runs `{line}` of the README");
+#[test]
+fn the_readme_has_the_commands_of_the_help_and_the_outputs_of_the_tutorials() {
+    let commands = blocks("README.md", "sh").concat();
+    let help = Bench::new().assize(&["--help"]).expect(0).out;
+    let examples = Vec::from_iter(help.lines().filter_map(|line| line.strip_prefix("  assize ")?.split("  ").next()));
+    assert!(examples.len() >= 3 && examples.iter().all(|example| commands.contains(example)), "{examples:?}");
+
+    let pages = ["docs/tutorials/cluster.md", "docs/tutorials/load.md", "docs/guides/recordings.md"];
+    for (excerpt, page) in blocks("README.md", "text").iter().zip(pages) {
+        assert_excerpt(excerpt, &std::fs::read_to_string(root().join(page)).unwrap());
     }
+}
+
+#[test]
+#[ignore = "takes minutes on an idle machine: cargo xtask accept tutorials"]
+fn a_cluster_is_checked_and_two_timeouts_are_compared() {
+    testkit::require!(&["etcd"], root = true);
+    follow(&Bench::exclusive(), "docs/tutorials/cluster.md");
 }
 
 #[test]
 #[ignore = "takes minutes: cargo xtask accept tutorials"]
 fn a_mistake_of_an_application_is_found_and_corrected() {
     let _images = crate::applications::CHECKOUT_IMAGES.lock();
-    let page = "docs/tutorials/application.md";
-    follow(&Bench::exclusive(), page);
-
-    let search = "compose.yaml --openapi /openapi.json ";
-    for page in [page, "README.md"] {
-        assert!(blocks(page, "sh").concat().contains(search), "{page} has another search than `{search}`");
-    }
+    follow(&Bench::exclusive(), "docs/tutorials/application.md");
 }
 
 #[test]
