@@ -28,7 +28,8 @@ static SYSTEMS: &[SystemKind] =
 static REGISTRY: Registry =
     Registry::from_lists(SYSTEMS, &[], &[local_backend::LOOPBACK], &[], |_, _| Err(INSTALL_HINT.into()));
 
-const INSTALL_HINT: &str = "`cargo install --path crates/cli` installs `assize`, with all its commands and systems";
+const INSTALL_HINT: &str =
+    "`cargo install --locked --path crates/cli` installs `assize`, with all its commands and systems";
 
 /// Tests five nodes of the built-in store under load and faults
 #[derive(Parser)]
