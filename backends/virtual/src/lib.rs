@@ -96,7 +96,7 @@ const MECHANISM_FAULTS: &[&fault::FaultKind] = &[
 
 /// The registry entry of `testbed = "virtual"`.
 pub const BACKEND: BackendKind = {
-    let about = "any programs, unmodified, in virtual time; every run repeats";
+    let about = "any programs, unmodified, in virtual time; runs repeat from their seed";
     let mut kind = BackendKind::new(NAME, about, |plan, chosen| {
         let section = if chosen { Some(plan.section(NAME)) } else { plan.table(NAME) };
         Box::new(section.map(|table| VirtualSettings::from_plan(&table)).unwrap_or_default())

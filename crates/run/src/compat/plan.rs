@@ -68,7 +68,7 @@ impl TestbedKind {
         ),
         ("auto", "namespaces if they can be had, else loopback"),
         ("simulated", "our own protocols as state machines in virtual time"),
-        ("virtual", "any programs, unmodified, in virtual time; every run repeats"),
+        ("virtual", "any programs, unmodified, in virtual time; runs repeat from their seed"),
     ];
 }
 
