@@ -47,7 +47,7 @@ fn bench() -> (Bench, RedisServer) {
 fn a_fault_counts_only_with_proof() {
     require!(&["redis-server"]);
     let (bench, _server) = bench();
-    bench.assize(&["run", "plan.toml"]).expect(0);
+    bench.assize(&["run", "plan.toml"]).expect(0).says(&["commands: 1 server that runs already"]);
     let fault = &bench.results()["faults"][0];
     assert_eq!((&fault["kind"], &fault["proven"]), (&"mark".into(), &true.into()));
     for (prove, why) in [("true", "succeeds without the fault"), ("false", "no proof of the fault")] {

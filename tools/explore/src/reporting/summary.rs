@@ -528,6 +528,18 @@ mod tests {
     }
 
     #[test]
+    fn a_node_whose_link_had_faults_is_not_called_untested() {
+        let node = |name: &str| TestedPart { from: None, node: name.into(), name: name.into(), faults: [].into() };
+        let link = TestedPart { from: Some("app".into()), faults: [("lost-reply".into(), 18)].into(), ..node("db") };
+        let mut summary = ExploreSummary::new(&services(""), Path::new("."), &[], &Coverage::default(), &[]);
+        summary.services = vec![node("app"), node("db"), node("cache"), link];
+        assert_eq!(
+            Vec::from_iter(summary.untested_lines()),
+            ["not yet crashed or paused, only their connections had faults: app, db", "no fault yet: cache"]
+        );
+    }
+
+    #[test]
     fn reasons_are_counted_without_their_numbers_and_shown_with_them() {
         let undecided = |reason: &str| Trial::new(Case::default(), Outcome::Undecided(reason.into()));
         let trials = ["status 500", "status 503"].map(undecided);
