@@ -180,7 +180,7 @@ Examples:
 
 /// The command lines of the Gossip Glomers challenges.
 pub const MAELSTROM: &str = "\
-Time is virtual: 20 seconds take one or two, and the same seed repeats a run exactly. Add `--times \
+Time is virtual: 20 seconds take one or two, and the same seed usually repeats a run. Add `--times \
 100` to look for a seed that fails.
 
 The Gossip Glomers challenges:
