@@ -43,11 +43,12 @@ examples! {
         "Cargo.toml" "src/main.rs" "src/member.rs";
     "forum", "an API with an OpenAPI file, and five mistakes that show without a model":
         "forum.py" "openapi.yaml" "plan.toml";
-    "found", "plans that repeat bugs in PostgreSQL, etcd, Galera, Redis, Chroma and PySyncObj":
+    "found", "plans that repeat bugs in PostgreSQL, Patroni, etcd, Galera, Redis, Chroma and PySyncObj":
         "chroma-index-metadata.toml" "chroma_store.py"
         "etcd-first-start.toml" "etcd-unsynced.toml" "postgres-write-skew.toml" "pysyncobj-forgotten-term.toml"
         "pysyncobj-invariants.toml" "pysyncobj-journal-trim.toml" "pysyncobj-large-entry.toml"
-        "pysyncobj-partial-snapshot.toml" "redis-sentinel-failover.toml" "galera-all-crash.toml";
+        "pysyncobj-partial-snapshot.toml" "redis-sentinel-failover.toml" "galera-all-crash.toml"
+        "patroni-paused-primary.toml";
     "glomers", "nodes for the Gossip Glomers challenges":
         "broadcast.py" "broadcast.toml" "counter.js";
     "grpc", "a store that speaks gRPC and WebSocket":
