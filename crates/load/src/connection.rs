@@ -26,6 +26,7 @@ pub(crate) struct Connection<End> {
     pub(crate) orderly: bool,
     /// The number of connection losses since the last read.
     failures: u32,
+    last_failure: Time,
     /// When it was dialled, then when it was connected, then when its TLS handshake ended.
     pub(crate) since: Time,
     pub(crate) is_handshaking: bool,
@@ -63,6 +64,7 @@ impl<End> Connection<End> {
             last_write_sent: false,
             orderly: false,
             failures: 0,
+            last_failure: Time::ZERO,
             since: Time::ZERO,
             is_handshaking: false,
             was_lost: false,
@@ -74,11 +76,12 @@ impl<End> Connection<End> {
         self.outgoing.extend_from_slice(bytes);
     }
 
-    /// The reconnection backoff: zero after the first loss, then doubling from 5 ms to 40 ms.
-    pub(crate) fn backoff(&self) -> Duration {
+    /// When it may be dialled again: at once after the first loss, then after 5 ms, doubling to 40 ms.
+    /// That counts from the loss, or a request would still wait long after the server is back.
+    pub(crate) fn backoff_end(&self) -> Time {
         match self.failures {
-            0 | 1 => Duration::ZERO,
-            n => Duration::from_millis(5 << (n - 2).min(3)),
+            0 | 1 => Time::ZERO,
+            n => self.last_failure + Duration::from_millis(5 << (n - 2).min(3)),
         }
     }
 
@@ -137,7 +140,8 @@ impl<End> Connection<End> {
         (self.any_sent, self.last_write_sent, self.orderly) = (false, false, false);
     }
 
-    pub(crate) fn failed(&mut self) {
+    pub(crate) fn failed(&mut self, now: Time) {
+        self.last_failure = now;
         self.was_lost |= matches!(self.state, ConnectionState::Up(_));
         self.failures = self.failures.saturating_add(1);
     }

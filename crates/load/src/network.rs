@@ -309,10 +309,10 @@ impl<W: Transport> Network<W> {
                 }
                 Ok(())
             }
-            ConnectionState::Down if link.backoff().is_zero() => self.dial(connection, now),
+            ConnectionState::Down if link.backoff_end() <= now => self.dial(connection, now),
             ConnectionState::Down => {
                 link.state = ConnectionState::Waiting;
-                self.timers.set(Timer::Dial(connection), now + link.backoff());
+                self.timers.set(Timer::Dial(connection), link.backoff_end());
                 Ok(())
             }
             ConnectionState::Waiting | ConnectionState::Connecting(_) => Ok(()),
@@ -433,7 +433,7 @@ impl<W: Transport> Network<W> {
     /// Closes a broken connection and notifies its client.
     fn handle_loss(&mut self, connection: u32) -> io::Result<()> {
         let link = &mut self.connections[connection as usize];
-        link.failed();
+        link.failed(self.transport.now());
         let rest = std::mem::take(&mut link.incoming);
         let (unsent, last_unsent) = (!link.any_sent, !link.last_write_sent);
         let end = ConnectionEnd { unsent, last_unsent, orderly: link.orderly, rest: &rest };

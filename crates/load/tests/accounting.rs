@@ -124,6 +124,16 @@ fn a_refused_connection_certainly_did_nothing_and_does_not_spin() {
 }
 
 #[test]
+fn a_request_long_after_broken_connections_does_not_wait_for_their_backoff() {
+    let server = SimulatedServers::new(|value| if value <= 6 { Reply::Close } else { Reply::After(ms(2)) });
+    let (dir, mut engine) = simulated(options(&[nowhere()], 1, 1), ms(200), server);
+    load(&mut engine, Profile::constant(10.0), Limit::Operations(8), LONG);
+    let operations = operations(engine, dir.path());
+    let answered = operations.iter().filter(|it| it.completion.outcome == Outcome::Ok);
+    assert_eq!(Vec::from_iter(answered.map(|it| it.done.since(it.due))), [ms(2); 2]);
+}
+
+#[test]
 fn a_broken_connection_leaves_its_operations_unknown_and_is_made_again() {
     let server = Server::start(|value| if value == 50 { Reply::Close } else { Reply::After(ms(2)) }, None);
     let (dir, mut engine) = engine(options(&[server.address], 8, 8));
