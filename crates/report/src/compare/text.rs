@@ -61,8 +61,8 @@ impl CompareTable {
 
     /// The legend: one line each for the comparison method, the symbols in use and the notes.
     pub(super) fn legend(&self) -> Vec<String> {
-        let metrics = self.rows.iter().flat_map(|row| &row.figures);
-        let differences = metrics.filter_map(|metric| Some(metric.found.as_ref()?.difference(metric.more_is_better)));
+        let metrics = || self.rows.iter().flat_map(|row| &row.figures);
+        let differences = metrics().filter_map(|metric| Some(metric.found.as_ref()?.difference(metric.more_is_better)));
         let differences: Vec<Difference> = differences.collect();
         let method_note = match self.method {
             CompareMethod::InTurn => format!("each against the first; {} rounds, run in turn", self.rounds),
@@ -77,6 +77,9 @@ impl CompareTable {
         }
         if differences.contains(&Difference::Unresolved) {
             lines.push("?: too few rounds to tell a difference from chance; six are enough (`--times 6`)".into());
+        }
+        if metrics().any(|metric| metric.name == "recovery" && metric.median.is_none()) {
+            lines.push("- under recovery: a run had no fault, or too little load before or after it".into());
         }
         lines.extend(self.notes.iter().map(|note| show::printable(note)));
         lines
@@ -181,7 +184,8 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::results::{Rate, Verdict};
+    use crate::results::RecoveryState::{CutShort, Recovered};
+    use crate::results::{Rate, Recovery, Verdict};
 
     fn row(name: &str, rates: [f64; 6]) -> (String, Vec<RunResults>) {
         let run = |rate| {
@@ -218,5 +222,20 @@ mod tests {
               runs/x invalid
         "#]]
         .assert_eq(&CompareTable::from_results("system.nodes", CompareMethod::InTurn, &rows).text(100));
+    }
+
+    #[test]
+    fn a_missing_recovery_time_is_explained() {
+        let legend = |state, seconds| {
+            let mut rows = [row("a", [100.0; 6]), row("b", [100.0; 6])];
+            for run in rows.iter_mut().flat_map(|(_, runs)| runs) {
+                run.faults.resize_with(1, Default::default);
+                run.faults[0].recovery = Some(Recovery { state: Recovered, seconds: Some(1.0), ..Recovery::default() });
+            }
+            rows[1].1[2].faults[0].recovery = Some(Recovery { state, seconds, ..Recovery::default() });
+            CompareTable::from_results("plan", CompareMethod::InTurn, &rows).legend().join("\n")
+        };
+        assert!(legend(CutShort, None).contains("- under recovery"));
+        assert!(!legend(Recovered, Some(2.0)).contains("- under recovery"));
     }
 }
