@@ -13,8 +13,8 @@ use sut::{CLIENT_PORT, LeaderProbe, NodeCall, NodeStatus, NodeTemplates, Probe, 
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How much of an unexpected response a message shows.
-const MAX_SHOWN_CHARACTERS: usize = 200;
+/// How much a message shows of each end of an unexpected response. The error may follow a long greeting.
+const SHOWN_CHARACTERS: usize = 100;
 
 /// The probes of a node, as the plan defines them.
 #[derive(Clone, Default)]
@@ -221,9 +221,11 @@ fn unescape(text: &str) -> Vec<u8> {
 }
 
 fn unexpected(address: SocketAddr, bytes: &[u8]) -> String {
-    let text: String =
-        plan::secret::redact(&String::from_utf8_lossy(bytes)).chars().take(MAX_SHOWN_CHARACTERS).collect();
-    format!("{address} answers `{}`", text.trim().escape_debug())
+    let mut text = Vec::from_iter(plan::secret::redact(&String::from_utf8_lossy(bytes)).trim().chars());
+    if text.len() > 2 * SHOWN_CHARACTERS {
+        text.splice(SHOWN_CHARACTERS..text.len() - SHOWN_CHARACTERS, " ... ".chars());
+    }
+    format!("{address} answers `{}`", String::from_iter(text).escape_debug())
 }
 
 fn read_check(table: &Table<'_>, key: &str) -> Option<Check> {
@@ -274,6 +276,14 @@ fn read_table(probe: &Table<'_>) -> Option<Check> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn an_error_after_a_long_greeting_is_shown() {
+        let message = |response: &str| super::unexpected(([127, 0, 0, 1], 1).into(), response.as_bytes());
+        assert_eq!(message("-ERR no leader\r\n"), "127.0.0.1:1 answers `-ERR no leader`");
+        let long = message(&format!("INFO {}\r\n-ERR no leader\r\n", "é".repeat(1000)));
+        assert!(long.contains("`INFO é") && long.contains("é ... é") && long.ends_with("-ERR no leader`"), "{long}");
+    }
+
     #[test]
     fn hexadecimal_escapes_are_bytes_and_other_text_stays() {
         assert_eq!(super::unescape(r"\xdd\x07ok\x00"), b"\xdd\x07ok\x00");
