@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::bench::{Bench, CommandOutput, read_json, root};
+use crate::bench::{Bench, CommandOutput, read_json, root, with_settings};
 
 const NEEDS: &[&str] = &["pg_createcluster", "psql", "/usr/lib/python3/dist-packages/psycopg2"];
 
@@ -29,6 +29,18 @@ fn postgres_is_serializable_and_lets_writes_skew_below() {
     assert!(results["anomalies"][0]["story"].to_string().contains("write skew"), "{}", results["anomalies"]);
     let folder = runs.path().join("latest").display().to_string();
     bench.assize(&["check", &folder, "--model", "snapshot-isolation"]).expect(0);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: cargo xtask test"]
+fn a_summary_gives_the_statements_of_its_transactions() {
+    testkit::require!(virtual time);
+    testkit::require!(NEEDS);
+    let set = ["testbed=virtual", "phases.load=1s", "faults.at=[]", "load.processes=4"];
+    Bench::new().assize(&with_settings(&["run", "postgres-repeatable-read", "--seed=1"], &set)).expect(1).says(&[
+        "`append(key, value)` is `insert into {table}",
+        "`read(key)` is `select value from {table} where key = {key}`",
+    ]);
 }
 
 /// In virtual time the plan is the same, and so is every run of a seed.
