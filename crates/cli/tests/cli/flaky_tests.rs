@@ -39,6 +39,8 @@ fn a_race_without_any_call_is_found_named_and_repeated() {
     compile(&bench, &root().join("suites/flaky/counter.c"));
     let found = explore(&bench, "200", &["./test"]).expect(1).says(&["held: ", "count at ", "counter.c:11"]);
     assert!(!found.out.contains(TIMEOUT_WARNING), "{}", found.out);
+    let page = std::fs::read_to_string(bench.path("runs/explore/latest/report.html")).unwrap();
+    assert!(!page.contains("Where the faults went"), "{page}");
     bench.assize(&["run", SAVED_PLAN]).expect(1).says(&["counter == 20"]);
     CommandOutput::of(bench.command(&["run", SAVED_PLAN]).env("FIXED", "1").output().unwrap()).expect(0);
 }

@@ -60,9 +60,9 @@ fn figures(summary: &ExploreSummary) -> Markup {
     markup!("<dl class=\"figures\">{}</dl>\n", figures)
 }
 
-/// The races of an API need no fault, so such a search may have had none.
+/// The races of an API need no fault, so such a search may have had none. A test command alone has no services.
 fn fault_map(summary: &ExploreSummary) -> Markup {
-    if summary.has_api && summary.faults == 0 {
+    if summary.tests.is_alone || (summary.has_api && summary.faults == 0) {
         return Markup::default();
     }
     service_map::render(&summary.services)

@@ -104,7 +104,7 @@ pub struct ExploreSummary {
     #[serde(flatten)]
     moves: MoveSummary,
     #[serde(flatten)]
-    tests: TestCommandSummary,
+    pub(crate) tests: TestCommandSummary,
     /// The errors of the actions that have mostly failed.
     pub failed_actions: Vec<String>,
     /// How many runs had each failure that is known, or fixed by now. They are not among `failed`.
