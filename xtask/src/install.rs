@@ -4,7 +4,7 @@ use std::process::Command;
 
 use testkit::on_path;
 
-use crate::{output, root};
+use crate::docker;
 
 /// Program (or file) to look for, and the package that brings it.
 const NEEDS: &[(&str, &str)] = &[
@@ -46,6 +46,9 @@ const NEEDS: &[(&str, &str)] = &[
     ("xz", "xz-utils"),
 ];
 
+/// Only needed if no Docker engine answers.
+const ENGINE: &[(&str, &str)] = &[("dockerd", "docker.io"), ("docker-compose", "docker-compose")];
+
 /// Installs its arguments. Meanwhile a policy keeps packages from starting their services: a
 /// distribution's etcd would take the default port. The policy removes itself if the script was killed.
 const SCRIPT: &str = r#"
@@ -75,17 +78,27 @@ pub fn run() -> Result<(), String> {
     if !on_path("apt-get") {
         return Err("there is no apt-get".into());
     }
-    let is_root = output("id", &["-u"], &root())?.trim() == "0";
-    if !is_root && !on_path("sudo") {
-        return Err("you are not root, and there is no sudo".into());
-    }
-    let mut command = Command::new(if is_root { "env" } else { "sudo" });
-    command.args(["sh", "-c", SCRIPT, "install"]).args(packages);
+    let mut command = as_root("sh")?;
+    command.args(["-c", SCRIPT, "install"]).args(packages);
     let status = command.status().map_err(|error| format!("apt-get does not start: {error}"))?;
     if status.success() { Ok(()) } else { Err(format!("apt-get ended with {status}")) }
 }
 
+/// A command that runs as root, with `sudo` if necessary.
+pub(crate) fn as_root(program: &str) -> Result<Command, String> {
+    if rustix::process::geteuid().is_root() {
+        return Ok(Command::new(program));
+    }
+    if !on_path("sudo") {
+        return Err("you are not root, and there is no sudo".into());
+    }
+    let mut sudo = Command::new("sudo");
+    sudo.arg(program);
+    Ok(sudo)
+}
+
 /// The missing programs, with their packages.
 fn missing() -> Vec<(&'static str, &'static str)> {
-    NEEDS.iter().copied().filter(|(program, _)| !on_path(program)).collect()
+    let engine = if docker::answers() { &[] } else { ENGINE };
+    NEEDS.iter().chain(engine).copied().filter(|(program, _)| !on_path(program)).collect()
 }

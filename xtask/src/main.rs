@@ -4,6 +4,7 @@
 
 mod accept;
 mod dist;
+mod docker;
 mod fuzz;
 mod install;
 mod javascript;

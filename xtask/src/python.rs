@@ -51,19 +51,21 @@ fn batches<'a>(files: impl Iterator<Item = &'a str>) -> Vec<Vec<&'a str>> {
 
 /// Tests the plugin with the binary of the tests. `accept pytest` does so with the wheel, which
 /// takes a release build. Runs these tests, or all without any, and returns those that fail.
-pub fn test_plugin(tests: &[String]) -> Result<Vec<String>, String> {
+pub fn test_plugin(tests: &[String], environment: &[(&str, String)]) -> Result<Vec<String>, String> {
     const NAME: &str = "the tests of the pytest plugin";
     if !tool("pytest").exists() {
         return skips::add(NAME, NOT_INSTALLED).map(|()| Vec::new());
     }
     let has_programs = ["nft", "gunicorn", "pg_createcluster", "redis-server"].into_iter().all(testkit::on_path);
-    if !has_programs || output("docker", &["version"], &root()).is_err() {
+    let docker = command("docker").arg("version").envs(environment.iter().cloned()).output();
+    if !has_programs || !docker.is_ok_and(|output| output.status.success()) {
         let why = "they need Docker, and the packages of `cargo xtask test --install`";
         return skips::add(NAME, why).map(|()| Vec::new());
     }
     install_plugin()?;
     eprintln!("\n== pytest {PLUGIN_TESTS}");
     let mut pytest = command(&text(&tool("pytest")));
+    pytest.envs(environment.iter().cloned());
     pytest.args(tests).args(tests.is_empty().then_some(PLUGIN_TESTS));
     // That client's build takes minutes, and it does not use the plugin.
     pytest.args(["-k", "not crates_io"]);

@@ -15,9 +15,11 @@ mod times;
 use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::thread::ScopedJoinHandle;
 
 use crate::accept::api;
+use crate::docker::{self, Engine};
 use crate::{all_errors, fuzz, install, javascript, output, python, root, site, skips, step};
 use checklist::{Checklist, Settings};
 use programs::{TestProgram, Tier};
@@ -29,6 +31,7 @@ const VARIABLES: [&str; 2] = ["CARGO_INCREMENTAL", "ASSIZE_SKIP_NOTHING"];
 
 const RUSTFMT: &str = "rustfmt";
 const INSTALL: &str = "installing";
+const ENGINE: &str = "starting Docker";
 const BUILD: &str = "building";
 /// Stands for all Rust tests, until a build has told their names.
 const RUST_TESTS: &str = "the Rust tests";
@@ -62,7 +65,7 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     let checklist = Checklist::create(&checklist_file(), &settings)?;
     let steps = [RUSTFMT, RUST_TESTS, DOCTESTS, PYTEST].into_iter().chain(LINTS.map(|(name, _)| name));
     steps.chain(settings.install.then_some(INSTALL)).for_each(|step| checklist.add_step(step));
-    TestRun { settings, cargo_test_first, checklist, times: Times::default() }.run()
+    TestRun { settings, cargo_test_first, checklist, times: Times::default(), engine: OnceLock::new() }.run()
 }
 
 /// Formats and lints, and runs the unit tests: an answer in a few minutes on a warm tree.
@@ -77,7 +80,7 @@ fn repeat() -> Result<(), String> {
     if settings.environment != environment() {
         return Err(restart_with(&settings.environment));
     }
-    TestRun { settings, cargo_test_first: false, checklist, times: Times::default() }.run()
+    TestRun { settings, cargo_test_first: false, checklist, times: Times::default(), engine: OnceLock::new() }.run()
 }
 
 fn checklist_file() -> PathBuf {
@@ -105,6 +108,8 @@ struct TestRun {
     cargo_test_first: bool,
     checklist: Checklist,
     times: Times,
+    /// Set if we have started one.
+    engine: OnceLock<Engine>,
 }
 
 impl TestRun {
@@ -136,6 +141,7 @@ impl TestRun {
             self.install();
         }
         let Some(programs) = programs else { return self.lints() };
+        self.start_engine();
         self.run_tier("tests that need idle processors", &programs, Tier::Quiet);
         // Three lanes, because most tests by the wall clock leave the processors idle.
         std::thread::scope(|scope| {
@@ -148,6 +154,20 @@ impl TestRun {
     fn install(&self) {
         let packages = || install::run().or_else(|why| skips::add("installing packages", &why));
         self.step(INSTALL, || all_errors([packages(), python::install()]));
+    }
+
+    /// Starts a Docker engine if none answers, and if we may change the machine.
+    fn start_engine(&self) {
+        let mut result = Ok(());
+        if self.settings.install && !docker::answers() {
+            let started = self.times.step(ENGINE, Engine::start);
+            result = started.map(|engine| drop(self.engine.set(engine))).or_else(|why| skips::add(ENGINE, &why));
+        }
+        self.checklist.end_step(ENGINE, result);
+    }
+
+    fn docker_environment(&self) -> Vec<(&'static str, String)> {
+        self.engine.get().map(Engine::environment).unwrap_or_default()
     }
 
     /// `None` if the build fails, or if no test is left to run.
@@ -169,7 +189,7 @@ impl TestRun {
 
     fn exclusive_tests(&self, programs: &[TestProgram]) {
         self.run_tier("tests that run one at a time", programs, Tier::Exclusive);
-        self.step_with_parts(PYTEST, python::test_plugin);
+        self.step_with_parts(PYTEST, |tests| python::test_plugin(tests, &self.docker_environment()));
     }
 
     fn parallel_tests(&self, programs: &[TestProgram]) {
@@ -191,7 +211,9 @@ impl TestRun {
     }
 
     fn run_tier(&self, name: &str, programs: &[TestProgram], tier: Tier) {
-        self.times.step(name, || programs.iter().for_each(|program| program.run(tier, &self.checklist, &self.times)));
+        let environment = self.docker_environment();
+        let run = |program: &TestProgram| program.run(tier, &environment, &self.checklist, &self.times);
+        self.times.step(name, || programs.iter().for_each(run));
     }
 
     /// Runs a step if it is on the checklist.

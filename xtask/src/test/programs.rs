@@ -120,7 +120,7 @@ impl TestProgram {
     }
 
     /// Runs its tests of one tier that are on the checklist.
-    pub(super) fn run(&self, tier: Tier, checklist: &Checklist, times: &Times) {
+    pub(super) fn run(&self, tier: Tier, environment: &[(&str, String)], checklist: &Checklist, times: &Times) {
         let names = self.listed_tests(tier, checklist);
         if names.is_empty() {
             return;
@@ -129,6 +129,7 @@ impl TestProgram {
         eprintln!("\n== {}", self.source);
         let mut command = command(&self.executable);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).env("ASSIZE_SKIPPED", skips::file());
+        command.envs(environment.iter().cloned());
         command.args(["--include-ignored", "--exact"]).args(&names);
         command.args(["-Zunstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
         if tier == Tier::Exclusive {
