@@ -2,10 +2,12 @@
 //! and reads the evidence back from it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::net::IpAddr;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
-use std::process::Command;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
@@ -21,6 +23,7 @@ use runner::folder::short_path;
 use runner::logs::NodeExit;
 use runner::startup::{NotReady, start_cluster};
 use runner::{FaultEvidence, Folder, RunPlan, Stop, Traffic, Unsupported};
+use serde_json::Value;
 use sut::{CLIENT_PORT, RunError, Site, System};
 use testbed::{Footprint, Guard, ProcessTreeMeter, RunTag};
 
@@ -43,7 +46,7 @@ pub(crate) struct ComposeNodes<'a> {
     tag: RunTag,
     _port_locks: Vec<OwnedFd>,
     /// The Compose file that the run starts.
-    pub compose_file: String,
+    pub compose_file: Value,
     /// The services of each node: the owner of its network namespace, then those that join it.
     pub services: Vec<Vec<String>>,
     has_link_faults: bool,
@@ -97,10 +100,11 @@ impl<'a> ComposeNodes<'a> {
         let mut localhost = LocalhostPorts::claim(system, plan, &networks)?;
         let copied = crate::mounts::redirect_to_copies(&mut isolated, tools)?;
         crate::exec::mount_sdk_folders(&mut isolated, plan, folder)?;
-        let build_notes = crate::mounts::exclude_runs_from_builds(&mut isolated, tools);
         let tag = guard.tag();
         let layout = crate::addresses::layout(system, project, &networks, &tag, plan, &mut localhost.published)?;
-        let compose_file = crate::rewrite::compose_file(system, &isolated, &prefix, &networks, &localhost.published);
+        let mut compose_file =
+            crate::rewrite::compose_file(system, &isolated, &prefix, &networks, &localhost.published);
+        let build_notes = crate::mounts::exclude_runs_from_builds(&mut compose_file, tools);
         let mut notes = vec![format!("the Compose project is `{}`", tools.docker.name())];
         notes.extend(copied.iter().map(|path| format!("`{}` is mounted as a copy, with its files", short_path(path))));
         notes.extend(build_notes);
@@ -143,14 +147,21 @@ impl<'a> ComposeNodes<'a> {
         Ok((nodes, notes))
     }
 
-    /// Compose for the run's project. It reads the file from its input.
-    pub fn compose_command(&self) -> Command {
+    /// Begins `up --detach` for the run's project. Compose adds what it prints to the file `output`.
+    pub fn spawn_up(&self, file: &Value, options: &[&str], services: &[String], output: &Path) -> io::Result<Child> {
         let docker = self.tools.docker;
         let source = &self.project.source;
         let mut command = docker.adopt(source.program.command());
         command.args(["--project-name", docker.name(), "--file", "-", "--project-directory"]).arg(source.folder());
+        command.args(["up", "--detach"]).args(options).args(services);
         command.envs(&source.env).current_dir(source.folder());
-        command
+        let output = File::options().create(true).append(true).open(output)?;
+        let mut child = command.stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output).spawn()?;
+        if let Some(mut input) = child.stdin.take() {
+            // If Compose stops reading, its output says why.
+            let _ = input.write_all(crate::rewrite::to_text(file).as_bytes());
+        }
+        Ok(child)
     }
 
     /// Copies a service's log into the run folder, and returns the file.
@@ -236,12 +247,23 @@ impl<'a> ComposeNodes<'a> {
     /// `status`.
     fn change_status(&self, command: &str, status: &str, nodes: &[NodeId]) -> Vec<FaultEvidence> {
         let result = self.docker(&[command], nodes);
+        self.status_evidence(command, status, nodes, result.err())
+    }
+
+    /// The evidence after `docker COMMAND`, which may have ended with an error.
+    fn status_evidence(
+        &self,
+        command: &str,
+        status: &str,
+        nodes: &[NodeId],
+        error: Option<testbed::Error>,
+    ) -> Vec<FaultEvidence> {
         let tracked = self.refresh();
         let evidence = |node: &NodeId| {
             let states = &tracked[node.index()].states;
             let seen: Vec<String> = states.iter().map(ContainerState::to_string).collect();
-            let failure = result.as_ref().err().map_or(String::new(), |error| format!("; {error}"));
-            let holds = result.is_ok() && states.iter().all(|state| state.status == status);
+            let failure = error.as_ref().map_or(String::new(), |error| format!("; {error}"));
+            let holds = error.is_none() && states.iter().all(|state| state.status == status);
             FaultEvidence::new(
                 holds,
                 plan::secret::redact(&format!("{node} after `docker {command}`: {}{failure}", seen.join(", "))),
@@ -374,7 +396,9 @@ impl LocalNodes for ComposeNodes<'_> {
     }
 
     fn prepare_fault(&self, system: &System, injection: &Injection) -> Option<Unsupported> {
-        crate::unsupported(injection, system, &|| self.no_filter.get_or_init(|| self.enter_networks()).clone())
+        crate::unsupported(injection, system, self.project, &|| {
+            self.no_filter.get_or_init(|| self.enter_networks()).clone()
+        })
     }
 
     fn apply(&self, _system: &System, actions: &[FaultAction]) -> Vec<FaultEvidence> {
@@ -423,9 +447,14 @@ impl LocalNodes for ComposeNodes<'_> {
     fn restart(&self, _system: &System, node: NodeId, image: Option<&str>) -> Vec<FaultEvidence> {
         // It fails for containers that have stopped in time.
         let _ = self.docker(&["kill"], &[node]);
-        let replaced = image.map_or(Ok(()), |image| self.replace_containers(node, image));
-        let mut evidence = self.start(&[node]);
-        evidence.extend(replaced.err().map(|error| failed(format!("{node} got no new container: {error}"))));
+        let Some(image) = image else { return self.start(&[node]) };
+        if let Err(error) = self.replace_containers(node, image) {
+            let mut evidence = self.start(&[node]);
+            evidence.push(failed(format!("the upgrade of {node} has failed: {error}")));
+            return evidence;
+        }
+        let mut evidence = self.status_evidence("compose up", "running", &[node], None);
+        evidence.extend(self.after_start(&[node]).into_iter().map(failed));
         evidence
     }
 

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::Child;
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
@@ -148,7 +148,8 @@ impl<'a> ComposeLauncher<'a> {
     /// Starts these services, or all if none is named. Returns when Compose is done and every job has succeeded.
     fn up(&mut self, options: &[&str], services: &[String], deadline: Time) -> Result<(), RunError> {
         let is_wanted = |name: &String| services.is_empty() || services.contains(name);
-        self.spawn_up(options, services)?;
+        log::debug!("starting the containers");
+        self.up = Some(self.nodes.spawn_up(&self.nodes.compose_file, options, services, &self.raw_output())?);
         loop {
             let compose_exit = self.up.as_mut().map(Child::try_wait).transpose()?.flatten();
             // Ctrl-C also ends Compose, so check for a stop request before its exit code.
@@ -187,19 +188,6 @@ impl<'a> ComposeLauncher<'a> {
             self.failure(&states).map_or(Ok(()), Err)?;
             self.sleep(POLL_INTERVAL)?;
         }
-    }
-
-    fn spawn_up(&mut self, options: &[&str], services: &[String]) -> std::io::Result<()> {
-        log::debug!("starting the containers");
-        let mut command = self.nodes.compose_command();
-        command.args(["up", "--detach"]).args(options).args(services);
-        let output = File::options().create(true).append(true).open(self.raw_output())?;
-        let child = command.stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output).spawn()?;
-        if let Some(mut stdin) = self.up.insert(child).stdin.take() {
-            // If Compose stops reading, its output says why.
-            let _ = stdin.write_all(self.nodes.compose_file.as_bytes());
-        }
-        Ok(())
     }
 
     fn inspect(&self) -> States {

@@ -8,7 +8,7 @@
 #![forbid(unsafe_code)]
 
 use base::NodeId;
-use compose_system::ComposeSystem;
+use compose_system::{ComposeProject, ComposeSystem};
 use fault::{ClusterView, FaultAction, Injection, Requirement};
 use runner::{Backend, BackendKind, Journal, RunPlan, Stop, Unsupported, leave_out};
 use sut::{RunError, System, Transport};
@@ -82,7 +82,8 @@ impl Backend for ComposeBackend {
         let docker = DockerProject::register(&guard.tag())?;
         let tools = HostTools::new(&docker);
         let no_filter = std::cell::LazyCell::new(|| filter::unavailable(&tools));
-        let left_out = leave_out(plan, &|injection, plan| unsupported(injection, &plan.system, &|| no_filter.clone()))?;
+        let left_out =
+            leave_out(plan, &|injection, plan| unsupported(injection, &plan.system, project, &|| no_filter.clone()))?;
         if plan.system.fixture.service.is_some()
             && let Some(obstacle) = &*no_filter
         {
@@ -109,12 +110,16 @@ impl Backend for ComposeBackend {
 fn unsupported(
     injection: &Injection,
     system: &System,
+    project: &ComposeProject,
     no_filter: &dyn Fn() -> Option<Unsupported>,
 ) -> Option<Unsupported> {
     let hint = "describe the system by commands (`kind = \"command\"`), or take the fault out";
     let mut needs = injection.spec().kind.needs.iter();
     if let Some(need) = needs.find(|need| !matches!(need, Requirement::ProcessControl | Requirement::LinkRules)) {
         return Some(Unsupported::new(&format!("it needs {need}, which Docker does not give"), hint));
+    }
+    if let Some(obstacle) = upgrades::unsupported(injection, project) {
+        return Some(obstacle);
     }
     if injection.spec().flows().is_some() || injection.spec().kind.name == fault::DNS.name {
         return no_filter();

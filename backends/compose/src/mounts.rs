@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use compose_system::{ComposeProject, bound_folder, exclude_runs_from_build, paths_to_copy, resolve_path};
+use serde_json::Value;
 use sut::RunError;
 
 use crate::tools::HostTools;
@@ -53,11 +54,12 @@ pub(crate) fn redirect_to_copies(
     Ok(roots.into_iter().filter(has_content).collect())
 }
 
-/// Makes the project build from copies of the contexts that have folders of runs. Returns notes.
-pub(crate) fn exclude_runs_from_builds(project: &mut ComposeProject, tools: &HostTools<'_>) -> Vec<String> {
+/// Makes a run's Compose file build from copies of the contexts that have folders of runs. Returns notes.
+pub(crate) fn exclude_runs_from_builds(file: &mut Value, tools: &HostTools<'_>) -> Vec<String> {
     let mut notes = Vec::new();
     let mut redirected = BTreeMap::new();
-    for build in project.services.values_mut().filter_map(|service| service.spec.get_mut("build")) {
+    let services = file["services"].as_object_mut().into_iter().flat_map(|all| all.values_mut());
+    for build in services.filter_map(|spec| spec.get_mut("build")) {
         let copy = tools.docker.folder().join(format!("build{}", redirected.len()));
         let shared = redirected.entry(build.to_string()).or_insert_with(|| {
             notes.extend(exclude_runs_from_build(build, &copy).err());

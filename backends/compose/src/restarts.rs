@@ -83,7 +83,12 @@ fn is_crash(exit_code: i32) -> bool {
     CRASH_SIGNALS.iter().any(|signal| SIGNAL_BASE + signal.as_raw() == exit_code)
 }
 
-/// Without a policy, an exit is a finding.
+/// The policy of a node's service once it is ready. Without one, an exit is a finding.
+pub(crate) fn final_policy(system: &ComposeSystem, project: &ComposeProject, service: &str) -> String {
+    project.services[service].restart_policy().filter(|_| system.keeps_restart_policy).unwrap_or("no".into())
+}
+
+/// Gives these services their final policies.
 pub(crate) fn apply<'a>(
     system: &ComposeSystem,
     project: &ComposeProject,
@@ -92,8 +97,7 @@ pub(crate) fn apply<'a>(
 ) -> Result<(), testbed::Error> {
     let mut containers: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for service in services {
-        let policy = project.services[service].restart_policy().filter(|_| system.keeps_restart_policy);
-        containers.entry(policy.unwrap_or("no".into())).or_default().push(docker.name_of(service));
+        containers.entry(final_policy(system, project, service)).or_default().push(docker.name_of(service));
     }
     containers.into_iter().try_for_each(|(policy, containers)| {
         docker.run(["update".into(), format!("--restart={policy}")].into_iter().chain(containers)).map(drop)

@@ -15,15 +15,14 @@ pub(crate) type PublishedPorts = BTreeMap<String, Vec<String>>;
 /// the host adopt the containers.
 const DROPPED: [&str; 5] = ["ports", "labels", "label_file", "develop", "env_file"];
 
-/// The file as JSON, which is YAML too. It has the values of secrets, so it is never stored.
-/// `prefix` goes before every name.
+/// The file, which has the values of secrets and so is never stored. `prefix` goes before every name.
 pub(crate) fn compose_file(
     system: &ComposeSystem,
     project: &ComposeProject,
     prefix: &str,
     networks: &ProjectNetworks,
     published: &PublishedPorts,
-) -> String {
+) -> Value {
     let mut services = Map::new();
     for (index, (name, service)) in project.services.iter().enumerate() {
         let mut spec = service.spec.clone();
@@ -34,8 +33,6 @@ pub(crate) fn compose_file(
         if let Some(deploy) = spec.get_mut("deploy") {
             remove(deploy, &["restart_policy", "labels"]);
         }
-        // Image names are stricter than service names.
-        rename_built_image(&mut spec, project, &format!("{prefix}image{index}"));
         for (network, address) in networks.addresses.get(name).into_iter().flatten() {
             spec["networks"][network]["ipv4_address"] = address.to_string().into();
             spec["networks"][network]["aliases"] = aliases(project, name, network).into_iter().collect();
@@ -44,6 +41,12 @@ pub(crate) fn compose_file(
             spec["ports"] = json!(ports);
         }
         services.insert(name.clone(), spec);
+        if let Some(build) = project.image_build(name) {
+            // Image names are stricter than service names.
+            let image = format!("{prefix}image{index}");
+            rename_in_hooks(&mut services[name], &image);
+            build.add_to(&mut services, name, &image, &format!("{prefix}base"));
+        }
     }
     let mut file = json!({ "services": services });
     for (name, _) in project.resources("networks") {
@@ -56,17 +59,27 @@ pub(crate) fn compose_file(
             remove(&mut file[kind][name], &["name", "labels", "external"]);
         }
     }
+    file
+}
+
+/// A file as JSON, which is YAML too.
+pub(crate) fn to_text(file: &Value) -> String {
+    let mut file = file.clone();
     escape_dollars(&mut file);
     file.to_string()
 }
 
-/// That file with another image for one service.
-pub(crate) fn with_image(file: &str, service: &str, image: &str) -> serde_json::Result<String> {
-    let mut file: Value = serde_json::from_str(file)?;
+/// A run's file for an upgrade of one service. Compose must then not build, pull or wait for anything.
+pub(crate) fn with_image(file: &Value, service: &str, image: &str) -> Value {
+    let mut file = file.clone();
+    for spec in file["services"].as_object_mut().into_iter().flat_map(Map::values_mut) {
+        remove(spec, &["build", "depends_on"]);
+        spec["pull_policy"] = "never".into();
+    }
     let spec = &mut file["services"][service];
-    remove(spec, &["build", "pull_policy"]);
+    rename_in_hooks(spec, image);
     spec["image"] = image.into();
-    Ok(file.to_string())
+    file
 }
 
 /// Notes on the `external` networks and volumes, which a run never touches.
@@ -86,17 +99,11 @@ fn first_restart_policy(system: &ComposeSystem, name: &str, service: &ComposeSer
     }
 }
 
-/// A build must not move the user's tags. A service that runs the image which another one builds
-/// builds it too.
-fn rename_built_image(spec: &mut Value, project: &ComposeProject, image: &str) {
-    let others = project.services.values().map(|other| &other.spec);
-    let same_image = others.filter(|other| spec["image"].is_string() && other["image"] == spec["image"]);
-    let build = [&*spec].into_iter().chain(same_image).map(|spec| spec["build"].clone()).find(Value::is_object);
-    if let Some(mut build) = build {
-        remove(&mut build, &["tags", "cache_to"]);
-        remove(spec, &["pull_policy"]);
-        (spec["build"], spec["image"]) = (build, image.into());
-    }
+/// Gives another image to the `pre_start` hooks that run in that of their service.
+fn rename_in_hooks(spec: &mut Value, image: &str) {
+    let own = spec["image"].clone();
+    let hooks = spec.get_mut("pre_start").and_then(Value::as_array_mut).into_iter().flatten();
+    hooks.filter(|hook| hook["image"] == own).for_each(|hook| hook["image"] = image.into());
 }
 
 /// A run renames containers and networks. These aliases keep their usual names, and `NAME.NETWORK`.

@@ -1,13 +1,14 @@
 //! Upgrades a service to another image. Compose replaces its container, and keeps its volumes.
 
-use std::io::{self, Write as _};
-use std::process::Stdio;
-use std::time::SystemTime;
+use std::io;
+use std::time::{Instant, SystemTime};
 
 use base::NodeId;
 use base::thread::lock;
-use runner::RunPlan;
-use sut::RunError;
+use compose_system::ComposeProject;
+use fault::Injection;
+use runner::{POLL_INTERVAL, RunPlan, Unsupported};
+use sut::{Deployment as _, RunError};
 use testbed::DockerProject;
 
 use crate::containers::ComposeNodes;
@@ -18,6 +19,14 @@ use crate::{engine, restarts, rewrite};
 pub(crate) struct ReplacedLog {
     pub text: Vec<u8>,
     pub timed_lines: Vec<(SystemTime, String)>,
+}
+
+/// Why a fault cannot be injected, if it is an upgrade that this Compose would fail at halfway.
+pub(crate) fn unsupported(injection: &Injection, project: &ComposeProject) -> Option<Unsupported> {
+    injection.spec().effect.rolling_restart()?.image.as_ref()?;
+    let reason = "Compose 1 cannot recreate a container on Docker Engine 26 or later";
+    let hint = "install Compose 2 or later (`docker compose`), or run it in virtual time: `--set testbed=virtual`";
+    (!project.source.program.can_recreate()).then(|| Unsupported::new(reason, hint))
 }
 
 /// Pulls the images that the engine lacks, so that no service is down during a download.
@@ -32,23 +41,33 @@ pub(crate) fn pull_images(plan: &RunPlan, docker: &DockerProject) -> Result<(), 
 }
 
 impl ComposeNodes<'_> {
-    /// Gives a stopped node new containers, and does not start them. Those that share its network
-    /// keep their images.
+    /// Gives a stopped node new containers. Those that share its network keep their images.
+    ///
+    /// Compose must also start them: only then does it copy inline configs and secrets, and run the hooks.
     pub fn replace_containers(&self, node: NodeId, image: &str) -> io::Result<()> {
         let services = &self.services[node.index()];
         services.iter().try_for_each(|service| self.keep_log(service))?;
-        let file = rewrite::with_image(&self.compose_file, &self.system.selection.nodes[node.index()], image)?;
-        let mut command = self.compose_command();
-        command.args(["up", "--no-start", "--no-deps", "--no-build", "--force-recreate"]).args(services);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-        // If Compose stops reading, its output says why.
-        let _ = child.stdin.take().map(|mut input| input.write_all(file.as_bytes()));
-        let output = child.wait_with_output()?;
-        if !output.status.success() {
-            let printed = plan::secret::redact(&String::from_utf8_lossy(&output.stderr));
-            return Err(io::Error::other(printed.trim().lines().last().unwrap_or("Compose has failed")));
+        let mut file = rewrite::with_image(&self.compose_file, &self.system.selection.nodes[node.index()], image);
+        for service in services {
+            file["services"][service]["restart"] = restarts::final_policy(self.system, self.project, service).into();
         }
-        restarts::apply(self.system, self.project, self.tools.docker, services.iter()).map_err(io::Error::other)
+        // It may have secrets, so it stays in the project's folder.
+        let output = self.tools.docker.folder().join("upgrade.log");
+        std::fs::write(&output, "")?;
+        let mut up = self.spawn_up(&file, &["--no-deps", "--no-build", "--force-recreate"], services, &output)?;
+        let deadline = Instant::now() + self.system.info().start_timeout;
+        while up.try_wait()?.is_none() {
+            if Instant::now() > deadline {
+                up.kill().and_then(|()| up.wait())?;
+                return Err(io::Error::other("Compose or a hook did not end within `system.start_limit`"));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        if up.wait()?.success() {
+            return Ok(());
+        }
+        let printed = plan::secret::redact(&String::from_utf8_lossy(&std::fs::read(output)?));
+        Err(io::Error::other(printed.trim().lines().last().unwrap_or("Compose has failed")))
     }
 
     fn keep_log(&self, service: &str) -> io::Result<()> {

@@ -101,6 +101,7 @@ impl ImageArchive {
 
     /// The digest of an image's configuration, which has those of its layers, and the configuration.
     pub(crate) fn config(&self, image: &ArchivedImage) -> io::Result<(String, Value)> {
+        self.require_parts([&image.config])?;
         let bytes = self.bytes(&image.config)?;
         Ok((sha256(&bytes), serde_json::from_slice(&bytes)?))
     }
@@ -111,6 +112,7 @@ impl ImageArchive {
         if digests.len() != image.layers.len() {
             return Err(invalid("its manifest and its configuration list different layers"));
         }
+        self.require_parts(&image.layers)?;
         for (name, expected) in image.layers.iter().zip(digests) {
             let mut layer = Hashing(decompress(self.read(name)?)?.take(2 * MAX_BYTES), Context::new(&SHA256));
             files.apply(&mut layer)?;
@@ -120,6 +122,22 @@ impl ImageArchive {
             }
         }
         Ok(())
+    }
+
+    /// Docker's containerd store does not fetch a layer that another image has unpacked before. `docker save`
+    /// then leaves out all layers and the configuration, and still succeeds.
+    fn require_parts<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> io::Result<()> {
+        let has = |name: &str| match &self.entries {
+            Some(entries) => entries.contains_key(&normalize(Path::new(name))),
+            None => self.path.join(normalize(Path::new(name))).symlink_metadata().is_ok(),
+        };
+        let Some(name) = names.into_iter().find(|name| !has(name)) else { return Ok(()) };
+        Err(invalid(format!(
+            "it was saved without its layers: `{name}` is missing. `docker save` leaves them out if the containerd \
+             image store shares one with another image. Remove both images with `docker image rm`, and pull or build \
+             this one first; or put the archive of `skopeo copy docker://IMAGE docker-archive:FILE:IMAGE` into \
+             `system.images`"
+        )))
     }
 
     fn read_index(&self) -> Option<Vec<ArchivedImage>> {

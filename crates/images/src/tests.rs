@@ -81,3 +81,23 @@ fn an_image_is_cached_once_whatever_an_engine_calls_it() {
     }
     assert_eq!((saves, cache.empty().unwrap()), (2, 1));
 }
+
+#[test]
+fn an_image_that_was_saved_without_its_layers_is_refused_with_the_remedy() {
+    let scratch = tempfile::tempdir().unwrap();
+    let layout = scratch.path().join("layout");
+    let config = write_blob(&layout, &json!({ "rootfs": { "diff_ids": ["sha256:0"] } }));
+    let saved_config = format!("blobs/{}", config["digest"].as_str().unwrap().replace(':', "/"));
+    let cache = ImageCache::in_folder(&scratch.path().join("cache")).unwrap();
+    for (config, missing) in [("blobs/config", "blobs/config"), (&saved_config, "blobs/layer")] {
+        let manifest = json!([{ "Config": config, "RepoTags": ["app"], "Layers": ["blobs/layer"] }]);
+        fs::write(layout.join("manifest.json"), manifest.to_string()).unwrap();
+        let save = |file: &Path| tar::Builder::new(fs::File::create(file)?).append_dir_all(".", &layout);
+        let from_engine = cache.load_by_key("app", save).unwrap_err();
+        let from_folder = cache.load_from_archive(&ImageArchive::open(&layout).unwrap(), "app", &mut || {});
+        for error in [from_engine, from_folder.unwrap_err()].map(|error| error.to_string()) {
+            assert!(error.contains(&format!("without its layers: `{missing}`")), "{error}");
+            assert!(error.contains("`docker image rm`"), "{error}");
+        }
+    }
+}

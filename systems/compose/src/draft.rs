@@ -1,6 +1,6 @@
 //! Drafts a plan for a Compose file: `assize new system NAME --from compose.yaml`.
 //!
-//! - `facts`: what the files say about a service, from its `command`, `dockerfile`, `ports`,
+//! - `facts`: what the files say about a service, from its `command`, `build_stage`, `ports`,
 //!   `references` to others, and the table of `images`.
 //! - `role`: what the service is for.
 //! - `shape`: whether the project is a cluster, or an application with a `front_door`.
@@ -20,9 +20,9 @@ use crate::project::ComposeProject;
 use crate::selection::ServiceEndpoint;
 use crate::source::ComposeSource;
 
+mod build_stage;
 mod command;
 mod databases;
-mod dockerfile;
 mod facts;
 mod front_door;
 mod images;

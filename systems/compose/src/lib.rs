@@ -10,6 +10,7 @@
 //! - [`ServiceDependency`], [`Healthcheck`]: what a service waits for.
 //! - `database_probe`: whether PostgreSQL or Redis has recovered.
 //! - [`PublishedPort`]: where tests expect a service.
+//! - [`ImageBuild`]: what must be built for a service, which `dockerfile` helps to tell.
 //! - `build_context`: keeps run folders out of built images.
 //! - `attributes`: the table of what virtual time models, ignores and refuses.
 //! - `isolation`: the settings that reach beyond a project, and are refused.
@@ -23,9 +24,11 @@ use sut::{SystemKind, Transport};
 
 mod attributes;
 mod build_context;
+mod builds;
 mod copies;
 mod database_probe;
 mod dependencies;
+mod dockerfile;
 mod draft;
 mod healthcheck;
 mod isolation;
@@ -43,6 +46,7 @@ mod yaml;
 
 pub use attributes::{UnmodelledAttributes, attribute_reference};
 pub use build_context::exclude_runs_from_build;
+pub use builds::ImageBuild;
 pub use copies::{holds_runs, paths_to_copy, resolve_path};
 pub use database_probe::read_database_replies;
 pub use dependencies::{ServiceDependency, StartCondition};

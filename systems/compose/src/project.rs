@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::builds::{DeclaredBuild, declared_builds};
 use crate::service::{ComposeService, SHARED_NAMESPACES, items, texts};
 use crate::source::ComposeSource;
 
@@ -21,6 +22,9 @@ pub struct ComposeProject {
     pub services: BTreeMap<String, ComposeService>,
     /// The top-level `networks`, `volumes`, `secrets` and `configs` that are in use.
     pub resources: Value,
+    /// By the names of the services in the files.
+    #[serde(default)]
+    pub(crate) builds: BTreeMap<String, DeclaredBuild>,
     /// Compose's warnings about unset variables.
     pub(crate) warnings: Vec<String>,
 }
@@ -39,8 +43,10 @@ impl ComposeProject {
         let folder = source.folder().file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         let folder = folder.replace(|it: char| !it.is_ascii_alphanumeric() && !"-_".contains(it), "");
         let project = config["name"].as_str().unwrap_or(&folder);
+        let is_used = |name: &String, spec: &Value| is_active(spec) && !source.skip.contains(name);
+        let builds = declared_builds(project, &declared, &is_used);
         let mut services = BTreeMap::new();
-        for (name, spec) in declared.iter().filter(|(name, spec)| is_active(spec) && !source.skip.contains(name)) {
+        for (name, spec) in declared.iter().filter(|(name, spec)| is_used(name, spec)) {
             for (replica, service) in replicas(project, name, spec)? {
                 if (replica != *name && declared.contains_key(&replica)) || replica.starts_with('.') {
                     return Err(format!("`{replica}` cannot name a replica of `{name}`; rename the service"));
@@ -51,9 +57,9 @@ impl ComposeProject {
         if services.is_empty() {
             return Err("it has no service to start".into());
         }
-        let mut resources = used_resources(config, &services);
+        let mut resources = used_resources(config, &services, &builds);
         crate::networks::name_networks(&mut resources, project);
-        let mut project = ComposeProject { source, services, resources, warnings: Vec::new() };
+        let mut project = ComposeProject { source, services, resources, builds, warnings: Vec::new() };
         let unresolved = project.clone();
         project.services.values_mut().for_each(|service| unresolved.resolve_references(&mut service.spec));
         Ok(project)
@@ -153,22 +159,29 @@ fn replicas(project: &str, name: &str, spec: &Value) -> Result<Vec<(String, Comp
     Ok((1..=count).map(replica).collect())
 }
 
-fn used_resources(config: &Value, services: &BTreeMap<String, ComposeService>) -> Value {
+fn used_resources(
+    config: &Value,
+    services: &BTreeMap<String, ComposeService>,
+    builds: &BTreeMap<String, DeclaredBuild>,
+) -> Value {
     let used = |kind: &str| {
         let mut names = BTreeSet::new();
         for service in services.values() {
             match kind {
                 "networks" => names.extend(service.networks()),
                 "volumes" => names.extend(service.mounts().map(|(source, _)| source)),
-                _ => {
-                    let uses = items(&service.spec[kind]).iter().chain(items(&service.spec["build"][kind]));
-                    names.extend(uses.filter_map(|used| used.as_str().or(used["source"].as_str())));
-                }
+                _ => names.extend(sources(&service.spec[kind])),
             }
         }
+        names.extend(builds.values().flat_map(|it| sources(&it.build[kind])));
         let defined = names.into_iter().filter(|name| kind == "networks" || config[kind].get(name).is_some());
         let definition = |name: &str| Value::from(config[kind][name].as_object().cloned().unwrap_or_default());
         defined.map(|name| (name.to_string(), definition(name))).collect::<Map<_, _>>()
     };
     ["networks", "volumes", "secrets", "configs"].into_iter().map(|kind| (kind, used(kind))).collect()
+}
+
+/// The secrets or configs that a list refers to.
+fn sources(uses: &Value) -> impl Iterator<Item = &str> {
+    items(uses).iter().filter_map(|used| used.as_str().or(used["source"].as_str()))
 }

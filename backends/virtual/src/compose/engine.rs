@@ -6,11 +6,11 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use compose_system::{ComposeProject, exclude_runs_from_build};
+use compose_system::{ComposeProject, ImageBuild, exclude_runs_from_build};
 use images::{ARCHITECTURE, Image, ImageArchive, ImageCache, ImageMatch};
 use runner::{Event, Stop};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use sut::RunError;
 use testbed::command_output;
 
@@ -20,6 +20,7 @@ use super::image_progress::ImageProgress;
 const BUILT_PREFIX: &str = "assize-built-";
 /// Compose labels an image with its project, whose name must therefore not depend on the caller.
 const BUILD_PROJECT: &str = "assize-built";
+const BUILD_SERVICE: &str = "image";
 
 /// The image of each service, by its name.
 pub(super) fn load_images(
@@ -32,15 +33,12 @@ pub(super) fn load_images(
     let archives = open_archives(archives)?;
     let (mut loaded, mut images) = (BTreeMap::new(), BTreeMap::new());
     for (name, service) in &project.services {
-        // A service may run the image that another one builds.
-        let (image, others) = (&service.spec["image"], project.services.values().map(|other| &other.spec));
-        let same_image = others.filter(|other| image.is_string() && other["image"] == *image);
-        let build =
-            [&service.spec].into_iter().chain(same_image).map(|spec| &spec["build"]).find(|build| build.is_object());
-        let key = (image.to_string(), build.map(Value::to_string));
+        let image = &service.spec["image"];
+        let build = project.image_build(name);
+        let key = (image.to_string(), build.as_ref().map(describe));
         if !loaded.contains_key(&key) {
             let mut progress = ImageProgress { image: format!("the image of `{name}`"), stop, emit };
-            let image = load(project, image.as_str(), build, &archives, cache, &mut progress);
+            let image = load(project, image.as_str(), build.as_ref(), &archives, cache, &mut progress);
             loaded.insert(key.clone(), progress.finish(image)?);
         }
         images.insert(name.clone(), loaded[&key].clone());
@@ -73,7 +71,7 @@ fn open_archives(paths: &[String]) -> Result<Vec<ImageArchive>, RunError> {
 fn load(
     project: &ComposeProject,
     name: Option<&str>,
-    build: Option<&Value>,
+    build: Option<&ImageBuild>,
     archives: &[ImageArchive],
     cache: &ImageCache,
     progress: &mut ImageProgress<'_>,
@@ -92,7 +90,7 @@ fn load(
             "no archive of `system.images` has it for `linux/{ARCHITECTURE}`, and `docker` is not installed"
         )));
     }
-    let question = ("image", name, build.map(Value::to_string));
+    let question = ("image", name, build.map(describe));
     let image = sut::memo::try_remember(question, || find_in_engine(project, name, build, cache, progress))?;
     cache.load_by_key(&image.content, |file| {
         docker_step("unpacking", &["save", "--output", &file.to_string_lossy(), &image.id], progress)
@@ -124,7 +122,7 @@ impl EngineImage {
 fn find_in_engine(
     project: &ComposeProject,
     name: Option<&str>,
-    build: Option<&Value>,
+    build: Option<&ImageBuild>,
     cache: &ImageCache,
     progress: &mut ImageProgress<'_>,
 ) -> io::Result<EngineImage> {
@@ -142,33 +140,45 @@ fn find_in_engine(
 /// Lets Compose build an image, and returns its name.
 fn build_image(
     project: &ComposeProject,
-    build: &Value,
+    build: &ImageBuild,
     cache: &ImageCache,
     progress: &mut ImageProgress<'_>,
 ) -> io::Result<String> {
-    let (mut build, source) = (build.clone(), &project.source);
-    build
-        .as_object_mut()
-        .into_iter()
-        .for_each(|build| build.retain(|key, _| !["tags", "cache_to"].contains(&key.as_str())));
-    let name = format!("{BUILT_PREFIX}{:016x}", base::Fingerprint::of(&build.to_string()));
+    let source = &project.source;
+    let name = format!("{BUILT_PREFIX}{:016x}", base::Fingerprint::of(&describe(build)));
     // Two first builds at once would give two different images.
     let lock = std::fs::File::open(source.folder())?;
     progress.lock(&lock)?;
-    let copy = cache.scratch_path(&format!("{name} {}", source.folder().display()));
-    let _ = std::fs::remove_dir_all(&copy);
-    match exclude_runs_from_build(&mut build, &copy) {
-        Ok(()) => progress.begin("building"),
-        Err(note) => progress.begin(&format!("{note}; building")),
+    let copies = cache.scratch_path(&format!("{name} {}", source.folder().display()));
+    let _ = std::fs::remove_dir_all(&copies);
+    let mut build = build.clone();
+    let mut step = String::new();
+    for (index, build) in [&mut build.build].into_iter().chain(build.bases.values_mut()).enumerate() {
+        if let Err(note) = exclude_runs_from_build(build, &copies.join(index.to_string())) {
+            step += &format!("{note}; ");
+        }
     }
+    progress.begin(&format!("{step}building"));
     let result = run_build(project, &build, &name, progress);
-    let _ = std::fs::remove_dir_all(&copy);
+    let _ = std::fs::remove_dir_all(&copies);
     result.map(|()| name)
 }
 
-fn run_build(project: &ComposeProject, build: &Value, name: &str, progress: &mut ImageProgress<'_>) -> io::Result<()> {
+/// A text that differs for different builds.
+fn describe(build: &ImageBuild) -> String {
+    [&build.build].into_iter().chain(build.bases.values()).map(Value::to_string).collect()
+}
+
+fn run_build(
+    project: &ComposeProject,
+    build: &ImageBuild,
+    name: &str,
+    progress: &mut ImageProgress<'_>,
+) -> io::Result<()> {
     let source = &project.source;
-    let mut file = json!({ "services": { "image": { "build": build, "image": name } } });
+    let mut services = Map::new();
+    build.add_to(&mut services, BUILD_SERVICE, name, &format!("{name}-"));
+    let mut file = json!({ "services": services });
     project.resources("secrets").for_each(|(secret, definition)| file["secrets"][secret] = definition.clone());
     let mut command = source.program.command();
     // Otherwise each build would leave one more image on the containerd store.
@@ -176,7 +186,7 @@ fn run_build(project: &ComposeProject, build: &Value, name: &str, progress: &mut
     command
         .args(["--project-name", BUILD_PROJECT, "--file", "-", "--project-directory"])
         .arg(source.folder())
-        .arg("build");
+        .args(["build", BUILD_SERVICE]);
     let built = progress.run("building", command.envs(&source.env), &file.to_string().replace('$', "$$"));
     built.map_err(|output| io::Error::other(format!("its build fails:{output}")))
 }

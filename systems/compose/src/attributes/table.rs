@@ -39,7 +39,7 @@ pub(super) const SERVICES: &[AttributeRow] = &[
     row(Modelled, "user group_add cap_drop", "they decide about access to files, and about changes of user"),
     row(Modelled, "ulimits",
         "a service sees its limits, also above yours; those of descriptors, file size and memory are enforced. \
-         `nofile` is 65536 by default, and can be raised to 1048576"),
+         `nofile` is 65536 by default, [unlike under Docker](compose.md#what-differs), and can be raised to 1048576"),
     row(Modelled, "tty stdin_open", "a terminal or an open pipe, on which no input comes"),
     row(Modelled, "depends_on.*.condition depends_on.*.required",
         "an optional dependency is awaited until it meets its condition, gets unhealthy or ends"),

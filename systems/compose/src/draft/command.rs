@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::dockerfile::BuildStage;
+use super::build_stage::BuildStage;
 use super::words::{Words, is_in};
 use crate::service::items;
 

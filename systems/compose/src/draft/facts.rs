@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::build_stage::BuildStage;
 use super::command::{ServiceCommand, joined};
-use super::dockerfile::BuildStage;
 use super::images::{Image, Purpose, image_name};
 use super::ports::ClientPort;
 use super::references::{self, HostReference};

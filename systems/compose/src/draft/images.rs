@@ -1,7 +1,7 @@
 //! The usual images: what they are for, and how clients talk to them.
 
+use super::build_stage::BuildStage;
 use super::command::ServiceCommand;
-use super::dockerfile::BuildStage;
 use super::ports::WEB_PORTS;
 use super::words::{Words, is_in};
 use crate::service::ComposeService;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use super::command::joined;
-use super::dockerfile::read_small_file;
 use super::ports::{self, HTTP_PORT};
 use super::words::{Words, is_in};
+use crate::dockerfile::read_small_file;
 use crate::service::ComposeService;
 
 /// Words of variables in which a bare name is a host. In `DB_USER=postgres` it is not.
