@@ -26,19 +26,21 @@ jobs:
           path: ${{ runner.temp }}/build.tar
           key: build-${{ env.RUST_VERSION }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      # No test may be skipped. So they need root, Debian's packages, and a Docker engine that sees
-      # their files and networks. The volumes are for the folders in which overlays are mounted.
+      # For nextest, mdBook and today's Compose.
+      - uses: mamba-org/setup-micromamba@v2
+        with: { init-shell: none }
+      # No test may be skipped. So they need root, Debian's packages, and a Docker engine of their own, which
+      # `.ci/run` starts. The volumes are for the folders in which overlays are mounted.
       - name: Start a Debian machine
         run: |
           docker run --detach --name debian --init --privileged --cgroupns host --shm-size 2g \
-            --volume /tmp --volume /root --volume /var/lib/docker --volume /source --workdir /source \
+            --volume /tmp --volume /root --volume /source --workdir /source \
             "rust:$RUST_VERSION-bookworm" sleep infinity
           tar --create . | docker exec --interactive debian tar --extract --no-same-owner
           docker exec debian rustup component add clippy rustfmt
           docker exec debian apt-get update
-          docker exec debian apt-get install --yes --no-install-recommends docker.io docker-compose procps
-          docker exec --detach debian dockerd
-          docker exec debian timeout 60 sh -c 'until docker version; do sleep 1; done'
+          docker exec debian apt-get install --yes --no-install-recommends procps
+          docker cp "$(command -v micromamba)" debian:/usr/local/bin/micromamba
       - name: Restore the build of the dependencies
         if: steps.cache.outputs.cache-hit == 'true'
         run: docker exec --interactive debian tar --extract --directory / <"$RUNNER_TEMP/build.tar"

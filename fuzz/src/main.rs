@@ -4,7 +4,7 @@
 //! `ASSIZE_FUZZ_TARGET` names the target; without it, the binary lists them. `cargo xtask fuzz`
 //! builds and runs it.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use std::sync::LazyLock;
 
@@ -23,6 +23,7 @@ mod http;
 mod images;
 mod input;
 mod local;
+#[cfg(fuzzing)]
 mod mutator;
 mod mysql_replies;
 #[allow(dead_code)]
@@ -127,14 +128,23 @@ static CHOSEN: LazyLock<&(&str, Target)> = LazyLock::new(|| {
     })
 });
 
-libfuzzer_sys::fuzz_target!(
-    init: {
-        let (name, (_, seeds)) = *CHOSEN;
-        sandbox::forbid_sockets_and_programs();
-        input::write_corpus(name, &seeds());
-    },
-    |bytes: &[u8]| {
-        let (_, (run, _)) = *CHOSEN;
-        run(bytes);
-    }
-);
+fn prepare() {
+    let (name, (_, seeds)) = *CHOSEN;
+    sandbox::forbid_sockets_and_programs();
+    input::write_corpus(name, &seeds());
+}
+
+fn run(input: &[u8]) {
+    let (_, (run, _)) = *CHOSEN;
+    run(input);
+}
+
+#[cfg(fuzzing)]
+libfuzzer_sys::fuzz_target!(init: prepare(), |input: &[u8]| run(input));
+
+/// Without libFuzzer, the target only reads the files that are named.
+#[cfg(not(fuzzing))]
+fn main() {
+    prepare();
+    std::env::args().skip(1).for_each(|file| run(&std::fs::read(file).expect("a file with an input")));
+}

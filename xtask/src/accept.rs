@@ -14,12 +14,15 @@ use std::time::Instant;
 
 use serde_json::Value;
 
+use crate::test::nextest::Nextest;
+use crate::test::tiers::{Test, Tier};
 use crate::{error_at, output, read_json, root, step};
 
 mod agents;
 pub(crate) mod api;
 mod arm64;
 mod choice;
+mod docker;
 mod drivers;
 mod files;
 mod fixes;
@@ -48,9 +51,21 @@ const STEPS: &[Step] = &[
     },
     Step {
         name: "outside",
-        promise: "the fuzz targets and the Rust examples outside the workspace compile",
+        promise: "the Rust examples outside the workspace compile, and pass their tests",
         runs: 1,
         run: outside,
+    },
+    Step {
+        name: "searches",
+        promise: "each search finds the failure that CI only replays",
+        runs: 1,
+        run: |acceptance| run_tests(acceptance, "slow", &|test| has_tier(test, "searches"), &[]),
+    },
+    Step {
+        name: "docker",
+        promise: "the tests with Docker pass on the engine of Debian's stable release, with the containerd store",
+        runs: 1,
+        run: docker::run,
     },
     Step {
         name: "kill",
@@ -205,6 +220,9 @@ const STEPS: &[Step] = &[
     },
 ];
 
+/// The steps that need no release build.
+const WITHOUT_BINARY: [&str; 7] = ["api", "arm64", "checkers", "docker", "fixes", "outside", "searches"];
+
 /// Names a binary to use instead of a release build of this checkout.
 const BINARY_VARIABLE: &str = "ASSIZE_BINARY";
 
@@ -221,9 +239,7 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     let parts_of = |step: &str| -> Vec<String> {
         names.iter().filter_map(|name| Some(name.strip_prefix(step)?.strip_prefix('/')?.into())).collect()
     };
-    let needs_binary =
-        names.iter().any(|name| !["api", "arm64", "outside", "fixes", "checkers"].contains(&step_of(name)))
-            || names.is_empty();
+    let needs_binary = names.is_empty() || names.iter().any(|name| !WITHOUT_BINARY.contains(&step_of(name)));
     if needs_binary && std::env::var_os(BINARY_VARIABLE).is_none() {
         step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])?;
     }
@@ -271,6 +287,15 @@ fn run_suite(name: &str, filters: &[String], times: Option<u64>) -> bool {
     command.args(times.map(|times| format!("--times={times}"))).status().is_ok_and(|status| status.success())
 }
 
+/// Whether there is an acceptance run of this name.
+pub(crate) fn exists(name: &str) -> bool {
+    known_names().iter().any(|known| known == step_of(name))
+}
+
+fn known_names() -> Vec<String> {
+    suites().into_iter().chain(STEPS.iter().map(|step| step.name.into())).collect()
+}
+
 /// The step in a `STEP/PART` name: `load` for `load/capacity`.
 fn step_of(name: &str) -> &str {
     name.split('/').next().unwrap_or(name)
@@ -278,17 +303,16 @@ fn step_of(name: &str) -> &str {
 
 /// Parses the arguments into step names and the value of `--times`.
 fn parse(arguments: &[String]) -> Result<(Vec<&str>, Option<u64>), String> {
-    let known: Vec<String> = suites().into_iter().chain(STEPS.iter().map(|step| step.name.into())).collect();
     let (mut names, mut runs) = (Vec::new(), None);
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
         if argument == "--times" || argument == "--runs" {
             let number = rest.next().and_then(|text| text.parse().ok()).filter(|runs| *runs > 0);
             runs = Some(number.ok_or("`--times` needs a number of at least 1")?);
-        } else if known.iter().any(|name| name == step_of(argument)) {
+        } else if exists(argument) {
             names.push(argument.as_str());
         } else {
-            return Err(format!("there is no acceptance run `{argument}`; known: {}", known.join(", ")));
+            return Err(format!("there is no acceptance run `{argument}`; known: {}", known_names().join(", ")));
         }
     }
     Ok((names, runs))
@@ -395,17 +419,19 @@ impl FinishedRun {
     }
 }
 
-/// Builds every package that is a workspace of its own.
+/// Builds every package that is a workspace of its own, and runs its tests.
 fn outside(acceptance: &mut Acceptance) -> Result<(), String> {
     let manifests = output("git", &["grep", "-l", r"^\[workspace\]", "--", "*/Cargo.toml"], &root())?;
-    // One target folder, so that they share our crates. Nothing is run, so nothing is optimised.
+    // One target folder, so that they share our crates. Their tests are short, so nothing is optimised.
     let environment = [
         ("CARGO_TARGET_DIR", "target/outside"),
         ("CARGO_PROFILE_DEV_OPT_LEVEL", "0"),
         ("CARGO_PROFILE_DEV_DEBUG", "0"),
     ];
     for manifest in manifests.lines() {
-        let arguments = ["build", "--quiet", "--locked", "--all-targets", "--manifest-path", manifest];
+        let has_tests = root().join(manifest).with_file_name("tests").is_dir();
+        let command = if has_tests { "test" } else { "build" };
+        let arguments = [command, "--quiet", "--locked", "--all-targets", "--manifest-path", manifest];
         acceptance.expect_cargo(&arguments, &environment);
     }
     Ok(())
@@ -433,6 +459,31 @@ fn checkers(acceptance: &mut Acceptance) -> Result<(), String> {
 fn ignored_tests(module: &str, acceptance: &mut Acceptance) -> Result<(), String> {
     let test = ["test", "--release", "--quiet", "--package", "assize", "--test", "cli"];
     acceptance.expect_cargo(&[&test[..], &[module, "--", "--ignored", "--nocapture"]].concat(), &[]);
+    Ok(())
+}
+
+/// Whether a test's `#[ignore]` names this acceptance run.
+fn has_tier(test: &Test, name: &str) -> bool {
+    test.tier == Tier::Acceptance(name.into())
+}
+
+/// Runs tests on the build of `cargo test`. A part of the step chooses those whose names contain it.
+fn run_tests(
+    acceptance: &mut Acceptance,
+    profile: &str,
+    is_chosen: &dyn Fn(&Test) -> bool,
+    environment: &[(&str, String)],
+) -> Result<(), String> {
+    let nextest = Nextest::list()?;
+    let mut tests = Vec::from_iter(nextest.tests.iter().filter(|test| is_chosen(test)));
+    tests.retain(|test| acceptance.parts.is_empty() || acceptance.parts.iter().any(|part| test.name.contains(part)));
+    acceptance.expect(!tests.is_empty(), || "there is no such test".into());
+    let environment = [environment, &[("ASSIZE_SKIP_NOTHING", "1".into())]].concat();
+    let results = nextest.run(profile, &tests, &environment)?;
+    for test in tests {
+        let has_passed = results.iter().any(|it| it.has_passed && it.program == test.program && it.name == test.name);
+        acceptance.expect(has_passed, || format!("`{}` has not passed", test.name));
+    }
     Ok(())
 }
 

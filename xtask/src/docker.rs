@@ -1,68 +1,85 @@
-//! The Docker engine of the tests: the machine's own if one answers, or else one of ours.
+//! The Docker of the tests: an [`Engine`], and a client that has today's Compose as its plugin.
 
-use std::fs::File;
-use std::os::unix::process::CommandExt as _;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+mod engine;
 
-use crate::{error_at, install, read, root, text, write};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-const LOG: &str = "target/dockerd.log";
+use crate::tools::{BUILDX, COMPOSE};
+use crate::{error_at, output, root, skips, step, text, write};
+use engine::Engine;
 
-/// An engine that we have started. It has no NAT and reaches no registry, and it is removed when dropped.
-pub(crate) struct Engine {
-    /// `engine.sh`, which stops the engine when its standard input is closed.
-    script: Child,
-    host: String,
+const NEWEST_ENGINE: &str = "target/tools/docker-engine";
+/// The store of images that new installations use.
+const CONTAINERD_STORE: &str = r#"{ "features": { "containerd-snapshotter": true } }"#;
+
+/// By default that of the machine, as it is.
+#[derive(Default)]
+pub(crate) struct Docker {
+    /// Set if we have started one.
+    _engine: Option<Engine>,
+    /// The variables that lead `docker` to the engine and the plugins.
+    pub environment: Vec<(&'static str, String)>,
 }
 
 /// Whether the machine has an engine that this user can use.
 pub(crate) fn answers() -> bool {
-    succeeds(Command::new("docker").arg("version"))
+    Command::new("docker").arg("version").output().is_ok_and(|output| output.status.success())
 }
 
-impl Engine {
-    pub(crate) fn start() -> Result<Engine, String> {
-        eprintln!("\n== no Docker engine answers, so one is started; its log is {LOG}");
-        let mut script = install::as_root("sh")?;
-        // Not below `target`: the path of a Unix socket has at most 107 bytes.
-        let folder =
-            std::path::PathBuf::from(crate::output("mktemp", &["-d", "/tmp/assize-docker.XXXXXX"], &root())?.trim());
-        write(&folder.join("daemon.json"), "{}")?;
-        let log_file = root().join(LOG);
-        let log = || File::options().create(true).append(true).open(&log_file).map_err(|it| error_at(&log_file, &it));
-        write(&log_file, "")?;
-        script.arg(root().join("xtask/src/docker/engine.sh")).arg(&folder);
-        script.arg(rustix::process::getgid().as_raw().to_string());
-        // In a group of its own, so that Ctrl-C reaches the tests first.
-        script.stdin(Stdio::piped()).stdout(log()?).stderr(log()?).process_group(0);
-        let script = script.spawn().map_err(|error| format!("the engine does not start: {error}"))?;
-        let engine = Engine { script, host: format!("unix://{}/docker.sock", text(&folder)) };
-        let began = Instant::now();
-        while !succeeds(Command::new("docker").arg("version").envs(engine.environment())) {
-            if began.elapsed() > START_TIMEOUT {
-                let log = read(&log_file)?;
-                return Err(format!("the engine does not answer: {}", log.lines().last().unwrap_or_default()));
-            }
-            std::thread::sleep(Duration::from_millis(200));
+impl Docker {
+    /// The machine's engine if it answers, or else a new one.
+    pub(crate) fn provide() -> Result<Docker, String> {
+        let engine = if answers() { None } else { Some(Engine::start(None, "{}")?) };
+        let config = empty_config("installed")?;
+        match COMPOSE.install() {
+            Ok(compose) => add_plugin(&config, "compose", &format!("exec {} \"$@\"", quoted(&compose)))?,
+            Err(why) => skips::add("today's Compose", &why)?,
         }
-        Ok(engine)
+        Docker::new(engine, &config)
     }
 
-    /// The variables that lead `docker` to this engine.
-    pub(crate) fn environment(&self) -> Vec<(&'static str, String)> {
-        vec![("DOCKER_HOST", self.host.clone())]
+    /// The engine of Debian's stable release, with the containerd store and BuildKit.
+    pub(crate) fn newest() -> Result<Docker, String> {
+        step("xtask/src/docker/download.sh", &[NEWEST_ENGINE], &[])?;
+        let config = empty_config("newest")?;
+        add_plugin(&config, "compose", &format!("exec {} \"$@\"", quoted(&COMPOSE.install()?)))?;
+        // This build does not know its own version, which Compose asks for.
+        let (buildx, version) = (quoted(&BUILDX.install()?), BUILDX.version());
+        let script = format!(
+            "[ \"$1\" = docker-cli-plugin-metadata ] || exec {buildx} \"$@\"\n\
+             {buildx} \"$1\" | sed s/v0.0.0+unknown/v{version}/"
+        );
+        add_plugin(&config, "buildx", &script)?;
+        Docker::new(Some(Engine::start(Some(&root().join(NEWEST_ENGINE)), CONTAINERD_STORE)?), &config)
+    }
+
+    fn new(engine: Option<Engine>, config: &Path) -> Result<Docker, String> {
+        // Our configuration lacks the user's contexts.
+        let host = match &engine {
+            Some(engine) => engine.host(),
+            None => output("docker", &["context", "inspect", "--format={{.Endpoints.docker.Host}}"], &root())?,
+        };
+        let environment = vec![("DOCKER_HOST", host.trim().into()), ("DOCKER_CONFIG", text(config))];
+        Ok(Docker { _engine: engine, environment })
     }
 }
 
-impl Drop for Engine {
-    fn drop(&mut self) {
-        // This closes its standard input first.
-        let _ = self.script.wait();
-    }
+/// A folder that replaces `~/.docker`.
+fn empty_config(name: &str) -> Result<PathBuf, String> {
+    let folder = root().join("target/docker").join(name);
+    let _ = std::fs::remove_dir_all(&folder);
+    write(&folder.join("config.json"), "{}")?;
+    Ok(folder)
 }
 
-fn succeeds(command: &mut Command) -> bool {
-    command.output().is_ok_and(|output| output.status.success())
+fn add_plugin(config: &Path, name: &str, script: &str) -> Result<(), String> {
+    let file = config.join(format!("cli-plugins/docker-{name}"));
+    write(&file, &format!("#!/bin/sh\n{script}\n"))?;
+    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).map_err(|error| error_at(&file, &error))
+}
+
+fn quoted(path: &str) -> String {
+    format!("'{}'", path.replace('\'', r"'\''"))
 }

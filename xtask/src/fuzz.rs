@@ -1,7 +1,7 @@
 //! `cargo xtask fuzz [SECONDS] [TARGET]`: coverage-guided fuzzing of our parsers with libFuzzer, on
 //! the stable compiler.
 //!
-//! `fuzz/` is a workspace of its own, compiled with the coverage hooks that libFuzzer asks for; it
+//! `fuzz/` and the crates that it uses are compiled with the coverage hooks that libFuzzer asks for. That
 //! needs a C++ compiler. Its one binary holds all targets and writes their seeds. What it finds
 //! stays in `fuzz/corpus/TARGET`, crashes in `fuzz/artifacts`.
 
@@ -11,22 +11,17 @@ const HOOKS: &str = "--cfg fuzzing -C passes=sancov-module \
     -C llvm-args=-sanitizer-coverage-level=4 -C llvm-args=-sanitizer-coverage-inline-8bit-counters \
     -C llvm-args=-sanitizer-coverage-pc-table -C llvm-args=-sanitizer-coverage-trace-compares";
 
-/// Compiles the targets, without generating code. They include source files of other crates, so a
-/// change there can break them.
-pub fn check() -> Result<(), String> {
-    let check = ["check", "--quiet", "--locked", "--manifest-path", "fuzz/Cargo.toml", "--target-dir", "target"];
-    // Nothing is linked, so libFuzzer need not be built.
-    step("cargo", &check, &[("CUSTOM_LIBFUZZER_PATH", "target/libfuzzer.a"), ("CARGO_PROFILE_DEV_OPT_LEVEL", "0")])
-}
+/// Without it, cargo leaves the binary out.
+pub(crate) const FEATURE: &str = "--features=assize-fuzz/targets";
 
 /// Runs one target or all, each for SECONDS. A failing target does not stop the others.
 pub fn run(arguments: &[String]) -> Result<(), String> {
     let seconds = arguments.iter().find_map(|argument| argument.parse::<u32>().ok()).unwrap_or(10).max(1);
     let chosen = arguments.iter().find(|argument| argument.parse::<u32>().is_err());
-    let build = ["build", "--manifest-path", "fuzz/Cargo.toml", "--target", HOST, "--target-dir", "fuzz/target"];
+    let build = ["build", "--package=assize-fuzz", FEATURE, "--profile=fuzz", "--target", HOST];
     step("cargo", &build, &[("RUSTFLAGS", HOOKS)])?;
     std::fs::create_dir_all(root().join("fuzz/artifacts")).map_err(|error| error.to_string())?;
-    let program = root().join(format!("fuzz/target/{HOST}/debug/assize-fuzz")).display().to_string();
+    let program = root().join(format!("target/{HOST}/fuzz/assize-fuzz")).display().to_string();
     let target_list = output(&program, &[], &root())?;
     let targets: Vec<&str> = target_list.lines().filter(|name| chosen.is_none_or(|chosen| chosen == name)).collect();
     if targets.is_empty() {

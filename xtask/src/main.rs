@@ -18,6 +18,7 @@ mod skips;
 mod target;
 mod test;
 mod time_to_bug;
+mod tools;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,7 @@ usage: cargo xtask COMMAND
 
   test [--install]     format, lints, all tests; --install first installs what they need (Debian, with sudo)
   test --cargo-test-first
-                       the same, but `cargo test` itself runs its tests, before anything is installed
+                       the same, but `cargo test` runs before anything is installed
   test --failed        only what the last `test` or `.ci/run` has not passed, on the same build
   test --quick         format, clippy and the unit tests
   api [--store]        compares the public API with the stored one of the last release; --store replaces that

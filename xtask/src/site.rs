@@ -7,11 +7,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use testkit::on_path;
-
+use crate::tools::MDBOOK;
 use crate::{error_at, read, root, skips, step, text, write};
 
-const TOOLS: &str = "target/site-tools";
 const SOURCES: &str = "target/site-sources";
 const SITE: &str = "target/site";
 const INDEX: &str = "docs/README.md";
@@ -24,14 +22,14 @@ output.html = { no-section-label = true, smart-punctuation = false, print.enable
 "#;
 
 pub fn run() -> Result<(), String> {
-    build(&mdbook(true)?.ok_or("mdBook was not installed")?)
+    build(&MDBOOK.install()?)
 }
 
 /// Like [`run`], as a test that is skipped without mdBook.
 pub fn check(with_install: bool) -> Result<(), String> {
-    match mdbook(with_install) {
-        Ok(Some(mdbook)) => build(&mdbook),
-        Ok(None) => skips::add("the site of the manual", "`cargo xtask docs --site` installs mdBook"),
+    let missing = || "`cargo xtask docs --site` installs mdBook".to_string();
+    match if with_install { MDBOOK.install() } else { MDBOOK.installed().ok_or_else(missing) } {
+        Ok(mdbook) => build(&mdbook),
         Err(why) => skips::add("the site of the manual", &why),
     }
 }
@@ -56,19 +54,6 @@ fn build(mdbook: &str) -> Result<(), String> {
     files.iter().filter(|file| is_page(file)).try_for_each(|page| check_links(&page.with_extension("html")))?;
     eprintln!("the site is {SITE}/index.html");
     Ok(())
-}
-
-/// The program, from conda-forge if that is at hand: building it takes minutes.
-fn mdbook(with_install: bool) -> Result<Option<String>, String> {
-    let (tools, installed) = (text(&root().join(TOOLS)), root().join(TOOLS).join("bin/mdbook"));
-    if !installed.exists() && with_install {
-        if on_path("micromamba") {
-            step("micromamba", &["create", "-qy", "-p", &tools, "-c", "conda-forge", "mdbook=0.5"], &[])?;
-        } else {
-            step("cargo", &["install", "--locked", "--debug", "--root", &tools, "mdbook@0.5.2"], &[])?;
-        }
-    }
-    Ok(installed.exists().then(|| text(&installed)))
 }
 
 /// The table of contents: the headings of the index, and the links in the first column of its tables.

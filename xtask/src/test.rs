@@ -1,28 +1,29 @@
 //! `cargo xtask test`: all tests and lints, on the build of `cargo test`.
 //!
 //! - [`checklist`]: what has not passed yet. It decides what runs, and `--failed` goes on with it.
-//! - [`programs`]: finds the test programs, sorts their tests into tiers, and runs them.
-//! - [`results`]: reads the results from a test program's output.
-//! - [`cargo_test`]: runs `cargo test` itself, and the doctests.
+//! - [`cargo_test`]: runs the README's command.
+//! - [`nextest`]: runs the ignored tests, which [`tiers`] sorts.
+//! - [`unused`]: finds the tests that nothing runs.
 //! - [`times`]: how long each step and each test took.
 
 mod cargo_test;
 mod checklist;
-mod programs;
-mod results;
+pub(crate) mod nextest;
+pub(crate) mod tiers;
 mod times;
+mod unused;
 
 use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::sync::OnceLock;
 use std::thread::ScopedJoinHandle;
 
 use crate::accept::api;
-use crate::docker::{self, Engine};
+use crate::docker::Docker;
 use crate::{all_errors, fuzz, install, javascript, output, python, root, site, skips, step};
-use checklist::{Checklist, Settings};
-use programs::{TestProgram, Tier};
+use checklist::{Checklist, FAILED, NOT_RUN, Settings};
+use nextest::Nextest;
+use tiers::Tier;
 use times::Times;
 
 /// The variables that a repeat takes from the first run: with another `CARGO_INCREMENTAL` it would
@@ -31,20 +32,22 @@ const VARIABLES: [&str; 2] = ["CARGO_INCREMENTAL", "ASSIZE_SKIP_NOTHING"];
 
 const RUSTFMT: &str = "rustfmt";
 const INSTALL: &str = "installing";
-const ENGINE: &str = "starting Docker";
+const DOCKER: &str = "starting Docker";
 const BUILD: &str = "building";
-/// Stands for all Rust tests, until a build has told their names.
-const RUST_TESTS: &str = "the Rust tests";
-const DOCTESTS: &str = "doctests";
+const CARGO_TEST: &str = "cargo test";
+/// Stands for all ignored tests, until their programs have told their names.
+const IGNORED_TESTS: &str = "the ignored tests";
+const LIST: &str = "listing the tests";
+const UNUSED_TESTS: &str = "tests that nothing runs";
+const API: &str = "the public API";
 const PYTEST: &str = "tests of the pytest plugin";
 
 /// A lint's name and its function.
 type Lint = (&'static str, fn(&Settings) -> Result<(), String>);
 
-const LINTS: [Lint; 6] = [
+const LINTS: [Lint; 5] = [
     ("clippy", |_| clippy()),
-    ("the public API", |_| api::stored::check()),
-    ("compiling the fuzz targets", |_| fuzz::check()),
+    (API, |_| api::stored::check()),
     ("ruff and mypy", |_| python::lint()),
     ("ESLint and TypeScript", |_| javascript::lint()),
     ("the site of the manual", |settings| site::check(settings.install)),
@@ -63,9 +66,10 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         }
     }
     let checklist = Checklist::create(&checklist_file(), &settings)?;
-    let steps = [RUSTFMT, RUST_TESTS, DOCTESTS, PYTEST].into_iter().chain(LINTS.map(|(name, _)| name));
+    let steps =
+        [RUSTFMT, CARGO_TEST, IGNORED_TESTS, UNUSED_TESTS, PYTEST].into_iter().chain(LINTS.map(|(name, _)| name));
     steps.chain(settings.install.then_some(INSTALL)).for_each(|step| checklist.add_step(step));
-    TestRun { settings, cargo_test_first, checklist, times: Times::default(), engine: OnceLock::new() }.run()
+    TestRun { settings, cargo_test_first, checklist, times: Times::default() }.run()
 }
 
 /// Formats and lints, and runs the unit tests: an answer in a few minutes on a warm tree.
@@ -80,7 +84,7 @@ fn repeat() -> Result<(), String> {
     if settings.environment != environment() {
         return Err(restart_with(&settings.environment));
     }
-    TestRun { settings, cargo_test_first: false, checklist, times: Times::default(), engine: OnceLock::new() }.run()
+    TestRun { settings, cargo_test_first: false, checklist, times: Times::default() }.run()
 }
 
 fn checklist_file() -> PathBuf {
@@ -104,12 +108,10 @@ fn restart_with(environment: &BTreeMap<String, String>) -> String {
 /// One pass over the checklist. No failure ends it early.
 struct TestRun {
     settings: Settings,
-    /// Whether `cargo test` itself runs the first tier and the doctests, before anything is installed.
+    /// Whether `cargo test` runs before anything is installed.
     cargo_test_first: bool,
     checklist: Checklist,
     times: Times,
-    /// Set if we have started one.
-    engine: OnceLock<Engine>,
 }
 
 impl TestRun {
@@ -133,21 +135,30 @@ impl TestRun {
         if !self.cargo_test_first {
             self.install();
         }
-        let programs = self.build();
-        if self.cargo_test_first {
-            if let Some(programs) = &programs {
-                self.times.step("cargo test", || cargo_test::run(programs, &self.checklist));
-            }
-            self.install();
+        let is_built = self.build();
+        if is_built {
+            self.step_with_parts(CARGO_TEST, cargo_test::run);
         }
-        let Some(programs) = programs else { return self.lints() };
-        self.start_engine();
-        self.run_tier("tests that need idle processors", &programs, Tier::Quiet);
+        if self.cargo_test_first {
+            // Installing leaves the processors idle.
+            std::thread::scope(|scope| {
+                scope.spawn(|| self.install());
+                self.step(API, api::stored::check);
+            });
+        }
+        let Some(nextest) = is_built.then(|| self.list_tests()).flatten() else { return self.lints() };
+        self.step(UNUSED_TESTS, || unused::check(&nextest.tests));
+        let docker = self.provide_docker();
+        let run_tier = |name, tier, profile| self.run_tier(name, tier, profile, &nextest, &docker);
+        run_tier("tests that need idle processors", Tier::Idle, "idle");
         // Three lanes, because most tests by the wall clock leave the processors idle.
         std::thread::scope(|scope| {
-            scope.spawn(|| self.exclusive_tests(&programs));
+            scope.spawn(|| {
+                run_tier("tests that run one at a time", Tier::Exclusive, "exclusive");
+                self.step_with_parts(PYTEST, |tests| python::test_plugin(tests, &docker.environment));
+            });
             scope.spawn(|| self.lints());
-            self.parallel_tests(&programs);
+            run_tier("slow tests", Tier::Slow, "slow");
         });
     }
 
@@ -156,64 +167,70 @@ impl TestRun {
         self.step(INSTALL, || all_errors([packages(), python::install()]));
     }
 
-    /// Starts a Docker engine if none answers, and if we may change the machine.
-    fn start_engine(&self) {
-        let mut result = Ok(());
-        if self.settings.install && !docker::answers() {
-            let started = self.times.step(ENGINE, Engine::start);
-            result = started.map(|engine| drop(self.engine.set(engine))).or_else(|why| skips::add(ENGINE, &why));
-        }
-        self.checklist.end_step(ENGINE, result);
+    /// Starts an engine only if we may change the machine.
+    fn provide_docker(&self) -> Docker {
+        let provided = match self.settings.install {
+            true => self.times.step(DOCKER, Docker::provide),
+            false => Ok(Docker::default()),
+        };
+        self.checklist.end_step(DOCKER, provided.as_ref().map(drop).or_else(|why| skips::add(DOCKER, why)));
+        provided.unwrap_or_default()
     }
 
-    fn docker_environment(&self) -> Vec<(&'static str, String)> {
-        self.engine.get().map(Engine::environment).unwrap_or_default()
+    /// False if the build fails, or if no test is left to run.
+    fn build(&self) -> bool {
+        let steps = [BUILD, LIST, DOCKER, CARGO_TEST, IGNORED_TESTS, UNUSED_TESTS, PYTEST];
+        if !steps.iter().any(|step| self.checklist.has_step(step)) && self.checklist.tests().is_empty() {
+            return false;
+        }
+        self.checklist.add_step(BUILD);
+        self.step(BUILD, || step("cargo", &["test", "--no-run"], &[]));
+        !self.checklist.has_step(BUILD)
     }
 
-    /// `None` if the build fails, or if no test is left to run.
-    fn build(&self) -> Option<Vec<TestProgram>> {
-        let is_needed = [BUILD, RUST_TESTS, DOCTESTS, PYTEST].iter().any(|step| self.checklist.has_step(step));
-        if !is_needed && !self.checklist.has_tests() {
-            return None;
+    /// Puts the ignored tests on the checklist, or takes those off it that no longer exist.
+    fn list_tests(&self) -> Option<Nextest> {
+        let listed = self.times.step(LIST, Nextest::list);
+        self.checklist.end_step(LIST, listed.as_ref().map(drop).map_err(String::clone));
+        let nextest = listed.ok()?;
+        let tests = || nextest.tests.iter().filter(|test| test.tier.is_later());
+        if self.checklist.has_step(IGNORED_TESTS) {
+            tests().for_each(|test| self.checklist.add_test(&test.program, &test.name, NOT_RUN));
+            self.checklist.end_step(IGNORED_TESTS, Ok(()));
         }
-        let built = self.times.step(BUILD, programs::build);
-        self.checklist.end_step(BUILD, built.as_ref().map(|_| ()).map_err(String::clone));
-        let programs = built.ok()?;
-        if self.checklist.has_step(RUST_TESTS) {
-            programs.iter().for_each(|program| program.add_tests(&self.checklist));
-            self.checklist.end_step(RUST_TESTS, Ok(()));
+        for (program, name) in self.checklist.tests() {
+            if !tests().any(|test| test.program == program && test.name == name) {
+                eprintln!("{program} no longer has the test `{name}`; if it was renamed, run it by its new name");
+                self.checklist.remove_test(&program, &name);
+            }
         }
-        programs::drop_missing_tests(&programs, &self.checklist);
-        Some(programs)
+        Some(nextest)
     }
 
-    fn exclusive_tests(&self, programs: &[TestProgram]) {
-        self.run_tier("tests that run one at a time", programs, Tier::Exclusive);
-        self.step_with_parts(PYTEST, |tests| python::test_plugin(tests, &self.docker_environment()));
-    }
-
-    fn parallel_tests(&self, programs: &[TestProgram]) {
-        if !self.cargo_test_first {
-            self.run_tier("tests of `cargo test`", programs, Tier::First);
+    /// Runs the tests of one tier that are on the checklist.
+    fn run_tier(&self, name: &str, tier: Tier, profile: &str, nextest: &Nextest, docker: &Docker) {
+        let left = self.checklist.tests();
+        let mut tests = Vec::from_iter(nextest.tests.iter().filter(|test| test.tier == tier));
+        tests.retain(|test| left.iter().any(|(program, name)| *program == test.program && *name == test.name));
+        let results = self.times.step(name, || nextest.run(profile, &tests, &docker.environment));
+        if let Err(error) = &results {
+            tests.iter().for_each(|test| self.checklist.add_test(&test.program, &test.name, error));
         }
-        self.run_tier("slow tests", programs, Tier::Slow);
-        if !self.cargo_test_first {
-            self.step_with_parts(DOCTESTS, cargo_test::run_doctests);
+        for result in results.unwrap_or_default() {
+            self.times.add_test(&format!("{}  {}", result.program, result.name), result.seconds);
+            match result.has_passed {
+                true => self.checklist.remove_test(&result.program, &result.name),
+                false => self.checklist.add_test(&result.program, &result.name, FAILED),
+            }
         }
     }
 
     fn lints(&self) {
         // This thread and its children take only the processor time that the tests leave.
         let _ = rustix::process::nice(19);
-        for (name, lint) in LINTS {
+        for (name, lint) in LINTS.into_iter().filter(|(name, _)| !(*name == API && self.cargo_test_first)) {
             self.step(name, || lint(&self.settings));
         }
-    }
-
-    fn run_tier(&self, name: &str, programs: &[TestProgram], tier: Tier) {
-        let environment = self.docker_environment();
-        let run = |program: &TestProgram| program.run(tier, &environment, &self.checklist, &self.times);
-        self.times.step(name, || programs.iter().for_each(run));
     }
 
     /// Runs a step if it is on the checklist.
@@ -236,7 +253,8 @@ fn rustfmt() -> Result<(), String> {
 }
 
 fn clippy() -> Result<(), String> {
-    optional_cargo(&["clippy", "--workspace", "--all-targets", "--keep-going", "--quiet", "--", "-D", "warnings"])
+    let everything = ["clippy", "--workspace", "--all-targets", fuzz::FEATURE, "--keep-going", "--quiet"];
+    optional_cargo(&[&everything[..], &["--", "-D", "warnings"]].concat())
 }
 
 /// Runs a subcommand of cargo that a minimal toolchain lacks.

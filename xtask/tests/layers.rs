@@ -51,7 +51,8 @@ fn actual() -> Layers {
         dependencies.filter(ours).map(|dependency| short(dependency["name"].as_str().expect("name"))).collect()
     };
     let mut layers = Layers::new();
-    for package in packages() {
+    // The fuzz targets may use any crate.
+    for package in packages().filter(|package| name(package) != "assize-fuzz") {
         layers.entry(short(&name(package))).or_default().extend(uses(package));
     }
     layers

@@ -66,7 +66,9 @@ impl ComposeProgram {
             let buildx = Command::new("docker").args(["buildx", "version"]).stdin(Stdio::null()).output();
             let has_buildkit = buildx.is_ok_and(|output| output.status.success())
                 && std::env::var_os("DOCKER_BUILDKIT").is_none_or(|value| value != "0");
-            has_buildkit && self.version() >= Some(COMPOSE_WITH_LINKS) && engine_version() >= Some(ENGINE_WITH_LINKS)
+            // Some distributions build today's Compose without its number, and it then says `dev`.
+            let is_new = self.version().is_none_or(|version| version >= COMPOSE_WITH_LINKS);
+            has_buildkit && is_new && engine_version() >= Some(ENGINE_WITH_LINKS)
         })
     }
 

@@ -23,7 +23,7 @@ pub(crate) mod stored;
 mod tests;
 
 /// The commits whose API is released, the oldest first.
-const RELEASES: [&str; 5] = ["cc1f51a", "bb9a1ab", "16174ae", "8cfb21d", "1d859c7"];
+const RELEASES: [&str; 6] = ["cc1f51a", "bb9a1ab", "16174ae", "8cfb21d", "1d859c7", "26105cb1"];
 
 /// Not below `acceptance.folder`, which is emptied: later runs reuse this build.
 const CACHE: &str = "target/api";

@@ -16,6 +16,7 @@ use crate::{error_at, read, write};
 
 pub(super) const FAILED: &str = "failed";
 pub(super) const NOT_RUN: &str = "not run";
+const TEST_PREFIX: &str = "tests in ";
 /// A crash can leave hundreds of tests without a result. The summary counts those beyond this number.
 const MAX_NAMES_WITHOUT_RESULT: usize = 10;
 
@@ -27,8 +28,8 @@ pub(super) struct Settings {
     pub environment: BTreeMap<String, String>,
 }
 
-/// A step as a whole has an empty name, and a part of it has its own. A Rust test has the main source
-/// file of its program as its group.
+/// A step as a whole has an empty name, and a part of it has its own. An ignored test has
+/// [`TEST_PREFIX`] and the name of its program as its group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     group: String,
@@ -66,30 +67,33 @@ impl Checklist {
     }
 
     /// Puts an entry on the list, or changes why it is there.
-    pub(super) fn add(&self, group: &str, name: &str, why: &str) {
+    fn add(&self, group: &str, name: &str, why: &str) {
         self.append(group, name, Some(why));
         self.entries().insert(Entry { group: group.into(), name: name.into() }, why.into());
     }
 
-    pub(super) fn remove(&self, group: &str, name: &str) {
+    fn remove(&self, group: &str, name: &str) {
         if self.entries().remove(&Entry { group: group.into(), name: name.into() }).is_some() {
             self.append(group, name, None);
         }
     }
 
-    pub(super) fn has(&self, group: &str, name: &str) -> bool {
+    fn has(&self, group: &str, name: &str) -> bool {
         self.entries().contains_key(&Entry { group: group.into(), name: name.into() })
     }
 
-    /// The program and the name of each Rust test on the list.
-    pub(super) fn tests(&self) -> Vec<(String, String)> {
-        let entries = self.entries();
-        let tests = entries.keys().filter(|entry| entry.group.ends_with(".rs"));
-        tests.map(|entry| (entry.group.clone(), entry.name.clone())).collect()
+    pub(super) fn add_test(&self, program: &str, name: &str, why: &str) {
+        self.add(&format!("{TEST_PREFIX}{program}"), name, why);
     }
 
-    pub(super) fn has_tests(&self) -> bool {
-        !self.tests().is_empty()
+    pub(super) fn remove_test(&self, program: &str, name: &str) {
+        self.remove(&format!("{TEST_PREFIX}{program}"), name);
+    }
+
+    /// The program and the name of each ignored test on the list.
+    pub(super) fn tests(&self) -> Vec<(String, String)> {
+        let test = |entry: &Entry| Some((entry.group.strip_prefix(TEST_PREFIX)?.into(), entry.name.clone()));
+        self.entries().keys().filter_map(test).collect()
     }
 
     pub(super) fn add_step(&self, step: &str) {
@@ -160,4 +164,4 @@ impl Checklist {
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;

@@ -108,7 +108,7 @@ fn a_saved_race_is_one_file_and_a_search_from_it_begins_with_its_pair() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept searches"]
 fn a_saved_race_of_a_running_server_needs_no_other_file_either() {
     let bench = Bench::new();
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -164,7 +164,7 @@ fn kills_of_application(bench: &Bench) -> u64 {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept searches"]
 fn a_container_is_killed_in_the_writes_that_survive_and_the_failure_can_be_committed() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("kills", &[ENVS, CARTS, SEAL], "memory=carts") else { return };
@@ -179,7 +179,7 @@ fn a_container_is_killed_in_the_writes_that_survive_and_the_failure_can_be_commi
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept searches"]
 fn a_container_is_killed_unless_it_loses_its_objects_or_the_user_spares_it() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("spares", &[ENVS], "memory=carts") else { return };

@@ -2,7 +2,6 @@
 //! roles as targets, spared endpoints, restart policies, and what the server said.
 
 use std::process::Command;
-use std::sync::Mutex;
 
 use serde_json::Value;
 
@@ -81,7 +80,9 @@ fn a_counterexample_quotes_the_responses() {
 }
 
 /// Held while the images of the example `checkout` are made or used.
-pub static CHECKOUT_IMAGES: Mutex<()> = Mutex::new(());
+pub fn lock_checkout_images() -> std::fs::File {
+    crate::bench::lock("checkout-images")
+}
 
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
@@ -93,7 +94,7 @@ fn the_checkout_service_charges_twice_if_a_reply_is_lost() {
     {
         return;
     }
-    let _images = CHECKOUT_IMAGES.lock();
+    let _images = lock_checkout_images();
     let (bench, example) = (Bench::exclusive(), crate::bench::root().join("examples/checkout"));
     CommandOutput::of(Command::new(example.join("make-images.sh")).output().expect("it runs")).expect(0);
     let plan = example.join("plan.toml").display().to_string();

@@ -18,7 +18,8 @@ use testkit::KillOnDrop;
 /// left behind is seen.
 pub struct Bench {
     folder: PathBuf,
-    kept: bool,
+    /// The variables that its commands get beyond the usual ones.
+    pub environment: Vec<(&'static str, PathBuf)>,
     /// The lock of [`exclusive`], if this bench holds it.
     lock: Option<File>,
 }
@@ -46,7 +47,7 @@ impl Bench {
 
     fn below(parent: &str) -> Bench {
         let folder = tempfile::tempdir_in(parent).expect("a folder").keep();
-        Bench { folder, kept: false, lock: None }.prepared()
+        Bench { folder, environment: Vec::new(), lock: None }.prepared()
     }
 
     /// One for a test that runs whole systems, which holds [`exclusive`] while it lives.
@@ -54,14 +55,6 @@ impl Bench {
         let mut bench = Bench::new();
         bench.lock = Some(exclusive());
         bench
-    }
-
-    /// One that stays until the tests run again: for a test's `static`, which is never dropped.
-    pub fn named(name: &str) -> Bench {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        let _ = std::fs::remove_dir_all(&folder);
-        std::fs::create_dir(&folder).expect("a folder");
-        Bench { folder, kept: true, lock: None }.prepared()
     }
 
     fn prepared(self) -> Bench {
@@ -90,7 +83,7 @@ impl Bench {
         // A version manager's `python3` is a script that starts twenty programs first, which takes
         // longer than most of ours run.
         let path = std::env::var("PATH").unwrap_or_default();
-        command.env("PATH", format!("/usr/bin:{path}"));
+        command.env("PATH", format!("/usr/bin:{path}")).envs(self.environment.iter().cloned());
         command
     }
 
@@ -165,7 +158,7 @@ impl Drop for Bench {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let _ = self.command(&["clean"]).output();
-        } else if !self.kept {
+        } else {
             let _ = std::fs::remove_dir_all(&self.folder);
         }
     }
@@ -269,8 +262,12 @@ impl BackgroundRun {
 pub fn exclusive() -> File {
     let runs_ignored = std::env::args().any(|argument| argument.ends_with("-ignored"));
     assert!(runs_ignored, "this test needs `#[ignore = \"one at a time: cargo xtask test\"]`");
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("alone");
-    let file = File::create(path).expect("a lock file");
+    lock("alone")
+}
+
+/// Waits for the lock of this name, which all processes of the tests share.
+pub fn lock(name: &str) -> File {
+    let file = File::create(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)).expect("a lock file");
     file.lock().expect("the lock");
     file
 }

@@ -45,6 +45,28 @@ fn docker(arguments: &[&str]) -> String {
     CommandOutput::of(Command::new("docker").args(arguments).output().expect("it runs")).expect(0).out
 }
 
+/// The first number of the engine's version.
+pub fn engine_version() -> u32 {
+    let version = docker(&["version", "--format={{.Server.Version}}"]);
+    version.split('.').next().and_then(|number| number.parse().ok()).expect("a version")
+}
+
+/// Makes a bench use `docker-compose` 1, by hiding the plugin behind a broken one. False if the test must be skipped.
+pub fn use_compose_1(bench: &mut Bench, test: &str) -> bool {
+    std::fs::create_dir_all(bench.path("state/docker/cli-plugins")).expect("a folder");
+    std::os::unix::fs::symlink("/bin/false", bench.path("state/docker/cli-plugins/docker-compose")).expect("a link");
+    bench.environment.push(("DOCKER_CONFIG", bench.path("state/docker")));
+    let version = Command::new("docker-compose").args(["version", "--short"]).output();
+    version.is_ok_and(|it| it.stdout.starts_with(b"1.")) || testkit::report_missing(test, &["Compose 1".into()])
+}
+
+/// False if the test must be skipped, because the Compose that assize finds is Compose 1.
+pub fn has_todays_compose(test: &str) -> bool {
+    let mut compose = compose_system::ComposeProgram::find().expect("Compose").command();
+    let version = compose.args(["version", "--short"]).output().expect("it runs").stdout;
+    !version.starts_with(b"1.") || testkit::report_missing(test, &["Compose 2 or later".into()])
+}
+
 /// The containers, volumes, networks, images and temporary files of the latest run.
 fn remains(bench: &Bench) -> Vec<String> {
     let record = std::fs::read_to_string(bench.path("runs/latest/run.json")).expect("a run");
@@ -145,6 +167,8 @@ fn what_exists_survives_and_nothing_is_left_after_kill_minus_nine() {
     assert_eq!(std::fs::read_to_string(bench.path("files/kept")).expect("it is there"), "old\n");
     assert!(!bench.path("absent").exists());
     assert_eq!(std::fs::read_to_string(run.folder.join("nodes/prepare/log")).expect("a log"), "old\npw=[redacted]\n");
+    let composed = std::fs::read_to_string(run.folder.join("compose.log")).expect("Compose's output");
+    assert!(!composed.contains("Pull"), "a registry is asked for the built image: {composed}");
     let search = Command::new("grep").args(["-r", "correct-horse"]).arg(&run.folder).output();
     CommandOutput::of(search.expect("it runs")).expect(1);
 }

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::bench::{Bench, CommandOutput, exclusive, read_lines, with_settings};
-use crate::compose::TestImage;
+use crate::compose::{TestImage, engine_version, has_todays_compose, use_compose_1};
 
 const PROGRAMS: &str = "/bin/sh cat chmod chown chroot cut getent grep id ln ls mkdir redis-server rm setpriv sleep sort stat \
     sync touch paste seq timeout tty";
@@ -191,18 +191,9 @@ services:
 fn optional_dependencies_may_fail_as_under_docker() {
     let _exclusive = exclusive();
     let Some((bench, _image)) = project("optional_dependencies", OPTIONAL, IDLE_PEER) else { return };
-    let mut compose = compose_system::ComposeProgram::find().expect("Compose").command();
-    if !compose.args(["version", "--short"]).output().expect("it runs").stdout.starts_with(b"1.") {
-        return assert_eq!(logs_on_both_testbeds(&bench, &["failing"]), "start\n".repeat(3));
+    if has_todays_compose("optional_dependencies") {
+        assert_eq!(logs_on_both_testbeds(&bench, &["failing"]), "start\n".repeat(3));
     }
-    // Compose 1 does not know `required`. Virtual time only needs a program that prints the file.
-    bench.write("docker-compose", "#!/bin/sh\ncat compose.yaml\n");
-    let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    std::fs::set_permissions(bench.path("docker-compose"), executable).expect("our file");
-    let path = format!("{}:{}", bench.path("").display(), std::env::var("PATH").expect("a PATH"));
-    let mut command = bench.command(&["run", "plan.toml", "--set", "testbed=virtual"]);
-    CommandOutput::of(command.env("PATH", path).output().expect("it runs")).expect(0);
-    assert_eq!(read(&bench, "runs/latest/nodes/failing/log"), "start\n".repeat(3));
 }
 
 const WRITERS: &str = r#"
@@ -270,22 +261,95 @@ services:
 volumes: { named: {} }
 "#;
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn an_upgrade_gives_a_new_container_the_old_volumes() {
-    let _exclusive = exclusive();
-    let Some(new) = TestImage::with("upgrade_new", &["/bin/sh", "redis-server"]) else { return };
-    let plan = format!(
+fn upgrade_plan(image: &TestImage) -> String {
+    format!(
         "endpoints = ['db:6379']\n[tests.idle]\ncommand = 'sleep 2'\n[faults]\nrecover = '0s'\n[[faults.at]]\n\
          at = '100ms'\nlasts = '200ms'\noptional = true\nkind = 'rolling-restart'\ntarget = 'db'\nimage = '{}'\n",
-        new.name()
-    );
-    let Some((bench, _image)) = project("upgrade_old", UPGRADED, &plan) else { return };
-    for testbed in ["testbed=virtual", "testbed=compose"] {
-        run(&bench, &[testbed]).expect(0).says(&["db did not stop within 1.00 s, and was killed"]);
-        let log = read(&bench, "runs/latest/nodes/db/log");
-        let starts = Vec::from_iter(log.lines().filter_map(|line| line.strip_prefix("found: ")));
-        assert_eq!(starts, ["/old* /named/* /anonymous/*", "/old* /named/a /anonymous/b"], "{testbed}");
-        assert_eq!(log.matches("touch: not found").count(), 1, "only the new image lacks it");
+        image.name()
+    )
+}
+
+fn assert_upgraded(bench: &Bench, testbed: &str) {
+    run(bench, &[testbed]).expect(0).says(&["db did not stop within 1.00 s, and was killed"]);
+    let log = read(bench, "runs/latest/nodes/db/log");
+    let starts = Vec::from_iter(log.lines().filter_map(|line| line.strip_prefix("found: ")));
+    assert_eq!(starts, ["/old* /named/* /anonymous/*", "/old* /named/a /anonymous/b"], "{testbed}");
+    assert_eq!(log.matches("touch: not found").count(), 1, "only the new image lacks it");
+}
+
+/// Compose copies these when it starts a container, and not when it creates one.
+const STARTED_BY_COMPOSE: &str = r#"
+services:
+  db:
+    configs: [{ source: motto, target: /motto }]
+    secrets: [word]
+    post_start: [{ command: [/bin/sh, -c, 'read a </motto; read b </run/secrets/word; echo hook: $$a $${#b} >/proc/1/fd/1'] }]
+configs: { motto: { content: fair } }
+secrets: { word: { environment: WORD } }
+"#;
+
+#[test]
+#[ignore = "one at a time: cargo xtask test"]
+fn an_upgrade_gives_a_new_container_the_old_volumes_its_configs_and_its_hooks() {
+    let _exclusive = exclusive();
+    let Some(new) = TestImage::with("upgrade_new", &["/bin/sh", "redis-server"]) else { return };
+    let Some((bench, _image)) = project("upgrade_old", UPGRADED, &upgrade_plan(&new)) else { return };
+    assert_upgraded(&bench, "testbed=virtual");
+    if !has_todays_compose("an_upgrade_gives_a_new_container") {
+        return;
     }
+    bench.write("more.yaml", STARTED_BY_COMPOSE);
+    bench.write(".env", "WORD=seven77\n");
+    bench.write("plan.toml", &read(&bench, "plan.toml").replace("'compose.yaml'", "['compose.yaml', 'more.yaml']"));
+    assert_upgraded(&bench, "testbed=compose");
+    assert_eq!(read(&bench, "runs/latest/nodes/db/log").matches("hook: fair 7\n").count(), 2);
+}
+
+#[test]
+#[ignore = "one at a time: cargo xtask test"]
+fn compose_1_builds_an_image_and_upgrades_it_or_says_beforehand_that_it_cannot() {
+    let _exclusive = exclusive();
+    let Some(new) = TestImage::with("compose_1_new", &["/bin/sh", "redis-server"]) else { return };
+    let file = UPGRADED.replace("image: IMAGE", "build: db");
+    let Some((mut bench, image)) = project("compose_1_old", &file, &upgrade_plan(&new)) else { return };
+    if !use_compose_1(&mut bench, "compose_1_builds") {
+        return;
+    }
+    write_dockerfile(&bench, "db", &format!("FROM {}\nENV BUILT=1\n", image.name()));
+    if engine_version() < 26 {
+        return assert_upgraded(&bench, "testbed=compose");
+    }
+    run(&bench, &["testbed=compose"]).says(&["is left out: Compose 1 cannot recreate", "WITHOUT ITS FAULT"]);
+}
+
+fn write_dockerfile(bench: &Bench, folder: &str, text: &str) {
+    std::fs::create_dir(bench.path(folder)).expect("a folder");
+    bench.write(&format!("{folder}/Dockerfile"), text);
+}
+
+/// `base` has no container, and its image has never been built.
+const BUILT_ON_OTHERS: &str = r#"
+services:
+  peer: { image: IMAGE, command: redis-server, stop_signal: SIGKILL }
+  base: { build: base, image: IMAGE-base, scale: 0 }
+  by-context: { build: { context: by-context, additional_contexts: { first: "service:base" } } }
+  by-name: { build: by-name }
+"#;
+
+#[test]
+#[ignore = "needs BuildKit: cargo xtask accept docker"]
+fn a_build_may_use_the_image_of_another_service() {
+    let _exclusive = exclusive();
+    let jobs = ["by-context", "by-name"];
+    let plan = format!("jobs = {jobs:?}\n{IDLE_PEER}");
+    let Some((bench, image)) = project("a_build_may_use", BUILT_ON_OTHERS, &plan) else { return };
+    let image = image.name();
+    write_dockerfile(&bench, "base", &format!("FROM {image}\nRUN echo base >/layers\nCMD [\"cat\", \"/layers\"]\n"));
+    write_dockerfile(&bench, "by-context", "FROM first\nRUN echo context >>/layers\n");
+    write_dockerfile(&bench, "by-name", &format!("FROM {image}-base\nRUN echo name >>/layers\n"));
+    assert_eq!(logs_on_both_testbeds(&bench, &jobs), "base\ncontext\nbase\nname\n");
+    bench.assize(&["clean", "--images"]).expect(0);
+    let names = Command::new("docker").args(["images", "--format={{.Repository}}"]).output();
+    let names = CommandOutput::of(names.expect("it runs")).expect(0).out;
+    assert!(!names.contains(&format!("{image}-base")) && !names.contains("assize-built"), "{names}");
 }

@@ -153,7 +153,7 @@ int main(void) {
 }"#;
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "one at a time: cargo xtask test"]
 fn an_assertion_that_is_never_flushed_arrives_or_leaves_the_run_unknown() {
     testkit::require!(virtual time);
     testkit::require!(&["python3", "cc"], root = false);

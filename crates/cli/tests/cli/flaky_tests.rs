@@ -80,7 +80,7 @@ fn a_goroutine_outruns_its_starter() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept searches"]
 fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);
@@ -93,7 +93,7 @@ fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go()
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept searches"]
 fn the_report_of_the_race_detector_is_the_finding_and_repeats() {
     testkit::require!(virtual time);
     testkit::require!(&["go", "cc"], root = false);
@@ -107,20 +107,30 @@ fn the_report_of_the_race_detector_is_the_finding_and_repeats() {
     bench.assize(&["run", SAVED_PLAN]).expect(1).says(&[reason]);
 }
 
+fn find_the_race_in_python(options: &[&str]) {
+    let bench = Bench::new();
+    std::fs::copy(root().join("suites/flaky/account.py"), bench.path("account.py")).unwrap();
+    let command = [&["/usr/bin/python3", "-I", "-m", "pytest", "-q", "account.py"], options].concat();
+    let found = explore(&bench, "60", &command).expect(1).says(&[" at account.py:"]);
+    assert!(!found.out.contains(TIMEOUT_WARNING), "{}", found.out);
+    bench.assize(&["run", SAVED_PLAN]).expect(1);
+    CommandOutput::of(bench.command(&["run", SAVED_PLAN]).env("FIXED", "1").output().unwrap()).expect(0);
+}
+
 #[test]
 #[ignore = "slow: cargo xtask test"]
 fn python_is_switched_at_its_lines_also_beside_coverage() {
     testkit::require!(virtual time);
     testkit::require!(&["/usr/lib/python3/dist-packages/pytest_cov"], root = false);
-    let bench = Bench::new();
-    std::fs::copy(root().join("suites/flaky/account.py"), bench.path("account.py")).unwrap();
-    for options in [&[][..], &["--cov=.", "--cov-fail-under=80"]] {
-        let command = [&["/usr/bin/python3", "-I", "-m", "pytest", "-q", "account.py"], options].concat();
-        let found = explore(&bench, "60", &command).expect(1).says(&[" at account.py:"]);
-        assert!(!found.out.contains(TIMEOUT_WARNING), "{}", found.out);
-        bench.assize(&["run", SAVED_PLAN]).expect(1);
-        CommandOutput::of(bench.command(&["run", SAVED_PLAN]).env("FIXED", "1").output().unwrap()).expect(0);
-    }
+    find_the_race_in_python(&["--cov=.", "--cov-fail-under=80"]);
+}
+
+#[test]
+#[ignore = "a search: cargo xtask accept searches"]
+fn python_is_switched_at_its_lines_without_coverage() {
+    testkit::require!(virtual time);
+    testkit::require!(&["/usr/lib/python3/dist-packages/pytest"], root = false);
+    find_the_race_in_python(&[]);
 }
 
 /// A locked counter in a closure, whose variables a trace function would write back.

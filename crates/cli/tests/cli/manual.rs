@@ -84,24 +84,30 @@ fn the_commands_of_the_first_pages_work() {
     run_commands(&bench, "docs/guides/load.md", |_| true);
 }
 
+/// A bench with the example `checkout`, and the lock of its images. `None` if the test must be skipped.
+fn with_checkout(test: &str) -> Option<(Bench, std::fs::File)> {
+    let programs = ["gunicorn", "/usr/lib/python3/dist-packages/flask", "pg_createcluster", "redis-server", "curl"];
+    if !testkit::available(test, &programs, false) || !testkit::docker_available(test) {
+        return None;
+    }
+    let (bench, images) = (Bench::new(), crate::applications::lock_checkout_images());
+    run_script(&bench, "assize new example checkout; checkout/make-images.sh");
+    Some((bench, images))
+}
+
+#[test]
+#[ignore = "a search: cargo xtask accept searches"]
+fn a_search_finds_the_error_that_the_checkout_swallows() {
+    let Some((bench, _images)) = with_checkout("a_search_finds_the_error") else { return };
+    let search = "assize explore checkout/plan.toml --until-invalid --minimize-for 1s";
+    run_script(&bench, &format!("{search} --set system.env.MISTAKE=swallows-errors # invalid"));
+}
+
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn the_commands_for_compose_work() {
-    testkit::require!(&[
-        "gunicorn",
-        "/usr/lib/python3/dist-packages/flask",
-        "pg_createcluster",
-        "redis-server",
-        "curl"
-    ]);
-    if !testkit::docker_available("the_commands_for_compose_work") {
-        return;
-    }
-    let _images = crate::applications::CHECKOUT_IMAGES.lock();
-    let (bench, page) = (Bench::new(), "docs/guides/applications.md");
-    run_script(&bench, "assize new example checkout; checkout/make-images.sh");
-    let search = "assize explore checkout/plan.toml --until-invalid --minimize-for 1s";
-    run_script(&bench, &format!("{search} --set system.env.MISTAKE=swallows-errors # invalid"));
+    let Some((bench, _images)) = with_checkout("the_commands_for_compose_work") else { return };
+    let page = "docs/guides/applications.md";
     // The example stands for the reader's project.
     for file in ["compose.yaml", "app.py"] {
         std::fs::copy(bench.path("checkout").join(file), bench.path(file)).expect(file);

@@ -3,11 +3,10 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use crate::bench::{Bench, CommandOutput, exclusive, read_json, read_lines};
+use crate::bench::{Bench, CommandOutput, read_json, read_lines};
 
 /// Three nodes, a few seconds, two faults of the schedule's and one drawn from the seed. No latency
 /// objective: the machine that runs the tests may be busy.
@@ -55,56 +54,60 @@ lost_writes = 0
 error_share = "60%"
 "#;
 
-/// One run that the tests of this file share. They change nothing in it that another reads.
-struct SharedRun {
+/// A finished run of that plan.
+struct GreenRun {
     bench: Bench,
     events: Vec<Value>,
     folder: PathBuf,
 }
 
-static SHARED: LazyLock<SharedRun> = LazyLock::new(|| {
-    let _exclusive = exclusive();
-    let bench = Bench::named("green");
+/// One test, because the run takes seconds.
+#[test]
+#[ignore = "one at a time: cargo xtask test"]
+fn a_valid_run_leaves_a_whole_folder_that_the_subcommands_read() {
+    let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);
     let events = bench.assize(&["run", "green.toml", "--json"]).expect(0).json();
-    let run = events[0]["run"].as_str().expect("the first event names the run").to_string();
-    let folder = bench.path("runs").join(run);
-    SharedRun { bench, events, folder }
-});
+    let folder = bench.path("runs").join(events[0]["run"].as_str().expect("the first event names the run"));
+    let run = GreenRun { bench, events, folder };
+    the_verdict_is_valid_and_the_run_is_the_latest(&run);
+    the_run_folder_holds_everything(&run);
+    results_have_every_documented_figure(&run);
+    every_fault_has_evidence_and_a_recovery(&run);
+    the_event_stream_is_complete_and_kept(&run);
+    check_says_the_same_and_so_does_every_export(&run);
+    other_tools_get_every_operation_and_every_second(&run);
+    report_writes_the_same_results_again(&run);
+    the_effective_plan_runs_again_with_the_same_schedule(&run);
+}
 
 fn results(folder: &Path) -> Value {
     read_json(&folder.join("results.json"))
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn the_verdict_is_valid_and_the_run_is_the_latest() {
-    let found = results(&SHARED.folder);
+fn the_verdict_is_valid_and_the_run_is_the_latest(run: &GreenRun) {
+    let found = results(&run.folder);
     assert_eq!((&found["verdict"], &found["exit_code"], &found["seed"]), (&"valid".into(), &0.into(), &7.into()));
-    let latest = SHARED.bench.path("runs/latest").canonicalize().expect("the link");
-    assert_eq!(latest, SHARED.folder.canonicalize().expect("the folder"));
+    let latest = run.bench.path("runs/latest").canonicalize().expect("the link");
+    assert_eq!(latest, run.folder.canonicalize().expect("the folder"));
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn the_run_folder_holds_everything() {
+fn the_run_folder_holds_everything(run: &GreenRun) {
     let files = ["plan.toml", "run.json", "faults.jsonl", "results.json", "report.html", "junit.xml", "events.jsonl"];
     let logs = ["nodes/n1/log", "nodes/n2/log", "nodes/n3/log"];
     for file in files.into_iter().chain(logs) {
-        assert!(SHARED.folder.join(file).is_file(), "{file} is missing");
+        assert!(run.folder.join(file).is_file(), "{file} is missing");
     }
-    assert!(SHARED.folder.join("history").read_dir().expect("the records").count() > 0);
-    assert!(!SHARED.folder.join("owner").exists(), "the run is over");
-    let html = std::fs::read_to_string(SHARED.folder.join("report.html")).expect("the report");
+    assert!(run.folder.join("history").read_dir().expect("the records").count() > 0);
+    assert!(!run.folder.join("owner").exists(), "the run is over");
+    let html = std::fs::read_to_string(run.folder.join("report.html")).expect("the report");
     assert!(html.starts_with("<!") && html.contains("valid") && html.trim_end().ends_with("</html>"));
-    let junit = std::fs::read_to_string(SHARED.folder.join("junit.xml")).expect("JUnit");
+    let junit = std::fs::read_to_string(run.folder.join("junit.xml")).expect("JUnit");
     assert!(junit.starts_with("<?xml") && junit.contains("<testcase") && !junit.contains("<failure"), "{junit}");
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn results_have_every_documented_figure() {
-    let found = results(&SHARED.folder);
+fn results_have_every_documented_figure(run: &GreenRun) {
+    let found = results(&run.folder);
     let above = |pointer: &str, least: f64| {
         let value = found.pointer(pointer).unwrap_or_else(|| panic!("{pointer} is missing"));
         assert!(value.as_f64().is_some_and(|value| value >= least), "{pointer} is {value}");
@@ -130,10 +133,8 @@ fn results_have_every_documented_figure() {
     assert_eq!(names, ["linearizable", "lost writes", "error share"]);
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn every_fault_has_evidence_and_a_recovery() {
-    let found = results(&SHARED.folder);
+fn every_fault_has_evidence_and_a_recovery(run: &GreenRun) {
+    let found = results(&run.folder);
     let faults = found["faults"].as_array().expect("faults");
     assert!(faults.len() >= 2, "{faults:#?}");
     assert!(faults.iter().any(|fault| fault["kind"] == "kill" && fault["target"] == "leader"));
@@ -142,12 +143,10 @@ fn every_fault_has_evidence_and_a_recovery() {
         assert!(fault["evidence"].as_array().is_some_and(|evidence| !evidence.is_empty()), "{fault}");
         assert!(fault["recovery"]["state"].is_string(), "{fault}");
     }
-    assert_eq!(read_lines(&SHARED.folder.join("faults.jsonl")).len(), faults.len());
+    assert_eq!(read_lines(&run.folder.join("faults.jsonl")).len(), faults.len());
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn the_event_stream_is_complete_and_kept() {
+fn the_event_stream_is_complete_and_kept(run: &GreenRun) {
     let known = [
         "started",
         "note",
@@ -161,42 +160,38 @@ fn the_event_stream_is_complete_and_kept() {
         "stopped",
         "finished",
     ];
-    for event in &SHARED.events {
+    for event in &run.events {
         assert!(known.iter().any(|kind| event["event"] == *kind), "{event}");
     }
-    let count = |kind: &str| SHARED.events.iter().filter(|event| event["event"] == kind).count();
+    let count = |kind: &str| run.events.iter().filter(|event| event["event"] == kind).count();
     assert_eq!((count("started"), count("ready"), count("finished")), (1, 1, 1));
     assert!(count("tick") >= 10 && count("leader") >= 2);
     assert_eq!(count("fault-began"), count("fault-ended"));
-    let phases: Vec<&str> = SHARED.events.iter().filter_map(|event| event["phase"].as_str()).collect();
+    let phases: Vec<&str> = run.events.iter().filter_map(|event| event["phase"].as_str()).collect();
     let order = ["warm-up", "load", "settle", "final reads", "check"];
     let places: Vec<usize> = order.iter().map(|phase| phases.iter().position(|p| p == phase).expect(phase)).collect();
     assert!(places.is_sorted(), "{phases:?}");
-    assert_eq!(read_lines(&SHARED.folder.join("events.jsonl")), SHARED.events);
+    assert_eq!(read_lines(&run.folder.join("events.jsonl")), run.events);
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn check_says_the_same_and_so_does_every_export() {
-    let folder = SHARED.folder.display().to_string();
-    let own = &SHARED.bench.assize(&["check", "--json", &folder]).expect(0).json()[0];
-    let counted = results(&SHARED.folder)["checks"][0]["operations"].as_u64();
+fn check_says_the_same_and_so_does_every_export(run: &GreenRun) {
+    let folder = run.folder.display().to_string();
+    let own = &run.bench.assize(&["check", "--json", &folder]).expect(0).json()[0];
+    let counted = results(&run.folder)["checks"][0]["operations"].as_u64();
     assert_eq!((own["verdict"].as_str(), own["operations"].as_u64()), (Some("valid"), counted));
     for format in ["jsonl", "edn"] {
-        let text = SHARED.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
+        let text = run.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
         let file = format!("history.{format}");
-        SHARED.bench.write(&file, &text);
-        let read = &SHARED.bench.assize(&["check", "--json", &file]).expect(0).json()[0];
+        run.bench.write(&file, &text);
+        let read = &run.bench.assize(&["check", "--json", &file]).expect(0).json()[0];
         assert_eq!((&read["verdict"], &read["operations"]), (&own["verdict"], &own["operations"]), "{format}");
     }
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn other_tools_get_every_operation_and_every_second() {
-    let folder = SHARED.folder.display().to_string();
-    let exported = |format: &str| SHARED.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
-    let (results, operations) = (results(&SHARED.folder), exported("jsonl").lines().count());
+fn other_tools_get_every_operation_and_every_second(run: &GreenRun) {
+    let folder = run.folder.display().to_string();
+    let exported = |format: &str| run.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
+    let (results, operations) = (results(&run.folder), exported("jsonl").lines().count());
     assert_eq!(exported("csv").lines().count(), operations + 1);
     let log = exported("hlog");
     let seconds = log.lines().filter(|line| line.starts_with(|first: char| first.is_ascii_digit())).count();
@@ -224,12 +219,10 @@ fn what_has_no_times_has_no_latencies() {
     bench.assize(&["export", "a.edn", "--format", "openmetrics"]).refuses(66, &["is not a run folder"]);
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn report_writes_the_same_results_again() {
+fn report_writes_the_same_results_again(run: &GreenRun) {
     let copy = Bench::new();
     let folder = copy.path("copy");
-    copy_folder(&SHARED.folder, &folder);
+    copy_folder(&run.folder, &folder);
     let before = results(&folder);
     for file in ["results.json", "report.html", "junit.xml"] {
         std::fs::remove_file(folder.join(file)).expect("it was there");
@@ -245,12 +238,9 @@ fn report_writes_the_same_results_again() {
     assert!(folder.join("report.html").is_file() && folder.join("junit.xml").is_file());
 }
 
-#[test]
-#[ignore = "one at a time: cargo xtask test"]
-fn the_effective_plan_runs_again_with_the_same_schedule() {
-    let first = Schedule::of(&SHARED.folder);
-    let plan = SHARED.folder.join("plan.toml").display().to_string();
-    let _exclusive = exclusive();
+fn the_effective_plan_runs_again_with_the_same_schedule(run: &GreenRun) {
+    let first = Schedule::of(&run.folder);
+    let plan = run.folder.join("plan.toml").display().to_string();
     let again = Bench::new();
     let told = again.assize(&["run", &plan, "--quiet"]).expect(0).out;
     assert_eq!(told, "valid seed 7\n");

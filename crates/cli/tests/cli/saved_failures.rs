@@ -60,19 +60,28 @@ fn a_saved_failure_names_the_program_that_has_changed() {
     ]);
 }
 
+fn search_with_fix(fix: &str, code: i32) {
+    let bench = project();
+    replace_bug(&bench, fix);
+    // With several jobs, the draws depend on which run ends first.
+    let search = ["explore", "saved.toml", "--until-invalid", "--times=24", "--minimize-for=0s", "--jobs=1"];
+    bench.assize(&search).expect(code).says(&["around the saved failure"]);
+}
+
 #[test]
 #[ignore = "slow: cargo xtask test"]
-fn a_search_around_a_saved_failure_rejects_wrong_fixes() {
+fn a_search_around_a_saved_failure_rejects_a_fix_that_only_moves_the_bug() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
-    let bench = project();
-    for (fix, code) in
-        [("log.write_text('')", 1), (MOVE_ASIDE, 1), ("snapshot.unlink(missing_ok=True)", 1), ("pass", 0)]
-    {
-        replace_bug(&bench, fix);
-        // With several jobs, the draws depend on which run ends first.
-        let search =
-            bench.assize(&["explore", "saved.toml", "--until-invalid", "--times=24", "--minimize-for=0s", "--jobs=1"]);
-        search.expect(code).says(&["around the saved failure"]);
+    search_with_fix(MOVE_ASIDE, 1);
+}
+
+#[test]
+#[ignore = "a search: cargo xtask accept searches"]
+fn a_search_around_a_saved_failure_rejects_wrong_fixes_and_passes_the_right_one() {
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    for (fix, code) in [("log.write_text('')", 1), ("snapshot.unlink(missing_ok=True)", 1), ("pass", 0)] {
+        search_with_fix(fix, code);
     }
 }

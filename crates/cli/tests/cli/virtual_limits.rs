@@ -176,7 +176,7 @@ fn two_runs_are_the_same_or_differ_at_a_node_and_a_moment() {
     let own = |seed: &str, runs: &str| {
         let arguments = ["run", "raft-kv", "--seed", seed, "--runs", runs, "--quiet", "--set", "testbed=virtual"];
         let short = ["--set", "phases.load=1s", "--set", "phases.settle=500ms", "--set", "faults={}"];
-        let ended = bench.assize(&[&arguments[..], &short[..]].concat());
+        let ended = bench.assize(&[&arguments[..], &short, &["--set", "load.rate=50/s"]].concat());
         assert!(ended.code <= 2, "{}", ended.err);
         format!("{runs}/latest")
     };

@@ -28,8 +28,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<(), String> {
 
 pub(crate) fn check() -> Result<(), String> {
     eprintln!("\n== the public API, against the release {LAST_RELEASE}");
-    let released = load_release()?;
     let current = Api::load(&document_test_build()?)?;
+    let released = load_release()?;
     let breaks = compare::breaking_changes(&released, &current);
     let additions = compare::additions(&released, &current);
     eprintln!("{} breaking changes and {} new public names", breaks.len(), additions.paths.len());

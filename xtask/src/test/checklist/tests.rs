@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(in crate::test) fn empty_checklist() -> Checklist {
+fn empty_checklist() -> Checklist {
     let file = tempfile::NamedTempFile::new().unwrap();
     Checklist::create(file.path(), &Settings { install: false, environment: BTreeMap::new() }).unwrap()
 }
@@ -45,10 +45,10 @@ fn only_the_failed_parts_of_a_step_run_again_unless_it_broke_off() {
 fn the_summary_names_every_failure_and_counts_the_tests_that_did_not_run() {
     let checklist = empty_checklist();
     for number in 10..22 {
-        checklist.add("a.rs", &format!("test_{number}"), FAILED);
-        checklist.add("b.rs", &format!("test_{number}"), NOT_RUN);
+        checklist.add_test("a", &format!("test_{number}"), FAILED);
+        checklist.add_test("b", &format!("test_{number}"), NOT_RUN);
     }
     let summary = checklist.summary().unwrap();
-    assert!(summary.contains("    test_21\nb.rs: not run\n"), "{summary}");
+    assert!(summary.contains("    test_21\ntests in b: not run\n"), "{summary}");
     assert!(summary.ends_with("    test_19\n    and 2 more\n"), "{summary}");
 }

@@ -44,7 +44,7 @@ echo "through process 1" >/proc/1/fd/1
 
 echo "# names"
 cat /etc/hostname /proc/sys/kernel/hostname
-grep nameserver /etc/resolv.conf
+grep ^nameserver /etc/resolv.conf
 for name in probe peer alias stranger missing listed; do try getent hosts "$name"; done
 
 echo "# signals"

@@ -35,7 +35,7 @@ fn a_cluster_is_checked_and_two_timeouts_are_compared() {
 #[test]
 #[ignore = "takes minutes: cargo xtask accept tutorials"]
 fn a_mistake_of_an_application_is_found_and_corrected() {
-    let _images = crate::applications::CHECKOUT_IMAGES.lock();
+    let _images = crate::applications::lock_checkout_images();
     follow(&Bench::exclusive(), "docs/tutorials/application.md");
 }
 
@@ -47,14 +47,14 @@ fn a_limit_is_measured_and_raised() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "takes minutes: cargo xtask accept tutorials"]
 fn a_recording_shows_the_last_item_sold_twice() {
     testkit::require!(virtual time);
     testkit::require!(&["gunicorn", "/usr/lib/python3/dist-packages/flask", "pg_createcluster", "redis-server"]);
     if !testkit::docker_available("a_recording_shows_the_last_item_sold_twice") {
         return;
     }
-    let _images = crate::applications::CHECKOUT_IMAGES.lock();
+    let _images = crate::applications::lock_checkout_images();
     follow(&Bench::exclusive(), "docs/guides/recordings.md");
 }
 

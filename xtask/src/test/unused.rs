@@ -1,0 +1,95 @@
+//! Finds the tests that no command runs.
+//!
+//! The compiler is silent about a test in a crate with `test = false`, in a file that no module names, or
+//! behind a `cfg` that never holds. So the sources are compared with the lists of the test programs.
+
+use std::path::Path;
+
+use super::tiers::{Test, Tier};
+use crate::{accept, all_errors, output, read, root};
+
+pub(super) fn check(tests: &[Test]) -> Result<(), String> {
+    let mut errors = Vec::from_iter(tests.iter().filter_map(without_command));
+    let files =
+        output("git", &["grep", "--untracked", "--files-with-matches", r"^ *#\[test\]", "--", "*.rs"], &root())?;
+    for file in files.lines() {
+        let path = root().join(file);
+        let package = package_folder(&path);
+        // `accept outside` runs the tests of the other workspaces.
+        if read(&package.join("Cargo.toml"))?.lines().any(|line| line == "[workspace]") {
+            continue;
+        }
+        for function in test_functions(&read(&path)?) {
+            if !tests.iter().any(|test| is_from(test, &path, package, function)) {
+                errors.push(format!("{file}: no test program has `{function}`; is it `test = false`?"));
+            }
+        }
+    }
+    all_errors(errors.into_iter().map(Err))
+}
+
+fn without_command(test: &Test) -> Option<String> {
+    let Test { program, name, .. } = test;
+    match &test.tier {
+        Tier::None => {
+            Some(format!("{program} {name}: end its `ignore` with `: cargo xtask test` or `: cargo xtask accept NAME`"))
+        }
+        Tier::Acceptance(run) if !accept::exists(run) => Some(format!("{program} {name}: there is no `accept {run}`")),
+        _ => None,
+    }
+}
+
+fn package_folder(file: &Path) -> &Path {
+    file.ancestors().find(|folder| folder.join("Cargo.toml").is_file()).unwrap_or(file)
+}
+
+/// Whether a test is this function. Another package may include its file as a module of the same name.
+fn is_from(test: &Test, file: &Path, package: &Path, function: &str) -> bool {
+    let mut names = test.name.rsplit("::");
+    let is_module = |name: &str| file.file_stem().is_some_and(|stem| stem == name);
+    names.next() == Some(function) && (test.folder == package || names.any(is_module))
+}
+
+/// The functions with `#[test]`, without those that a macro names or that are for one processor.
+fn test_functions(source: &str) -> Vec<&str> {
+    let (mut functions, mut attributes) = (Vec::new(), Vec::new());
+    for line in source.lines().map(str::trim) {
+        if line.starts_with("#[") {
+            attributes.push(line);
+        } else if !line.starts_with("//") {
+            let is_test = attributes.contains(&"#[test]") && !attributes.iter().any(|it| it.contains("target_arch"));
+            let name = line.strip_prefix("fn ").and_then(|rest| Some(rest.split_once('(')?.0));
+            functions.extend(name.filter(|name| is_test && !name.starts_with('$')));
+            attributes.clear();
+        }
+    }
+    functions
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tests_of_a_source_file_are_found() {
+        let source = "#[test]\nfn a() {}\nfn helper() {}\n  #[test]\n  // Why.\n  #[ignore]\n  fn b() {}\n\
+            #[test]\nfn $name() {}\n#[cfg(target_arch = \"aarch64\")]\n#[test]\nfn c() {}";
+        assert_eq!(test_functions(source), ["a", "b"]);
+    }
+
+    #[test]
+    fn a_test_of_the_same_name_in_another_package_does_not_count() {
+        let test = Test { program: "p".into(), folder: "/p".into(), name: "ports::tests::a".into(), tier: Tier::First };
+        let finds = |file, package, function| is_from(&test, Path::new(file), Path::new(package), function);
+        assert!(finds("/p/src/ports/tests.rs", "/p", "a") && finds("/q/src/ports.rs", "/q", "a"));
+        assert!(!finds("/q/src/hosts.rs", "/q", "a") && !finds("/p/src/ports.rs", "/p", "b"));
+    }
+
+    #[test]
+    fn an_ignored_test_needs_a_command_that_exists() {
+        let test = |tier| Test { program: "p".into(), folder: root(), name: "a".into(), tier };
+        assert_eq!(without_command(&test(Tier::Acceptance("truth".into()))), None);
+        assert!(without_command(&test(Tier::Acceptance("trut".into()))).is_some());
+        assert!(without_command(&test(Tier::None)).is_some());
+    }
+}

@@ -1,0 +1,56 @@
+//! The programs that are installed below `target`, which needs no root and changes nothing else.
+
+use std::path::PathBuf;
+
+use testkit::on_path;
+
+use crate::{root, step, text};
+
+/// A program, and where it comes from.
+pub(crate) struct Tool {
+    program: &'static str,
+    conda_package: &'static str,
+    /// Building it takes minutes, so this is only for machines without micromamba.
+    cargo_package: Option<&'static str>,
+}
+
+pub(crate) const MDBOOK: Tool =
+    Tool { program: "mdbook", conda_package: "mdbook=0.5", cargo_package: Some("mdbook@0.5.2") };
+pub(crate) const NEXTEST: Tool =
+    Tool { program: "cargo-nextest", conda_package: "cargo-nextest=0.9", cargo_package: Some("cargo-nextest@0.9") };
+pub(crate) const COMPOSE: Tool =
+    Tool { program: "docker-compose", conda_package: "docker-compose=5", cargo_package: None };
+pub(crate) const BUILDX: Tool =
+    Tool { program: "docker-buildx", conda_package: "docker-buildx=0.34.1", cargo_package: None };
+
+impl Tool {
+    /// Its path, if it is installed.
+    pub(crate) fn installed(&self) -> Option<String> {
+        let program = self.folder().join("bin").join(self.program);
+        program.exists().then(|| text(&program))
+    }
+
+    /// Its path, after installing it if necessary.
+    pub(crate) fn install(&self) -> Result<String, String> {
+        if let Some(program) = self.installed() {
+            return Ok(program);
+        }
+        let folder = text(&self.folder());
+        if on_path("micromamba") {
+            step("micromamba", &["create", "-qy", "-p", &folder, "-c", "conda-forge", self.conda_package], &[])?;
+        } else {
+            let package = self.cargo_package.ok_or(format!("`{}` is installed with micromamba", self.conda_package))?;
+            step("cargo", &["install", "--locked", "--debug", "--root", &folder, package], &[])?;
+        }
+        self.installed().ok_or(format!("`{folder}` has no `{}` after its installation", self.program))
+    }
+
+    /// The version that is asked for.
+    pub(crate) fn version(&self) -> &'static str {
+        self.conda_package.split_once('=').map_or("", |(_, version)| version)
+    }
+
+    fn folder(&self) -> PathBuf {
+        root().join("target/tools").join(self.program)
+    }
+}
