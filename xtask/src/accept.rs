@@ -56,10 +56,10 @@ const STEPS: &[Step] = &[
         run: outside,
     },
     Step {
-        name: "searches",
-        promise: "each search finds the failure that CI only replays",
+        name: "more-searches",
+        promise: "the tests with a search that CI has no time for pass",
         runs: 1,
-        run: |acceptance| run_tests(acceptance, "slow", &|test| has_tier(test, "searches"), &[]),
+        run: |acceptance| run_tests(acceptance, "slow", &|test| has_tier(test, "more-searches"), &[]),
     },
     Step {
         name: "docker",
@@ -221,7 +221,7 @@ const STEPS: &[Step] = &[
 ];
 
 /// The steps that need no release build.
-const WITHOUT_BINARY: [&str; 7] = ["api", "arm64", "checkers", "docker", "fixes", "outside", "searches"];
+const WITHOUT_BINARY: [&str; 7] = ["api", "arm64", "checkers", "docker", "fixes", "more-searches", "outside"];
 
 /// Names a binary to use instead of a release build of this checkout.
 const BINARY_VARIABLE: &str = "ASSIZE_BINARY";

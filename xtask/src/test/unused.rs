@@ -12,7 +12,7 @@ pub(super) fn check(tests: &[Test]) -> Result<(), String> {
     let mut errors = Vec::from_iter(tests.iter().filter_map(without_command));
     let files =
         output("git", &["grep", "--untracked", "--files-with-matches", r"^ *#\[test\]", "--", "*.rs"], &root())?;
-    for file in files.lines() {
+    for file in files.lines().filter(|file| !is_for_another_processor(file)) {
         let path = root().join(file);
         let package = package_folder(&path);
         // `accept outside` runs the tests of the other workspaces.
@@ -37,6 +37,11 @@ fn without_command(test: &Test) -> Option<String> {
         Tier::Acceptance(run) if !accept::exists(run) => Some(format!("{program} {name}: there is no `accept {run}`")),
         _ => None,
     }
+}
+
+/// `accept arm64` runs the tests of ARM64 on other machines.
+fn is_for_another_processor(file: &str) -> bool {
+    ["x86_64", "aarch64"].into_iter().any(|name| name != std::env::consts::ARCH && file.contains(name))
 }
 
 fn package_folder(file: &Path) -> &Path {

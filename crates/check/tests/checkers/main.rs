@@ -1,6 +1,8 @@
 //! The integration tests of all checkers, in one binary to save link time.
 
 mod brute_force;
+#[path = "../../../../checkers/txn/src/picture/card_text.rs"]
+mod card_text;
 mod certificates;
 mod certify;
 mod codecs;
@@ -24,8 +26,6 @@ mod simulated;
 mod stream;
 mod timed;
 mod txn_brute_force;
-#[path = "../../../../checkers/txn/src/picture/card_text.rs"]
-mod txn_card_text;
 mod txn_levels;
 mod txn_meaning;
 mod txn_names;

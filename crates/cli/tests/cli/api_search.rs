@@ -108,7 +108,7 @@ fn a_saved_race_is_one_file_and_a_search_from_it_begins_with_its_pair() {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept searches"]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn a_saved_race_of_a_running_server_needs_no_other_file_either() {
     let bench = Bench::new();
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -164,7 +164,7 @@ fn kills_of_application(bench: &Bench) -> u64 {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept searches"]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn a_container_is_killed_in_the_writes_that_survive_and_the_failure_can_be_committed() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("kills", &[ENVS, CARTS, SEAL], "memory=carts") else { return };
@@ -179,7 +179,16 @@ fn a_container_is_killed_in_the_writes_that_survive_and_the_failure_can_be_commi
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept searches"]
+#[ignore = "needs Docker: cargo xtask test"]
+fn a_saved_kill_of_a_container_leaves_a_request_half_done() {
+    testkit::require!(virtual time);
+    let Some((bench, _image)) = compose_project("saved_kill", &[], "memory=carts") else { return };
+    bench.write("saved.toml", include_str!("api_search/killed_container.toml"));
+    bench.assize(&["run", "saved.toml"]).expect(1).says(&["half-done request", "a kill of app after"]);
+}
+
+#[test]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn a_container_is_killed_unless_it_loses_its_objects_or_the_user_spares_it() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("spares", &[ENVS], "memory=carts") else { return };

@@ -13,6 +13,9 @@ const FLAWS: [&str; 5] = ["dies", "read-only", "forgets", "null", "garbage"];
 const COMMON: &str =
     "testbed = 'virtual'\nseed = 1\nphases = { warmup = '0s', load = '3s' }\nrecovery.timeout = '2s'\n";
 
+/// Leaves 20 operations after the flaw. With 60, the checkers of transactions search for half a minute.
+const SHORT: &str = "phases.load=2s";
+
 const SCENARIO: &str = r#"
 [[workload.scenario]]
 name = "shop"
@@ -86,7 +89,7 @@ fn no_workload_passes_against_a_store_that_breaks_halfway() {
     let mut wrong = Vec::new();
     for workload in WORKLOADS.iter().filter(|workload| !workload.has_own_driver() && !workload.is_custom()) {
         for flaw in ["none"].iter().chain(&FLAWS) {
-            let (ended, results) = run(&bench, &plan(&bench, workload, flaw), &[]);
+            let (ended, results) = run(&bench, &plan(&bench, workload, flaw), &[SHORT]);
             let checked_again = bench.assize(&["check", "runs/latest"]).code;
             if [ended.code == 0, results["verdict"] == "valid"] != [*flaw == "none"; 2] || checked_again != ended.code {
                 wrong.push(format!(
@@ -183,11 +186,11 @@ fn lost_commits_are_reported_even_if_the_model_allows_them() {
     testkit::require!(virtual time);
     let bench = bench();
     let weak = "objectives.model=read-committed";
-    let (ended, results) = run_stub(&bench, "rw-register", "forgets", &[weak]);
+    let (ended, results) = run_stub(&bench, "rw-register", "forgets", &[weak, SHORT]);
     ended.expect(0);
     assert_has(&results["reasons"], "acknowledged writes are lost, which the checked model allows");
     assert!(bench.assize(&["check", "runs/latest"]).expect(0).out.contains("acknowledged writes are lost"));
-    run_stub(&bench, "rw-register", "forgets", &[weak, "objectives.lost_writes=0"]).0.expect(1);
+    run_stub(&bench, "rw-register", "forgets", &[weak, SHORT, "objectives.lost_writes=0"]).0.expect(1);
     run_stub(&bench, "rw-register", "none", &[weak, "objectives.lost_writes=0"]).0.expect(0);
 }
 

@@ -77,7 +77,7 @@ fn a_search_around_a_saved_failure_rejects_a_fix_that_only_moves_the_bug() {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept searches"]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn a_search_around_a_saved_failure_rejects_wrong_fixes_and_passes_the_right_one() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);

@@ -60,7 +60,7 @@ fn a_seed_search_ends_with_a_small_run_that_repeats() {
     }
     let bench = Bench::new();
     let arguments = ["run", "examples/store/wrong.toml", "--set", "testbed=virtual", "--until-invalid"];
-    let search = bench.assize_in_root(&arguments).expect(1);
+    let search = bench.assize_in_root(&[&arguments[..], &["--set", "load.rate=40/s"]].concat()).expect(1);
     assert!(
         search.out.contains("still fails") && search.out.contains("did the same in every detail"),
         "{}",
