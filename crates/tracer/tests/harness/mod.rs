@@ -1,5 +1,6 @@
 //! Runs the tests of a program without Rust's harness, whose threads a `World` does not allow.
-//! It takes that harness's filters, `--exact`, `--list`, `--ignored` and `--include-ignored`.
+//! It takes that harness's filters, `--exact`, `--list`, `--ignored` and `--include-ignored`, and accepts
+//! the `--format` with which nextest asks for the list.
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -44,7 +45,9 @@ fn has_flag(flag: &str) -> bool {
 }
 
 fn is_chosen(name: &str) -> bool {
-    let filters: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
-    let matches = |filter: &String| if has_flag("--exact") { name == filter } else { name.contains(filter) };
+    let words = Vec::from_iter(std::env::args());
+    let is_filter = |pair: &&[String]| pair[0] != "--format" && !pair[1].starts_with('-');
+    let filters = Vec::from_iter(words.windows(2).filter(is_filter).map(|pair| pair[1].as_str()));
+    let matches = |filter: &&str| if has_flag("--exact") { name == *filter } else { name.contains(filter) };
     filters.is_empty() || filters.iter().any(matches)
 }
