@@ -85,7 +85,10 @@ fn is_crash(exit_code: i32) -> bool {
 
 /// The policy of a node's service once it is ready. Without one, an exit is a finding.
 pub(crate) fn final_policy(system: &ComposeSystem, project: &ComposeProject, service: &str) -> String {
-    project.services[service].restart_policy().filter(|_| system.keeps_restart_policy).unwrap_or("no".into())
+    match project.services[service].restart_policy() {
+        Some(policy) if system.keeps_restart_policy => policy,
+        _ => "no".into(),
+    }
 }
 
 /// Gives these services their final policies.
