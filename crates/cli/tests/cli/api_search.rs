@@ -108,7 +108,7 @@ fn a_saved_race_is_one_file_and_a_search_from_it_begins_with_its_pair() {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "wall clock: cargo xtask test"]
 fn a_saved_race_of_a_running_server_needs_no_other_file_either() {
     let bench = Bench::new();
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -188,7 +188,7 @@ fn a_saved_kill_of_a_container_leaves_a_request_half_done() {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "slow: cargo xtask test"]
 fn a_container_is_killed_unless_it_loses_its_objects_or_the_user_spares_it() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("spares", &[ENVS], "memory=carts") else { return };

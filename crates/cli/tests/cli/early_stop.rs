@@ -51,8 +51,9 @@ fn a_load_in_virtual_time_stops_too() {
     stops_heals_and_checks(&Bench::new(), "testbed=virtual");
 }
 
+/// On a busy machine the miss would be excused, and so be `unknown`.
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_load_in_real_time_stops_too() {
     stops_heals_and_checks(&Bench::exclusive(), "testbed=loopback");
 }

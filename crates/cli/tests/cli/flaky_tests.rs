@@ -80,7 +80,7 @@ fn a_goroutine_outruns_its_starter() {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "slow: cargo xtask test"]
 fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);
@@ -93,7 +93,7 @@ fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go()
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "slow: cargo xtask test"]
 fn the_report_of_the_race_detector_is_the_finding_and_repeats() {
     testkit::require!(virtual time);
     testkit::require!(&["go", "cc"], root = false);

@@ -70,18 +70,19 @@ fn search_with_fix(fix: &str, code: i32) {
 
 #[test]
 #[ignore = "slow: cargo xtask test"]
-fn a_search_around_a_saved_failure_rejects_a_fix_that_only_moves_the_bug() {
+fn a_search_around_a_saved_failure_rejects_a_fix_that_only_moves_the_bug_and_passes_the_right_one() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     search_with_fix(MOVE_ASIDE, 1);
+    search_with_fix("pass", 0);
 }
 
 #[test]
 #[ignore = "a search: cargo xtask accept more-searches"]
-fn a_search_around_a_saved_failure_rejects_wrong_fixes_and_passes_the_right_one() {
+fn a_search_around_a_saved_failure_rejects_other_wrong_fixes() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
-    for (fix, code) in [("log.write_text('')", 1), ("snapshot.unlink(missing_ok=True)", 1), ("pass", 0)] {
-        search_with_fix(fix, code);
+    for fix in ["log.write_text('')", "snapshot.unlink(missing_ok=True)"] {
+        search_with_fix(fix, 1);
     }
 }
