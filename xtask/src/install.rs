@@ -20,6 +20,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("/usr/share/python-wheels", "python3-venv"),
     ("pg_createcluster", "postgresql"),
     ("/usr/lib/python3/dist-packages/psycopg2", "python3-psycopg2"),
+    ("pgbouncer", "pgbouncer"),
     ("mariadbd", "mariadb-server"),
     ("redis-server", "redis-server"),
     ("/usr/lib/python3/dist-packages/redis", "python3-redis"),

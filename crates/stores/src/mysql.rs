@@ -44,6 +44,10 @@ struct MysqlAccount {
 async fn inspect(endpoint: &StoreEndpoint, logins: &[StoreLogin]) -> Result<InspectedServer, String> {
     let mut server = InspectedServer::default();
     for mut account in log_in(endpoint, logins).await? {
+        // The server behind a proxy is found at its own port.
+        if account.client.is_pooled {
+            break;
+        }
         let [facts, visible] = exactly(account.client.query(SERVER_FACTS).await?)?;
         let [read_only, data_folder, version] = only_row(facts)?;
         if !matches!(read_only.as_str(), "0" | "OFF") {

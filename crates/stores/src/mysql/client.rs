@@ -25,15 +25,21 @@ pub(super) const SESSION_SETTINGS: &str = "
         foreign_key_checks = 0, autocommit = 1, sql_safe_updates = 0, innodb_lock_wait_timeout = 5,
         lock_wait_timeout = 5 /*!80003 , information_schema_stats_expiry = 0 */";
 
+/// The bits that a greeting has. A proxy greets with an id of its own, and may answer the plain function itself.
+const CONNECTION_ID: &str = "SELECT 0xffffffff & CONNECTION_ID()";
+
 pub(super) struct MysqlClient {
     pub endpoint: StoreEndpoint,
     login: StoreLogin,
+    /// Whether the last login has led to a proxy, which may hand its session on to the application.
+    /// Such a session gets no settings.
+    pub is_pooled: bool,
     stream: Option<PacketStream>,
 }
 
 impl MysqlClient {
     pub fn new(endpoint: &StoreEndpoint, login: &StoreLogin) -> MysqlClient {
-        MysqlClient { endpoint: endpoint.clone(), login: login.clone(), stream: None }
+        MysqlClient { endpoint: endpoint.clone(), login: login.clone(), is_pooled: false, stream: None }
     }
 
     /// Returns a result for each statement that has columns. An error rolls an open transaction back.
@@ -45,6 +51,7 @@ impl MysqlClient {
         let results = stream.query(sql).await;
         match results {
             Ok(_) => {}
+            Err(StoreError::Definite(_)) if self.is_pooled => {}
             Err(StoreError::Definite(_)) => drop(stream.query(&format!("ROLLBACK;{SESSION_SETTINGS}")).await?),
             Err(StoreError::Indefinite(_)) => return results,
         }
@@ -67,12 +74,16 @@ impl MysqlClient {
         Ok(results)
     }
 
-    async fn connect(&self) -> StoreResult<PacketStream> {
+    async fn connect(&mut self) -> StoreResult<PacketStream> {
         let connection = self.endpoint.connect().await?;
         let mut stream = PacketStream { connection, codec: PacketCodec::default() };
+        let mut announced_id = 0;
         loop {
             match LoginPacket::parse(&stream.next().await?).ok_or_else(StoreError::malformed_reply)? {
-                LoginPacket::Greeting(challenge) => stream.send(&self.handshake_response(&challenge)?).await?,
+                LoginPacket::Greeting { connection_id, challenge } => {
+                    announced_id = connection_id;
+                    stream.send(&self.handshake_response(&challenge)?).await?;
+                }
                 LoginPacket::SwitchPlugin(challenge) => stream.send(&self.scramble(&challenge)?).await?,
                 LoginPacket::CacheResult { is_hit: true } => {}
                 LoginPacket::CacheResult { is_hit: false } => {
@@ -85,7 +96,11 @@ impl MysqlClient {
                 LoginPacket::Accepted => break,
             }
         }
-        stream.query(SESSION_SETTINGS).await?;
+        let id = stream.query(CONNECTION_ID).await?.concat().concat();
+        self.is_pooled = id != [announced_id.to_string()];
+        if !self.is_pooled {
+            stream.query(SESSION_SETTINGS).await?;
+        }
         Ok(stream)
     }
 

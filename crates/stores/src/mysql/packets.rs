@@ -65,7 +65,10 @@ impl PacketCodec {
 
 /// What a server sends during a login.
 pub enum LoginPacket {
-    Greeting(LoginChallenge),
+    Greeting {
+        connection_id: u32,
+        challenge: LoginChallenge,
+    },
     SwitchPlugin(LoginChallenge),
     /// Whether `caching_sha2_password` has found the password in its cache.
     CacheResult {
@@ -83,7 +86,7 @@ pub struct LoginChallenge {
 impl LoginPacket {
     pub fn parse(mut payload: &[u8]) -> Option<LoginPacket> {
         Some(match *payload.split_off_first()? {
-            PROTOCOL_VERSION => LoginPacket::Greeting(greeting(payload)?),
+            PROTOCOL_VERSION => greeting(payload)?,
             EOF => {
                 let plugin = take_terminated(&mut payload)?;
                 LoginPacket::SwitchPlugin(LoginChallenge {
@@ -99,14 +102,15 @@ impl LoginPacket {
     }
 }
 
-fn greeting(mut payload: &[u8]) -> Option<LoginChallenge> {
+fn greeting(mut payload: &[u8]) -> Option<LoginPacket> {
     let _version = take_terminated(&mut payload)?;
-    let _connection_id = payload.split_off(..4)?;
+    let connection_id = little_endian(payload.split_off(..4)?) as u32;
     let mut salt = payload.split_off(..8)?.to_vec();
     let _capabilities_and_status = payload.split_off(..19)?;
     salt.extend_from_slice(payload.split_off(..SALT_BYTES - 8)?);
     let _end_of_salt = take_terminated(&mut payload)?;
-    Some(LoginChallenge { plugin: take_terminated(&mut payload)?, salt })
+    let challenge = LoginChallenge { plugin: take_terminated(&mut payload)?, salt };
+    Some(LoginPacket::Greeting { connection_id, challenge })
 }
 
 /// The reply to a query of one or more statements.

@@ -11,14 +11,15 @@ use crate::logins::StoreLogin;
 use crate::network::{StoreConnection, StoreEndpoint, StoreError, StoreResult, exchange};
 use crate::sql::{TextRows, exactly, only_row};
 
-/// Overrides what the application may have set for its user or database.
+/// Overrides what the application may have set for its user or database. A pooler would hand the session
+/// on to the application, so nothing is set unless the server's process is the one of the login.
 const SESSION_SETTINGS: &str = "
     SELECT set_config(name, value, false) FROM (VALUES
         ('lock_timeout', '5s'), ('statement_timeout', '50s'), ('idle_session_timeout', '0'),
         ('default_transaction_isolation', 'read committed'), ('default_transaction_read_only', 'off'),
         ('standard_conforming_strings', 'on'), ('extra_float_digits', '3'), ('IntervalStyle', 'postgres'),
         ('client_min_messages', 'error'), ('row_security', 'off'), ('jit', 'off')
-    ) settings (name, value) WHERE current_setting(name, true) IS NOT NULL";
+    ) settings (name, value) WHERE current_setting(name, true) IS NOT NULL AND pg_backend_pid() = {process_id}";
 
 pub(super) struct PostgresClient {
     pub endpoint: StoreEndpoint,
@@ -63,7 +64,7 @@ impl PostgresClient {
         ];
         frontend::startup_message(parameters, &mut stream.output)?;
         self.authenticate(&mut stream).await?;
-        stream.query(SESSION_SETTINGS).await?;
+        stream.query(&SESSION_SETTINGS.replace("{process_id}", &self.process_id.to_string())).await?;
         Ok(stream)
     }
 

@@ -1,7 +1,9 @@
+use std::net::TcpListener;
+use std::os::unix::fs::MetadataExt as _;
 use std::process::Command;
 
 use serde_json::json;
-use testkit::{PostgresServer, postgres_program};
+use testkit::{KillOnDrop, PostgresServer, postgres_program};
 
 use crate::loopback::{Session, assert_foreign_folder_is_refused, open, service, try_open, wait};
 use crate::random_writes::{check_restores, check_sql_behaviour};
@@ -100,4 +102,31 @@ fn the_owner_of_the_tables_undoes_all_writes() {
     let unproven = try_open(&[db]).unwrap();
     assert!(!unproven.has_rows());
     assert!(unproven.problems()[0].contains("does not say where it keeps its data"));
+}
+
+#[test]
+#[ignore = "needs pgbouncer: cargo xtask test"]
+fn a_pooler_gets_no_setting_that_it_could_hand_on() {
+    testkit::require!(&["pg_createcluster", "pgbouncer"]);
+    let server = PostgresServer::start(&[]).unwrap();
+    server.query("ALTER DATABASE postgres SET default_transaction_isolation = serializable").unwrap();
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let configuration = tempfile::NamedTempFile::new().unwrap();
+    let settings = format!(
+        "[databases]\npostgres = host=127.0.0.1 port={} user=postgres\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+         listen_port = {}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\ndefault_pool_size = 1\n",
+        server.port,
+        address.port()
+    );
+    std::fs::write(&configuration, settings).unwrap();
+    let mut pooler = Command::new("/usr/sbin/pgbouncer");
+    // It refuses to run as root.
+    let is_root = configuration.as_file().metadata().unwrap().uid() == 0;
+    pooler.arg("-q").args(is_root.then_some("--user=nobody")).arg(configuration.path());
+    let _pooler = KillOnDrop::listening(pooler, &address.to_string()).unwrap();
+
+    assert!(open(&[service(address.port(), "postgres", &[])]).descriptions().is_empty());
+    let mut psql = Command::new(postgres_program("psql"));
+    psql.args(["-XAtq", &format!("postgres://postgres@{address}/postgres")]);
+    assert_eq!(Session::start(psql, r"\echo DONE").run("SHOW default_transaction_isolation;"), "serializable");
 }
