@@ -3,8 +3,10 @@
 //!
 //! The leader probe is one proof. It sees nothing in a system with a leader for each shard, or while
 //! a deposed leader still claims to lead, so the history is a second one.
+//!
+//! Both also show which nodes have [changed roles](has_changed_role), and so need not pass their probes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base::{NodeId, Time};
 use history::{Operation, Outcome};
@@ -12,6 +14,7 @@ use report::checks::FAILOVER;
 use report::{Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource};
+use crate::checking::operation_tally::is_success;
 use crate::run_folder::record::{FaultRecord, LeaderRecord};
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
@@ -32,6 +35,40 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             .with_detail("make it last longer than the system needs to notice it")
     };
     evidence.report(FAILOVER, faults.into_iter().filter(|fault| !has_failover(fault)).map(finding).collect());
+}
+
+/// Whether a node has swapped places with one that has another readiness probe: it led at first and the
+/// other does at the end, or the reverse. A node leads if the probe says so, or if it acknowledges writes.
+pub(super) fn has_changed_role(run: &EvidenceSource<'_>, node: NodeId) -> bool {
+    let info = run.plan.system.info();
+    let named = |name: &str| NodeId::all(info.nodes).find(|node| node.to_string() == name);
+    let elected = run.metrics.leaders.iter().filter_map(|leader| Some((Time(leader.at_ns), named(&leader.node)?)));
+    let writes = run.history.iter().filter(|it| it.request.function.is_mutation() && is_success(&it.completion));
+    let settings = run.plan.settings.values();
+    let probe_of = |node: NodeId| {
+        let own = format!("system.roles.{}.ready", info.role_of(node).map_or("", |role| &role.name));
+        let parts =
+            |path: &str| Vec::from_iter(settings.iter().filter_map(|(key, it)| Some((key.strip_prefix(path)?, it))));
+        Some(parts(&own)).filter(|parts| !parts.is_empty()).unwrap_or_else(|| parts("system.ready"))
+    };
+    let differs = |one, other| probe_of(one) != probe_of(other);
+    has_swapped(node, Vec::from_iter(elected), run.first_fault(), &differs)
+        || has_swapped(node, writes.map(|write| (write.done, write.node)).collect(), run.first_fault(), &differs)
+}
+
+/// `signs` are the times at which nodes have led.
+fn has_swapped(
+    node: NodeId,
+    mut signs: Vec<(Time, NodeId)>,
+    first_fault: Time,
+    has_other_probe: &dyn Fn(NodeId, NodeId) -> bool,
+) -> bool {
+    signs.sort_unstable();
+    let Some((&(begin, _), &(_, last))) = signs.first().zip(signs.last()) else { return false };
+    let early = signs.iter().take_while(|(at, _)| *at <= first_fault.max(begin));
+    let first = BTreeSet::from_iter(early.map(|(_, leader)| *leader));
+    let is_promoted = first.iter().all(|old| has_other_probe(*old, last));
+    is_promoted && (node == last || first.contains(&node))
 }
 
 /// Whether the fault hit the leader, and another node became leader before the next fault began.
@@ -98,6 +135,20 @@ mod tests {
         assert!(!changed(&[(1, "n1"), (35, "n2")]), "the next fault did that");
         assert!(!changed(&[(1, "n2"), (15, "n3")]), "it hit a follower");
         assert!(!changed(&[]));
+    }
+
+    #[test]
+    fn only_the_nodes_that_swap_probes_have_changed_roles() {
+        // The first fault comes at 10. Nodes with the same number in `probes` have the same probe.
+        let changed = |probes: [u8; 3], signs: &[(u64, u16)]| {
+            let signs = Vec::from_iter(signs.iter().map(|&(at, node)| (Time(at), NodeId(node))));
+            let differs = |one: NodeId, other: NodeId| probes[one.index()] != probes[other.index()];
+            [0, 1, 2].map(|node| has_swapped(NodeId(node), signs.clone(), Time(10), &differs))
+        };
+        assert_eq!(changed([1, 2, 2], &[(1, 0), (15, 1)]), [true, true, false]);
+        assert_eq!(changed([1, 1, 2], &[(1, 0), (15, 1)]), [false; 3], "the second role is a monitor");
+        assert_eq!(changed([1, 2, 2], &[(1, 0), (15, 1), (25, 0)]), [false; 3], "the first leads again");
+        assert_eq!(changed([1, 2, 2], &[(1, 0), (2, 1), (15, 2)]), [false; 3], "both roles accept writes");
     }
 
     #[test]

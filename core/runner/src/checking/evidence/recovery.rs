@@ -10,7 +10,7 @@ use report::{EvidenceLine, Finding, FindingKind};
 use sut::Launch;
 
 use super::credentials::EXPIRY_HINT;
-use super::{Evidence, EvidenceSource, answers, failure_streaks, under_load};
+use super::{Evidence, EvidenceSource, answers, failover, failure_streaks, under_load};
 use crate::backend::logs::STACKS_FILE;
 use crate::checking::operation_tally::{is_pending_poll, is_success, step_label};
 use crate::run_folder::end_record::{EndRecord, ProbeRecord, StepOutcome, StepProbeRecord, UnreadyNode};
@@ -106,17 +106,13 @@ fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
 /// Why a node need not be ready at the end. A probe may hold only for the first start, or for a role.
 fn readiness_excuse(run: &EvidenceSource<'_>, end: &EndRecord, node: NodeId) -> Option<&'static str> {
     let healed = run.faults.iter().map(|fault| Time(fault.end_ns)).max().unwrap_or(Time::ZERO);
-    let successes = || run.history.iter().filter(|operation| is_success(&operation.completion));
-    let leaders = BTreeSet::from_iter(run.metrics.leaders.iter().map(|leader| &leader.node));
-    let info = run.plan.system.info();
-    let writers = successes().filter(|operation| operation.request.function.is_mutation());
-    let writing_roles = BTreeSet::from_iter(writers.filter_map(|write| Some(&info.role_of(write.node)?.name)));
+    let mut successes = run.history.iter().filter(|operation| is_success(&operation.completion));
     if !run.plan.recovery.every_node && end.unready.len() < run.plan.system.nodes() {
         Some("`recovery.nodes` is `any`")
-    } else if successes().any(|operation| operation.node == node && operation.sent >= healed) {
+    } else if successes.any(|operation| operation.node == node && operation.sent >= healed) {
         Some("it serves its clients")
-    } else if writing_roles.len() > 1 || (info.roles.len() > 1 && leaders.len() > 1) {
-        Some("a failover may have changed its role")
+    } else if failover::has_changed_role(run, node) {
+        Some("a failover has changed its role, and its probe is that of the old one")
     } else {
         run.exemption(node)
     }
