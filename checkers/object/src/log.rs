@@ -12,7 +12,7 @@ mod visibility;
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_report::words::client;
-use check_types::{AnomalyType, Options};
+use check_types::AnomalyType;
 use history::Outcome;
 use history::object::{KEEPS_POSITIONS, NOTHING, ObjectAction, Objects, SUBSCRIBES};
 
@@ -23,8 +23,12 @@ pub static KAFKA: Object = Object {
     name: "kafka",
     summary: "an offset holds one value and a value one offset; sends of a process go forward, and so do its polls, which skip nothing unless logs are rebalanced; whoever begins anew is not sent ahead of what was committed; no acknowledged value is lost, none is seen before it is committed",
     exactness: Exactness::Conditions,
-    decide,
+    decide: |history, _| decide(Logs::from_history(history)),
 };
+
+/// Logs that drop their oldest records. Any poll may then begin later than the one before has ended.
+pub static KAFKA_WITH_RETENTION: Object =
+    Object { decide: |history, _| decide(Logs { has_retention: true, ..Logs::from_history(history) }), ..KAFKA };
 
 /// The kinds of entries in the list of an operation.
 const SEND: i64 = 0;
@@ -52,6 +56,7 @@ struct Senders {
 /// An index of the sends and polls of a history.
 struct Logs<'a> {
     history: &'a Objects,
+    has_retention: bool,
     /// By log and value.
     senders: BTreeMap<(i64, i64), Senders>,
     /// By operation: a poll that proves that it committed, if its outcome is unknown.
@@ -61,15 +66,16 @@ struct Logs<'a> {
     by_value: BTreeMap<(i64, i64), Record>,
 }
 
-fn decide(history: &Objects, _options: &Options) -> Findings {
+fn decide(mut logs: Logs<'_>) -> Findings {
     let mut findings = Findings::default();
-    let mut logs = Logs::from_history(history);
     logs.order_versions(&mut findings);
     visibility::check_polls(&logs, &mut findings);
-    logs.check_losses(&mut findings);
+    if !logs.has_retention {
+        logs.check_losses(&mut findings);
+    }
     logs.check_sends(&mut findings);
     logs.check_consumers(&mut findings);
-    committed::check_offsets(history, &mut findings);
+    committed::check_offsets(logs.history, &mut findings);
     findings
 }
 
@@ -110,7 +116,14 @@ impl<'a> Logs<'a> {
                 polled_by[call].get_or_insert(poll.call);
             }
         }
-        Logs { history, senders, polled_by, by_offset: BTreeMap::new(), by_value: BTreeMap::new() }
+        Logs {
+            history,
+            has_retention: false,
+            senders,
+            polled_by,
+            by_offset: BTreeMap::new(),
+            by_value: BTreeMap::new(),
+        }
     }
 
     fn is_committed(&self, call: usize) -> bool {
@@ -243,6 +256,7 @@ impl<'a> Logs<'a> {
             let because = format!("{} polled offset {from} of log {log}, and offset {offset} after it", name());
             self.report(findings, AnomalyType::PollWentBack, log, because, &[before.call, call]);
         } else if from + 1 < offset
+            && (before.call == call || !self.has_retention)
             && let Some((_, skipped)) = self.by_offset.range((log, from + 1)..(log, offset)).next()
         {
             let there = skipped.offset;

@@ -87,7 +87,7 @@ pub use check_txn as txn;
 pub use check_types::{AnomalyType, Limit, Options, Verdict};
 #[doc(hidden)]
 pub use compat::*;
-pub use lost::{Loss, LostWrite, losses, lost_writes};
+pub use lost::{Loss, LostWrite, forgotten_commits, losses, losses_with_retention, lost_writes};
 pub use object::{OBJECTS, Object, check_object};
 pub use sequential::{SequentialModel, assert_linearizable};
 pub use workload::{CheckError, CheckRequest, WORKLOADS, Workload};

@@ -16,6 +16,7 @@ use history::{Function, History, NIL, Outcome, Phase};
 
 mod objects;
 
+pub use objects::logs::{forgotten_commits, losses_with_retention};
 pub use objects::{Loss, losses};
 
 /// One acknowledged write that the final reads contradict.

@@ -36,6 +36,7 @@ use shape::Shape;
 pub(crate) use register::register_history;
 
 pub use detect::detect_and_check;
+pub use object::RETENTION;
 pub use recognise::{Interpretation, interpretations, recognise};
 pub use verifier::observed;
 

@@ -228,8 +228,7 @@ impl CheckJob {
         let (workload, report) = checked.map_err(|error| check_error(path, &import, error))?;
         let seconds = start.elapsed().as_secs_f64();
         let skipped = import.first_skipped.as_ref().map(|first| (import.skipped, first.to_string()));
-        let is_valid_run = checker.workload.is_some() && report.verdict == ::check::Verdict::Valid;
-        let lost = is_valid_run.then(|| allowed_losses(&import, workload)).flatten();
+        let lost = (report.verdict == ::check::Verdict::Valid).then(|| allowed_losses(&import, &checker)).flatten();
         let verdict = FileVerdict::imported(path, workload.name, &import, report, seconds, skipped)
             .with_remark(lost.or_else(|| workload.remark(&import.events, &self.request)));
         let settings = &self.request.settings;
@@ -255,11 +254,12 @@ impl CheckJob {
 }
 
 /// A remark on lost writes in a run that is valid under its model.
-fn allowed_losses(import: &Import, workload: &Workload) -> Option<String> {
-    let losses = ::check::losses(&import.events, workload.name)?;
+fn allowed_losses(import: &Import, checker: &HistoryChecker) -> Option<String> {
+    let losses = checker.losses(&import.events)?;
     let first = &losses.first()?.description;
     let count: u64 = losses.iter().map(|loss| loss.writes).sum();
-    Some(format!("acknowledged writes are lost, which this model allows: {count} in all, such as {first}"))
+    let consequence = if checker.is_of_logs() { "makes the run invalid" } else { "this model allows" };
+    Some(format!("acknowledged writes are lost, which {consequence}: {count} in all, such as {first}"))
 }
 
 fn check_error(path: &Path, import: &Import, error: CheckError) -> CliError {

@@ -11,6 +11,8 @@ pub const FINISHED: &str = "runs to its end";
 pub const RECOVERY: &str = "works at the end";
 /// Acknowledged writes were looked for.
 pub const FINAL_READS: &str = "final reads answered";
+/// The final polls of logs have every acknowledged record. Only a run that fails this check has it.
+pub const RECORDS: &str = "logs keep their records";
 /// A sample of `workload.preload` was read back whole.
 pub const PRELOAD: &str = "preload is intact";
 /// Background tasks were done as often and as soon as `[tasks]` demands.
@@ -46,7 +48,7 @@ pub const TESTS: &str = "test commands pass";
 pub(crate) fn is_evidence(name: &str) -> bool {
     [FINISHED, RECOVERY, FINAL_READS, REPLICAS, FAILOVER, STEPS, AGENTS, ASSERTIONS, LOG_PATTERNS, DATA, TESTS]
         .contains(&name)
-        || [STREAMS, PAGES, TESTED_FAULTS, PRELOAD, TASKS].contains(&name)
+        || [STREAMS, PAGES, TESTED_FAULTS, PRELOAD, TASKS, RECORDS].contains(&name)
 }
 
 /// The failed check [`STREAMS`], if a stream was dropped. `setting` is how a user allows that.

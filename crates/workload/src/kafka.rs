@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{Answer, Datum, Function, Invocation};
+use plan::reference::field;
 
 use crate::choice::{Choice, keys_field, value};
 use crate::{Generator, Workload};
@@ -20,9 +21,19 @@ pub static KAFKA: Workload = Workload {
     reveals: "lost records, records that are there twice, offsets that are given twice",
     // `assign` is invoked only where a plan gives it a share.
     functions: &[Function::Send, Function::Poll, Function::Commit],
-    options: &[keys_field("4", "How many logs there are.")],
+    options: &[
+        keys_field("4", "How many logs there are."),
+        field(
+            "retention",
+            "`true` or `false`",
+            "`false`",
+            "Whether the logs drop their oldest records. Those before the first of the final polls are then not lost.",
+        ),
+    ],
     build: |section, seed| {
         let shares = ["send", "poll", "commit", "assign"].map(crate::mix::declared);
+        // Only the check needs it.
+        section.get::<bool>("retention");
         let choice = Choice::from_plan(section, seed, shares, KAFKA.options)?;
         Some(Box::new(KafkaGenerator { choice, consumers: BTreeMap::new(), ends: BTreeMap::new() }))
     },

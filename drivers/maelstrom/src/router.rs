@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use sut::{LinkCounters, MessageRecord, MessageRouter};
 
 use self::body::{MessageBody, RawFields};
-use self::commits::CommitTracker;
 use self::convergence::ConvergenceTracker;
 use self::services::{Service, Services};
 use self::stable_latency::StableLatencyTracker;
@@ -24,7 +23,6 @@ use crate::settings::{LatencyDistribution, NetworkSettings};
 use crate::workload::MaelstromWorkload;
 
 mod body;
-mod commits;
 mod convergence;
 mod reply;
 mod services;
@@ -122,7 +120,6 @@ pub(crate) struct MaelstromRouter {
     stable_latency: StableLatencyTracker,
     success: SuccessCounts,
     message_counts: MessageCounts,
-    commits: CommitTracker,
     storm: StormDetector,
     violations: Vec<ProtocolViolation>,
     /// The records of messages since the last `take_log`.
@@ -160,7 +157,6 @@ impl MaelstromRouter {
             stable_latency: StableLatencyTracker::default(),
             success: SuccessCounts::default(),
             message_counts: MessageCounts::default(),
-            commits: CommitTracker::default(),
             storm: StormDetector::new(nodes),
             violations: Vec::new(),
             log: Vec::new(),
@@ -353,7 +349,6 @@ impl MaelstromRouter {
             self.stable_latency.on_reply(now, sent, &request, &reply.value);
         }
         self.convergence.on_reply(&request, &reply.value);
-        self.commits.on_reply(client, &request, &reply.value);
         self.replies.push((client - 1, format!("{}\n", reply.text)));
     }
 
@@ -508,7 +503,6 @@ impl MessageRouter for MaelstromRouter {
     fn statistics(&self, operations: u64) -> Vec<String> {
         let mut notes = vec![self.message_counts.describe(operations)];
         notes.extend(self.availability.map(|_| format!("availability: {}", self.success.availability())));
-        notes.extend(self.commits.describe());
         if let Some(latencies) = self.stable_latency.latencies() {
             notes.push(latencies.describe());
             let is_challenge = self.nodes.len() == 25 && self.settings.latency == Duration::from_millis(100);

@@ -241,6 +241,9 @@ impl StoredRun {
         let steps = self.add_measurements(&mut results, &measured, &trust)?;
         results.checks = checked.iter().map(|checked| model_check(&checked.report, checked.seconds)).collect();
         let mut evidence = self.evidence();
+        let lost_tasks = evidence.findings.extract_if(.., |it| it.kind == FindingKind::LostTasks).next();
+        let lost = LostWrites { lost_tasks, ..self.find_lost_writes() };
+        self.check_logs(&lost, &mut evidence);
         results.notes.extend(self.review.notes.iter().cloned().chain(evidence.notes));
         (results.tasks, results.tables) = (self.review.tasks.clone(), self.review.tables.clone());
         results.add_client_stats(&self.clients, &measured);
@@ -248,8 +251,6 @@ impl StoredRun {
             results.add_request_times(&self.clients);
         }
         self.add_anomalies(&mut results, check)?;
-        let lost_tasks = evidence.findings.extract_if(.., |it| it.kind == FindingKind::LostTasks).next();
-        let lost = LostWrites { lost_tasks, ..self.find_lost_writes() };
         let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), is_valid(&it.report.verdict))).collect();
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
         let mut objectives = self.objectives(&steps, &inputs);
@@ -373,7 +374,7 @@ impl StoredRun {
     fn allowed_losses(&self, check: &check::Report, lost: &LostWrites) -> Option<String> {
         let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, measure::Objective::LostWrites(_)));
         let title = lost.finding()?.title();
-        let is_allowed = check.verdict == check::Verdict::Valid && !is_bounded;
+        let is_allowed = check.verdict == check::Verdict::Valid && !is_bounded && !self.checker.is_of_logs();
         is_allowed.then(|| {
             format!("{title}, which the checked model allows; to fail on that, set `objectives.lost_writes = 0`")
         })

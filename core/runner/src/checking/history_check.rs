@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use check::{AnomalyType, CheckError, CheckRequest, InitialSetting, Model, Options, Report, Verdict};
+use check::workload::RETENTION;
+use check::{AnomalyType, CheckError, CheckRequest, InitialSetting, Loss, Model, Options, Report, Verdict};
 use history::event::{EventKind, Events, Value};
 use history::{Columns, Function, History, NIL, Outcome, Phase};
 
@@ -46,6 +47,8 @@ pub struct HistoryChecker {
     lacks_end: bool,
     /// Whether the plan has `[tasks]`.
     has_tasks: bool,
+    /// `workload.retention`.
+    has_retention: bool,
     /// The run folder, which has the bytes of damaged values.
     folder: Option<PathBuf>,
     risks: PlanRisks,
@@ -63,6 +66,7 @@ impl HistoryChecker {
         HistoryChecker {
             lacks_end: !plan.phases.final_reads,
             has_tasks: plan.tasks.is_some(),
+            has_retention: plan.settings.only(&["workload"]).root().section("workload").get(RETENTION) == Some(true),
             risks: PlanRisks::from_plan(plan),
             ..checker
         }
@@ -144,7 +148,10 @@ impl HistoryChecker {
         if workload.name == workload::custom::CUSTOM.name {
             return custom_model::stored_report(self.folder.as_deref(), events);
         }
-        let request = CheckRequest { model: request.model.clone().or(self.model.clone()), ..request.clone() };
+        let mut request = CheckRequest { model: request.model.clone().or(self.model.clone()), ..request.clone() };
+        if self.has_retention && self.is_of_logs() {
+            request.settings.entry(RETENTION.into()).or_insert("true".into());
+        }
         if let Some(reason) = answers::malformed_transactions(events, workload.name) {
             let model = workload.models.iter().find(|model| request.model.as_deref() == Some(model));
             return Ok(Report::new(model.unwrap_or(&workload.models[0]), Verdict::unknown(reason), 0));
@@ -237,6 +244,19 @@ impl HistoryChecker {
             Some(initial) => check::lost_writes(&history.with_initial_value(initial)),
             None => check::lost_writes(history),
         }
+    }
+
+    /// The same for other objects; `None` if they are unknown.
+    pub fn losses(&self, events: &Events) -> Option<Vec<Loss>> {
+        if self.has_retention && self.is_of_logs() {
+            return check::losses_with_retention(events);
+        }
+        check::losses(events, self.workload?.name)
+    }
+
+    /// Whether the objects are logs. They promise to lose no acknowledged record, whatever the objectives.
+    pub fn is_of_logs(&self) -> bool {
+        self.workload.is_some_and(|workload| workload.name == workload::kafka::KAFKA.name)
     }
 
     /// Whether the reads say nothing about the system, because the plan parses them wrongly.

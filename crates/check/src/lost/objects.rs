@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::event::{EventPair, Events, Value};
 use history::{Outcome, Phase};
 
+pub(super) mod logs;
+
 /// Acknowledged writes to one key that the final reads contradict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -27,7 +29,7 @@ pub fn losses(events: &Events, workload: &str) -> Option<Vec<Loss>> {
         "set" | "set-full" => sets,
         "counter" | "pn-counter" => counters,
         "fifo-queue" | "total-queue" => queues,
-        "kafka" => logs,
+        "kafka" => |operations: &[EventPair<'_>]| logs::losses(operations, false),
         "watch" => watches,
         "bank" => accounts,
         _ => return None,
@@ -252,33 +254,6 @@ fn queues(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     Some(lost)
 }
 
-/// A record is lost if the final polls reached the end of its log without returning it.
-fn logs(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
-    let mut missing: Keyed<BTreeSet<i64>> = Keyed::new();
-    let sends = with_function(operations, "send").filter(|send| is_ok(send));
-    for (log, value) in sends.flat_map(|send| steps(send.invoke.value(), "send")) {
-        missing.entry(log).or_default().extend(value.integer());
-    }
-    let mut read_to_end = BTreeSet::new();
-    for poll in with_function(operations, "poll").filter(|poll| is_final_read(poll)) {
-        let answered: Keyed<Value<'_>> = polled_logs(poll.value()).collect();
-        for (log, _) in polled_logs(poll.invoke.value()) {
-            let records: Vec<Value<'_>> = answered.get(&log).into_iter().flat_map(|records| records.items()).collect();
-            if records.is_empty() {
-                read_to_end.insert(log);
-            }
-            for value in records.iter().filter_map(|record| record.items().nth(1)?.integer()) {
-                missing.entry(log).or_default().remove(&value);
-            }
-        }
-    }
-    missing.retain(|_, values| !values.is_empty());
-    let loss = |(log, values): (&i64, &BTreeSet<i64>)| {
-        read_to_end.contains(log).then(|| lost_values(&format!("log {log}"), values, "missing from the final polls"))
-    };
-    missing.iter().map(loss).collect()
-}
-
 /// A change is lost if it is not compacted, and the final polls have gone past it or have run dry.
 fn watches(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     let change = |event: Value<'_>| {
@@ -316,12 +291,6 @@ fn watches(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     Some(losses)
 }
 
-/// The map in `[["poll", {log: ...}]]`.
-fn polled_logs(poll: Value<'_>) -> impl Iterator<Item = (i64, Value<'_>)> {
-    let logs = poll.items().filter_map(|step| step.items().nth(1)).flat_map(Value::pairs);
-    logs.filter_map(|(log, value)| Some((log.integer()?, value)))
-}
-
 fn lost_values(location: &str, values: &BTreeSet<i64>, proof: &str) -> Loss {
     const MAX_VALUES_SHOWN: usize = 5;
     let mut listed = values.iter().take(MAX_VALUES_SHOWN).map(i64::to_string).collect::<Vec<_>>().join(", ");
@@ -351,7 +320,11 @@ fn is_ok(operation: &EventPair<'_>) -> bool {
 }
 
 fn is_final_read(operation: &EventPair<'_>) -> bool {
-    is_ok(operation) && operation.invoke.extra().get("phase").and_then(Value::word) == Some(Phase::Final.name())
+    is_ok(operation) && is_final(operation)
+}
+
+fn is_final(operation: &EventPair<'_>) -> bool {
+    operation.invoke.extra().get("phase").and_then(Value::word) == Some(Phase::Final.name())
 }
 
 /// ` on n2`, if the history names the node.
@@ -368,6 +341,11 @@ mod tests {
     /// The lost writes among operations that run one after another, each written as
     /// `[final] outcome function argument [result]` with JSON values.
     fn lost(workload: &str, operations: &[&str]) -> Option<u64> {
+        Some(losses(&history(operations), workload)?.iter().map(|loss| loss.writes).sum())
+    }
+
+    /// The events of those operations.
+    pub(super) fn history(operations: &[&str]) -> Events {
         let event = |(at, line): (usize, &&str)| {
             let (phase, line) = line.strip_prefix("final ").map_or(("load", *line), |line| ("final", line));
             let words: Vec<&str> = line.split(' ').collect();
@@ -378,8 +356,7 @@ mod tests {
             )
         };
         let text: String = operations.iter().enumerate().map(event).collect();
-        let events = import::read(text.as_bytes(), Format::JepsenJson).expect("a history");
-        Some(losses(&events, workload)?.iter().map(|loss| loss.writes).sum())
+        import::read(text.as_bytes(), Format::JepsenJson).expect("a history")
     }
 
     #[test]
@@ -423,6 +400,8 @@ mod tests {
         let end = r#"final ok poll [["poll",{"0":1}]] [["poll",{}]]"#;
         assert_eq!(lost("kafka", &[sends[0], sends[1], first]), None);
         assert_eq!(lost("kafka", &[sends[0], sends[1], first, end]), Some(1));
+        let silent = r#"final info poll [["poll",{"0":1}]]"#;
+        assert_eq!(lost("kafka", &[sends[0], sends[1], first, end, silent]), None, "it may have been catching up");
     }
 
     #[test]

@@ -52,7 +52,6 @@ workloads! {
         { "linearizable" => object::guarded_file::GUARDED_FILE };
     BANK, "bank", &[], "`transfer` between accounts and `read` of them all", { JEPSEN => object::bank::BANK };
     UNIQUE_IDS, "unique-ids", &[], "`generate` of an id", { JEPSEN => object::unique_ids::UNIQUE_IDS };
-    KAFKA, "kafka", &[], "`send` to and `poll` of append-only logs", { JEPSEN => object::log::KAFKA };
     BROADCAST, "broadcast", &["g-set"], "`broadcast` (or `add`) of elements to nodes that replicate them, and `read`s of all",
         { "convergence" => object::broadcast::BROADCAST };
     LEADER, "leader", &["leader-election"], "`inspect` of `[leader term]`", { "one-leader" => object::leader::LEADER };
@@ -71,6 +70,27 @@ fn decide(
     let history = from_events(events)?;
     Ok(with_evidence(check_object(&history, object, &request.options), &history, object.name, request))
 }
+
+/// The setting of `kafka` for logs that drop their oldest records.
+pub const RETENTION: &str = "retention";
+
+pub(super) static KAFKA: Workload = Workload {
+    name: "kafka",
+    aliases: &[],
+    summary: "`send` to and `poll` of append-only logs",
+    models: &[JEPSEN],
+    settings: &[(RETENTION, "`true` if the logs drop their oldest records")],
+    decide: |events, model, request| {
+        let object = match request.settings.get(RETENTION).map(String::as_str) {
+            None | Some("false") => &object::log::KAFKA,
+            Some("true") => &object::log::KAFKA_WITH_RETENTION,
+            Some(other) => {
+                return Err(CheckError::Unsupported(format!("`{RETENTION}` is `true` or `false`, not `{other}`")));
+            }
+        };
+        decide(events, model, request, &[(JEPSEN, object)])
+    },
+};
 
 pub(super) static COMMENTS: Workload = Workload {
     name: "comments",

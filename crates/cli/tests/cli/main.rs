@@ -65,6 +65,7 @@ mod limits;
 mod load;
 mod load_shapes;
 mod logging;
+mod logs;
 mod maelstrom;
 mod maelstrom_options;
 mod manual;

@@ -11,7 +11,11 @@ impl StoredRun {
     /// Puts the lost writes before the anomalies, and the other findings after them. Then writes the
     /// problems as text.
     pub(super) fn add_findings(&self, results: &mut RunResults, lost: &LostWrites, of_evidence: Vec<Finding>) {
-        results.findings.splice(..0, lost.finding());
+        let mut loss = lost.finding();
+        if let Some(loss) = loss.as_mut().filter(|_| self.checker.is_of_logs()) {
+            loss.check = checks::RECORDS.into();
+        }
+        results.findings.splice(..0, loss);
         results.findings.extend(of_evidence);
         results.findings.extend(self.node_findings());
         // A run that was stopped early says nothing about recovery.

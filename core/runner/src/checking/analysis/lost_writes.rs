@@ -1,9 +1,10 @@
 //! Finds the acknowledged writes that the final reads of a run do not show.
 
 use check::{Loss, LostWrite};
-use report::{Finding, FindingKind};
+use report::{Check, Finding, FindingKind, Verdict, checks};
 
 use super::StoredRun;
+use crate::checking::evidence::Evidence;
 use crate::checking::history_check::describe_write;
 
 const MAX_EXAMPLES: usize = 5;
@@ -44,6 +45,20 @@ impl StoredRun {
         LostWrites { count, examples: examples.take(MAX_EXAMPLES).collect(), register_writes, lost_tasks: None }
     }
 
+    /// Fails a run whose logs have lost records, and notes the commits that they have forgotten.
+    pub(super) fn check_logs(&self, lost: &LostWrites, evidence: &mut Evidence) {
+        if !self.checker.is_of_logs() {
+            return;
+        }
+        evidence.notes.extend(self.events().ok().and_then(check::forgotten_commits));
+        if let Some(finding) = lost.finding() {
+            // Those polls were answered, and the loss is why they have ended early.
+            evidence.findings.retain(|it| it.kind != FindingKind::FinalReadsFailed);
+            evidence.checks.retain(|it| it.model != checks::FINAL_READS || it.verdict == Verdict::Invalid);
+            evidence.checks.push(Check::from_findings(checks::RECORDS, &mut [finding]));
+        }
+    }
+
     /// The lost writes of registers. `None` if that is unknown, because no final read was answered
     /// or the run was stopped before them.
     fn lost_writes(&self) -> Option<Vec<LostWrite>> {
@@ -58,8 +73,10 @@ impl StoredRun {
 
     /// The losses of objects other than registers; `None` if they are unknown.
     fn losses(&self) -> Option<Vec<Loss>> {
-        let (workload, events) = (self.checker.workload?, self.events().ok()?);
-        let losses = check::losses(events, workload.name).filter(|_| !self.checker.hides_elements(events))?;
+        // The final polls of a run that was cut short have not waited for a log that lags.
+        let has_waited = !self.checker.is_of_logs() || self.record.complete;
+        let events = self.checker.workload.filter(|_| has_waited).and_then(|_| self.events().ok())?;
+        let losses = self.checker.losses(events).filter(|_| !self.checker.hides_elements(events))?;
         (!losses.is_empty() || self.read_everything()).then_some(losses)
     }
 

@@ -121,18 +121,18 @@ impl PhaseRunner<'_> {
             }
             anomalies.iter().any(|anomaly| may_be_lag(anomaly.anomaly_type()))
         };
-        let Some(workload) = self.checker.workload else {
+        if self.checker.workload.is_none() {
             let history = self.register_history(trial)?;
             let model = self.checker.model.as_deref().and_then(Model::find);
             let check = || Some(self.checker.check(&history, model?, &Options::default()));
             return Ok(decide(Some(!self.checker.lost_writes(&history).is_empty()), &check));
-        };
+        }
         let events = history::recorded::events_with(folder.path(), trial);
         let events = events.map_err(|error| RunError::History(error.to_string()))?;
         if self.checker.hides_elements(&events) {
             return Ok(true);
         }
-        let has_losses = check::losses(&events, workload.name).map(|losses| !losses.is_empty());
+        let has_losses = self.checker.losses(&events).map(|losses| !losses.is_empty());
         Ok(decide(has_losses, &|| self.checker.check_events(&events, &CheckRequest::default()).ok()))
     }
 
