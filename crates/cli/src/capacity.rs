@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use base::units::{parse_duration, parse_rate};
+use base::units::{parse_duration, parse_rate, show_duration};
 use clap::Args;
 use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome, WIDTH};
 use report::{Bottleneck, show_rate};
@@ -23,7 +23,7 @@ const LABEL_WIDTH: usize = 13;
 /// Options of `capacity`.
 #[derive(Args, Debug, Clone)]
 pub struct CapacityOptions {
-    /// How long each rate is measured, after the plan's warm-up
+    /// How long each rate is measured, after the plan's warm-up. Both last at least as long as a visit pauses
     #[arg(long, value_name = "TIME", default_value = "5s")]
     pub each: String,
     /// The first rate [default: the plan's own]
@@ -147,7 +147,10 @@ impl<'a> CapacityRunner<'a> {
         } else {
             ""
         };
-        format!("{}: {}{defaults}\n", self.request.plan.name, objectives.join(", "))
+        let visit = self.plan.longer_visit().map(show_duration).map_or(String::new(), |visit| {
+            format!("\n(a visit pauses for up to {visit}, so each warm-up and each load lasts at least that long)")
+        });
+        format!("{}: {}{defaults}{visit}\n", self.request.plan.name, objectives.join(", "))
     }
 
     fn print_result(&self, search: &CapacitySearch) {

@@ -7,6 +7,7 @@ use measure::Objective;
 use measure::capacity::{CapacitySearch, RateAttempt, RateOutcome};
 use report::{Micros, ObjectiveStatus, RequestCalls, RunResults, Verdict};
 use runner::TOO_FEW_CLIENTS;
+use workload::scenario::Sessions;
 use workload::{Profile, Shape, Spacing};
 
 #[doc(hidden)]
@@ -25,6 +26,7 @@ pub struct CapacityPlan {
     /// `constant` or `poisson`.
     profile: &'static str,
     graceful_stop: Duration,
+    longer_visit: Option<Duration>,
     /// The first rate.
     pub start_rate: f64,
     /// No higher rate is tried.
@@ -36,17 +38,24 @@ pub struct CapacityPlan {
 }
 
 impl CapacityPlan {
-    /// Reads the plan with one more override. Each rate is measured for `length`.
+    /// Reads the plan with one more override. Each rate is measured for `length`, or for a whole visit
+    /// if that takes longer.
     pub fn new(
         plan: &PlanText,
         length: Duration,
         extra_override: Option<(&str, &str)>,
     ) -> Result<CapacityPlan, RunError> {
-        let length = format!("{}us", length.as_micros());
+        let micros = |length: Duration| format!("{}us", length.as_micros());
         // Remove the faults first: they may not fit a shorter run or another number of nodes.
-        let plan =
-            plan.with([("faults", "{}"), ("admin", "{}"), ("phases.load", length.as_str())]).with(extra_override);
+        let mut plan =
+            plan.with([("faults", "{}"), ("admin", "{}"), ("phases.load", &micros(length))]).with(extra_override);
         let parsed = plan.read(1)?;
+        // Only after a whole visit do all its steps come at the full rate.
+        let visit = parsed.generator.sessions().map(Sessions::longest_pauses).unwrap_or_default();
+        let phases = [("phases.warmup", parsed.phases.warmup), ("phases.load", parsed.phases.load)];
+        for (phase, _) in phases.iter().filter(|(_, length)| *length < visit) {
+            plan = plan.with([(*phase, micros(visit).as_str())]);
+        }
         let (profile, rate) = arrival_profile(&parsed)?;
         let has_default_objectives = !parsed.objectives.iter().any(|it| matches!(it, Objective::Latency(..)));
         let limits_errors = parsed.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
@@ -65,11 +74,17 @@ impl CapacityPlan {
             plan,
             profile,
             graceful_stop: parsed.shape.graceful_stop,
+            longer_visit: phases.iter().any(|(_, length)| *length < visit).then_some(visit),
             start_rate,
             max_rate: f64::INFINITY,
             objectives,
             has_default_objectives,
         })
+    }
+
+    /// How long a visit pauses, if the warm-up or the load had to be lengthened to that.
+    pub fn longer_visit(&self) -> Option<Duration> {
+        self.longer_visit
     }
 
     /// Runs the rates that the search chooses, until it is over or a run ends with an error.

@@ -51,6 +51,25 @@ fn a_graceful_stop_waits_for_slow_answers() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn each_rate_is_measured_for_a_whole_visit() {
+    let (bench, server) = (Bench::new(), slow_store(Duration::ZERO));
+    let plan = format!(
+        "system.endpoints = ['{}']
+         workload.kind = 'scenario'
+         workload.scenario = [{{ step = [{{ request = 'PUT /1', body = '1', think = '1s', repeat = 2 }}] }}]
+         load.rate = '1/s'
+         phases = {{ warmup = '0s', settle = '0s' }}
+         objectives.p50 = '15s'",
+        server.address
+    );
+    bench.write("plan.toml", &plan);
+    bench.assize(&["capacity", "plan.toml", "--each", "500ms", "--to", "1/s"]).says(&["a visit pauses for up to 2"]);
+    let stored = std::fs::read_to_string(bench.path("runs/latest/plan.toml")).unwrap();
+    assert!(stored.contains(r#"warmup = "2000000us""#) && stored.contains(r#"load = "2000000us""#), "{stored}");
+}
+
+#[test]
 fn plans_without_a_rate_or_in_virtual_time_are_refused_with_a_hint() {
     let bench = Bench::new();
     bench.assize(&["capacity", "bench/raft-kv"]).refuses(69, &["closed loop", "load={rate="]);

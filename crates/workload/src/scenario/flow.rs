@@ -128,6 +128,16 @@ impl Block {
         sides.chain(self.assignments().map(|(_, value)| value))
     }
 
+    /// The sum of its own longest pauses and those of its children, which are among `blocks`.
+    pub(super) fn longest_pauses(&self, blocks: &[Block]) -> Duration {
+        let children = self.children.iter().map(|child| blocks[*child].longest_pauses(blocks));
+        let inside = if self.choose.is_some() { children.max() } else { children.reduce(Duration::saturating_add) };
+        let spread = self.deviation.map(|deviation| deviation.saturating_mul(2));
+        let parts = [inside, self.think.map(|think| think.max), spread, self.pacing.map(|pacing| pacing.max)];
+        let passes = self.repeat.map_or(1, |(_, most)| u32::try_from(most).unwrap_or(u32::MAX));
+        parts.into_iter().flatten().fold(Duration::ZERO, Duration::saturating_add).saturating_mul(passes)
+    }
+
     /// The pause after a pass, for a random number in `[0, 1)`.
     pub(super) fn pause(&self, random: f64) -> Duration {
         let mean = self.think.map_or(Duration::ZERO, |think| within(think, random));

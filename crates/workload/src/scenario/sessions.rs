@@ -71,6 +71,14 @@ impl Sessions {
         self.claimed_users() != (0, false)
     }
 
+    /// How long a user may pause in one iteration of the longest scenario. A loop without a number of
+    /// passes counts once.
+    pub fn longest_pauses(&self) -> Duration {
+        let scenarios = self.script.scenarios[..self.script.setup()].iter();
+        let blocks = &self.script.blocks;
+        scenarios.map(|scenario| blocks[scenario.root].longest_pauses(blocks)).max().unwrap_or_default()
+    }
+
     /// Whether a step has `share_pacing`, and so needs [`set_running`](Sessions::set_running).
     pub fn shares_pacing(&self) -> bool {
         self.script.blocks.iter().any(|block| block.share_pacing.is_some())
