@@ -1,10 +1,15 @@
-//! Reads what pytest, unittest, `go test`, `cargo test` and k6 print about their tests.
+//! Reads what pytest, unittest, `go test`, `cargo test`, Maven, Jest and k6 print about their tests.
 //!
 //! One command may start several runners, so their closing lines add up.
 
 use serde::{Deserialize, Serialize};
 
+use self::jest::JestReader;
+use self::maven::MavenReader;
 use crate::go_crash::{GoCrash, GoCrashReader};
+
+mod jest;
+mod maven;
 
 /// More failed tests of one run are not named.
 const MAX_FAILURES: usize = 100;
@@ -52,6 +57,8 @@ impl TestSummary {
         let mut unittest = UnittestReader::default();
         let mut go = GoReader::default();
         let mut crashes = GoCrashReader::default();
+        let mut maven = MavenReader::default();
+        let mut jest = JestReader::default();
         for line in lines {
             let line = go_json_output(&line).unwrap_or(line);
             crashes.read(&line);
@@ -61,8 +68,10 @@ impl TestSummary {
             unittest.read(line, &mut summary);
             go.read(line, &mut summary);
             read_cargo(line, &mut summary);
+            maven.read(line, &mut summary);
+            jest.read(line, &mut summary);
             read_k6(line, &mut summary);
-            summary.skipped = summary.skipped.saturating_add(skips_of_other_runners(line).unwrap_or(0));
+            summary.skipped = summary.skipped.saturating_add(skips_of_node(line).unwrap_or(0));
         }
         summary.crash = crashes.finish();
         summary
@@ -85,6 +94,11 @@ impl TestSummary {
         if self.failures.len() < MAX_FAILURES && !self.failures.iter().any(|known| is_subtest(&known.name, name)) {
             self.failures.push(FailedCase { name: name.into(), message: message.into() });
         }
+    }
+
+    /// Names the failed tests that a runner has listed, if its closing line confirms that there are any.
+    fn add_listed_failures(&mut self, listed: Vec<FailedCase>, failed: u64) {
+        listed.iter().filter(|_| failed > 0).for_each(|case| self.add_failure(&case.name, &case.message));
     }
 
     /// Adds the counts of a closing line, such as `2 passed`.
@@ -293,11 +307,9 @@ fn read_k6(line: &str, summary: &mut TestSummary) {
     }
 }
 
-/// `# skipped 1` of `node --test`, and `Tests run: 2, Failures: 0, Errors: 0, Skipped: 1` of Maven,
-/// whose lines for single classes go on with a time.
-fn skips_of_other_runners(line: &str) -> Option<u64> {
-    let of_maven = || Some(line.split_once("Tests run: ")?.1.split_once(", Skipped: ")?.1);
-    line.strip_prefix("# skipped ").or(line.strip_prefix("ℹ skipped ")).or_else(of_maven)?.parse().ok()
+/// `# skipped 1` of `node --test`.
+fn skips_of_node(line: &str) -> Option<u64> {
+    line.strip_prefix("# skipped ").or(line.strip_prefix("ℹ skipped "))?.parse().ok()
 }
 
 /// Splits `3 passed`.
@@ -375,6 +387,46 @@ mod tests {
             let summary = read(output);
             assert_eq!(Vec::from_iter(summary.failures.iter().map(|it| &it.name)), [name]);
             assert!(summary.has_failed, "{output}");
+        }
+    }
+
+    #[test]
+    fn maven_and_jest_name_each_failed_test_once_with_its_assertion() {
+        let maven = "[ERROR] Tests run: 2, Failures: 1, Errors: 1, Skipped: 0, Time elapsed: 1 s <<< FAILURE! -- in a.T
+            [ERROR] a.T.books -- Time elapsed: 0.1 s <<< FAILURE!
+            [ERROR] Failures:
+            [ERROR]   T.books:20->check:9 expected: <41> but was: <42>
+            [ERROR] Errors:
+            [ERROR] a.T.pays
+            [ERROR]   Run 1: T.pays:31 » IllegalState closed
+            [ERROR]   Run 2: T.pays:31 » IllegalState closed
+            [INFO]
+            [ERROR] Tests run: 2, Failures: 1, Errors: 1, Skipped: 0
+            [ERROR] Failed to execute goal surefire:test: There are test failures.";
+        let jest = "  ● seats › books\n\n    expect(received).toBe(expected) // Object.is equality\n
+            Expected: 41\n    Received: 42\n\n      7 | step();\n    > 8 | expect(seats).toBe(41);
+              ● Console\n\n    console.log\n      hello\n
+              ● pays\n\n    TypeError: card is undefined\n\n      at pay (a.js:1:2)
+            Tests:       2 failed, 1 skipped, 3 passed, 6 total";
+        let failures =
+            |output| Vec::from_iter(read(output).failures.iter().map(|it| format!("{}: {}", it.name, it.message)));
+        assert_eq!(failures(maven), ["T.books: expected: <41> but was: <42>", "T.pays: IllegalState closed"]);
+        let assertion = "expect(received).toBe(expected); Expected: 41; Received: 42";
+        assert_eq!(failures(jest), [&format!("seats › books: {assertion}"), "pays: TypeError: card is undefined"]);
+        assert!(read(maven).has_failed && read(jest).has_failed && read(jest).skipped == 1);
+    }
+
+    #[test]
+    fn other_output_of_maven_and_jest_is_no_failure() {
+        for passed in [
+            "[WARNING] Flakes:\n[WARNING] a.T.b\n[ERROR]   Run 1: T.b:3 late\n[WARNING] Tests run: 1, Failures: 0, Errors: 0, Skipped: 0, Flakes: 1",
+            "[ERROR] Errors:\n[ERROR]   the.application logs this\n[INFO] Tests run: 1, Failures: 0, Errors: 0, Skipped: 0",
+            "● nginx.service - a web server\n  Loaded: loaded\nTests:       1 passed, 1 total",
+        ] {
+            assert!(read(passed).has_passed && !read(passed).shows_failure(), "{passed}");
+        }
+        for empty in ["[INFO] Tests run: 2, Failures: 0, Errors: 0, Skipped: 2", "Tests:       2 skipped, 2 total"] {
+            assert!(read(empty).has_run_nothing(), "{empty}");
         }
     }
 

@@ -188,6 +188,7 @@ impl TestResults {
             let name = without_numeric_parameters(&case.name);
             if names.insert(name.clone()) && findings.len() < MAX_FAILED_TESTS {
                 let finding = of_command.clone().with("test", name).with_time(Time(run.start_ns).seconds());
+                let finding = finding.with("message", if self.shows_logs { case.message.as_str() } else { "" });
                 let mut finding = self.with_crash(finding, run, Some(&case.name));
                 finding.evidence.extend((!case.message.is_empty()).then(|| EvidenceLine::output(&case.message)));
                 finding.evidence.extend((!findings.is_empty()).then(|| self.heading(run).into()));

@@ -82,6 +82,10 @@ pub(super) fn details(facts: &FailureFacts<'_>) -> Vec<String> {
         FindingKind::Anomaly(anomaly) => anomalies::details(facts, anomaly),
         FindingKind::ReplicasDiffer | FindingKind::PreloadDamaged => own_words.take(3).collect(),
         FindingKind::NoRecovery if !facts.requests.is_empty() => vec![outage(facts.finding)],
+        // The assertion. Without a single test, the message is only a guess at the line that matters.
+        FindingKind::FailedTest if facts.finding.field("test").is_some() => {
+            Vec::from_iter(facts.finding.field("message").map(String::from))
+        }
         FindingKind::LateTasks | FindingKind::FailedAssertion | FindingKind::FailedRestart => {
             own_words.take(1).collect()
         }
