@@ -50,7 +50,7 @@ pub use builds::ImageBuild;
 pub use copies::{holds_runs, paths_to_copy, resolve_path};
 pub use database_probe::read_database_replies;
 pub use dependencies::{ServiceDependency, StartCondition};
-pub use draft::{draft_from_config, draft_plan, draft_system, drafted_roles};
+pub use draft::{draft_from_config, draft_plan, draft_system, drafted_roles, store_hosts};
 pub use healthcheck::{Healthcheck, ImageHealthchecks};
 pub use isolation::bound_folder;
 pub use networks::AddressPool;

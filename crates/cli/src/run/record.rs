@@ -16,6 +16,7 @@ use crate::arguments::Setting;
 use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage};
 use crate::test_command::{TEST_NAME, plan_for, shell_line};
 
+mod outside_stores;
 mod ports;
 mod session;
 
@@ -26,9 +27,10 @@ const IDLE_COMMAND: &str = "cat";
 pub fn command(target: Option<&str>, words: &[String], har: &Path, options: &RunOptions) -> CliResult {
     let target =
         target.ok_or_else(|| usage("name a Compose file or a plan: `assize run compose.yaml --record walk.har`"))?;
+    let (mut plan, ports) = plan_with_ports(target, words, options)?;
+    outside_stores::confirm(&plan)?;
     let stop = stop_on_signals()?;
     let recording = Recording::create(har, import::MAX_INPUT_BYTES).map_err(|error| unwritable(har, error))?;
-    let (mut plan, ports) = plan_with_ports(target, words, options)?;
     let command = (!words.is_empty()).then(|| ForegroundCommand::new(words, TEST_NAME, options));
     command.iter().try_for_each(|command| command.check(&plan))?;
     let url = ports.main_url();

@@ -129,7 +129,7 @@ impl<'a> ServiceFacts<'a> {
     }
 }
 
-fn host_names(service: &ComposeService) -> Vec<&str> {
+pub(super) fn host_names(service: &ComposeService) -> Vec<&str> {
     let mut names = vec![service.written_as.as_str()];
     names.extend(service.aliases.iter().map(String::as_str));
     names.extend(service.spec["hostname"].as_str());

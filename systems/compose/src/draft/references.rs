@@ -9,7 +9,8 @@ use crate::dockerfile::read_small_file;
 use crate::service::ComposeService;
 
 /// Words of variables in which a bare name is a host. In `DB_USER=postgres` it is not.
-const HOST_VARIABLES: &str = "*host hosts hostname server servers addr address endpoint broker brokers connection* dsn";
+pub(super) const HOST_VARIABLES: &str =
+    "*host hosts hostname server servers addr address endpoint broker brokers connection* dsn";
 /// Words of variables that list who may connect.
 const CALLER_VARIABLES: &str = "origin origins cors allowed trusted no";
 const CONFIGURATION_FILES: &str = "*.conf *.cfg *.template Caddyfile";
