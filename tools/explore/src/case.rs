@@ -139,6 +139,15 @@ impl Case {
         own.settings.iter().all(|(key, value)| self.settings.get(key) == Some(value))
     }
 
+    /// The settings that do more than say how long its run lasts.
+    pub(crate) fn drawn_settings(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.settings.iter().filter(|(key, _)| !LENGTHS.contains(&key.as_str()))
+    }
+
+    pub(crate) fn has_settings_of(&self, other: &Case) -> bool {
+        self.drawn_settings().eq(other.drawn_settings())
+    }
+
     pub(crate) fn sort_faults(&mut self) {
         if !self.has_moves() {
             self.faults.sort_by_key(|fault| (fault.from_start, fault.at_ms, fault.lasts_ms));
@@ -230,6 +239,16 @@ impl DrawnFault {
             from_start: false,
             functions: Vec::new(),
         }
+    }
+
+    /// The same fault at a fixed time. With other settings, its event would come at another time, or never.
+    pub(crate) fn at_time(&self, at_ms: u64) -> DrawnFault {
+        let mut timed = DrawnFault { at_ms, began_ms: None, trigger: None, from_start: false, ..self.clone() };
+        if let (Some(_), [node, ..]) = (&self.trigger, &self.nodes[..]) {
+            timed.options.retain(|key, _| !["node", "to", "call", "matching"].contains(&key.as_str()));
+            timed.options.insert("target".into(), node.literal());
+        }
+        timed
     }
 
     /// An option whose value is a name.

@@ -202,6 +202,10 @@ impl Trial {
         (if let Outcome::Failed(symptoms) = &self.outcome { Some(symptoms) } else { None }).into_iter().flatten()
     }
 
+    pub(crate) fn fails_with(&self, symptom: &str) -> bool {
+        self.symptoms().any(|it| it == symptom)
+    }
+
     pub(crate) fn has_verdict(&self) -> bool {
         !matches!(self.outcome, Outcome::Undecided(_) | Outcome::Error(_))
     }
@@ -307,20 +311,24 @@ impl Trial {
         self.hits.clone().unwrap_or_else(|| triggers.collect())
     }
 
-    /// Whether it has a fault of every class in `other`. A triggered fault also matches a timed fault
-    /// of its kind and one nearby, and a hold matches one at some of its functions.
+    /// Whether it has a fault like each of those in `other`.
     pub(crate) fn has_faults_like(&self, other: &Trial) -> bool {
-        let is_like = |fault: &DrawnFault, wanted: &DrawnFault| {
-            let is_near = |own: &Failpoint| other.hits_of(wanted).any(|theirs| own.is_near(theirs));
-            // A power cut is also a kill.
-            let covers_kind =
-                fault.kind == wanted.kind || (fault.kind.is_crash() && fault.kind.milder == Some(wanted.kind));
-            (wanted.functions.is_empty() && [fault.class(), fault.kind.to_string()].contains(&wanted.class()))
-                || wanted.functions.iter().any(|function| fault.functions.contains(function))
-                || may_hit_same_call(fault, wanted)
-                || (covers_kind && self.hits_of(fault).any(is_near))
-        };
-        other.case.effective_faults().all(|wanted| self.case.effective_faults().any(|fault| is_like(fault, wanted)))
+        let has_one = |wanted| self.case.effective_faults().any(|fault| self.is_like(fault, other, wanted));
+        other.case.effective_faults().all(has_one)
+    }
+
+    /// Whether one of its faults has the class of one in `other`. A triggered fault also matches a timed
+    /// fault of its kind and one nearby, and a hold matches one at some of its functions.
+    pub(crate) fn is_like(&self, fault: &DrawnFault, other: &Trial, wanted: &DrawnFault) -> bool {
+        let is_near = |own: &Failpoint| other.hits_of(wanted).any(|theirs| own.is_near(theirs));
+        // A power cut is also a kill.
+        let covers_kind =
+            fault.kind == wanted.kind || (fault.kind.is_crash() && fault.kind.milder == Some(wanted.kind));
+        let is_timed = wanted.class() == wanted.kind.to_string();
+        (wanted.functions.is_empty() && fault.class() == wanted.class())
+            || wanted.functions.iter().any(|function| fault.functions.contains(function))
+            || may_hit_same_call(fault, wanted)
+            || (covers_kind && (is_timed || self.hits_of(fault).any(is_near)))
     }
 
     /// Where a triggered fault began, with the calls before. A minimised fault no longer names those.

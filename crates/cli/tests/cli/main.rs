@@ -42,6 +42,7 @@ mod endings;
 mod exhaustive;
 mod explore;
 mod failover_search;
+mod failure_groups;
 mod fault_api;
 mod fault_table;
 mod figures;

@@ -58,7 +58,8 @@ impl RepeatRecord {
     /// Notes the groups that repeat, and removes those that are fixed.
     pub(crate) fn update(&mut self, groups: &mut Vec<FailureGroup>) {
         groups.retain(|group| {
-            let failures = BTreeSet::from_iter(group.trials.iter().map(|number| (*number, group.symptom.clone())));
+            let trials = group.trials.iter().chain(&group.untested_trials);
+            let failures = BTreeSet::from_iter(trials.map(|number| (*number, group.symptom.clone())));
             let is_fixed = group.passes_now && failures.is_subset(&self.repeated);
             if is_fixed {
                 self.fixed.extend(failures);

@@ -1,10 +1,11 @@
 //! Groups the failed trials by symptom and cause, and shrinks one case of each group.
 //!
 //! A symptom is not specific: most bugs break linearizability. So the simplest case with the
-//! symptom is shrunk, and each trial with the shrunk case's fault classes joins its group. The
-//! remaining trials probably show another bug.
+//! symptom is shrunk, and the other trials are tested for their `membership` in its group. Those
+//! that do not join may show another bug, and the simplest of them is shrunk next.
 
 pub(crate) mod known;
+mod membership;
 mod passes;
 mod rules;
 mod shrink;
@@ -13,22 +14,29 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use run::RunError;
+use runner::seeds::{self, SeedJob};
 
-use crate::case::DrawnFault;
+use crate::case::{Case, DrawnFault};
+use crate::minimize::known::excuse_known;
+use crate::minimize::membership::{Membership, RunCase};
 use crate::minimize::shrink::shrink;
 use crate::running::TrialRunner;
-use crate::trial::Trial;
+use crate::trial::{Outcome, Trial};
 
-/// The last group of a symptom takes all remaining trials.
-const MAX_GROUPS_PER_SYMPTOM: usize = 3;
+/// After so many trials in a row that have shrunk to nothing new, the others of their symptom are left.
+const MAX_FRUITLESS_SHRINKS: usize = 3;
 
 /// Failed trials that probably show one bug.
 pub(crate) struct FailureGroup {
     pub symptom: String,
     /// The numbers of its trials.
     pub trials: Vec<u64>,
+    /// Those of further trials with its symptom, which are not known to belong to any group.
+    pub untested_trials: Vec<u64>,
     /// The smallest run that shows it.
     pub smallest: Trial,
+    /// The run whose faults stand for it, once it is minimised.
+    cause: Option<Trial>,
     /// Whether that run has failed again when it was repeated; `None` if time ran out before.
     pub repeats: Option<bool>,
     /// Whether it has passed instead, although all its faults had their effect.
@@ -38,7 +46,15 @@ pub(crate) struct FailureGroup {
 impl FailureGroup {
     /// A group whose trial has not been repeated yet.
     pub(crate) fn new(symptom: &str, smallest: Trial) -> FailureGroup {
-        FailureGroup { symptom: symptom.into(), trials: Vec::new(), smallest, repeats: None, passes_now: false }
+        FailureGroup {
+            symptom: symptom.into(),
+            trials: vec![smallest.number],
+            untested_trials: Vec::new(),
+            smallest,
+            cause: None,
+            repeats: None,
+            passes_now: false,
+        }
     }
 
     /// Removes the run folder of the previous one. That of the search's own trial stays, because other
@@ -71,7 +87,9 @@ pub(crate) struct Minimizer<'a> {
     pub first_new_trial: u64,
     /// The end of all minimising. A run that is still going on then is cancelled.
     pub deadline: Instant,
-    pub on_progress: &'a dyn Fn(&ShrinkProgress),
+    /// Whether the user wants no more than the first failure, so that no run is searched for a second.
+    pub wants_one_failure: bool,
+    pub on_progress: &'a (dyn Fn(&ShrinkProgress) + Sync),
 }
 
 impl Minimizer<'_> {
@@ -84,28 +102,147 @@ impl Minimizer<'_> {
             let deadline = split_deadline(self.deadline, progress.symptoms - progress.number);
             progress.number += 1;
             progress.symptom.clone_from(symptom);
-            let mut ungrouped = simplest_first(trials, symptom);
-            // Without time to repeat one, only a run whose folder was kept gives a full report.
-            if self.is_over(deadline) {
-                ungrouped.sort_by_key(|trial| trial.run.is_none());
-            }
-            for number in 1..=MAX_GROUPS_PER_SYMPTOM {
-                let Some(&first) = ungrouped.first() else { break };
-                let is_last = number == MAX_GROUPS_PER_SYMPTOM || first.signature(symptom).is_specific;
-                let has_others = !is_last && ungrouped.iter().any(|trial| !trial.has_faults_like(first));
-                let deadline = split_deadline(deadline, 1 + usize::from(has_others));
-                let group = self.shrink(first, deadline, progress.clone())?;
-                let belongs = |it: &&Trial| is_last || it.number == first.number || it.has_faults_like(&group.smallest);
-                let members: Vec<&Trial>;
-                (members, ungrouped) = ungrouped.into_iter().partition(belongs);
-                let trials = members.iter().map(|trial| trial.number).collect();
-                add_group(&mut groups, FailureGroup { trials, ..group });
-            }
+            groups.extend(self.group_symptom(simplest_first(trials, symptom), deadline, &progress)?);
         }
         Ok(groups)
     }
 
-    fn shrink(&self, first: &Trial, deadline: Instant, mut progress: ShrinkProgress) -> Result<FailureGroup, RunError> {
+    fn group_symptom(
+        &self,
+        mut ungrouped: Vec<Trial>,
+        deadline: Instant,
+        progress: &ShrinkProgress,
+    ) -> Result<Vec<FailureGroup>, RunError> {
+        // Without time to repeat one, only a run whose folder was kept gives a full report.
+        if self.is_over(deadline) {
+            ungrouped.sort_by_key(|trial| trial.run.is_none());
+        }
+        let mut groups: Vec<FailureGroup> = Vec::new();
+        let mut fruitless = 0;
+        while !ungrouped.is_empty() && fruitless < MAX_FRUITLESS_SHRINKS {
+            if !groups.is_empty() && self.is_over(deadline) {
+                break;
+            }
+            let first = ungrouped.remove(0);
+            let share = split_deadline(deadline, if ungrouped.is_empty() { 1 } else { 2 });
+            let keeps_settings = groups.iter().any(|group| group.cause.is_some());
+            let mut group = self.shrink(&first, share, keeps_settings, progress.clone())?;
+            let is_all = self.wants_one_failure && ungrouped.is_empty() && groups.is_empty();
+            if group.repeats == Some(true) && !is_all {
+                let run = |case| self.run(case, 0, deadline);
+                let cause = membership::cause_of(&group.smallest, &group.symptom, &run)?;
+                self.add_members(&mut group, &cause, &mut ungrouped, deadline)?;
+                ungrouped.extend(self.second_failure(first, &group, &cause, &run)?);
+                group.cause = Some(cause);
+            }
+            let count = groups.len();
+            self.add_group(&mut groups, group, deadline)?;
+            fruitless = if groups.len() > count { 0 } else { fruitless + 1 };
+        }
+        if let Some(group) = groups.iter_mut().min_by_key(|group| group.passes_now) {
+            group.untested_trials = ungrouped.iter().map(|trial| trial.number).collect();
+        }
+        Ok(groups)
+    }
+
+    /// What is left to examine of the trial that has shrunk to a group, if it may show another bug too.
+    fn second_failure(
+        &self,
+        first: Trial,
+        group: &FailureGroup,
+        cause: &Trial,
+        run: RunCase<'_>,
+    ) -> Result<Option<Trial>, RunError> {
+        if self.wants_one_failure {
+            return Ok(None);
+        }
+        if let Membership::FailsWithout(rest) = membership::test_without(&first, cause, &group.symptom, run)? {
+            return Ok(Some(*rest));
+        }
+        Ok(membership::may_have_slipped(&first, &group.smallest, &group.symptom, run)?.then_some(first))
+    }
+
+    /// Moves the trials that join a group out of `ungrouped`. One that also fails without its faults
+    /// stays, without them.
+    fn add_members(
+        &self,
+        group: &mut FailureGroup,
+        cause: &Trial,
+        ungrouped: &mut Vec<Trial>,
+        deadline: Instant,
+    ) -> Result<(), RunError> {
+        let Some(last) = (ungrouped.len() as u64).checked_sub(1) else { return Ok(()) };
+        let test = |job: &SeedJob<'_>| {
+            let run = |case| self.run(case, job.worker, deadline);
+            Some(membership::test(&ungrouped[job.seed as usize], cause, &group.symptom, &run))
+        };
+        let mut results = Vec::new();
+        seeds::search(0..=last, self.runner.cores.len(), &test, &Result::is_err, &mut |result| results.push(result));
+        for (trial, result) in std::mem::take(ungrouped).into_iter().zip(results) {
+            match result? {
+                Membership::Joins => group.trials.push(trial.number),
+                Membership::FailsWithout(rest) => ungrouped.push(*rest),
+                Membership::Differs | Membership::Untested => ungrouped.push(trial),
+            }
+        }
+        Ok(())
+    }
+
+    /// Merges a group with those of the same cause. Groups that were not minimised are one entry, because
+    /// their faults say nothing about their causes.
+    fn add_group(
+        &self,
+        groups: &mut Vec<FailureGroup>,
+        mut new: FailureGroup,
+        deadline: Instant,
+    ) -> Result<(), RunError> {
+        let joins = |one: &FailureGroup, other: &FailureGroup| match (&one.cause, &other.cause) {
+            (Some(_), Some(cause)) => {
+                let run = |case| self.run(case, 0, deadline);
+                let membership = membership::test(&one.smallest, cause, &one.symptom, &run)?;
+                // A minimised run needs all its faults.
+                let is_same = one.smallest.has_faults_like(cause) && cause.has_faults_like(&one.smallest);
+                Ok::<_, RunError>(matches!(membership, Membership::Joins) || is_same)
+            }
+            (own, others) => Ok(own.is_none() && others.is_none() && one.passes_now == other.passes_now),
+        };
+        for old in groups.iter_mut() {
+            if joins(&new, old)? {
+                old.trials.append(&mut new.trials);
+                return Ok(());
+            }
+        }
+        for mut old in std::mem::take(groups) {
+            if joins(&old, &new)? { new.trials.append(&mut old.trials) } else { groups.push(old) }
+        }
+        groups.push(new);
+        Ok(())
+    }
+
+    /// Runs a case, and keeps no folder. `None` if the time is up.
+    fn run(&self, case: Case, worker: usize, deadline: Instant) -> Result<Option<Trial>, RunError> {
+        if self.is_over(deadline) {
+            return Ok(None);
+        }
+        // Some faults cannot do without the others, or come at every time.
+        if let Err(errors) = self.runner.plan.render(&case) {
+            return Ok(Some(Trial::new(case, Outcome::Error(errors.to_string()))));
+        }
+        let mut trial = self.runner.run_with_control(case, worker, &|| self.is_over(self.deadline))?;
+        if let Some(trial) = &mut trial {
+            excuse_known(trial, &self.runner.plan.known_failures);
+            self.runner.remove_run(trial);
+        }
+        Ok(trial)
+    }
+
+    fn shrink(
+        &self,
+        first: &Trial,
+        deadline: Instant,
+        keeps_settings: bool,
+        mut progress: ShrinkProgress,
+    ) -> Result<FailureGroup, RunError> {
         let symptom = progress.symptom.clone();
         if self.is_over(deadline) {
             return Ok(FailureGroup::new(&symptom, first.clone()));
@@ -113,7 +250,7 @@ impl Minimizer<'_> {
         progress.faults_at_first = first.case.effective_faults().count();
         progress.faults = progress.faults_at_first;
         (self.on_progress)(&progress);
-        shrink(self, first, &symptom, deadline, &mut |smallest| {
+        shrink(self, first, &symptom, deadline, keeps_settings, &mut |smallest| {
             progress.runs += 1;
             progress.faults = smallest.case.effective_faults().count();
             (self.on_progress)(&progress);
@@ -133,27 +270,12 @@ impl Minimizer<'_> {
 }
 
 /// The trials with a symptom.
-fn simplest_first<'a>(trials: &'a [Trial], symptom: &str) -> Vec<&'a Trial> {
-    let mut failed = Vec::from_iter(trials.iter().filter(|trial| trial.symptoms().any(|it| it == symptom)));
+fn simplest_first(trials: &[Trial], symptom: &str) -> Vec<Trial> {
+    let mut failed = Vec::from_iter(trials.iter().filter(|trial| trial.fails_with(symptom)).cloned());
     failed.sort_by_key(|trial| (trial.case.fault_classes().len(), trial.case.effective_faults().count()));
     // A fault at a call names the place of the bug.
     failed.sort_by_key(|trial| !trial.case.effective_faults().all(DrawnFault::is_at_call));
     failed
-}
-
-/// Merges groups of one symptom unless minimising has told them apart: the faults of a case that was
-/// not minimised say nothing about its cause.
-fn add_group(groups: &mut Vec<FailureGroup>, mut new: FailureGroup) {
-    let is_minimized = |group: &FailureGroup| group.repeats == Some(true);
-    let is_same = |old: &FailureGroup| {
-        let is_reduced_by_new = is_minimized(&new) && old.smallest.has_faults_like(&new.smallest);
-        old.symptom == new.symptom && (is_reduced_by_new || !is_minimized(old) && !is_minimized(&new))
-    };
-    let Some(old) = groups.iter_mut().find(|old| is_same(old)) else { return groups.push(new) };
-    if is_minimized(&new) {
-        std::mem::swap(old, &mut new);
-    }
-    old.trials.extend(new.trials);
 }
 
 /// The end of the first of `parts` equal parts of the time until a deadline.
@@ -168,36 +290,25 @@ mod tests {
 
     use super::*;
 
-    /// The sizes of the groups of runs that each have one kill, like `after unlink log: EARLIER CALLS`.
-    fn group_sizes(kills: &[&str], repeats: Option<bool>) -> Vec<usize> {
-        let mut groups = Vec::new();
-        for (call, following) in kills.iter().filter_map(|kill| kill.split_once(": ")) {
-            let words = Vec::from_iter(call.split(' '));
-            let point = json!({ "before": words[0] == "before", "event": words[1], "matching": format!("^{}$", words[2]), "following": following });
-            let kill = json!({ "at_ms": 0, "lasts_ms": 1, "kind": "kill", "options": {}, "trigger": [point, 1], "began_ms": 0 });
-            let trial = json!({
-                "number": 1, "case": { "seed": 1, "settings": {}, "faults": [kill] }, "outcome": { "failed": ["loss"] },
-                "seconds": 1, "points": [], "assertions": [], "hits": [point],
-            });
-            let smallest = serde_json::from_value(trial).unwrap();
-            add_group(
-                &mut groups,
-                FailureGroup { symptom: "loss".into(), trials: vec![1], smallest, repeats, passes_now: false },
-            );
-        }
-        groups.iter().map(|group| group.trials.len()).collect()
+    /// A run with one kill, like `after unlink log`, after these calls.
+    fn killed(call: &str, following: &str) -> Trial {
+        let words = Vec::from_iter(call.split(' '));
+        let point = json!({ "before": words[0] == "before", "event": words[1], "matching": format!("^{}$", words[2]), "following": following });
+        let kill =
+            json!({ "at_ms": 0, "lasts_ms": 1, "kind": "kill", "options": {}, "trigger": [point, 1], "began_ms": 0 });
+        let trial = json!({
+            "number": 1, "case": { "seed": 1, "settings": {}, "faults": [kill] }, "outcome": { "failed": ["loss"] },
+            "seconds": 1, "points": [], "assertions": [], "hits": [point],
+        });
+        serde_json::from_value(trial).unwrap()
     }
-
-    const KILLS: [&str; 3] =
-        ["after unlink log: fsync new", "before rename snapshot: fsync new, unlink log", "after truncate data: start"];
 
     #[test]
     fn kills_between_the_same_two_calls_are_one_bug() {
-        assert_eq!(group_sizes(&KILLS, Some(true)), [2, 1]);
-    }
-
-    #[test]
-    fn failures_that_were_not_minimised_are_one_entry() {
-        assert_eq!(group_sizes(&KILLS, None), [3]);
+        let cause = killed("after unlink log", "fsync new");
+        let passes = |case| Ok(Some(Trial::new(case, Outcome::Passed)));
+        let joins = |trial| matches!(membership::test(&trial, &cause, "loss", &passes), Ok(Membership::Joins));
+        assert!(joins(killed("before rename snapshot", "fsync new, unlink log")));
+        assert!(!joins(killed("after truncate data", "start")));
     }
 }

@@ -14,11 +14,13 @@ use crate::minimize::{FailureGroup, Minimizer};
 use crate::trial::{Outcome, Trial};
 
 /// Returns a group with the smallest trial that has the symptom. `on_run` gets the smallest so far.
+/// With `keeps_settings` only its faults change: other settings might turn it into a bug that is known already.
 pub(super) fn shrink(
     minimizer: &Minimizer<'_>,
     first: &Trial,
     symptom: &str,
     deadline: Instant,
+    keeps_settings: bool,
     on_run: &mut dyn FnMut(&Trial),
 ) -> Result<FailureGroup, RunError> {
     let runner = minimizer.runner;
@@ -26,9 +28,12 @@ pub(super) fn shrink(
     let is_out_of_time = || Instant::now() >= end;
     let has_passed = AtomicBool::new(false);
     let try_case = |case: &Case, job: &SeedJob<'_>| {
+        if keeps_settings && !case.names_operations() && !case.has_settings_of(&first.case) {
+            return Ok(None);
+        }
         let mut trial = runner.run_with_control(case.clone(), job.worker, &|| job.is_obsolete() || is_out_of_time())?;
         trial.iter_mut().for_each(|trial| excuse_known(trial, &runner.plan.known_failures));
-        if let Some(mut passed) = trial.take_if(|trial| trial.symptoms().all(|it| it != symptom)) {
+        if let Some(mut passed) = trial.take_if(|trial| !trial.fails_with(symptom)) {
             let has_same_faults = passed.case.fault_classes().is_superset(&case.fault_classes());
             has_passed.store(passed.outcome == Outcome::Passed && has_same_faults, Ordering::Relaxed);
             runner.remove_run(&mut passed);

@@ -42,6 +42,9 @@ pub struct Failure {
     pub evidence: Vec<String>,
     /// How many runs of the search belong to it.
     pub runs: usize,
+    /// Their numbers.
+    #[serde(skip)]
+    pub(super) trials: BTreeSet<u64>,
     /// The faults of the smallest run, by kind and crash point, each with its count.
     pub faults: BTreeMap<String, usize>,
     /// The nodes and links that those faults have hit.
@@ -130,7 +133,7 @@ pub(crate) fn save_all(
 
 /// Saves the plan of the first kept run with a symptom, as it is.
 pub(crate) fn save_first(runner: &TrialRunner<'_>, folder: &Path, trials: &[Trial], symptom: &str) -> Option<Failure> {
-    let trial = trials.iter().find(|trial| trial.run.is_some() && trial.symptoms().any(|it| it == symptom))?;
+    let trial = trials.iter().find(|trial| trial.run.is_some() && trial.fails_with(symptom))?;
     let mut failure = Failure::from_groups(runner.plan, &FailureGroup::new(symptom, trial.clone()), &[]);
     failure.add_results(&read_results(runner, trial).unwrap_or_default());
     // If the disk is full, the run's own plan still repeats it on this machine.
@@ -158,17 +161,27 @@ fn has_same_cause(group: &FailureGroup, other: &FailureGroup) -> bool {
 }
 
 fn save_plan(plan: &BasePlan, failure: &Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
-    let case = &trial.case;
-    let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
-    let title = format!("Found by `assize explore` {}: {}", base::release::description(), failure.headline);
-    let header: String = [title].iter().chain(&failure.cause()).map(comment).collect();
-    let max_calls = if failure.kind == FindingKind::Livelock { case.max_calls } else { None };
-    let text = header + &plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?;
+    let text = plan_text(plan, trial, &failure.headline, &failure.cause())?;
     let is_free = |file: &PathBuf| fs::read(file).map_or(true, |saved| saved == text.as_bytes());
     let file = (1..).map(|number| folder.join(format!("{number}.toml"))).find(is_free).expect("numbers do not end");
     fs::create_dir_all(folder)?;
     fs::write(&file, &text)?;
     Ok(file)
+}
+
+/// The plan that repeats a failed trial, below a title and these comments.
+pub(super) fn plan_text(
+    plan: &BasePlan,
+    trial: &Trial,
+    headline: &str,
+    comments: &[String],
+) -> Result<String, RunError> {
+    let case = &trial.case;
+    let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
+    let title = format!("Found by `assize explore` {}: {headline}", base::release::description());
+    let header: String = [title].iter().chain(comments).map(comment).collect();
+    let max_calls = if trial.has_symptom(FindingKind::Livelock) { case.max_calls } else { None };
+    Ok(header + &plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?)
 }
 
 /// The class of each fault. The many calls of a run that was not minimised go unnamed.
@@ -204,6 +217,7 @@ impl Failure {
         let signature = smallest.signature(symptom);
         let with_other_symptom = || others.iter().filter(|other| other.symptom != *symptom);
         let workload_fault = smallest.api_finding(symptom).and_then(|finding| finding.fault.clone());
+        let trials = BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| it.trials.iter().copied()));
         Failure {
             what_happened: smallest.headline(symptom),
             headline: smallest.headline(symptom),
@@ -214,7 +228,8 @@ impl Failure {
                 .iter()
                 .fold(smallest.findings.clone(), |all, it| [all, it.smallest.findings.clone()].concat()),
             evidence: smallest.api_finding(symptom).map_or(&smallest.evidence, |it| &it.explanation).clone(),
-            runs: BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| &it.trials)).len(),
+            runs: trials.len(),
+            trials,
             faults: tally(fault_names(&smallest.case).chain(workload_fault)),
             targets: smallest.case.effective_faults().flat_map(DrawnFault::targets).collect(),
             services: hit_services(plan, &smallest.case),

@@ -6,6 +6,7 @@
 
 mod bug_report;
 pub(crate) mod calls;
+pub(crate) mod failed_runs;
 mod failovers;
 pub(crate) mod failure;
 pub(crate) mod files;

@@ -8,7 +8,7 @@ use runner::folder::shell_word;
 
 use crate::reporting::failure::Failure;
 use crate::reporting::summary::{ExploreSummary, counted};
-use crate::reporting::{calls, service_map};
+use crate::reporting::{calls, failed_runs, service_map};
 use crate::trial::Trial;
 
 const OWN_STYLE: &str = "\
@@ -24,6 +24,7 @@ static STYLE: LazyLock<String> =
 
 pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial]) -> String {
     let body = header(summary)
+        + html::section("failed", "All failed runs", failed_runs::to_html(&summary.failed_runs))
         + html::section("services", "Where the faults went", fault_map(summary))
         + html::section("calls", "Calls between services", summary.calls.to_html())
         + html::section("progress", "Progress", progress(summary, trials))

@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::coverage::Coverage;
 use crate::coverage::services::TestedPart;
 use crate::reporting::calls::CallSummary;
+use crate::reporting::failed_runs::{self, FailedRun};
 use crate::reporting::failovers::FailoverSummary;
 use crate::reporting::failure::Failure;
 use crate::reporting::moves::MoveSummary;
@@ -45,6 +46,8 @@ pub struct ExploreSummary {
     pub passed: usize,
     /// The runs that failed.
     pub failed: usize,
+    /// Each of them, once the search has ended.
+    pub(crate) failed_runs: Vec<FailedRun>,
     /// How many runs had no verdict, by reason.
     pub undecided: BTreeMap<String, usize>,
     /// Each of those reasons as its first run has given it, with the real numbers.
@@ -162,6 +165,7 @@ impl ExploreSummary {
         let faults_by_kind = faults_by_kind(plan, trials);
         let aimed = trials.iter().filter_map(Trial::has_hit_target);
         let summary = ExploreSummary {
+            failed_runs: Vec::new(),
             format: 1,
             verdict: String::new(),
             name: plan.name.clone(),
@@ -322,6 +326,7 @@ impl ExploreSummary {
     pub fn details(&self) -> Vec<String> {
         let mut lines = self.stop_reasons.clone();
         lines.extend(self.unrepeated_finding.iter().map(|finding| format!("seen only while learning: {finding}")));
+        lines.extend(failed_runs::line(&self.failed_runs));
         lines.extend(self.reach.iter().cloned());
         lines.extend(self.plan_warnings.iter().map(|warning| format!("warning: {warning}")));
         for (warning, runs) in &self.warnings {

@@ -24,8 +24,7 @@ const PROBE_LAG_SECONDS: f64 = 3.0;
 /// Gives a trial its failovers and outages.
 pub(super) fn read(trial: &mut Trial, plan: &BasePlan, results: &RunResults, folder: &Folder) {
     let faults = Vec::from_iter(results.faults.iter().filter(|fault| fault.proven && !fault.nodes.is_empty()));
-    let Some(start) = faults.iter().map(|fault| fault.start).reduce(f64::min) else { return };
-    if plan.node_count < 2 {
+    if faults.is_empty() || plan.node_count < 2 {
         return;
     }
     let history = History::open(folder.path()).unwrap_or_default();
@@ -38,7 +37,7 @@ pub(super) fn read(trial: &mut Trial, plan: &BasePlan, results: &RunResults, fol
             trial.outages.push(Outage { kind: drawn.kind, takeover: run.takeover(fault), catch_up_ms });
         }
     }
-    let changes = results.leaders.windows(2).filter(|pair| pair[1].at > start && pair[0].node != pair[1].node);
+    let changes = results.leaders.windows(2).filter(|pair| run.is_failover(&pair[0], &pair[1]));
     let takeovers = trial.outages.iter().filter(|outage| outage.has_failover());
     trial.failovers = changes.count().max(takeovers.count());
 }
@@ -71,6 +70,14 @@ impl<'a> SentRequest<'a> {
 }
 
 impl ObservedRun<'_> {
+    /// Whether a fault has hit the old leader and spared the new one. The probe also sees a change if two
+    /// nodes claim to lead, as those of two roles may.
+    fn is_failover(&self, old: &Leader, new: &Leader) -> bool {
+        let is_between = |fault: &&&Fault| fault.start < new.at && fault.end > old.at;
+        let mut faults = self.faults.iter().filter(is_between);
+        faults.any(|fault| fault.nodes.contains(&old.node) && !fault.nodes.contains(&new.node))
+    }
+
     fn is_alone(&self, fault: &Fault) -> bool {
         let is_apart = |other: &&Fault| other.id == fault.id || other.end < fault.start || other.start > fault.end;
         fault.nodes.len() == 1 && self.faults.iter().all(is_apart)
@@ -90,9 +97,8 @@ impl ObservedRun<'_> {
         let mut writes = Vec::from_iter(self.writes(fault.start..fault.end));
         writes.retain(|write| !fault.nodes.contains(write.node) && (owned.is_empty() || owned.contains(&write.key)));
         let resumed = first_acknowledged(writes.iter().copied()).filter(|at| *at < fault.end);
-        let has_stalled = writes.first().is_some_and(|it| resumed.unwrap_or(fault.end) - it.sent > MIN_STALL_SECONDS);
-        let may_have_led = has_hit_leader || before.is_empty();
-        let did_writes_need_it = !owned.is_empty() || (may_have_led && has_stalled);
+        let may_have_led = has_hit_leader || (before.is_empty() && self.was_serving(fault));
+        let did_writes_need_it = !owned.is_empty() || (may_have_led && have_stalled(&writes, fault));
 
         let taken_over = if did_writes_need_it { resumed.or(elected) } else { elected };
         match taken_over {
@@ -101,6 +107,13 @@ impl ObservedRun<'_> {
             None if has_hit_leader || did_writes_need_it => Takeover::NotWithin(millis(fault.end - fault.start)),
             None => Takeover::NotNeeded,
         }
+    }
+
+    /// Whether clients use the fault's node, and their writes had not stalled already.
+    fn was_serving(&self, fault: &Fault) -> bool {
+        let mut last_writes = BTreeMap::from_iter(self.writes(0.0..fault.start).map(|it| (it.node, it))).into_values();
+        self.requests.iter().any(|request| fault.nodes.contains(request.node))
+            && last_writes.any(|write| write.acknowledged.is_some_and(|at| at - write.sent <= MIN_STALL_SECONDS))
     }
 
     /// A new leader that waits for its only replica acknowledges nothing until the old leader is back.
@@ -141,6 +154,14 @@ impl ObservedRun<'_> {
     fn writes(&self, sent: Range<f64>) -> impl Iterator<Item = &SentRequest<'_>> {
         self.requests.iter().filter(move |request| request.is_write && sent.contains(&request.sent))
     }
+}
+
+/// Whether these writes, from during a fault, have stalled at each node. A standby refuses them anyway.
+fn have_stalled(writes: &[&SentRequest<'_>], fault: &Fault) -> bool {
+    let acknowledged = writes.iter().filter_map(|write| Some((write.acknowledged?, write.node)));
+    let resumed = acknowledged.filter(|(at, _)| *at < fault.end).min_by(|one, other| one.0.total_cmp(&other.0));
+    let first = writes.iter().find(|write| resumed.is_none_or(|(_, node)| write.node == node));
+    first.is_some_and(|write| resumed.map_or(fault.end, |(at, _)| at) - write.sent > MIN_STALL_SECONDS)
 }
 
 fn first_acknowledged<'a>(requests: impl Iterator<Item = &'a SentRequest<'a>>) -> Option<f64> {
@@ -194,6 +215,22 @@ mod tests {
     fn writes_may_show_the_new_leader_only_after_the_heal() {
         assert_eq!(observe(["++++++++------", "               +"]).0, Takeover::Within(6_000));
         assert_eq!(observe(["++++++++-------+", ""]).0, Takeover::NotWithin(6_000));
+    }
+
+    #[test]
+    fn a_stall_is_no_failover_if_the_node_serves_no_client() {
+        assert_eq!(observe(["", "++++++++---+"]).0, Takeover::NotNeeded);
+        assert_eq!(observe(["-+-+----", "-+-+-------+"]).0, Takeover::NotNeeded, "it had begun before");
+    }
+
+    #[test]
+    fn a_change_of_leader_is_a_failover_only_if_a_fault_has_hit_the_old_one() {
+        let fault = Fault { nodes: vec!["n1".into()], start: 5.0, end: 9.0, ..Fault::default() };
+        let run = ObservedRun { faults: vec![&fault], leaders: &[], requests: Vec::new() };
+        let leader = |at, node: &str| Leader { at, node: node.into(), term: 0 };
+        assert!(run.is_failover(&leader(1.0, "n1"), &leader(7.0, "n2")));
+        assert!(!run.is_failover(&leader(1.0, "n2"), &leader(7.0, "n3")));
+        assert!(!run.is_failover(&leader(10.0, "n1"), &leader(12.0, "n2")));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! Its folder has `search.toml`, the plan that all cases share; `trials.jsonl`, from which it can
 //! resume; `found/`, the first plan of each symptom; `failures/`, the minimised plans and their reports;
-//! `repeats.json`; `runs/`; `report.html`; and `summary.json`, or `progress.json` until it has ended.
+//! `failed/`, the plan of each failed run; `repeats.json`; `runs/`; `report.html`; and `summary.json`, or `progress.json` until it has ended.
 //!
 //! The `workers` share one `state`. Its `scheduler` asks the strategies for cases, by their `shares`.
 //! Meanwhile `watch` reports the progress. Before that, `learning_watch` follows the run that learns an API.
@@ -16,7 +16,6 @@ mod workers;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::Sender;
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -27,8 +26,8 @@ use sut::memo::SearchMemo;
 
 use crate::minimize::{Minimizer, ShrinkProgress};
 use crate::reporting::failure::{self, Failure};
-use crate::reporting::files;
 use crate::reporting::summary::ExploreSummary;
+use crate::reporting::{failed_runs, files};
 use crate::running::spark::SparkExecutors;
 use crate::running::{TrialRunner, learning};
 use crate::search::learning_watch::LearningWatch;
@@ -201,12 +200,21 @@ impl<'a> Exploration<'a> {
         })?;
         lock(state).withdraw_disturbed_runs();
         let deadline = deadline_after(self.minimize_time);
-        let failures = watch.during(deadline, |news| minimize(runner, state, folder, first, deadline, &news))?;
+        let failures = watch.during(deadline, |news| {
+            let on_progress = &|progress: &ShrinkProgress| _ = news.send(News::Shrinking(progress.clone()));
+            let wants_one_failure = self.until_invalid;
+            minimize(
+                &Minimizer { runner, first_new_trial: first, deadline, wants_one_failure, on_progress },
+                state,
+                folder,
+            )
+        })?;
 
         let state = lock(state);
         let mut summary = state.summary(plan, folder);
         summary.add_api(runner);
         summary.add_plain_run(self.passed_plain_run);
+        summary.failed_runs = failed_runs::save(plan, folder, &state.trials, &failures)?;
         summary.failures = failures;
         files::write_result(&summary, &state.trials, runner, folder)?;
         Ok(summary)
@@ -265,18 +273,11 @@ fn announce(plan: &BasePlan, folder: &Path, seed: u64, emit: &mut dyn FnMut(Expl
 }
 
 /// Minimises the failures, and saves their plans and reports.
-fn minimize(
-    runner: &TrialRunner<'_>,
-    state: &Mutex<SearchState>,
-    folder: &Path,
-    first_new_trial: u64,
-    deadline: Instant,
-    news: &Sender<News>,
-) -> Result<Vec<Failure>, RunError> {
+fn minimize(minimizer: &Minimizer<'_>, state: &Mutex<SearchState>, folder: &Path) -> Result<Vec<Failure>, RunError> {
+    let runner = minimizer.runner;
     // Copies, because the watch needs the state meanwhile.
     let failed = Vec::from_iter(lock(state).trials.iter().filter(|trial| trial.symptoms().next().is_some()).cloned());
-    let on_progress = |progress: &ShrinkProgress| _ = news.send(News::Shrinking(progress.clone()));
-    let mut groups = Minimizer { runner, first_new_trial, deadline, on_progress: &on_progress }.group(&failed)?;
+    let mut groups = minimizer.group(&failed)?;
     if runner.plan.is_traced {
         let state = &mut *lock(state);
         state.repeats.update(&mut groups);

@@ -2,7 +2,6 @@
 //! load up until `recovery.timeout` is over. Only that tells a slow recovery from a lasting overload.
 
 use base::Rng;
-use plan::FromValue;
 
 use crate::case::{Case, DrawnFault};
 use crate::drawing::DrawContext;
@@ -46,7 +45,7 @@ impl Strategy for LongerLoad {
 
 fn prolonged(earlier: &Case, plan: &BasePlan, recover_ms: u64) -> Case {
     let first_ms = earlier.faults.iter().filter_map(|fault| fault.began_ms).min().unwrap_or(0);
-    let moved = |fault: &DrawnFault| Some(at_time(fault, fault.began_ms? - first_ms + SAMPLE_MS));
+    let moved = |fault: &DrawnFault| Some(fault.at_time(fault.began_ms? - first_ms + SAMPLE_MS));
     let faults = earlier.faults.iter().filter_map(moved).collect();
     let mut case = Case { faults, records_functions: false, is_aimed: false, ..earlier.clone() };
     case.sort_faults();
@@ -56,14 +55,4 @@ fn prolonged(earlier: &Case, plan: &BasePlan, recover_ms: u64) -> Case {
     case.set_load_ms((healed_ms + recover_ms).next_multiple_of(1000));
     case.set_recover_ms(recover_ms);
     case
-}
-
-/// With other settings, the event of a fault would come at another time, or never.
-fn at_time(fault: &DrawnFault, at_ms: u64) -> DrawnFault {
-    let mut timed = DrawnFault { at_ms, began_ms: None, trigger: None, from_start: false, ..fault.clone() };
-    if let (Some(_), [node, ..]) = (&fault.trigger, &fault.nodes[..]) {
-        timed.options.retain(|key, _| !["node", "to", "call", "matching"].contains(&key.as_str()));
-        timed.options.insert("target".into(), node.literal());
-    }
-    timed
 }
