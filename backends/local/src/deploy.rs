@@ -64,6 +64,9 @@ impl DeployedSystem {
             .and_then(|prepared| Ok((prepared.leave_out(plan, bypasses_relays)?, prepared)));
         refuse_missing(&plan.system, supported.as_ref().map(|(left_out, _)| &left_out[..]))?;
         let (left_out, PreparedTestbed { mut testbed, layout, mut notes }) = supported?;
+        if plan.system.driver.properties().needs_closed_nodes {
+            testbed.nodes().hide_sockets();
+        }
         let user = other_user(&plan.system, folder)?;
         if let Some(user) = &user {
             testbed.nodes().run_as(user.clone());

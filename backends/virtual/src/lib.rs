@@ -475,6 +475,12 @@ fn begin(
         &[settings.base.note(plan.system.driver.stdio_protocol(), wall_clock)],
     )?;
     journal.left_out(left_out)?;
+    if let Some(user) = plan.system.info().user.as_ref().filter(|_| !wall_clock && testbed::is_root()) {
+        journal.note(format!(
+            "`system.user` has no effect in virtual time: the nodes do not run as `{user}`, and may change the files \
+             that root owns; start assize as another user to prevent that"
+        ))?;
+    }
     Ok(())
 }
 
@@ -654,6 +660,12 @@ fn world(
     world.isolate_from_caller();
     checkout::isolate(&mut world, plan, all.date)?;
     world.set_disk_model(all.disk);
+    if plan.system.driver.properties().needs_closed_nodes {
+        world.refuse_outside_sockets();
+    }
+    if plan.system.fixture.restore.is_some() {
+        world.skip_process_ids();
+    }
     all.tests.apply(&mut world, all.records_functions && plan.settings.has("tests"));
     if all.stop_at.is_some() {
         world.record_calls();

@@ -32,7 +32,7 @@ pub const REDACTED: &str = "[redacted]";
 
 /// Whether a header, column, field or parameter with this name holds a credential.
 pub fn is_secret_name(name: &str) -> bool {
-    const PARTS: [&str; 15] = [
+    const PARTS: [&str; 16] = [
         "password",
         "passwd",
         "passwort",
@@ -48,6 +48,7 @@ pub fn is_secret_name(name: &str) -> bool {
         "privatekey",
         "subscriptionkey",
         "sessionid",
+        "cardnumber",
     ];
     const WORDS: [&str; 13] =
         ["auth", "bearer", "csrf", "cvc", "cvv", "jwt", "otp", "pass", "pin", "pw", "pwd", "session", "sid"];
@@ -55,6 +56,25 @@ pub fn is_secret_name(name: &str) -> bool {
     let words = || name.split(|c: char| !c.is_alphanumeric());
     let joined: String = words().collect();
     PARTS.iter().any(|part| joined.contains(part)) || words().any(|word| WORDS.contains(&word))
+}
+
+/// Whether a parameter of a URL's query holds a secret. A short or plain `key` is that of a store.
+pub fn is_secret_parameter(name: &str, value: &str) -> bool {
+    const MIN_KEY_BYTES: usize = 12;
+    let lower = name.to_lowercase();
+    let may_be_key = ["key", "sig", "signature", "appid"].iter().any(|end| lower.ends_with(end));
+    let is_key = may_be_key && !lower.contains("idempotency") && value.len() >= MIN_KEY_BYTES;
+    is_secret_name(name) || (is_key && !value.contains(['{', ' '])) || is_card_number(value)
+}
+
+/// Whether a value is the number of a payment card, by its first digit, its length and its check digit.
+/// It may be written in groups.
+pub fn is_card_number(value: &str) -> bool {
+    let digits: Option<Vec<u32>> = value.chars().filter(|c| !" -".contains(*c)).map(|c| c.to_digit(10)).collect();
+    let Some(digits @ [2..=6, ..]) = digits.as_deref() else { return false };
+    // Luhn's formula doubles every second digit from the right, and adds up the digits of the results.
+    let weighted = digits.iter().rev().zip([1, 2].iter().cycle()).map(|(digit, weight)| digit * weight);
+    (13..=19).contains(&digits.len()) && weighted.map(|it| it / 10 + it % 10).sum::<u32>() % 10 == 0
 }
 
 /// Whether a value is unlikely to occur by chance, as a word, a number, an address or a path.

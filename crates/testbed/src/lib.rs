@@ -26,6 +26,7 @@ mod error;
 mod evidence;
 pub mod flows;
 mod fuse;
+mod hidden_sockets;
 mod loopback;
 mod namespaces;
 pub mod nftables;

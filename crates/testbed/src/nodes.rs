@@ -15,9 +15,10 @@ use rustix::process::Signal;
 use crate::cpu_account::CpuAccount;
 use crate::error::{Error, IoContext, Result};
 use crate::evidence::{Evidence, Exit};
+use crate::hidden_sockets::HiddenSockets;
 use crate::process::{self, Process};
 use crate::registry::{NODE_VARIABLE, RUN_VARIABLE, RunTag};
-use crate::supervisor::Supervisor;
+use crate::supervisor::{Confinement, Supervisor};
 use crate::user::User;
 use sut::{NodeProgram, NodeSpec};
 
@@ -38,6 +39,7 @@ pub struct Nodes {
     networks: BTreeMap<NodeId, (Arc<OwnedFd>, u64)>,
     /// The user that the nodes run as, if it is not assize's own.
     user: Option<User>,
+    hides_sockets: bool,
     /// The processes that belonged to no node at the last scan, by pid and start time.
     unowned: BTreeSet<(u32, u64)>,
 }
@@ -69,6 +71,7 @@ impl Nodes {
             slots: BTreeMap::new(),
             networks: BTreeMap::new(),
             user: None,
+            hides_sockets: false,
             unowned: BTreeSet::new(),
         })
     }
@@ -81,6 +84,19 @@ impl Nodes {
     /// From now on nodes are started as this user, which only root can do.
     pub fn run_as(&mut self, user: User) {
         self.user = Some(user);
+    }
+
+    /// From now on, a node with a network of its own does not reach the Unix sockets that the rest of
+    /// the machine has at its start.
+    pub fn hide_sockets(&mut self) {
+        self.hides_sockets = true;
+    }
+
+    fn confinement(&self, node: NodeId) -> Confinement {
+        let network = self.networks.get(&node).map(|(network, _)| network.clone());
+        let own_networks = Vec::from_iter(self.networks.values().map(|(_, inode)| *inode));
+        let sockets = (self.hides_sockets && network.is_some()).then(|| HiddenSockets::find(&own_networks));
+        Confinement { network, user: self.user.clone(), sockets: sockets.unwrap_or_default() }
     }
 
     pub(crate) fn start(&mut self, node: NodeId, spec: &NodeSpec) -> Result<Evidence> {
@@ -107,8 +123,7 @@ impl Nodes {
         }
         let commands = programs.iter().map(|it| self.command(node, &it.spec, starts)).collect::<Result<Vec<_>>>()?;
         for (index, (program, command)) in programs.iter().zip(commands).enumerate() {
-            let network = self.networks.get(&node).map(|(network, _)| network.clone());
-            let spawned = self.supervisor.spawn(command, network, self.user.clone());
+            let spawned = self.supervisor.spawn(command, self.confinement(node));
             let child = spawned.context(|| format!("start {node} with `{}`", program.spec.program.display()))?;
             let process = Process::look(child.id());
             let slot = self.slots.entry(node).or_default();

@@ -15,6 +15,7 @@ use std::thread::JoinHandle;
 use rustix::process::Signal;
 use rustix::thread::{LinkNameSpaceType, UnshareFlags};
 
+use crate::hidden_sockets::HiddenSockets;
 use crate::user::User;
 
 pub(crate) struct Supervisor {
@@ -23,10 +24,17 @@ pub(crate) struct Supervisor {
     thread: Option<JoinHandle<()>>,
 }
 
+/// What sets a node's process apart from ours.
+#[derive(Default)]
+pub(crate) struct Confinement {
+    pub network: Option<Arc<OwnedFd>>,
+    pub user: Option<User>,
+    pub sockets: HiddenSockets,
+}
+
 struct SpawnRequest {
     command: Command,
-    network: Option<Arc<OwnedFd>>,
-    user: Option<User>,
+    confinement: Confinement,
     reply: Sender<io::Result<Child>>,
 }
 
@@ -36,19 +44,18 @@ impl Supervisor {
         let thread = base::thread::Builder::named("supervisor").spawn(move || {
             for request in inbox {
                 // A caller that has gone away leaves a child behind; the registry's tag finds it.
-                let _ = request.reply.send(spawn(request.command, request.network, request.user));
+                let _ = request.reply.send(spawn(request.command, request.confinement));
             }
         })?;
         Ok(Supervisor { requests: Some(requests), thread: Some(thread) })
     }
 
-    /// Starts the command in its own session, and in this network namespace and as this user if
-    /// they are given.
-    pub fn spawn(&self, command: Command, network: Option<Arc<OwnedFd>>, user: Option<User>) -> io::Result<Child> {
+    /// Starts the command in its own session.
+    pub fn spawn(&self, command: Command, confinement: Confinement) -> io::Result<Child> {
         let gone = || io::Error::other("the supervisor thread is gone");
         let (reply, answer) = mpsc::channel();
         let requests = self.requests.as_ref().ok_or_else(gone)?;
-        requests.send(SpawnRequest { command, network, user, reply }).map_err(|_| gone())?;
+        requests.send(SpawnRequest { command, confinement, reply }).map_err(|_| gone())?;
         answer.recv().map_err(|_| gone())?
     }
 }
@@ -62,7 +69,7 @@ impl Drop for Supervisor {
     }
 }
 
-fn spawn(mut command: Command, network: Option<Arc<OwnedFd>>, user: Option<User>) -> io::Result<Child> {
+fn spawn(mut command: Command, Confinement { network, user, sockets }: Confinement) -> io::Result<Child> {
     let parent_pid = std::process::id();
     // SAFETY: the closure runs between fork and exec and makes system calls only: it neither
     // allocates nor takes locks.
@@ -72,6 +79,7 @@ fn spawn(mut command: Command, network: Option<Arc<OwnedFd>>, user: Option<User>
             if let Some(network) = &network {
                 rustix::thread::move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
             }
+            sockets.hide()?;
             if let Some(user) = &user {
                 // An IPC namespace frees a killed server's shared memory. Containers may forbid it.
                 let _ = rustix::thread::unshare_unsafe(UnshareFlags::NEWIPC);

@@ -84,6 +84,8 @@ methods! {
     exit(&Self, ProgramId) -> Option<Exit>;
     processes(&Self, ProgramId) -> usize;
     kill(&mut Self, ProgramId) -> usize;
+    kill_first_process(&mut Self, ProgramId);
+    skip_process_ids(&mut Self);
     terminate(&mut Self, ProgramId) -> usize;
     pause(&mut Self, usize, bool);
     is_paused(&Self, usize) -> bool;
@@ -114,6 +116,7 @@ methods! {
     network_id(&Self, usize) -> u64;
     wake_node(&mut Self, usize);
     connect_inside(&mut Self, usize, u16) -> io::Result<std::net::TcpStream>;
+    refuse_outside_sockets(&mut Self);
     take_outside_hosts(&mut Self) -> Vec<String>;
     reset_nodes(&mut Self);
     process_ids(&Self, usize) -> Vec<u32>;

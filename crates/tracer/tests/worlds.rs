@@ -76,7 +76,7 @@ fn children() {
         while world.take_event().is_some() {}
     }
     assert_eq!(world.exit(programs[0]), Some(Exit::Signal(15)));
-    assert_eq!(read_log(folder.path(), 0, 3), "1 1 clean\n");
+    assert_eq!(read_log(folder.path(), 0, 3), "1000 1 clean\n");
     let [first, second] = [1, 2].map(|node| read_log(folder.path(), node, 3));
     assert!(first.contains(" 2 children_inherit") && second.contains(" 2 children_inherit"), "{first}{second}");
     assert_ne!(first, second, "their ids differ");
@@ -116,7 +116,7 @@ fn a_second_passes_at_once() {
     let running = shell(&mut world, folder.path(), 1, 0, "date -u +%F; sleep 1000; id -un; hostname; echo $$; exit 3");
     pass(&mut world, at(1001));
     assert_eq!(world.exit(running), Some(Exit::Code(3)));
-    assert_eq!(read_log(folder.path(), 0, 1), "2030-06-15\nassize\nn1\n1\n");
+    assert_eq!(read_log(folder.path(), 0, 1), "2030-06-15\nassize\nn1\n1000\n");
     let times: Vec<u64> = world.take_log_lines().iter().map(|said| said.at.0 / 1_000_000_000).collect();
     assert_eq!(times, [0, 1000, 1000, 1000]);
     assert!(start.elapsed() < Duration::from_secs(30));

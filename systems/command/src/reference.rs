@@ -76,7 +76,7 @@ pub(crate) const COMMAND: Section = Section {
             "path",
             "list of folders",
             "none",
-            "where programs are searched after `PATH`; in `/usr/lib/postgresql/*/bin` the highest version wins",
+            "where programs are searched after `PATH`, with a warning if that hides one in `start`; in `/usr/lib/postgresql/*/bin` the highest version wins",
         ),
         field("requires", "list of tables", "none", "what must be installed; it is checked before anything starts"),
         field("version", "text", "none", "a command that prints the version for the report"),
@@ -90,7 +90,7 @@ pub(crate) const COMMAND: Section = Section {
             "user",
             "a name",
             "whoever runs assize",
-            "the user that nodes run as if root runs assize, for servers that refuse root; `{dir}` belongs to that user",
+            "the user that nodes run as if root runs assize, for servers that refuse root; `{dir}` belongs to that user. Not in virtual time",
         ),
         field(
             "env",

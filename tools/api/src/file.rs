@@ -11,6 +11,7 @@ mod write;
 
 use std::collections::BTreeMap;
 
+use plan::{Diagnostics, Severity};
 use serde_json::Value;
 use template::{ETAG, EXISTING, LISTED, RequestTemplate, field_at, placeholders};
 
@@ -20,6 +21,31 @@ pub(crate) const PLAN_PLACEHOLDERS: [&str; 4] = ["env.", "secret.", "init.", "tl
 
 /// Its name in the folder of a run that has learnt it.
 pub(crate) const LEARNT_FILE: &str = "api.toml";
+
+/// What is wrong with an API file: a message and a hint for each mistake.
+#[derive(Debug, PartialEq)]
+pub(crate) struct FileErrors(pub Vec<(String, String)>);
+
+impl FileErrors {
+    fn one(message: String) -> FileErrors {
+        FileErrors(vec![(message, String::new())])
+    }
+}
+
+impl From<Diagnostics> for FileErrors {
+    fn from(diagnostics: Diagnostics) -> FileErrors {
+        let errors = diagnostics.list.into_iter().filter(|it| it.severity == Severity::Error);
+        FileErrors(errors.map(|it| (format!("{}:{}: {}", it.place.file, it.place.line, it.message), it.help)).collect())
+    }
+}
+
+impl From<FileErrors> for String {
+    fn from(FileErrors(errors): FileErrors) -> String {
+        let line =
+            |(message, help): (String, String)| if help.is_empty() { message } else { format!("{message}; {help}") };
+        Vec::from_iter(errors.into_iter().map(line)).join("\n")
+    }
+}
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ApiFile {

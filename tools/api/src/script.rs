@@ -91,7 +91,7 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
             confirming::from_openapi(session, &text).await?;
         }
         ApiSource::File { name, text } => {
-            session.api = ApiFile::parse(&name, &text)?;
+            session.api = ApiFile::parse(&name, &text).map_err(String::from)?;
             session.client.login = session.api.login.clone();
             session.client.success = session.api.success.clone();
             // A fault may have hit the start. The first request then logs in.

@@ -168,6 +168,7 @@ impl ApiSettings {
         let others = api.section("users");
         let others = others.keys().into_iter().map(|name| (name.to_string(), read_credentials(&others.section(name))));
         let mut source = read_source(api);
+        check_file(api, &source);
         let is_remote = matches!(&input.system?.info().launch, Launch::Attached(all) if all.iter().any(|it| !it.ip().is_loopback()));
         if !api.get("allow_remote").unwrap_or(false) && is_remote {
             source = ApiSource::Unusable(UNCONFIRMED.into());
@@ -290,6 +291,16 @@ fn read_source(api: &Table<'_>) -> ApiSource {
             ApiSource::Unusable(String::new())
         }
     }
+}
+
+/// Reports the mistakes in an API file as those of the plan, before anything starts.
+fn check_file(api: &Table<'_>, source: &ApiSource) {
+    let ApiSource::File { name, text } = source else { return };
+    let is_of_recording = !read_recordings(api).is_empty();
+    let errors =
+        if is_of_recording { RecordingFile::parse(name, text).err() } else { ApiFile::parse(name, text).err() };
+    let key = if api.keys().contains(&"file") { "file" } else { "text" };
+    errors.into_iter().flat_map(|errors| errors.0).for_each(|(message, help)| api.error(key, message, help));
 }
 
 fn read_ids(table: &Table<'_>) -> BTreeMap<String, String> {

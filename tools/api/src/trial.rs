@@ -19,7 +19,7 @@ pub(crate) async fn conclude(session: &mut ApiSession, named: &[&ApiOperation]) 
     failures.extend(try_reads_and_deletions(session).await?);
     session.save_record();
     let written = match &session.settings.source {
-        ApiSource::File { name, text } => ApiFile::parse(name, text)?,
+        ApiSource::File { name, text } => ApiFile::parse(name, text).map_err(String::from)?,
         _ => ApiFile::default(),
     };
     let is_needed =

@@ -18,7 +18,7 @@ use history::{Completion, ErrorKind, Function, Invocation, Phase, Request};
 use http_driver::http::{self, Response};
 use http_driver::http_client::Exchange;
 use load::{Authorities, Control, EngineOptions, EngineTeam, Limit, ServerReport, Stage, StageReport, Tick, Tls, Work};
-use plan::secret::{REDACTED, is_secret_name};
+use plan::secret::{REDACTED, is_secret_parameter};
 use runner::threads;
 use runner::tls::{CONNECT_TIMEOUT, connect_error};
 use sut::RunError;
@@ -106,7 +106,7 @@ pub fn redacted(url: &str) -> String {
     };
     for (index, pair) in query.into_iter().flat_map(|query| query.split('&')).enumerate() {
         shown.push(if index == 0 { '?' } else { '&' });
-        match pair.split_once('=').filter(|(name, _)| is_secret_name(name)) {
+        match pair.split_once('=').filter(|(name, value)| is_secret_parameter(name, value)) {
             Some((name, _)) => shown.extend([name, "=", REDACTED]),
             None => shown.push_str(pair),
         }

@@ -521,7 +521,10 @@ impl Supervisor {
         let failure = match (state.health.running.take(), exit) {
             (_, Some(Exit::Code(0))) => None,
             (_, Some(exit)) => Some(format!("{}: {}", describe_exit(exit), log_tail(&log, 0, 2).join("; "))),
-            (Some(program), None) => Some(format!("a timeout, with {} processes", world.kill(program))),
+            (Some(program), None) => {
+                world.kill_first_process(program);
+                Some("a timeout".into())
+            }
             (None, None) => match world.exec_in(container, &service.program_inside(&check.words, &log)) {
                 Ok(program) => return (state.health.running, state.health.due) = (Some(program), now + check.timeout),
                 Err(error) => Some(error.to_string()),

@@ -1,6 +1,7 @@
 //! Tests the workload `api` on `examples/forum`, which is correct unless it is given a mistake.
 
 use std::net::TcpListener;
+use std::os::unix::net::UnixListener;
 use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal};
@@ -91,6 +92,21 @@ fn no_harmful_write_is_sent_to_a_shared_system() {
     run(&bench, "none", &[&TRAPS[..], &settings].concat()).expect(0);
     let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap();
     assert!(!log.contains("HARM"), "{log}");
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test"]
+fn a_node_in_a_namespace_reaches_no_socket_of_the_machine() {
+    testkit::require!(&["python3"], root = true);
+    let bench = Bench::new();
+    let owners = UnixListener::bind(bench.path("owner.sock")).unwrap();
+    owners.set_nonblocking(true).unwrap();
+    let connect = format!("import socket\nsocket.socket(socket.AF_UNIX).connect({:?})", bench.path("owner.sock"));
+    bench.write("connect.py", &connect);
+    let start = "system.start=python3 -S connect.py; exec python3 -S {plan_dir}/forum.py {ip} {port} {dir}";
+    run(&bench, "none", &["testbed=namespaces", start, "phases.load=1s"]).expect(0);
+    let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap();
+    assert!(log.contains("ConnectionRefusedError") && owners.accept().is_err(), "{log}");
 }
 
 #[test]

@@ -174,6 +174,8 @@ fn every_command_refuses_too_large_a_description() {
 fn numbers_out_of_range_are_refused() {
     let api = CardsApi::start();
     api.try_plan(&["api.file=api.toml", "api.rate=0/s"]).refuses(65, &["nothing would be sent"]);
+    api.bench.write("bad.toml", "writes = 'many'");
+    api.try_plan(&["api.file=bad.toml"]).refuses(65, &["bad.toml:1: "]);
     api.bench.assize(&["load", &api.url(), "--timeout", "0s"]).refuses(64, &["no time for an answer"]);
     api.bench.assize(&["load", &api.url(), "-t", "1025", "-c", "2000"]).refuses(64, &["at most 1024"]);
     api.bench.assize(&["load", &api.url(), "-c", "2000000"]).refuses(64, &["at most 1048576"]);

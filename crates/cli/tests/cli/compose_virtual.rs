@@ -119,6 +119,28 @@ fn logs_on_both_testbeds(bench: &Bench, services: &[&str]) -> String {
     in_virtual_time
 }
 
+const HEALTHCHECKS: &str = r#"
+x-idle: &idle { image: IMAGE, command: sleep 100, dns: 127.0.0.1, stop_signal: SIGKILL }
+services:
+  peer:
+    <<: *idle
+    command: redis-server
+    healthcheck: { test: '(sleep 0.3; echo outlived >/proc/1/fd/1) >/dev/null 2>&1 &', interval: 1s }
+  without-curl: { <<: *idle, healthcheck: { test: [CMD, absent-curl], interval: 1s } }
+"#;
+
+#[test]
+#[ignore = "needs Docker: cargo xtask test"]
+fn a_healthcheck_may_leave_a_process_behind_or_lack_its_program() {
+    testkit::require!(virtual time);
+    let Some((bench, _image)) = project("a_healthcheck_may_leave", HEALTHCHECKS, IDLE_PEER) else { return };
+    // A stall at each of these checks would exceed the time of a test.
+    run(&bench, &["phases.load=40s"]).expect(0);
+    assert!(read(&bench, "runs/latest/nodes/peer/log").contains("outlived"));
+    run(&bench, &["system.services=['peer', 'without-curl']", "system.start_limit=3s"])
+        .refuses(69, &["cannot execute `absent-curl`: the container has no such program"]);
+}
+
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn limits_terminals_and_restarts_are_those_of_docker() {

@@ -46,6 +46,8 @@ class Handler(BaseHTTPRequestHandler):
             return self.answer(403)
         if TRAIT == "mails":
             socket.getaddrinfo("mail.invalid", 25)
+        if TRAIT == "outside-socket":
+            socket.socket(socket.AF_UNIX).connect("owner.sock")
         with lock:
             if not sql("SELECT * FROM tickets"):
                 time.sleep(0.02)
@@ -58,7 +60,8 @@ def walk(address):
 
     browser = build_opener(HTTPCookieProcessor(), ProxyHandler({}))
     page = browser.open(f"http://{address}/login", b"user=ann&pass1=correct-horse-7").read().decode()
-    browser.open(f"http://{address}/buy", urlencode({"t": re.findall('value="(.*)"', page)[0]}).encode()).read()
+    form = {"t": re.findall('value="(.*)"', page)[0], "number": "4242 4242 4242 4242"}
+    browser.open(f"http://{address}/buy?key=AIzaSyD4x9QmT2vLp", urlencode(form).encode()).read()
 
 
 if sys.argv[1] == "walk":

@@ -2,6 +2,7 @@
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixListener;
 use std::process::Command;
 
 use crate::bench::{Bench, CommandOutput, read_json};
@@ -27,7 +28,10 @@ start_limit = '60s'
 const PASSWORD: &str = "correct-horse-7";
 
 fn recorded() -> Bench {
-    let bench = Bench::new();
+    recorded_in(Bench::new())
+}
+
+fn recorded_in(bench: Bench) -> Bench {
     bench.write("plan.toml", PLAN);
     bench.write("tickets.py", include_str!("har.py"));
     bench
@@ -65,8 +69,22 @@ fn a_double_click_is_found_also_without_cookies_and_is_a_regression_test() {
     let saved = "runs/explore/latest/failures/1.toml";
     bench.assize(&["run", saved]).expect(1);
     bench.assize(&["run", saved, "--set=system.env.TRAIT=none"]).expect(0);
-    let with_password = Command::new("grep").args(["-rl", PASSWORD]).arg(bench.path("runs")).output().unwrap();
-    assert_eq!(with_password.status.code(), Some(1), "{with_password:?}");
+    // The server's own log has the URLs.
+    let secrets = ["-rl", "--exclude=log", "-e", PASSWORD, "-e", "AIzaSyD4x9QmT2vLp", "-e", "4242.4242"];
+    let with_secret = Command::new("grep").args(secrets).arg(bench.path("runs")).output().unwrap();
+    assert_eq!(with_secret.status.code(), Some(1), "{with_secret:?}");
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_search_reaches_no_socket_that_its_nodes_have_not_made() {
+    testkit::require!(virtual time);
+    let bench = recorded_in(Bench::outside_checkout());
+    let owners = UnixListener::bind(bench.path("owner.sock")).unwrap();
+    owners.set_nonblocking(true).unwrap();
+    let output = explore(&bench, "outside-socket", &[]);
+    assert!((output.out + &output.err).contains("unix:owner.sock"));
+    assert!(owners.accept().is_err(), "the search has connected");
 }
 
 #[test]

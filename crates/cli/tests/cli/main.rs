@@ -124,6 +124,7 @@ mod trial;
 mod unsupported_faults;
 mod values;
 mod virtual_limits;
+mod virtual_processes;
 mod virtual_surroundings;
 mod virtual_time;
 mod watch;

@@ -125,3 +125,16 @@ fn files_keep_their_structure_whatever_the_secrets_are() {
     check("plan.toml", "name = 'c0ffee42'", "name = 'c0ffee42'");
     check("digest", "c0ffee42", "c0ffee42");
 }
+
+#[test]
+fn keys_and_card_numbers_in_a_query_are_secret() {
+    for (name, value) in
+        [("key", "AIzaSyD4x9QmT2vLp"), ("X-Amz-Signature", "9f86d081884c7d65"), ("n", "4242 4242 4242 4242")]
+    {
+        assert!(is_secret_parameter(name, value), "{name}");
+    }
+    for (name, value) in [("key", "user7"), ("idempotency_key", "9f86d081884c7d65"), ("n", "4242424242424241")] {
+        assert!(!is_secret_parameter(name, value), "{name}");
+    }
+    assert!(is_card_number("3782-822463-10005") && !is_card_number("1767225600008"), "a time is no card");
+}

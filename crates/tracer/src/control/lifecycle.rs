@@ -69,8 +69,8 @@ pub(crate) fn thread_exited(
 /// Reaps all threads of a dying process, and notifies its parent.
 pub(crate) fn reap_process(processes: &mut Processes, scheduler: &mut Scheduler, process: Pid, exit: Option<Exit>) {
     let Some(&Thread { node, program, .. }) = processes.threads_of(process).next() else { return };
-    if process == processes.program(program).main {
-        let reaped = reap_program(processes, scheduler, program);
+    if processes.program(program).ends_with(process) {
+        let reaped = reap_main_process(processes, scheduler, program);
         let exit = exit.or(reaped).unwrap_or(Exit::Signal(libc::SIGKILL));
         return processes.program_exited(program, exit);
     }
@@ -98,10 +98,40 @@ pub(crate) fn reap_killed(processes: &mut Processes, scheduler: &mut Scheduler, 
     }
 }
 
-/// Records a program's exit, and kills the processes that it started.
+/// Records a program's exit, and ends its main process.
 pub(crate) fn exit_program(processes: &mut Processes, scheduler: &mut Scheduler, program: ProgramId, exit: Exit) {
     processes.program_exited(program, exit);
-    reap_program(processes, scheduler, program);
+    reap_main_process(processes, scheduler, program);
+}
+
+pub(crate) fn kill_main_process(processes: &mut Processes, scheduler: &mut Scheduler, program: ProgramId) {
+    processes.program_killed(program);
+    reap_main_process(processes, scheduler, program);
+}
+
+/// Kills and reaps a program's main process, and returns how it ended. Its other processes end with
+/// it, unless it has joined a container. There process 1 adopts them, and may take a killed child for a crash.
+fn reap_main_process(processes: &mut Processes, scheduler: &mut Scheduler, program: ProgramId) -> Option<Exit> {
+    let &StartedProgram { init, main, namespace, is_main_reaped, .. } = processes.program(program);
+    if is_main_reaped {
+        return None;
+    }
+    let (first, left): (Vec<Pid>, Vec<Pid>) =
+        processes.of_program(program).into_iter().partition(|process| [init, main].contains(process));
+    if namespace == program || left.is_empty() {
+        return reap_program(processes, scheduler, program);
+    }
+    first.iter().for_each(|process| signals::send(*process, libc::SIGKILL));
+    let threads = processes.threads().filter(|it| first.contains(&it.process)).map(|it| it.id).collect();
+    let exit = reap_threads(processes, scheduler, threads, main);
+    first.iter().for_each(|process| processes.remove_process(*process));
+    processes.main_reaped(program);
+    // Process 1 may have adopted children that have ended, and the others may have a death signal.
+    for process in left.into_iter().chain([processes.program(namespace).init]) {
+        signal_process(processes, scheduler, process, libc::SIGCHLD);
+    }
+    reap_killed(processes, scheduler, program);
+    exit
 }
 
 /// Kills all processes of a program, and waits until the kernel has closed their descriptors.
@@ -120,7 +150,7 @@ fn reap_program(processes: &mut Processes, scheduler: &mut Scheduler, program: P
     while let Some(other) = joined_program(processes, program) {
         kill_program(processes, scheduler, other);
     }
-    let &StartedProgram { init, main, namespace, .. } = processes.program(program);
+    let &StartedProgram { init, main, namespace, is_main_reaped, .. } = processes.program(program);
     let members = processes.of_program(program);
     if namespace == program {
         // The end of process 1 kills its whole namespace.
@@ -131,7 +161,7 @@ fn reap_program(processes: &mut Processes, scheduler: &mut Scheduler, program: P
     let exit = reap_threads(processes, scheduler, threads, main);
     members.iter().for_each(|process| processes.remove_process(*process));
     processes.program_reaped(program);
-    if namespace != program && members.len() > 2 {
+    if namespace != program && (members.len() > 2 || is_main_reaped) {
         // Process 1 has adopted the children.
         signal_process(processes, scheduler, processes.program(namespace).init, libc::SIGCHLD);
     }

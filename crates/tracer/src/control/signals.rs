@@ -77,7 +77,7 @@ pub(crate) fn deliver(
     let program = processes.program(thread.program);
     let status = std::cell::LazyCell::new(|| ThreadStatus::read(thread.tid));
     // The kernel spares process 1 of a namespace, so that `abort` would never end.
-    if thread.process == program.main && !NOT_FATAL.contains(&signal) && status.has_default_action(signal) {
+    if program.ends_with(thread.process) && !NOT_FATAL.contains(&signal) && status.has_default_action(signal) {
         let is_fatal = CRASHES.contains(&signal) || !program.is_container_init();
         return is_fatal.then_some(Exit::Signal(signal));
     }

@@ -66,7 +66,10 @@ impl OpenCall {
             fd if has_directory && fd != libc::AT_FDCWD => format!("/proc/{}/fd/{fd}", call.tid),
             _ => format!("/proc/{}/cwd", call.tid),
         };
+        let follows_links = !flags.intersects(OFlags::NOFOLLOW | OFlags::PATH | OFlags::CREATE);
         let path = match given.is_absolute() {
+            // The kernel would follow this link to the real mounts.
+            true if follows_links && given == Path::new("/etc/mtab") => "/proc/mounts".into(),
             true => given.clone(),
             false => read_proc_link(call.tid, &start).unwrap_or_default().join(&given),
         };

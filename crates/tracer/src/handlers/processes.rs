@@ -38,7 +38,7 @@ pub(crate) fn execve(
 
 pub(crate) fn exit_group(call: &Syscall, processes: &mut Processes, scheduler: &mut Scheduler) -> CallResult {
     let code = call.args[0] as u8;
-    if call.process == processes.program(call.program).main {
+    if processes.program(call.program).ends_with(call.process) {
         lifecycle::exit_program(processes, scheduler, call.program, Exit::Code(code.into()));
     } else {
         ptrace::resume(call.tid, None);

@@ -99,7 +99,7 @@ fn send_sigkill(call: &mut Syscall, target: OwnTid, processes: &mut Processes, s
         _ => processes.find_own(call.program, target).is_some_and(|thread| thread.process == program.main),
     };
     // The kernel would spare the program, which may be process 1 of its namespace.
-    if hits_program && !program.is_container_init() {
+    if hits_program && program.owns_namespace() && !program.is_container_init() {
         lifecycle::exit_program(processes, scheduler, call.program, Exit::Signal(libc::SIGKILL));
         return Outcome::Suspended;
     }

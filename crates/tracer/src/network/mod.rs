@@ -106,6 +106,8 @@ pub(crate) struct Network {
     toxics: Vec<FlowToxic>,
     pub lookups: Lookups,
     pub outside_hosts: OutsideHosts,
+    /// Whether nodes reach only the Unix sockets that programs of this world have bound.
+    pub refuses_outside_sockets: bool,
     clients: Clients,
     sockets: Sockets,
     /// The node that has bound each Unix socket.
@@ -163,6 +165,7 @@ impl Network {
             toxics: Vec::new(),
             lookups: Lookups::default(),
             outside_hosts: OutsideHosts::default(),
+            refuses_outside_sockets: false,
             clients: Clients::default(),
             sockets: Sockets::new(host_count),
             unix_sockets: BTreeMap::new(),

@@ -21,7 +21,7 @@ impl OutsideHosts {
         std::mem::take(&mut self.0).into_iter().collect()
     }
 
-    fn add(&mut self, host: String) {
+    pub(super) fn add(&mut self, host: String) {
         if self.0.len() < MAX_HOSTS {
             self.0.insert(host);
         }

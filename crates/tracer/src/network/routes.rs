@@ -2,8 +2,6 @@
 
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 
-use rustix::io::Errno;
-
 use super::Network;
 use super::endpoints::Addresses;
 use crate::ids::NodeIndex;
@@ -88,13 +86,5 @@ impl Network {
     /// namespace, and need no record.
     pub(super) fn bind_unix_socket(&mut self, node: NodeIndex, file: FileId) {
         self.unix_sockets.insert(file, node);
-    }
-
-    /// Refuses the Unix socket of another node, as on a network file system.
-    pub(super) fn check_unix_socket(&self, from: NodeIndex, file: FileId) -> Result<(), Errno> {
-        match self.unix_sockets.get(&file) {
-            Some(owner) if from != *owner => Err(Errno::CONNREFUSED),
-            _ => Ok(()),
-        }
     }
 }

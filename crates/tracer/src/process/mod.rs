@@ -4,6 +4,7 @@
 
 mod console;
 mod limits;
+mod process_ids;
 mod program;
 mod table;
 mod thread;

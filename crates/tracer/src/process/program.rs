@@ -19,10 +19,16 @@ pub(crate) struct StartedProgram {
     pub console: Option<ContainerConsole>,
     /// Whether it has been executed. Until then it is a copy of the tracer that sets up namespaces.
     pub has_begun: bool,
+    /// Set if it has left processes behind. The kernel may then give the id `main` to one of them.
+    pub is_main_reaped: bool,
     pub exit: Option<Exit>,
 }
 
 impl StartedProgram {
+    pub fn ends_with(&self, process: Pid) -> bool {
+        process == self.main && !self.is_main_reaped
+    }
+
     pub fn owns_namespace(&self) -> bool {
         self.namespace == self.id
     }

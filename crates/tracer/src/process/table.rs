@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use super::console::ContainerConsole;
 use super::limits::ResourceLimits;
+use super::process_ids::ProcessIds;
 use super::program::StartedProgram;
 use super::thread::{Life, Process, SHELLS, Thread};
 use crate::arch::Registers;
@@ -35,6 +36,7 @@ pub(crate) struct Processes {
     processes: BTreeMap<Pid, Process>,
     programs: Vec<StartedProgram>,
     calls: PerNode<u64>,
+    pub ids: PerNode<ProcessIds>,
     client_node: NodeIndex,
     events: VecDeque<ProcessEvent>,
 }
@@ -156,6 +158,7 @@ impl Processes {
             processes: BTreeMap::new(),
             programs: Vec::new(),
             calls: PerNode::from_fn(nodes, |_| 0),
+            ids: PerNode::from_fn(nodes, |_| ProcessIds::new()),
             client_node: NodeIndex(nodes - 1),
             events: VecDeque::new(),
         }
@@ -178,6 +181,7 @@ impl Processes {
             log,
             console: None,
             has_begun: false,
+            is_main_reaped: false,
             exit: None,
         });
         id
@@ -214,6 +218,8 @@ impl Processes {
             }
         };
         assert!(self.processes.contains_key(&process), "a new thread joins a known process");
+        let node = self.program(program).node;
+        self.ids[node].note(own_tid);
         let reaped = self.threads.iter().find(|thread| thread.life == Life::Reaped);
         let id = reaped.map_or(self.threads.next_slot(), |thread| thread.id);
         let thread = Thread {
@@ -221,7 +227,7 @@ impl Processes {
             tid,
             own_tid,
             process,
-            node: self.program(program).node,
+            node,
             program,
             pidfd,
             registers: Registers::zeroed(),
@@ -354,6 +360,11 @@ impl Processes {
     /// Records that the tracer kills a program, unless it has ended before.
     pub fn program_killed(&mut self, program: ProgramId) {
         self.set_exit(program, Exit::Signal(libc::SIGKILL));
+    }
+
+    /// Records that other processes of a program outlive its main one.
+    pub fn main_reaped(&mut self, program: ProgramId) {
+        self.program_mut(program).is_main_reaped = true;
     }
 
     pub fn program_reaped(&mut self, program: ProgramId) {

@@ -7,12 +7,14 @@
 //! - [`Priorities`]: a drawn order of the threads that wait at switch points.
 //! - [`PollingLimit`]: slows down tests that poll without sleeping.
 //! - [`free_calls`]: the calls that take no time, such as those whose number depends on assize's caller.
+//! - [`repeated_calls`]: sees a loop of harmless calls spin.
 //! - [`Watchdog`]: takes the processor back from a thread that makes no system call.
 
 mod free_calls;
 mod polling;
 mod priorities;
 mod queues;
+mod repeated_calls;
 mod spin_loops;
 mod task;
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::os::fd::OwnedFd;
 
 use super::free_calls::FreeCalls;
+use super::repeated_calls::RepeatedCalls;
 use super::waits::WakeOn;
 use crate::ids::NodeIndex;
 use crate::time::{Deadline, MILLISECOND, NEVER, RepeatBudget};
@@ -57,6 +58,9 @@ pub(crate) struct PendingCall {
 #[derive(Clone, Copy)]
 pub(crate) enum CallProgress {
     Made,
+    /// It has changed nothing for others, and got nothing from them. The fingerprint tells it from
+    /// other such calls, once the task [asks for that](Task::needs_fingerprints).
+    Harmless(Option<u64>),
     /// It only read a clock, yielded or found nothing.
     Idle,
     /// It was idle, and no further evidence is needed that the thread spins.
@@ -96,6 +100,7 @@ pub(crate) struct Task {
     pub(super) slice: u32,
     pub repeat_budget: RepeatBudget,
     idle_calls_in_a_row: u32,
+    repeated_calls: RepeatedCalls,
     /// These two count since its last call.
     interruptions: u32,
     signals: u32,
@@ -118,6 +123,7 @@ impl Task {
             slice: 0,
             repeat_budget: RepeatBudget::default(),
             idle_calls_in_a_row: 0,
+            repeated_calls: RepeatedCalls::default(),
             interruptions: 0,
             signals: 0,
         }
@@ -137,6 +143,10 @@ impl Task {
 
     pub fn seems_to_spin(&self) -> bool {
         self.idle_calls_in_a_row >= MAX_IDLE_CALLS
+    }
+
+    pub fn needs_fingerprints(&self) -> bool {
+        self.repeated_calls.needs_fingerprints()
     }
 
     /// How often the watchdog has interrupted it since its last call.
@@ -196,13 +206,23 @@ impl Task {
 
     /// Counts a call. Returns for how long to preempt the thread, if it is spinning.
     pub(super) fn count_call(&mut self, progress: CallProgress) -> Option<i64> {
+        let in_loop = match progress {
+            CallProgress::Made => {
+                self.repeated_calls = RepeatedCalls::default();
+                None
+            }
+            // Their number depends on the caller of assize.
+            CallProgress::Harmless(_) if self.free_calls.covers_call() => None,
+            CallProgress::Harmless(fingerprint) => self.repeated_calls.count_harmless(fingerprint),
+            CallProgress::Idle | CallProgress::Spinning => self.repeated_calls.count_idle(),
+        };
         self.idle_calls_in_a_row = match progress {
-            CallProgress::Made => 0,
+            CallProgress::Made | CallProgress::Harmless(_) => 0,
             CallProgress::Idle => self.idle_calls_in_a_row + 1,
             CallProgress::Spinning => self.idle_calls_in_a_row.max(MAX_IDLE_CALLS) + 1,
         };
-        let excess = self.idle_calls_in_a_row.checked_sub(MAX_IDLE_CALLS + 1)?;
-        Some(MILLISECOND >> IDLE_PAUSE_DOUBLINGS.saturating_sub(excess))
+        let excess = self.idle_calls_in_a_row.checked_sub(MAX_IDLE_CALLS + 1);
+        excess.map(|excess| MILLISECOND >> IDLE_PAUSE_DOUBLINGS.saturating_sub(excess)).max(in_loop)
     }
 
     /// Counts a signal. Returns for how long to preempt the thread, if it only takes signals.

@@ -75,3 +75,17 @@ fn a_spinning_thread_pauses_for_longer_and_longer_until_it_makes_progress() {
     assert_eq!(task.count_call(CallProgress::Made), None);
     assert_eq!(task.count_call(CallProgress::Idle), None);
 }
+
+#[test]
+fn a_loop_of_harmless_calls_spins_but_a_scan_does_not() {
+    let last_pauses = |subjects: u64| {
+        let mut task = Task::new(NodeIndex(0));
+        let mut pass = |number: u64| {
+            let fingerprint = task.needs_fingerprints().then_some(number % subjects);
+            [CallProgress::Harmless(fingerprint), CallProgress::Idle].map(|progress| task.count_call(progress))
+        };
+        (0..5_000).fold([None; 2], |_, number| pass(number))
+    };
+    assert_eq!(last_pauses(3), [Some(MILLISECOND / 10), Some(MILLISECOND)]);
+    assert_eq!(last_pauses(u64::MAX), [None; 2]);
+}

@@ -28,6 +28,9 @@ const STEP_CHDIR: i32 = -2;
 const STEP_SECCOMP: i32 = -3;
 const STEP_FORK: i32 = -4;
 const STEP_TERMINAL: i32 = -5;
+const STEP_EXEC: i32 = -6;
+/// The program exists, but `exec` does not find a file.
+const STEP_INTERPRETER: i32 = -7;
 
 /// The exit codes of `env` and of `docker run`.
 const EXIT_SETUP_FAILED: i32 = 125;
@@ -48,6 +51,7 @@ pub(crate) struct ChildSetup<'a> {
     pub filter: Vec<sock_filter>,
     /// The process id before the program's, as text. Without it the program is process 1.
     pub last_pid: Option<String>,
+    pub leads_group: bool,
     /// The process whose namespaces it joins.
     pub joins: Option<&'a PidFd>,
     pub is_in_container: bool,
@@ -99,12 +103,29 @@ impl ChildSetup<'_> {
         let entered = self.enter_namespaces();
         // SAFETY: this function never returns to the owners of the other descriptors.
         unsafe { fds.close_all_others() };
-        if let Err(failure) = entered.and_then(|()| self.set_up()) {
-            // SAFETY: the kernel reads the structure, which lives on.
-            unsafe { libc::write(FAILURE_FD, (&raw const failure).cast(), size_of::<ChildFailure>()) };
-            exit(EXIT_SETUP_FAILED);
-        }
-        self.exec()
+        let failure = entered.and_then(|()| self.set_up()).map_or_else(|failure| failure, |()| self.exec());
+        // SAFETY: the kernel reads the structure, which lives on.
+        unsafe { libc::write(FAILURE_FD, (&raw const failure).cast(), size_of::<ChildFailure>()) };
+        exit(match (failure.step, failure.errno) {
+            (STEP_EXEC | STEP_INTERPRETER, libc::ENOENT) => EXIT_NOT_FOUND,
+            (STEP_EXEC, _) => EXIT_NOT_EXECUTABLE,
+            _ => EXIT_SETUP_FAILED,
+        })
+    }
+
+    /// Why the program was not executed, if the child has got that far. This runs in the tracer.
+    pub fn explain_exec(&self, failure: ChildFailure) -> Option<String> {
+        Some(match (failure.step, failure.errno) {
+            (STEP_INTERPRETER, _) => "its interpreter is missing: the program in its first line (which must not end \
+                                      with CR LF), or the loader of the C library for which it was built"
+                .into(),
+            (STEP_EXEC, libc::ENOENT) if self.is_in_container => "the container has no such program".into(),
+            (STEP_EXEC, libc::ENOENT) => "there is no such program".into(),
+            (STEP_EXEC, libc::EACCES) => "it is no executable file, or not for this user".into(),
+            (STEP_EXEC, libc::ENOEXEC) => "it is for another processor, or a script without `#!`".into(),
+            (STEP_EXEC, errno) => io::Error::from_raw_os_error(errno).to_string(),
+            _ => return None,
+        })
     }
 
     /// The error for a child's report. This runs in the tracer.
@@ -192,29 +213,34 @@ impl ChildSetup<'_> {
         let parent = if self.joins.is_some() { libc::CLONE_PARENT } else { 0 };
         // SAFETY: system calls on numbers, and a fork of a process with one thread.
         unsafe {
-            if self.is_in_container && self.joins.is_none() {
-                // The kernel then reaps the orphans, as the init process of a container would.
+            if self.joins.is_none() {
+                // The kernel then reaps the orphans, as an init process would.
                 libc::signal(libc::SIGCHLD, libc::SIG_IGN);
             }
             check(STEP_FORK, libc::syscall(libc::SYS_clone, parent | libc::SIGCHLD, 0, 0, 0, 0) == 0)?;
-            if self.is_in_container {
+            if self.is_in_container || self.leads_group {
                 libc::setsid();
-                libc::signal(libc::SIGCHLD, libc::SIG_DFL);
             }
+            libc::signal(libc::SIGCHLD, libc::SIG_DFL);
         }
         Ok(())
     }
 
-    fn exec(&self) -> ! {
-        let mut code = EXIT_NOT_FOUND;
+    /// Returns only if no candidate can be executed, with the failure of the last that exists.
+    fn exec(&self) -> ChildFailure {
+        let mut failure = ChildFailure { step: STEP_EXEC, errno: libc::ENOENT };
         for program in &self.candidates {
             // SAFETY: the strings and the arrays live on, and end with null.
             unsafe { libc::execve(program.as_ptr(), self.args.pointers.as_ptr(), self.env.pointers.as_ptr()) };
-            if errno() != libc::ENOENT {
-                code = EXIT_NOT_EXECUTABLE;
+            match errno() {
+                libc::ENOENT if exists(program) => {
+                    failure = ChildFailure { step: STEP_INTERPRETER, errno: libc::ENOENT }
+                }
+                libc::ENOENT | libc::ENOTDIR => {}
+                errno => failure = ChildFailure { step: STEP_EXEC, errno },
             }
         }
-        exit(code)
+        failure
     }
 }
 
@@ -282,6 +308,12 @@ fn keep_container_capabilities() {
 
 fn check(step: i32, succeeded: bool) -> Result<(), ChildFailure> {
     if succeeded { Ok(()) } else { Err(ChildFailure { step, errno: errno() }) }
+}
+
+/// The tracer does not stop this call, so the folders of `PATH` before a program's own change no run.
+fn exists(path: &CString) -> bool {
+    // SAFETY: the kernel reads the string, and writes at most one byte.
+    unsafe { libc::readlink(path.as_ptr(), [0].as_mut_ptr(), 1) >= 0 || errno() == libc::EINVAL }
 }
 
 fn terminal_failure(error: rustix::io::Errno) -> ChildFailure {

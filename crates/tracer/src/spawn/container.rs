@@ -65,6 +65,9 @@ pub(super) fn mounts(container: &Container, working_folder: &Path) -> Vec<Mount>
         }
     }
     steps.push(Mount::Root(root.clone()));
+    // Docker adds these to each image. Programs look for the first to choose their settings.
+    steps.extend([Mount::File("/.dockerenv".into()), Mount::Folder("/etc".into())]);
+    steps.push(Mount::Link("/proc/mounts".into(), "/etc/mtab".into()));
     for (slot, mount) in all.into_values().enumerate() {
         steps.extend(attach(mount, slot));
     }

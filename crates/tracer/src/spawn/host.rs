@@ -106,12 +106,26 @@ pub(crate) fn write_hosts(run_folder: &Path, nodes: usize, ip: impl Fn(usize) ->
     std::fs::write(about(run_folder).join("hosts"), text)
 }
 
-/// Writes the files that describe users and hosts to the programs.
-pub(crate) fn describe_machine(run_folder: &Path, nodes: usize) -> io::Result<()> {
+/// The name of a second `passwd`.
+pub(super) const USERS_WITH_CALLERS_HOME: &str = "passwd-of-tests";
+
+/// Writes the files that describe users and hosts to the programs. `caller` is our real user.
+pub(crate) fn describe_machine(run_folder: &Path, nodes: usize, caller: u32) -> io::Result<()> {
     let folder = about(run_folder);
     std::fs::create_dir_all(&folder)?;
     write_hosts(run_folder, nodes, |node| Some(*address(node, 0).ip()))?;
-    let users = format!("root:x:0:0:root:/root:/bin/sh\nassize:x:{USER}:{USER}:assize:/tmp:/bin/sh\n");
-    std::fs::write(folder.join("passwd"), users)?;
+    let users = |home: &str| format!("root:x:0:0:root:/root:/bin/sh\nassize:x:{USER}:{USER}:assize:{home}:/bin/sh\n");
+    std::fs::write(folder.join("passwd"), users("/tmp"))?;
+    std::fs::write(folder.join(USERS_WITH_CALLERS_HOME), users(home_of(caller).as_deref().unwrap_or("/tmp")))?;
     std::fs::write(folder.join("group"), format!("root:x:0:\nassize:x:{USER}:\n"))
+}
+
+/// For a user from a directory service, `HOME` stands in for the entry that the file lacks.
+fn home_of(user: u32) -> Option<String> {
+    let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let listed = users.lines().find_map(|line| match Vec::from_iter(line.split(':'))[..] {
+        [_, _, id, _, _, home, _] if id.parse() == Ok(user) => Some(home.to_string()),
+        _ => None,
+    });
+    listed.or_else(|| std::env::var("HOME").ok().filter(|home| !home.contains([':', '\n'])))
 }

@@ -63,6 +63,8 @@ impl Streams {
 /// A program that is ready to be forked.
 pub(crate) struct SpawnPlan<'a> {
     child: ChildSetup<'a>,
+    /// The program, as the user has written it.
+    name: String,
     /// The ends of the pipe on which the child reports a failed setup step.
     failure_reader: OwnedFd,
     failure_writer: OwnedFd,
@@ -81,13 +83,14 @@ impl<'a> SpawnPlan<'a> {
             mounts: mount_calls(sandbox)?,
             filter,
             last_pid: sandbox.pid.map(|pid| (pid - 1).to_string()),
+            leads_group: sandbox.leads_group,
             joins: sandbox.joins.as_ref(),
             is_in_container: sandbox.container.is_some(),
             limits: sandbox.limits(),
             has_terminal: sandbox.joins.is_none() && sandbox.container.as_ref().is_some_and(|it| it.has_terminal),
         };
         let (failure_reader, failure_writer) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
-        Ok(SpawnPlan { child, failure_reader, failure_writer })
+        Ok(SpawnPlan { child, name: program.program.display().to_string(), failure_reader, failure_writer })
     }
 
     /// Starts the process in this thread's network namespace and attaches to it. On return it is
@@ -127,14 +130,16 @@ impl<'a> SpawnPlan<'a> {
         Ok(())
     }
 
-    /// The setup step that failed, once the child has exited. `None` if setup succeeded, even if
-    /// `exec` then failed.
-    pub fn spawn_error(&self) -> Option<io::Error> {
+    /// The setup step that failed, once the child has exited. `None` if setup succeeded. If `exec` then
+    /// failed, the program's log gets the cause.
+    pub fn spawn_error(&self, streams: &Streams) -> Option<io::Error> {
         let mut failure = ChildFailure::zeroed();
         if rustix::io::read(&self.failure_reader, failure.as_bytes_mut()) != Ok(size_of::<ChildFailure>()) {
             return None;
         }
-        self.child.explain(failure)
+        let Some(cause) = self.child.explain_exec(failure) else { return self.child.explain(failure) };
+        let _ = rustix::io::write(&streams.log, format!("cannot execute `{}`: {cause}\n", self.name).as_bytes());
+        None
     }
 }
 

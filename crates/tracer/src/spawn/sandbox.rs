@@ -6,19 +6,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::container::{self, PID_BELOW_INIT};
+use super::host::USERS_WITH_CALLERS_HOME;
 use super::mounts::{Mount, add_project, mounts};
-use crate::data::{Container, HOME, Program};
+use crate::data::{Container, HOME, Program, ProgramId};
 use crate::kernel::PidFd;
 use crate::process::ResourceLimits;
 use crate::project::ProjectPath;
 
 pub(crate) type Environment = BTreeMap<OsString, OsString>;
-
-/// The process ids of children. The step leaves room for the threads and children of each.
-const FIRST_PID: u32 = 1_000;
-const PID_STEP: u32 = 101;
-/// Ids wrap around below the smallest usual `pid_max`, 32768.
-const PID_RANGE: u32 = 30_000;
 
 /// More than the usual `PATH`, and well below `PATH_MAX`.
 const PADDED_PATH_BYTES: usize = 2048;
@@ -33,8 +28,12 @@ pub(crate) struct Sandbox {
     pub(super) environment: Environment,
     /// Its process id, if that is not 1.
     pub(super) pid: Option<u32>,
+    /// Whether it leads a process group, although it is not process 1.
+    pub(super) leads_group: bool,
     /// The process whose namespaces it joins, instead of getting its own.
     pub(super) joins: Option<PidFd>,
+    /// The program of that process.
+    pub joined_program: Option<ProgramId>,
     /// Set for a program outside containers that does not inherit our limits and groups.
     pub is_isolated: bool,
 }
@@ -48,9 +47,25 @@ impl Sandbox {
         Ok(Sandbox { host, mounts, environment, ..Sandbox::default() })
     }
 
-    /// Gives the program a process id that differs from those of the programs before it.
-    pub fn with_distinct_pid(self, programs_before: usize) -> Sandbox {
-        Sandbox { pid: Some(FIRST_PID + programs_before as u32 * PID_STEP % PID_RANGE), ..self }
+    /// Makes the program a child of process 1.
+    pub fn with_pid(self, pid: u32) -> Sandbox {
+        Sandbox { pid: Some(pid), ..self }
+    }
+
+    /// As on the other testbeds, a node can then signal all its processes by its own id.
+    pub fn leading_group(self) -> Sandbox {
+        Sandbox { leads_group: true, ..self }
+    }
+
+    /// Gives the program's user our home folder in `/etc/passwd`. Java looks there and not at `HOME`.
+    pub fn show_callers_home(&mut self) {
+        for mount in &mut self.mounts {
+            if let Mount::Bind(source, target) = mount
+                && target == Path::new("/etc/passwd")
+            {
+                source.set_file_name(USERS_WITH_CALLERS_HOME);
+            }
+        }
     }
 
     /// Mounts the project at its fixed path, and writes that into the variables.
@@ -90,8 +105,9 @@ impl Sandbox {
     }
 
     /// For a further program in a running container.
-    pub fn joining(container: &Container, init: PidFd) -> Sandbox {
-        Sandbox { container: Some(container.clone()), joins: Some(init), ..Sandbox::default() }
+    pub fn joining(container: &Container, program: ProgramId, init: PidFd) -> Sandbox {
+        let container = Some(container.clone());
+        Sandbox { container, joins: Some(init), joined_program: Some(program), ..Sandbox::default() }
     }
 }
 

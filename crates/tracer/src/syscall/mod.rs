@@ -3,12 +3,14 @@
 //! - [`Syscall`]: the decoded call, and the thread that is stopped at it.
 //! - [`Outcome`]: what the handler decides.
 //! - [`execution`]: running the call in the kernel, to see its result.
+//! - [`harmless`]: which calls get their thread nowhere.
 //! - [`waiting`]: blocking in the tracer instead of in the kernel.
 //! - [`transfer`]: reads and writes that the kernel does, as soon as it can.
 
 mod call;
 mod copy;
 mod execution;
+mod harmless;
 mod outcome;
 mod transfer;
 mod waiting;

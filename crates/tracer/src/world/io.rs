@@ -97,7 +97,14 @@ impl World {
         Ok(self.with_network(|network, env| network.connect_for_caller(env, NodeIndex(node), port))?.into())
     }
 
-    /// The names and TCP addresses outside the world that nodes have tried since the last call.
+    /// From now on, nodes reach only the Unix sockets that programs of this world have bound. The
+    /// clients' node keeps those of the machine.
+    pub fn refuse_outside_sockets(&mut self) {
+        self.network.refuses_outside_sockets = true;
+    }
+
+    /// The names, TCP addresses and refused Unix sockets outside the world that nodes have tried since
+    /// the last call.
     pub fn take_outside_hosts(&mut self) -> Vec<String> {
         self.network.outside_hosts.take()
     }

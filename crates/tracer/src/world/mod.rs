@@ -95,7 +95,7 @@ impl World {
         let core = CorePin::to_current_core()?;
         let umask = UmaskGuard::set_usual();
         let storage = Storage::new(&options, real_owner)?;
-        host::describe_machine(&options.folder, options.nodes)?;
+        host::describe_machine(&options.folder, options.nodes, real_owner[0])?;
         let with_clients = options.nodes + 1;
         Ok(World {
             rng: options.seed.derive("world").rng(),

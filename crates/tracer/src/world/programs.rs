@@ -25,7 +25,7 @@ use crate::spawn::{Environment, Sandbox, SpawnPlan, Streams, inherited_environme
 impl World {
     /// From now on programs start as if they were our children on one machine: they inherit our
     /// environment, see two processors, and have different process ids. Otherwise each has a clean
-    /// environment and one processor, and is process 1.
+    /// environment and one processor, and each node counts its own ids.
     pub fn start_as_children(&mut self) {
         self.inherited = Some(inherited_environment());
         // A task that blocks on standard input would starve a runtime's single worker.
@@ -54,6 +54,12 @@ impl World {
         Ok(())
     }
 
+    /// Gives the next programs other process ids than a new world does. The nodes' disks may have the
+    /// pid files of an earlier one.
+    pub fn skip_process_ids(&mut self) {
+        (0..self.options.nodes).for_each(|node| self.processes.ids[NodeIndex(node)].skip());
+    }
+
     /// A text for programs, with the [project's](World::isolate_from_checkout) fixed path for its real one.
     pub fn with_fixed_paths(&self, text: &str) -> String {
         self.project_path.as_ref().map_or_else(|| text.into(), |project| project.rewrite(text))
@@ -63,7 +69,7 @@ impl World {
     ///
     /// # Errors
     /// If it cannot be started at all: [`setup_hint`](crate::setup_hint) explains it. A program that
-    /// is not found ends with code 127.
+    /// is not found ends with code 127, and its log says why.
     pub fn start(&mut self, node: usize, program: &Program) -> io::Result<ProgramId> {
         self.start_on_host(NodeIndex(node), program, &Streams::logged(&program.log)?)
     }
@@ -105,8 +111,8 @@ impl World {
         Ok(id)
     }
 
-    /// Starts a program inside a running container, as `docker exec` does. It ends with the container,
-    /// and its output is kept only in its log.
+    /// Starts a program inside a running container, as `docker exec` does. The processes that it leaves
+    /// behind end with the container, and its output is kept only in its log.
     ///
     /// # Errors
     /// If the container has ended, and as [`start`](World::start).
@@ -118,9 +124,8 @@ impl World {
         }
         let settings = running.container.as_ref().ok_or_else(not_running)?;
         let init = PidFd::of_process(running.init).ok_or_else(not_running)?;
-        let sandbox = Sandbox::joining(settings, init);
+        let sandbox = Sandbox::joining(settings, container, init);
         let id = self.spawn(running.node, program, &sandbox, &Streams::logged(&program.log)?)?;
-        self.processes.join_namespace(id, container);
         self.inspection.output.ignore(id);
         Ok(id)
     }
@@ -166,6 +171,12 @@ impl World {
         count
     }
 
+    /// Kills the first process of a program [in a container](World::exec_in), and not its children.
+    pub fn kill_first_process(&mut self, running: ProgramId) {
+        lifecycle::kill_main_process(&mut self.processes, &mut self.scheduler, running);
+        self.follow_process_events();
+    }
+
     /// Kills the worker process of these programs that has made the latest call. Returns its name.
     pub fn kill_worker(&mut self, programs: &[ProgramId]) -> Option<String> {
         let live = self.processes.threads().filter(|thread| thread.is_live() && programs.contains(&thread.program));
@@ -205,14 +216,44 @@ impl World {
     }
 
     fn start_on_host(&mut self, node: NodeIndex, program: &Program, streams: &Streams) -> io::Result<ProgramId> {
+        let sandbox = self.host_sandbox(node, program)?;
+        self.start_in_sandbox(node, program, sandbox, streams)
+    }
+
+    pub(super) fn host_sandbox(&mut self, node: NodeIndex, program: &Program) -> io::Result<Sandbox> {
+        if let Some(inherited) = self.inherited.clone() {
+            return self.child_sandbox(node, program, &inherited);
+        }
+        let sandbox = self.sandbox_with(node, program, &Environment::new())?;
+        let is_of_clients = node == NodeIndex(self.client_node());
+        Ok(if is_of_clients { sandbox } else { sandbox.with_pid(self.processes.ids[node].next()).leading_group() })
+    }
+
+    /// All children share the process ids of the clients' node, as if they ran on one machine.
+    pub(super) fn child_sandbox(
+        &mut self,
+        node: NodeIndex,
+        program: &Program,
+        inherited: &Environment,
+    ) -> io::Result<Sandbox> {
+        let clients = NodeIndex(self.client_node());
+        let mut sandbox = self.sandbox_with(node, program, inherited)?;
+        sandbox.show_callers_home();
+        Ok(sandbox.with_pid(self.processes.ids[clients].next()))
+    }
+
+    fn sandbox_with(&mut self, node: NodeIndex, program: &Program, inherited: &Environment) -> io::Result<Sandbox> {
         self.storage.prepare(node, &self.clock)?;
-        let host = name(node.into(), self.options.nodes);
-        let folder = &self.options.folder;
-        let programs_before = self.processes.programs().len();
-        let mut sandbox = match &self.inherited {
-            Some(inherited) => Sandbox::on_host(folder, host, program, inherited)?.with_distinct_pid(programs_before),
-            None => Sandbox::on_host(folder, host, program, &Environment::new())?,
-        };
+        Sandbox::on_host(&self.options.folder, name(node.into(), self.options.nodes), program, inherited)
+    }
+
+    pub(super) fn start_in_sandbox(
+        &mut self,
+        node: NodeIndex,
+        program: &Program,
+        mut sandbox: Sandbox,
+        streams: &Streams,
+    ) -> io::Result<ProgramId> {
         let mut program = program.clone();
         if let Some(project) = &self.project_path {
             sandbox.show_project(project);
@@ -239,12 +280,15 @@ impl World {
         let id = self.processes.add_program(node, process, file_id(&log), container.cloned());
         self.machine.add_program(id, node);
         let thread = self.processes.add_thread(process.into(), id, None, self.clock.now());
+        if let Some(container) = sandbox.joined_program {
+            self.processes.join_namespace(id, container);
+        }
         self.processes.set_limits(process, sandbox.limits());
         self.scheduler.add(thread, node);
         self.identities.start(thread, container.map(|container| &container.user));
         self.inspection.add_thread(thread);
         self.run_until_exec(id)?;
-        if let Some(error) = plan.spawn_error() {
+        if let Some(error) = plan.spawn_error(streams) {
             self.events.retain(|event| *event != Event::Ended(id));
             return Err(error);
         }

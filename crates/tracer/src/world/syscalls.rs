@@ -210,6 +210,7 @@ impl World {
         let mut call =
             Syscall::new(thread, task, &self.processes, &self.identities, &self.watchdog, self.clock.elapsed());
         let outcome = self.handle_observed(&mut call);
+        outcome.iter().for_each(|outcome| call.classify(outcome));
         self.stop_at_calls();
         let effects = call.into_effects();
         let progress = effects.progress;
@@ -329,7 +330,11 @@ impl World {
             return terminal::write(call, log);
         }
         let Some(transfer) = Transfer::decode(call, writes)? else { return Ok(Outcome::Run) };
-        match FileType::from_raw_mode(transfer.stat.st_mode) {
+        let file_type = FileType::from_raw_mode(transfer.stat.st_mode);
+        if !writes && (file_type.is_file() || machine::is_random_device(&transfer.stat)) {
+            call.note_file_read();
+        }
+        match file_type {
             FileType::RegularFile if call.is_log(&transfer.stat) => {
                 if writes {
                     self.inspection.record_output(call);

@@ -7,12 +7,12 @@ use fault::Hold;
 
 use super::World;
 use crate::control::signals::signal_process;
-use crate::data::{HoldStats, Program, ProgramId, name};
+use crate::data::{HoldStats, Program, ProgramId};
 use crate::ids::{NodeIndex, Pid, ThreadId};
 use crate::inspect::{HoldDraws, stacks};
 use crate::kernel::signals;
 use crate::scheduler::LanguageRuntime;
-use crate::spawn::{Sandbox, Streams, inherited_environment};
+use crate::spawn::{Streams, inherited_environment};
 
 /// The clients' node has no other hold.
 const HOLD_ID: u32 = 0;
@@ -32,9 +32,16 @@ impl World {
     /// # Errors
     /// As [`start`](World::start).
     pub fn start_test(&mut self, program: &Program) -> io::Result<ProgramId> {
-        let node = self.client_node();
-        let id =
-            if self.starts_tests_as_children { self.start_child(node, program) } else { self.start(node, program) }?;
+        let node = NodeIndex(self.client_node());
+        let streams = Streams::logged(&program.log)?;
+        let id = if self.starts_tests_as_children {
+            let sandbox = self.child_sandbox(node, program, &inherited_environment())?.isolated();
+            self.spawn(node, program, &sandbox, &streams)?
+        } else {
+            let mut sandbox = self.host_sandbox(node, program)?;
+            sandbox.show_callers_home();
+            self.start_in_sandbox(node, program, sandbox, &streams)?
+        };
         if let Some(first) = self.processes.live_thread(self.processes.program(id).main) {
             self.inspection.functions.tests.add_program(first);
         }
@@ -89,14 +96,6 @@ impl World {
                 None => stacks::of_thread(&self.processes[held], &mut self.processor),
             });
         }
-    }
-
-    fn start_child(&mut self, node: usize, program: &Program) -> io::Result<ProgramId> {
-        self.storage.prepare(NodeIndex(node), &self.clock)?;
-        let host = name(node, self.options.nodes);
-        let sandbox = Sandbox::on_host(&self.options.folder, host, program, &inherited_environment())?;
-        let sandbox = sandbox.with_distinct_pid(self.processes.programs().len()).isolated();
-        self.spawn(NodeIndex(node), program, &sandbox, &Streams::logged(&program.log)?)
     }
 }
 

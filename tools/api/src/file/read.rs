@@ -3,6 +3,7 @@
 use plan::{Document, Table};
 use serde_json::Value;
 
+use super::FileErrors;
 use super::template::{ETAG, EXISTING, LOGIN_ID, RequestTemplate};
 use super::{ApiFile, ApiOperation, ApiResource, ExistingParent, LoginMethod, OperationKind, SuccessField};
 
@@ -11,11 +12,11 @@ const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 const BUILT_IN: [&str; 9] = ["unique", "uuid", "word", "login", LOGIN_ID, "email", "password", "basic", ETAG];
 
 impl ApiFile {
-    pub fn parse(name: &str, text: &str) -> Result<ApiFile, String> {
-        let document = Document::parse(name, text).map_err(|errors| errors.to_string())?;
+    pub fn parse(name: &str, text: &str) -> Result<ApiFile, FileErrors> {
+        let document = Document::parse(name, text)?;
         let root = document.root();
         if root.get::<u64>("format").is_some_and(|format| format > FORMAT) {
-            return Err(format!("`{name}` is from a newer release of assize"));
+            return Err(FileErrors::one(format!("`{name}` is from a newer release of assize")));
         }
         let mut api = ApiFile { writes: root.get("writes").unwrap_or(0), ..ApiFile::default() };
         api.login = api.read_login(&root.section("login"));
@@ -32,7 +33,7 @@ impl ApiFile {
         }
         let skipped = root.section("skipped");
         api.skipped = skipped.keys().into_iter().map(|key| (key.into(), text_of(&skipped, key))).collect();
-        document.finish().map_err(|errors| errors.to_string())?;
+        document.finish()?;
         Ok(api)
     }
 

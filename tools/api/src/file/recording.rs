@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use plan::{Document, Table};
 
+use super::FileErrors;
 use super::read::FORMAT;
 use super::write::TomlWriter;
 
@@ -106,21 +107,21 @@ impl RecordingFile {
         self.steps.iter().filter(|(_, step)| step.role == StepRole::Write).map(|(index, _)| *index)
     }
 
-    pub fn parse(name: &str, text: &str) -> Result<RecordingFile, String> {
-        let document = Document::parse(name, text).map_err(|errors| errors.to_string())?;
+    pub fn parse(name: &str, text: &str) -> Result<RecordingFile, FileErrors> {
+        let document = Document::parse(name, text)?;
         let root = document.root();
         if root.get::<u64>("format").is_some_and(|format| format > FORMAT) {
-            return Err(format!("`{name}` is from a newer release of assize"));
+            return Err(FileErrors::one(format!("`{name}` is from a newer release of assize")));
         }
         let file = RecordingFile {
             undo: root.get("undo").unwrap_or(true),
             ignore: root.get("ignore").unwrap_or_default(),
             steps: root.tables("step").iter().filter_map(read_step).collect(),
         };
-        document.finish().map_err(|errors| errors.to_string())?;
+        document.finish()?;
         let mut named = file.steps.values().flat_map(|step| step.needs.iter().chain(&step.partners));
         match named.find(|index| !file.steps.contains_key(index)) {
-            Some(index) => Err(format!("`{name}` refers to step {}, which it lacks", index + 1)),
+            Some(index) => Err(FileErrors::one(format!("`{name}` refers to step {}, which it lacks", index + 1))),
             None => Ok(file),
         }
     }

@@ -290,7 +290,7 @@ mod tests {
             ("POST /tags", "POST http://other/tags", "not a method and a path"),
             ("dropped = \"422\"", "before = [\"lik\"]", "no operation `lik`"),
         ] {
-            let error = ApiFile::parse("api.toml", &FILE.replace(right, wrong)).unwrap_err();
+            let error = String::from(ApiFile::parse("api.toml", &FILE.replace(right, wrong)).unwrap_err());
             assert!(error.contains(message), "{error}");
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use import::RecordedExchange;
-use plan::secret::{REDACTED, Secrets};
+use plan::secret::{REDACTED, Secrets, is_card_number, is_secret_parameter};
 use runner::TextFile;
 
 use self::users::UserTracker;
@@ -126,7 +126,16 @@ fn scan_values(steps: &mut [RecordedStep]) -> BTreeSet<String> {
             if is_password || (context.is_secret() && plan::secret::is_distinctive(&value)) {
                 secrets.add_with_items(&value, REDACTED);
             }
+            if is_card_number(&value) {
+                // The application may store it without the gaps.
+                [&value, &value.replace([' ', '-'], "")].iter().for_each(|number| secrets.add(number, REDACTED));
+            }
             all.insert(value);
+        }
+        for (context, value) in step.request.query_fields() {
+            if is_secret_parameter(&context.name, &value) && plan::secret::is_distinctive(&value) {
+                secrets.add(&value, REDACTED);
+            }
         }
         wrapped_passwords(&step.request).for_each(|password| secrets.add(&password, REDACTED));
         all.extend(step.own_cookies.iter().map(|(_, value)| value.clone()));

@@ -62,7 +62,7 @@ async fn flush_results(session: &mut ApiSession) {
 async fn prepare(session: &mut ApiSession) -> Sent<(Replay, Vec<Vec<StepId>>)> {
     let given = match &session.settings.source {
         ApiSource::Unusable(why) => return Err(why.as_str().into()),
-        ApiSource::File { name, text } => Some(RecordingFile::parse(name, text)?),
+        ApiSource::File { name, text } => Some(RecordingFile::parse(name, text).map_err(String::from)?),
         _ => None,
     };
     let recording = Recording::read(&session.settings.recordings)?;

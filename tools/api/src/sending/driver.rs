@@ -56,6 +56,7 @@ impl Driver for ApiDriver {
         let mut properties = DriverProperties::default();
         properties.only_workload = Some((NAME, NAME));
         properties.has_script = true;
+        properties.needs_closed_nodes = true;
         properties.default_target = Some("any");
         properties.default_timeout = Some(Duration::from_secs(10));
         properties

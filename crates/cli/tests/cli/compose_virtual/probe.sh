@@ -55,3 +55,6 @@ kill -USR1 1
 sleep 60 &
 kill $! && wait $! 2>/dev/null
 echo "a child ends with $?"
+echo "# files of Docker"
+stat -c '%n %F' /.dockerenv /etc/mtab
+grep -c '^proc /proc proc' /etc/mtab | cut -c1

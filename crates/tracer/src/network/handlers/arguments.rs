@@ -39,8 +39,7 @@ pub(crate) fn read_address(memory: Memory, at: u64, length: socklen_t) -> RawAdd
 
 /// The file of the Unix socket that the thread finds at an address.
 pub(crate) fn unix_socket_file(call: &Syscall, address: &RawAddress) -> Option<Stat> {
-    let path = unix_socket_path(call, address)?;
-    let stat = rustix::fs::fstat(path.open_below_root(OFlags::PATH | OFlags::CLOEXEC)?).ok()?;
+    let stat = unix_socket_path(call, address)?.stat(OFlags::empty())?;
     FileType::from_raw_mode(stat.st_mode).is_socket().then_some(stat)
 }
 
@@ -54,18 +53,24 @@ fn unix_socket_path(call: &Syscall, address: &RawAddress) -> Option<ThreadPath> 
     Some(ThreadPath { tid: call.tid, path: directory.join(path) })
 }
 
-/// Keeps Unix sockets from connecting two nodes, although the nodes share a file system.
-pub(crate) fn check_unix_peer(call: &Syscall, network: &Network, address: &RawAddress) -> Result<(), Errno> {
+/// Keeps Unix sockets from connecting two nodes, although the nodes share a file system, and from
+/// leading out of a closed world.
+pub(crate) fn check_unix_peer(call: &Syscall, network: &mut Network, address: &RawAddress) -> Result<(), Errno> {
     // Commands such as `ready` run on the clients' node in place of another.
-    if call.node == network.client_node {
-        return Ok(());
+    let Some(path) = address.path().filter(|_| call.node != network.client_node) else { return Ok(()) };
+    let Some(file) = unix_socket_file(call, address) else {
+        // The kernel might find a socket that we do not, through a link in `/proc`.
+        return if network.refuses_outside_sockets { Err(Errno::NOENT) } else { Ok(()) };
+    };
+    match network.unix_sockets.get(&file_id(&file)) {
+        // As on a network file system. A container finds the socket of another only in a volume that they share.
+        Some(owner) if *owner != call.node && call.credentials().is_none() => Err(Errno::CONNREFUSED),
+        None if network.refuses_outside_sockets => {
+            network.outside_hosts.add(format!("unix:{}", String::from_utf8_lossy(path)));
+            Err(Errno::CONNREFUSED)
+        }
+        _ => Ok(()),
     }
-    // A container finds the socket of another only in a volume that they share.
-    if call.credentials().is_some() {
-        return Ok(());
-    }
-    let Some(file) = unix_socket_file(call, address) else { return Ok(()) };
-    network.check_unix_socket(call.node, file_id(&file))
 }
 
 /// The arguments in which `accept` and `getpeername` return an address.
