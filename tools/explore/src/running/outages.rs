@@ -97,7 +97,8 @@ impl ObservedRun<'_> {
         let mut writes = Vec::from_iter(self.writes(fault.start..fault.end));
         writes.retain(|write| !fault.nodes.contains(write.node) && (owned.is_empty() || owned.contains(&write.key)));
         let resumed = first_acknowledged(writes.iter().copied()).filter(|at| *at < fault.end);
-        let may_have_led = has_hit_leader || (before.is_empty() && self.was_serving(fault));
+        // Writes that wait until the heal need the node, also if it is only a dependency of the others.
+        let may_have_led = has_hit_leader || (before.is_empty() && (resumed.is_none() || self.was_serving(fault)));
         let did_writes_need_it = !owned.is_empty() || (may_have_led && have_stalled(&writes, fault));
 
         let taken_over = if did_writes_need_it { resumed.or(elected) } else { elected };
@@ -221,6 +222,7 @@ mod tests {
     fn a_stall_is_no_failover_if_the_node_serves_no_client() {
         assert_eq!(observe(["", "++++++++---+"]).0, Takeover::NotNeeded);
         assert_eq!(observe(["-+-+----", "-+-+-------+"]).0, Takeover::NotNeeded, "it had begun before");
+        assert_eq!(observe(["", "++++++++------+"]).0, Takeover::NotWithin(6_000), "nothing replaces it");
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //!
 //! Its folder has `search.toml`, the plan that all cases share; `trials.jsonl`, from which it can
 //! resume; `found/`, the first plan of each symptom; `failures/`, the minimised plans and their reports;
-//! `failed/`, the plan of each failed run; `repeats.json`; `runs/`; `report.html`; and `summary.json`, or `progress.json` until it has ended.
+//! `failed/`, the plan of each failed run; `repeats.json`; `runs/`; `report.html`; and `summary.json`, or
+//! `progress.json` until it has ended.
 //!
 //! The `workers` share one `state`. Its `scheduler` asks the strategies for cases, by their `shares`.
 //! Meanwhile `watch` reports the progress. Before that, `learning_watch` follows the run that learns an API.
