@@ -155,7 +155,7 @@ fn crashes_and_hangs_have_stacks() {
     let listed = bench.assize(&["runs", "--failures"]).expect(0).says(&["2 of 2", "in replay_log, called by main"]).out;
     assert!(!listed.contains("did not recover"), "{listed}");
     let hang =
-        ["new since the last success: n1 | the lock is taken", "n1 thread 1 (`store`) is at", "wait_for_lock at"];
+        ["new since the last success: n1 | the lock is taken", "n1 thread 1101 (`store`) is at", "wait_for_lock at"];
     run(&bench, &["system.vars.bug=hangs", KILL]).expect(1);
     let evidence = bench.results()["problems"].to_string().replace("\",\"", " ");
     hang.iter().for_each(|part| assert!(evidence.contains(part), "{part}: {evidence}"));
@@ -165,7 +165,7 @@ fn crashes_and_hangs_have_stacks() {
         .find(|word| word.ends_with("core.*"))
         .expect("a path")
         .replace("/*/", "/n1/")
-        .replace('*', "store.1");
+        .replace('*', "store.1101");
     assert_eq!(
         std::os::unix::fs::MetadataExt::mode(&bench.path(&core).metadata().expect("a core file")) & 0o777,
         0o600

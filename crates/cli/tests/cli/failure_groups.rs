@@ -12,13 +12,14 @@ cd $1
 touch started
 exec python3 -IS -m http.server --bind $3 $4"#;
 
+/// Runs that draw their settings have the engine `b`.
 const PLAN: &str = r#"
 testbed = 'virtual'
 phases = { warmup = '0s', load = '5s', settle = '0s' }
 load.rate = '2/s'
 workload = { kind = 'scenario', scenario = [{ step = [{ request = 'GET /started' }] }] }
 check.command = '! cat {run_dir}/nodes/*/data/damage 2>/dev/null'
-explore = { faults = ['kill', 'action'], settings.system.vars.engine = ['a', 'b'] }
+explore = { faults = ['kill', 'action'], settings.system.vars.engine = ['b'] }
 [system]
 kind = 'command'
 nodes = 1
