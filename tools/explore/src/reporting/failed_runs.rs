@@ -62,9 +62,9 @@ pub(super) fn line(runs: &[FailedRun]) -> Option<String> {
 
 pub(super) fn to_html(runs: &[FailedRun]) -> Markup {
     let item = |run: &FailedRun| {
-        let names = Vec::from_iter(run.failures.iter().filter_map(|plan| plan.rsplit('/').next()));
+        let names = Vec::from_iter(run.failures.iter().filter_map(|plan| Some(&plan[plan.rfind("failures/")?..])));
         let group = if names.is_empty() { "in no group".into() } else { format!("like {}", names.join(" and ")) };
         markup!("<li><code>assize run {}</code>: {}</li>", shell_word(&run.plan), group)
     };
-    if runs.len() < 2 { Markup::default() } else { html::list("", runs.iter().map(item).collect()) }
+    if runs.len() < 2 { Markup::default() } else { html::list("story", runs.iter().map(item).collect()) }
 }
