@@ -158,6 +158,8 @@ pub const TEST_REPORT: Target = (
             "--- PASS: A (0s)\n--- SKIP: A/b (0s)\nok a 0.1s\ntest a ... FAILED\ntest result: ok. 1 passed; 0 failed",
             "WARNING: DATA RACE\nRead by goroutine 7:\n  a.B()\n    /a.go:9 +0x3\n--- FAIL: A (0s)\npanic: b [recovered]",
             "checks...: 50% 1 out of 2\niterations...: 1\nrunning (1s), 0 complete and 1 interrupted",
+            "[ERROR] Failures:\n[ERROR]   Run 1: A.b:2 » c\n[ERROR] Tests run: 1, Failures: 1, Errors: 0, Skipped: 0",
+            "● a › b\nexpect(c).toBe(d) // e\nExpected: 1\n> 3 | f\nTests: 1 failed, 2 passed, 3 total",
         ])
     },
 );
