@@ -475,7 +475,10 @@ fn begin(
         &[settings.base.note(plan.system.driver.stdio_protocol(), wall_clock)],
     )?;
     journal.left_out(left_out)?;
-    if let Some(user) = plan.system.info().user.as_ref().filter(|_| !wall_clock && testbed::is_root()) {
+    if let Some(user) = &plan.system.info().user
+        && !wall_clock
+        && testbed::is_root()
+    {
         journal.note(format!(
             "`system.user` has no effect in virtual time: the nodes do not run as `{user}`, and may change the files \
              that root owns; start assize as another user to prevent that"

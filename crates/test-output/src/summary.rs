@@ -98,7 +98,9 @@ impl TestSummary {
 
     /// Names the failed tests that a runner has listed, if its closing line confirms that there are any.
     fn add_listed_failures(&mut self, listed: Vec<FailedCase>, failed: u64) {
-        listed.iter().filter(|_| failed > 0).for_each(|case| self.add_failure(&case.name, &case.message));
+        if failed > 0 {
+            listed.iter().for_each(|case| self.add_failure(&case.name, &case.message));
+        }
     }
 
     /// Adds the counts of a closing line, such as `2 passed`.

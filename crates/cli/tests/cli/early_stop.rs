@@ -17,19 +17,24 @@ faults.at = [
 ]
 "#;
 
+const REAL_TIME: &str = "testbed=loopback";
+
 fn run(bench: &Bench, set: &[&str]) -> CommandOutput {
     bench.write("plan.toml", PLAN);
     bench.assize(&with_settings(&["run", "plan.toml"], set))
 }
 
 fn stops_heals_and_checks(bench: &Bench, testbed: &str) {
-    let output =
-        run(bench, &[testbed]).expect(1).says(&["p99.9 latency could no longer be at most 400 ms", "load allows 3"]);
-    assert!(!output.out.contains("not recovered"), "{}", output.out);
+    let output = run(bench, &[testbed]);
     let results = bench.results();
+    // In real time, other work on the machine may explain the miss. The load stops all the same.
+    let is_excused = testbed == REAL_TIME && output.out.contains("the machine was busy");
+    let (code, p999) = if is_excused { (2, "unknown") } else { (1, "missed") };
+    let output = output.expect(code).says(&["p99.9 latency could no longer be at most 400 ms", "load allows 3"]);
+    assert!(!output.out.contains("not recovered"), "{}", output.out);
     assert_eq!(results["verdict"], "valid", "{}", results["reasons"]);
     let objectives = results["objectives"].as_array().unwrap();
-    for (name, standing) in [("p99.9 latency", "missed"), ("p50 latency", "unknown"), ("lost writes", "met")] {
+    for (name, standing) in [("p99.9 latency", p999), ("p50 latency", "unknown"), ("lost writes", "met")] {
         assert!(objectives.iter().any(|it| it["name"] == name && it["standing"] == standing), "{objectives:?}");
     }
     assert!(results["operations"]["ok"].as_u64().unwrap() < 500);
@@ -51,11 +56,11 @@ fn a_load_in_virtual_time_stops_too() {
     stops_heals_and_checks(&Bench::new(), "testbed=virtual");
 }
 
-/// On a busy machine the miss would be excused, and so be `unknown`.
+/// On a very busy machine the load could stop before the fault.
 #[test]
 #[ignore = "needs idle processors: cargo xtask test"]
 fn a_load_in_real_time_stops_too() {
-    stops_heals_and_checks(&Bench::exclusive(), "testbed=loopback");
+    stops_heals_and_checks(&Bench::exclusive(), REAL_TIME);
 }
 
 #[test]

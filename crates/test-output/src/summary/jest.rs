@@ -38,10 +38,16 @@ impl JestReader {
             self.lines_left = if is_test { MAX_MESSAGE_LINES } else { 0 };
         } else if ends_message(line) {
             self.lines_left = 0;
-        } else if let Some(case) = self.listed.last_mut().filter(|_| self.lines_left > 0 && !line.is_empty()) {
+        } else if let Some(case) = self.listed.last_mut()
+            && self.lines_left > 0
+            && !line.is_empty()
+        {
             let is_matcher = case.message.is_empty() && line.starts_with("expect(");
             case.message += if case.message.is_empty() { "" } else { "; " };
-            case.message += line.split_once(" // ").filter(|_| is_matcher).map_or(line, |(matcher, _)| matcher);
+            case.message += match line.split_once(" // ") {
+                Some((matcher, _comment)) if is_matcher => matcher,
+                _ => line,
+            };
             self.lines_left -= 1;
         }
     }

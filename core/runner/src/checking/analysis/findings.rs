@@ -12,7 +12,9 @@ impl StoredRun {
     /// problems as text.
     pub(super) fn add_findings(&self, results: &mut RunResults, lost: &LostWrites, of_evidence: Vec<Finding>) {
         let mut loss = lost.finding();
-        if let Some(loss) = loss.as_mut().filter(|_| self.checker.is_of_logs()) {
+        if let Some(loss) = &mut loss
+            && self.checker.is_of_logs()
+        {
             loss.check = checks::RECORDS.into();
         }
         results.findings.splice(..0, loss);

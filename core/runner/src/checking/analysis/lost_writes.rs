@@ -75,8 +75,14 @@ impl StoredRun {
     fn losses(&self) -> Option<Vec<Loss>> {
         // The final polls of a run that was cut short have not waited for a log that lags.
         let has_waited = !self.checker.is_of_logs() || self.record.complete;
-        let events = self.checker.workload.filter(|_| has_waited).and_then(|_| self.events().ok())?;
-        let losses = self.checker.losses(events).filter(|_| !self.checker.hides_elements(events))?;
+        if self.checker.workload.is_none() || !has_waited {
+            return None;
+        }
+        let events = self.events().ok()?;
+        if self.checker.hides_elements(events) {
+            return None;
+        }
+        let losses = self.checker.losses(events)?;
         (!losses.is_empty() || self.read_everything()).then_some(losses)
     }
 

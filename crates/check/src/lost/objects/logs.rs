@@ -95,7 +95,7 @@ fn sent_records<'o, 'e>(operations: &'o [EventPair<'e>]) -> Keyed<Vec<SentRecord
 fn final_polls(operations: &[EventPair<'_>]) -> Keyed<BTreeMap<String, FinalPolls>> {
     let mut logs: Keyed<BTreeMap<String, FinalPolls>> = Keyed::new();
     for poll in with_function(operations, "poll").filter(|poll| is_final(poll)) {
-        let answered: Keyed<Value<'_>> = polled_logs(poll.value()).filter(|_| is_ok(poll)).collect();
+        let answered: Keyed<Value<'_>> = if is_ok(poll) { polled_logs(poll.value()).collect() } else { Keyed::new() };
         for (log, _) in polled_logs(poll.invoke.value()) {
             let polls = logs.entry(log).or_default().entry(node(poll)).or_default();
             let records = Vec::from_iter(answered.get(&log).into_iter().flat_map(|records| records.items()));
@@ -125,8 +125,10 @@ struct Commits {
 
 impl Commits {
     fn lowest(&self) -> Option<i64> {
-        let offsets = self.current.iter().map(|(offset, _)| *offset).chain(self.lowest_unknown);
-        offsets.min().filter(|_| self.is_acknowledged)
+        if !self.is_acknowledged {
+            return None;
+        }
+        self.current.iter().map(|(offset, _)| *offset).chain(self.lowest_unknown).min()
     }
 }
 
@@ -156,8 +158,9 @@ pub fn forgotten_commits(events: &Events) -> Option<String> {
                     open.values_mut().filter_map(|it| it.get_mut(&log)).for_each(|it| *it = offset.min(*it));
                 }
             }
+            ("commit", false) if !is_ok(operation) => {}
             ("commit", false) => {
-                for (log, _) in offsets(operation.invoke.value()).filter(|_| is_ok(operation)) {
+                for (log, _) in offsets(operation.invoke.value()) {
                     let commits = logs.entry(log).or_default();
                     commits.current.retain(|(_, completed)| *completed > operation.invoked);
                     commits.is_acknowledged = true;

@@ -57,7 +57,10 @@ fn unix_socket_path(call: &Syscall, address: &RawAddress) -> Option<ThreadPath> 
 /// leading out of a closed world.
 pub(crate) fn check_unix_peer(call: &Syscall, network: &mut Network, address: &RawAddress) -> Result<(), Errno> {
     // Commands such as `ready` run on the clients' node in place of another.
-    let Some(path) = address.path().filter(|_| call.node != network.client_node) else { return Ok(()) };
+    if call.node == network.client_node {
+        return Ok(());
+    }
+    let Some(path) = address.path() else { return Ok(()) };
     let Some(file) = unix_socket_file(call, address) else {
         // The kernel might find a socket that we do not, through a link in `/proc`.
         return if network.refuses_outside_sockets { Err(Errno::NOENT) } else { Ok(()) };
