@@ -66,7 +66,8 @@ impl<'a> ShrinkPasses<'a> {
 
     fn tidy(&mut self) -> Result<(), RunError> {
         self.apply(&TIDYING_RULES)?;
-        for key in self.smallest.case.settings.clone().into_keys() {
+        // Without these, the calls would get faults that are outside the failure model.
+        for key in self.smallest.case.settings.clone().into_keys().filter(|key| !key.starts_with("api.calls.")) {
             self.try_cases(rules::without_these_settings(&self.smallest.case, &[key]))?;
         }
         Ok(())
