@@ -23,6 +23,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub(crate) struct FoundStores {
     pub stores: Vec<Box<dyn Store>>,
+    pub services: Vec<String>,
     pub problems: Vec<String>,
 }
 
@@ -36,6 +37,7 @@ pub(crate) async fn discover(
         for port in BTreeSet::from_iter(service.ports.clone()) {
             let endpoint = StoreEndpoint { network: network.clone(), service: service.name.clone(), port };
             let Some(product) = recognise(&endpoint, service).await else { continue };
+            found.services.push(service.name.clone());
             let logins = logins::candidates(product, service, services);
             let title = format!("{} in {}", product.name, service.name);
             match (product.inspect)(&endpoint, &logins).await {

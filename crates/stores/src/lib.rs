@@ -20,5 +20,6 @@ mod stores;
 mod tables;
 
 pub use network::{ServiceDescription, StoreConnection, StoreFuture, StoreNetwork};
+pub use store::KeyChange;
 pub use stores::{Mark, Stores};
 pub use tables::{Row, RowChange, Table};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use self::client::RedisClient;
 use crate::logins::StoreLogin;
 use crate::network::{StoreEndpoint, StoreError, StoreFuture, StoreResult};
-use crate::store::{FOREIGN_MARK, InspectedServer, Store, StoreMark, StoreProduct};
+use crate::store::{FOREIGN_MARK, InspectedServer, KeyChange, KeyStore, Store, StoreMark, StoreProduct};
 
 pub(crate) const PRODUCT: StoreProduct = StoreProduct {
     name: "Redis",
@@ -134,5 +134,24 @@ impl Store for RedisStore {
 
     fn restore<'a>(&'a mut self, mark: &'a StoreMark) -> StoreFuture<'a, ()> {
         Box::pin(async move { Ok(self.restore_snapshot(mark.downcast_ref().ok_or(FOREIGN_MARK)?).await?) })
+    }
+
+    fn as_keys(&mut self) -> Option<&mut dyn KeyStore> {
+        Some(self)
+    }
+}
+
+impl KeyStore for RedisStore {
+    fn changes<'a>(&'a mut self, since: &'a StoreMark) -> StoreFuture<'a, Vec<KeyChange>> {
+        Box::pin(async move {
+            let snapshot: &RedisSnapshot = since.downcast_ref().ok_or(FOREIGN_MARK)?;
+            let reply = self.run_script("compare", &snapshot.index, &[]).await?;
+            let change = |[key, expires, json]: &[Vec<u8>; 3]| KeyChange {
+                key: String::from_utf8_lossy(key).into(),
+                expires: !expires.is_empty(),
+                value: serde_json::from_str(&String::from_utf8_lossy(json)).ok(),
+            };
+            Ok(reply.as_chunks().0.iter().map(change).collect())
+        })
     }
 }

@@ -52,6 +52,27 @@ pub(crate) trait Store: Send + Sync {
     fn as_rows(&mut self) -> Option<&mut dyn RowStore> {
         None
     }
+
+    fn as_keys(&mut self) -> Option<&mut dyn KeyStore> {
+        None
+    }
+}
+
+/// A key that was set or deleted.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct KeyChange {
+    /// Its name.
+    pub key: String,
+    /// Whether it has a time to live, or had one before it was deleted.
+    pub expires: bool,
+    /// A text, a list, or the fields of a hash; `None` if it was deleted.
+    pub value: Option<serde_json::Value>,
+}
+
+/// The capability of a store with keys and values.
+pub(crate) trait KeyStore: Send + Sync {
+    fn changes<'a>(&'a mut self, since: &'a StoreMark) -> StoreFuture<'a, Vec<KeyChange>>;
 }
 
 /// The capability of a store with tables.

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use crate::discovery::discover;
 use crate::network::{ServiceDescription, StoreNetwork};
-use crate::store::{Store, StoreMark};
+use crate::store::{KeyChange, Store, StoreMark};
 use crate::tables::{RowChange, Table, TableNames};
 
 /// The databases and caches of a run. Open them again after their files have been replaced.
 pub struct Stores {
     stores: Vec<Box<dyn Store>>,
+    services: Vec<String>,
     problems: Vec<String>,
     names: TableNames,
 }
@@ -44,7 +45,12 @@ impl Stores {
             found.problems.extend(flushed.err().map(|error| in_store(&**store, &error)));
         }
         copy_files.await?;
-        let mut opened = Stores { stores: Vec::new(), problems: found.problems, names: TableNames::default() };
+        let mut opened = Stores {
+            stores: Vec::new(),
+            services: found.services,
+            problems: found.problems,
+            names: TableNames::default(),
+        };
         for mut store in found.stores {
             match store.install().await {
                 Ok(()) => opened.stores.push(store),
@@ -63,6 +69,11 @@ impl Stores {
     /// One for each store, such as "Redis in cache".
     pub fn descriptions(&self) -> Vec<String> {
         self.stores.iter().map(|store| store.description()).collect()
+    }
+
+    /// The names of the services in which a store was found.
+    pub fn services(&self) -> &[String] {
+        &self.services
     }
 
     /// The stores that were found but cannot be set back, with what to do.
@@ -104,6 +115,20 @@ impl Stores {
             let Some(rows) = store.as_rows() else { continue };
             changes.extend(rows.changes(mark, &self.names).map_err(|error| in_store(&**store, &error))?);
         }
+        Ok(changes)
+    }
+
+    /// The keys of Redis that differ from those at the mark, in the order of their names.
+    ///
+    /// # Errors
+    /// A store does not answer, or has outgrown a limit.
+    pub async fn key_changes(&mut self, since: &Mark) -> Result<Vec<KeyChange>, String> {
+        let mut changes = Vec::new();
+        for (store, mark) in self.stores.iter_mut().zip(&since.0) {
+            let Some(keys) = store.as_keys() else { continue };
+            changes.extend(keys.changes(mark).await.map_err(|error| in_store(&**store, &error))?);
+        }
+        changes.sort_by(|one, other| one.key.cmp(&other.key));
         Ok(changes)
     }
 

@@ -1,7 +1,9 @@
--- Saves or restores all databases at once. ARGV: 'save' or 'restore', an index, and dumps.
+-- Saves, compares or restores all databases at once. ARGV: 'save', 'compare' or 'restore', an index, and dumps.
 -- An index is a list of {db, key, digest, ttl} in MessagePack.
 local MAX_KEYS = 20000
 local MAX_MEGABYTES = 64
+-- A larger value is compared by its digest.
+local MAX_VALUE_BYTES = 16384
 
 local index = ARGV[2] == '' and {} or cmsgpack.unpack(ARGV[2])
 
@@ -50,6 +52,44 @@ local function save(items)
   return reply
 end
 
+local function by_name(flat)
+  local fields = {}
+  for i = 1, #flat, 2 do fields[flat[i]] = flat[i + 1] end
+  return fields
+end
+
+local function value_of(item)
+  if #item.dump > MAX_VALUE_BYTES then return item.digest end
+  local db, key = item.db, item.key
+  local kind = call(db, 'TYPE', key).ok
+  if kind == 'string' then return call(db, 'GET', key) end
+  if kind == 'list' then return call(db, 'LRANGE', key, 0, -1) end
+  if kind == 'set' then return call(db, 'SMEMBERS', key) end
+  if kind == 'hash' then return by_name(call(db, 'HGETALL', key)) end
+  if kind == 'zset' then return by_name(call(db, 'ZRANGE', key, 0, -1, 'WITHSCORES')) end
+  if kind == 'stream' then return call(db, 'XLEN', key) end
+  return item.digest
+end
+
+-- Returns three strings for each key that differs from the index: its name, 'expires' or nothing, and its value
+-- as JSON, or nothing if it is gone.
+local function compare(items)
+  local earlier, reply = {}, {}
+  local function add(key, ttl, json)
+    for _, text in ipairs({key, ttl >= 0 and 'expires' or '', json}) do table.insert(reply, text) end
+  end
+  for _, entry in ipairs(index) do earlier[entry[1] .. ':' .. entry[2]] = entry end
+  for _, item in ipairs(items) do
+    local entry = earlier[item.db .. ':' .. item.key] or {}
+    entry.is_present = true
+    if entry[3] ~= item.digest then add(item.key, item.ttl, cjson.encode(value_of(item))) end
+  end
+  for _, entry in ipairs(index) do
+    if not entry.is_present then add(entry[2], entry[4], '') end
+  end
+  return reply
+end
+
 -- Replaces a key, or deletes it if there is no dump. A group that has consumers stays, because a
 -- worker creates its group only once, and fails without it.
 local function replace(db, key, dump)
@@ -93,4 +133,4 @@ local items = scan()
 if not items then
   return {err = ('it holds more than %d keys or %d MB; start with less data'):format(MAX_KEYS, MAX_MEGABYTES)}
 end
-return ARGV[1] == 'save' and save(items) or restore(items)
+return ({save = save, compare = compare, restore = restore})[ARGV[1]](items)

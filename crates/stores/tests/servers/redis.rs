@@ -43,6 +43,14 @@ fn keys_are_restored_and_workers_keep_waiting() {
     app.run("CLIENT KILL TYPE normal");
     check_restores(&mut stores, &mut app, WRITES, DUMP);
 
+    app.run("SELECT 0\nSET gone 1\nSET same 1");
+    let before = wait(stores.mark()).unwrap();
+    app.run("DEL gone\nSET same 1\nHSET cart tea 2\nSETEX page 60 html");
+    let changes = wait(stores.key_changes(&before)).unwrap();
+    let changes =
+        Vec::from_iter(changes.iter().map(|it| serde_json::json!([it.key, it.expires, it.value]).to_string()));
+    assert_eq!(changes, [r#"["cart",false,{"tea":"2"}]"#, r#"["gone",false,null]"#, r#"["page",true,"html"]"#]);
+
     let read = "XREADGROUP GROUP workers w BLOCK 60000 STREAMS jobs >";
     app.run("SELECT 0\nXGROUP CREATE jobs workers $ MKSTREAM");
     for mark in [wait(stores.mark()).unwrap(), empty] {
