@@ -61,6 +61,10 @@ impl CallRecorder {
                 record.replied = Some(at);
                 record.reply = Some(reply);
             }
+            CallUpdate::ReturnedId { id, digest } => {
+                let Some(record) = log.get_mut(id) else { return };
+                record.returned_ids.push(digest);
+            }
             CallUpdate::Hit { id, fault } => {
                 let Some(record) = log.get_mut(id) else { return };
                 record.fault = self.faults.get(&fault).cloned();

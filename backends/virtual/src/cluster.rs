@@ -312,7 +312,12 @@ impl<'a> VirtualCluster<'a> {
             let programs = self.running[node.index()].programs.iter();
             finding
                 .evidence
-                .extend(programs.flat_map(|(_, program)| world.abort_stack(*program)).map(EvidenceLine::stack));
+                .extend(programs.clone().flat_map(|(_, program)| world.abort_stack(*program)).map(EvidenceLine::stack));
+            if let Some(time) = programs.filter_map(|(_, program)| world.exit_time(*program)).min()
+                && finding.kind == FindingKind::NodeExit
+            {
+                finding.fields.insert(runner::logs::EXIT_TIME.into(), time.nanos().to_string());
+            }
         }
         Some(finding)
     }

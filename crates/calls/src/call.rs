@@ -33,6 +33,13 @@ pub enum CallEvent {
         /// Where the next message begins in the data just decoded.
         offset: usize,
     },
+    /// The body of the successful reply to an HTTP write has an id. It may have several.
+    ReturnedId {
+        /// The call's number.
+        number: u64,
+        /// Equal for equal ids, within one release.
+        digest: u64,
+    },
 }
 
 /// A request, statement or command.

@@ -1,9 +1,13 @@
 //! HTTP/1.x (RFC 9112). A call is named by its method and path, and its reply by the status.
 //!
-//! Both are reported with their first line. Headers are read only to find the end of the body.
+//! Both are reported with their first line. Headers are read only to find the end of the body. The body
+//! of a write's success is searched for `ids`.
+
+mod ids;
 
 use std::collections::VecDeque;
 
+use self::ids::IdScanner;
 use crate::framing::{LineReader, StreamData, parse_decimal, prefix};
 use crate::names::name_with_path;
 use crate::protocol::{Decoded, EventSink, ProtocolDecoder, Undecodable, require};
@@ -19,11 +23,12 @@ pub(crate) struct HttpDecoder {
     open: VecDeque<RequestMethod>,
 }
 
-/// The methods that change the form of the response.
+/// The methods that change how the response is read.
 #[derive(Debug, PartialEq)]
 enum RequestMethod {
     Head,
     Connect,
+    Write,
     Other,
 }
 
@@ -33,6 +38,8 @@ struct HttpStream {
     part: MessagePart,
     /// The bytes of a body or a chunk that come before `part`.
     skip: usize,
+    /// Set while the message is the success of a write.
+    ids: Option<IdScanner>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -57,7 +64,7 @@ const UNTIL_CLOSE: BodyFraming = BodyFraming::Length(usize::MAX);
 impl ProtocolDecoder for HttpDecoder {
     fn read_client(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded {
         if self.requests.is_in_message() {
-            return self.requests.read_rest(data);
+            return self.requests.read_rest(data, events);
         }
         let Some(line) = self.requests.lines.read(data) else {
             let start = prefix(self.requests.lines.unfinished(), CHECKED_PREFIX_BYTES);
@@ -68,19 +75,21 @@ impl ProtocolDecoder for HttpDecoder {
         let (Some(method), Some(target)) = (request.method, request.path) else {
             return require(line.trim_ascii().is_empty());
         };
+        let call = request_call(method, target);
         self.open.push_back(match method {
             "HEAD" => RequestMethod::Head,
             "CONNECT" => RequestMethod::Connect,
+            _ if call.kind == CallKind::Write => RequestMethod::Write,
             _ => RequestMethod::Other,
         });
         self.requests.part = MessagePart::Headers(BodyFraming::Length(0));
-        events.send(self.requests.lines.start, request_call(method, target));
+        events.send(self.requests.lines.start, call);
         Ok(())
     }
 
     fn read_server(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded {
         if self.responses.is_in_message() {
-            return self.responses.read_rest(data);
+            return self.responses.read_rest(data, events);
         }
         require(!self.open.is_empty() || data.bytes[0].is_ascii_whitespace())?;
         let Some(line) = self.responses.lines.read(data) else { return Ok(()) };
@@ -95,6 +104,7 @@ impl ProtocolDecoder for HttpDecoder {
         let method = self.open.pop_front().ok_or(Undecodable)?;
         let reply = CallReply { is_error: status >= 400, ..CallReply::ok(status.to_string()) };
         events.reply(self.responses.lines.start, reply);
+        self.responses.ids = (method == RequestMethod::Write && status < 300).then(IdScanner::default);
         let has_body = method != RequestMethod::Head && !matches!(status, 204 | 304);
         self.responses.part = MessagePart::Headers(if has_body { UNTIL_CLOSE } else { BodyFraming::Absent });
         let is_tunnel = status == 101 || (method == RequestMethod::Connect && status < 300);
@@ -108,9 +118,11 @@ impl HttpStream {
     }
 
     /// Reads on after the first line.
-    fn read_rest(&mut self, data: &mut StreamData<'_>) -> Decoded {
+    fn read_rest(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded {
         if self.skip > 0 {
-            self.skip -= data.take_up_to(self.skip).len();
+            let body = data.take_up_to(self.skip);
+            self.skip -= body.len();
+            self.ids.iter_mut().flat_map(|ids| ids.read(body)).for_each(|digest| events.add_id(digest));
             return Ok(());
         }
         let Some(line) = self.lines.read(data) else { return Ok(()) };

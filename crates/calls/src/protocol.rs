@@ -70,6 +70,11 @@ impl<'a> EventSink<'a> {
         }
     }
 
+    /// Reports an id in the last reply.
+    pub fn add_id(&mut self, digest: u64) {
+        self.out.push(CallEvent::ReturnedId { number: self.calls.ended, digest });
+    }
+
     /// Ends all open calls without a reply.
     pub fn leave_unanswered(&mut self, next_start: u64) {
         self.advance_to(next_start);

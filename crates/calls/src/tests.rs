@@ -40,7 +40,7 @@ impl Segment {
         } else {
             decoder.server_data(part, &mut events);
         }
-        assert!(events.iter().map(offset).chain([part.len().saturating_sub(1)]).is_sorted());
+        assert!(events.iter().filter_map(offset).chain([part.len().saturating_sub(1)]).is_sorted());
         events
     }
 
@@ -49,10 +49,13 @@ impl Segment {
     }
 }
 
-fn offset(event: &CallEvent) -> usize {
-    let (CallEvent::Sent { offset, .. } | CallEvent::Replied { offset, .. } | CallEvent::Unanswered { offset, .. }) =
-        event;
-    *offset
+fn offset(event: &CallEvent) -> Option<usize> {
+    match event {
+        CallEvent::Sent { offset, .. } | CallEvent::Replied { offset, .. } | CallEvent::Unanswered { offset, .. } => {
+            Some(*offset)
+        }
+        CallEvent::ReturnedId { .. } => None,
+    }
 }
 
 fn describe(event: &CallEvent) -> String {
@@ -63,6 +66,7 @@ fn describe(event: &CallEvent) -> String {
             format!("{number} {:?}: {}{tls} {:?}", call.kind, call.name, call.values).replace(" []", "")
         }
         CallEvent::Unanswered { number, .. } => format!("{number} has no reply"),
+        CallEvent::ReturnedId { number, .. } => format!("{number} has returned an id"),
         CallEvent::Replied { number, reply, .. } => {
             let revealed = reply.revealed.as_ref().map(|call| format!(", was {}", call.name)).unwrap_or_default();
             format!("{number} {} {}{revealed}", if reply.is_error { "!" } else { "=" }, reply.text)
@@ -82,7 +86,7 @@ fn recordings_have_their_calls() {
             }
             let Some(segment) = Segment::parse(line) else { continue };
             for event in segment.decode_part(&mut decoder, &segment.bytes) {
-                writeln!(actual, "    {} @{}", describe(&event), offset(&event)).unwrap();
+                writeln!(actual, "    {} @{}", describe(&event), offset(&event).unwrap_or(0)).unwrap();
             }
         }
         expect_file![path].assert_eq(&actual);

@@ -41,6 +41,13 @@ pub enum CallUpdate {
         /// The reply.
         reply: CallReply,
     },
+    /// The reply to an HTTP write has an id in its body.
+    ReturnedId {
+        /// The id of the call.
+        id: u64,
+        /// The digest of the returned id.
+        digest: u64,
+    },
     /// A fault has hit a call.
     Hit {
         /// The id of the call.

@@ -23,6 +23,8 @@ const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 pub(super) struct NodeResets {
     /// The ports that were open when the data was saved. Many services have no other sign of readiness.
     ports: BTreeSet<(String, u16)>,
+    /// The nodes that are ready before the others start.
+    pub first: BTreeSet<NodeId>,
     pending: Option<PendingReset>,
     pub result: Option<Result<(), RunError>>,
 }
@@ -52,7 +54,10 @@ impl VirtualCluster<'_> {
 
     pub(super) fn reset_nodes(&mut self) -> Result<(), RunError> {
         log::debug!("starting all nodes anew");
-        let nodes = VecDeque::from_iter(NodeId::all(self.nodes()));
+        let mut nodes = Vec::from_iter(NodeId::all(self.nodes()));
+        if !self.system.info().starts_sequentially {
+            nodes.sort_by_key(|node| !self.resets.first.contains(node));
+        }
         for &node in &nodes {
             self.kill(node);
             self.running[node.index()].programs.clear();
@@ -64,15 +69,23 @@ impl VirtualCluster<'_> {
             if self.supervisor.is_some() {
                 // For `system.after_start`.
                 *self.restarts.entry(node).or_default() += 1;
-            } else if !self.system.info().starts_sequentially {
-                self.start(node)?;
             }
         }
         let now = self.now();
         self.resets.result = None;
         self.resets.pending =
-            Some(PendingReset { began: now, deadline: self.start_deadline(), next_poll: now, unready: nodes });
+            Some(PendingReset { began: now, deadline: self.start_deadline(), next_poll: now, unready: nodes.into() });
         Ok(())
+    }
+
+    /// Starts the first of the nodes that are not ready, and those that start together with it.
+    fn start_next(&mut self, unready: &VecDeque<NodeId>) -> Result<(), RunError> {
+        let is_first = |node: &NodeId| self.resets.first.contains(node);
+        let mut group = Vec::from_iter(unready.iter().copied().take_while(|it| is_first(it) == is_first(&unready[0])));
+        if self.system.info().starts_sequentially {
+            group.truncate(1);
+        }
+        group.into_iter().try_for_each(|node| self.start(node))
     }
 
     pub(crate) fn is_resetting(&self) -> bool {
@@ -117,7 +130,7 @@ impl VirtualCluster<'_> {
         }
         while let Some(&node) = reset.unready.front() {
             if self.supervisor.is_none() && self.running[node.index()].programs.is_empty() {
-                self.start(node)?;
+                self.start_next(&reset.unready)?;
                 reset.deadline = self.start_deadline();
             }
             if let Some((_, exit)) = self.unexpected_exit(node) {

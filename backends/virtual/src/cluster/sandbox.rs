@@ -33,6 +33,11 @@ impl ServiceSandbox for VirtualCluster<'_> {
         self.reset_nodes().map_err(|error| format!("the services cannot start anew: {error}"))
     }
 
+    fn start_first(&mut self, services: &[String]) {
+        self.resets.first =
+            NodeId::all(self.running.len()).filter(|node| services.contains(&node.to_string())).collect();
+    }
+
     fn take_reset_result(&mut self) -> Option<Result<(), String>> {
         Some(self.resets.result.take()?.map_err(|error| format!("the services do not start anew: {error}")))
     }

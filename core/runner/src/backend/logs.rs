@@ -119,6 +119,9 @@ pub fn check_node(
     (!evidence.is_empty()).then(|| Finding::new(kind).with("node", node).with_evidence(evidence))
 }
 
+/// The field of a node's exit in which a backend may give its time, in nanoseconds of the run.
+pub const EXIT_TIME: &str = "exit_ns";
+
 /// Rust and Python write the message of a panic or an exception in the next line that is not indented.
 fn append_messages(log: &Path, findings: &mut [LogMatch]) {
     let mut lines = (1..).zip(node_text::lines(log).into_iter().flatten());

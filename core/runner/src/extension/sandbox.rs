@@ -28,6 +28,10 @@ pub trait ServiceSandbox {
     /// If the files cannot be restored.
     fn begin_reset(&mut self) -> Result<(), String>;
 
+    /// Names the services that a reset starts before the others, unless the system has an order of its own.
+    /// A store that recovers from the kill is slower than at its first start.
+    fn start_first(&mut self, _services: &[String]) {}
+
     /// How that reset has ended; `None` while the services are starting.
     fn take_reset_result(&mut self) -> Option<Result<(), String>>;
 

@@ -57,6 +57,9 @@ pub struct CallRecord {
     /// The reply as the server wrote it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reply: Option<CallReply>,
+    /// The digests of the ids in the reply to an HTTP write. Only hooks see them.
+    #[serde(skip)]
+    pub returned_ids: Vec<u64>,
     /// The fault that hit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<CallFault>,
@@ -78,6 +81,7 @@ impl CallRecord {
             tls: call.tls,
             values: call.values,
             reply: None,
+            returned_ids: Vec::new(),
             fault: None,
         }
     }

@@ -59,7 +59,8 @@ impl WatchedStream {
                 CallEvent::Replied { reply, .. } => {
                     meter.end_call(self.connection, Some(&reply), self.decoder.is_in_transaction());
                 }
-                _ => meter.end_call(self.connection, None, false),
+                CallEvent::Unanswered { .. } => meter.end_call(self.connection, None, false),
+                _ => {}
             }
         }
     }

@@ -119,6 +119,12 @@ impl CallWatcher {
                     connection.open.retain(|call| call.number != number);
                     continue;
                 }
+                CallEvent::ReturnedId { digest, .. } => {
+                    if let Some(id) = connection.last_replied {
+                        self.report(CallUpdate::ReturnedId { id, digest });
+                    }
+                    continue;
+                }
                 _ => continue,
             };
             let Some(call) = call else { continue };

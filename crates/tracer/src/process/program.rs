@@ -19,6 +19,8 @@ pub(crate) struct StartedProgram {
     pub console: Option<ContainerConsole>,
     /// Whether it has been executed. Until then it is a copy of the tracer that sets up namespaces.
     pub has_begun: bool,
+    /// When it has ended by itself.
+    pub exit_time: Option<base::Time>,
     /// Set if it has left processes behind. The kernel may then give the id `main` to one of them.
     pub is_main_reaped: bool,
     pub exit: Option<Exit>,

@@ -172,6 +172,7 @@ impl Processes {
         let id = ProgramId(self.programs.len() as u32);
         log::debug!("{node}: program {} starts", id.0);
         self.programs.push(StartedProgram {
+            exit_time: None,
             id,
             node,
             init,
@@ -355,6 +356,10 @@ impl Processes {
         if self.set_exit(program, exit) {
             self.events.push_back(ProcessEvent::ProgramExited(program));
         }
+    }
+
+    pub fn set_exit_time(&mut self, program: ProgramId, time: base::Time) {
+        self.program_mut(program).exit_time = Some(time);
     }
 
     /// Records that the tracer kills a program, unless it has ended before.

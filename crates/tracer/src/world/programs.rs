@@ -146,6 +146,11 @@ impl World {
         self.processes.program(running).exit
     }
 
+    /// When a program ended by itself, if it has.
+    pub fn exit_time(&self, running: ProgramId) -> Option<base::Time> {
+        self.processes.program(running).exit_time
+    }
+
     /// The number of live processes of a program.
     pub fn processes(&self, running: ProgramId) -> usize {
         let all = self.processes.of_program(running);

@@ -309,7 +309,10 @@ impl World {
                     self.storage.forget_process(process);
                     self.inspection.functions.forget_code(process);
                 }
-                ProcessEvent::ProgramExited(program) => self.events.push_back(Event::Ended(program)),
+                ProcessEvent::ProgramExited(program) => {
+                    self.processes.set_exit_time(program, self.now());
+                    self.events.push_back(Event::Ended(program));
+                }
                 ProcessEvent::ProgramReaped(program) => {
                     self.timers.forget_program(program);
                     self.identities.ipc.remove(&program);

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use base::Time;
 use history::Outcome;
@@ -10,9 +11,15 @@ use report::{BlamedRequest, Finding, FindingCategory, FindingKind, RunResults};
 
 use super::StoredRun;
 use super::timeline::Witness;
+use crate::backend::logs::EXIT_TIME;
+use crate::run_folder::calls::{self, CallRecord};
 
 /// More requests explain nothing.
 pub(super) const MAX_REQUESTS: usize = 6;
+/// The faults that make a call fail.
+const BREAKING_FAULTS: [&str; 3] = ["lost-reply", "reset", "http-error"];
+/// An exit that comes later than this after a call is not put down to it.
+const MAX_TIME_TO_EXIT: Duration = Duration::from_secs(1);
 
 /// An operation of any workload.
 #[derive(Default)]
@@ -31,6 +38,7 @@ pub(super) struct ClientOperation {
 impl StoredRun {
     /// `witnesses` has an entry for each of the first findings.
     pub(super) fn blame_requests(&self, results: &mut RunResults, witnesses: &[Witness]) {
+        results.findings.iter_mut().for_each(|finding| _ = self.blame_broken_call(finding));
         let failures = results.findings.iter_mut().enumerate().filter(|(_, finding)| finding.is_failure());
         for (index, finding) in failures.filter(|(_, finding)| finding.requests.is_empty()) {
             let mut blamed = witnesses.get(index).cloned().unwrap_or_else(|| self.operations_at(finding));
@@ -43,6 +51,22 @@ impl StoredRun {
             }
             finding.requests = blamed.into_iter().map(BlamedRequest::Operation).collect();
         }
+    }
+
+    /// If a node has ended right after a fault at one of its calls, blames the request that made that call.
+    fn blame_broken_call(&self, finding: &mut Finding) -> Option<()> {
+        let exit = Time(finding.fields.remove(EXIT_TIME)?.parse().ok()?);
+        let node = finding.field("node")?;
+        let is_cause = |call: &CallRecord| {
+            let is_broken = call.fault.as_ref().is_some_and(|fault| BREAKING_FAULTS.contains(&fault.kind.as_str()));
+            is_broken && call.from == node && call.sent <= exit && exit.since(call.sent) <= MAX_TIME_TO_EXIT
+        };
+        let call = calls::read(&self.folder).into_iter().rfind(is_cause)?;
+        let earlier = (0..).zip(self.client_operations()).filter(|(_, operation)| operation.sent <= call.sent);
+        let (index, _) = earlier.max_by_key(|(_, operation)| (call.sent <= operation.done, operation.sent))?;
+        finding.at = Some(exit.seconds());
+        finding.requests = vec![BlamedRequest::Operation(index)];
+        Some(())
     }
 
     /// The counterexample of a set also has the `add` of each element that its reads rightly list.
